@@ -1,6 +1,7 @@
 package controlplane
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"log/slog"
@@ -103,18 +104,26 @@ func (a *api) run(ctx context.Context, listening func()) error {
 		HTTP2:    &http.HTTP2Config{SendPingTimeout: pingAfter, PingTimeout: pingAfter}, // ends the watches of failed hosts
 		ErrorLog: slog.NewLogLogger(a.n.log.Handler(), slog.LevelDebug),                 // these errors are caused by unauthenticated clients
 	}
-	served := make(chan error, 1)
-	if a.n.cfg.PlainHTTP {
-		tlsConfig.NextProtos = []string{"h2", "http/1.1"}
-		l = newDualListener(l, tlsConfig)
-		go func() { served <- srv.Serve(l) }()
-	} else {
-		go func() { served <- srv.ServeTLS(l, "", "") }()
+	listeners := []net.Listener{l}
+	if m := a.n.cfg.Machine; m != nil && m.LocalAddr != "" {
+		local, err := a.n.deps.Net.ListenTCP(ctx, m.LocalAddr)
+		if err != nil {
+			return errors.Join(problem.Wrap(err, problem.Unavailable, "cannot listen on %s: is another process using it?", m.LocalAddr), l.Close())
+		}
+		listeners = append(listeners, local)
+	}
+	served := make(chan error, len(listeners))
+	for _, l := range listeners {
+		if a.n.cfg.PlainHTTP {
+			go func() { served <- srv.Serve(newDualListener(l, tlsConfig)) }()
+		} else {
+			go func() { served <- srv.ServeTLS(l, "", "") }()
+		}
 	}
 	listening()
 	select {
 	case err := <-served:
-		return err
+		return errors.Join(err, srv.Close())
 	case <-ctx.Done():
 	}
 	close(a.stopping)
@@ -123,8 +132,10 @@ func (a *api) run(ctx context.Context, listening func()) error {
 	if err := srv.Shutdown(stop); err != nil {
 		_ = srv.Close() // force-close the remaining connections
 	}
-	if err := <-served; !errors.Is(err, http.ErrServerClosed) {
-		return err
+	for range listeners {
+		if err := <-served; !errors.Is(err, http.ErrServerClosed) {
+			return err
+		}
 	}
 	return nil
 }
@@ -136,6 +147,7 @@ func (a *api) handler() http.Handler {
 	path, console := controlv1connect.NewConsoleServiceHandler(&consoleAPI{api: a}, a.n.handlerOptions()...)
 	mux.Handle(path, a.withCORS(a.forwardToLeader(withClientAddr(console))))
 	a.registerRestores(mux)
+	a.registerMachineServices(mux)
 	if a.n.deps.Console != nil {
 		mux.Handle("/", a.n.deps.Console)
 	}
@@ -203,7 +215,7 @@ func (a *api) identifyCaller(r *http.Request) (t state.OperatorToken, who caller
 		err = problem.New(problem.Unauthentic, "an operator token is required: Authorization: Bearer …")
 	default:
 		if a.n.fsm.read(func(s *state.State) { t, ok = s.Operator(secret) }); !ok {
-			err = problem.New(problem.Unauthentic, "unknown or revoked operator token")
+			err = cmp.Or(a.n.checkMachineHasLeader(), error(problem.New(problem.Unauthentic, "unknown or revoked operator token")))
 		}
 	}
 	who.actor, who.token = t.Name, t.ID

@@ -19,7 +19,7 @@ func requiredScopes() map[string]state.Scope {
 			"PlanRebalance", "GetPlacementPolicy",
 			"ListMigrations", "GetMigration", "ListOperatorTokens", "ListSigningKeys", "ListPeers", "ListAudit", "Watch",
 			"ListConvoys", "ListSightings", "ListTrends", "CreateConsoleLink",
-			"GetHealth", "GetCellContents", "GetCellUsage", "ListEtcdMembers", "GetBackupStatus",
+			"GetHealth", "GetCellContents", "GetCellUsage", "ListEtcdMembers", "GetBackupStatus", "ListNodes", "GetNode", "ListJoinTokens",
 		},
 		state.ScopePlace: {
 			"CreateRegion", "UpdateRegion", "DeleteRegion", "CreateCell", "UpdateCell", "SetCellState", "DeleteCell",
@@ -30,6 +30,7 @@ func requiredScopes() map[string]state.Scope {
 		state.ScopeAll: {
 			"CreateOperatorToken", "RevokeOperatorToken", "DropSigningKey", "TransferLeader", "SaveSnapshot", "RestoreSnapshot", "CompareSnapshot",
 			"Reconcile", "RemoveLostCell", "AddPeer", "RemovePeer", "ClaimEtcd", "ExportLostChanges", "BeginBackup", "ReadBackup",
+			"CreateJoinToken", "RevokeJoinToken", "RemoveNode",
 		},
 	} {
 		for _, c := range calls {
@@ -47,7 +48,7 @@ func alsoAllowed(call string) []state.Scope {
 	case "GetWorkspace":
 		return []state.Scope{state.ScopePlace, state.ScopeMove, state.ScopeIssue}
 	case "ListRegions", "GetRegion", "ListCells", "GetCell", "GetCellContents", "GetCellUsage", "ListWorkspaces", "ExplainPlacement", "GetPlacementPolicy",
-		"PlanRebalance", "ListMigrations", "GetMigration", "ListConvoys", "ListSightings":
+		"PlanRebalance", "ListMigrations", "GetMigration", "ListConvoys", "ListSightings", "ListNodes", "GetNode":
 		return []state.Scope{state.ScopePlace, state.ScopeMove}
 	case "ListEtcdMembers":
 		return []state.Scope{state.ScopePlace}
@@ -60,7 +61,7 @@ func alsoAllowed(call string) []state.Scope {
 
 // issuesSecret reports whether an RPC yields a secret that would outlive a console session.
 func issuesSecret(call string) bool {
-	return slices.Contains([]string{"CreateOperatorToken", "CreateConsoleLink", "ExportLostChanges", "IssueToken", "SaveSnapshot", "RestoreSnapshot", "BeginBackup", "ReadBackup"}, call)
+	return slices.Contains([]string{"CreateJoinToken", "CreateOperatorToken", "CreateConsoleLink", "ExportLostChanges", "IssueToken", "SaveSnapshot", "RestoreSnapshot", "BeginBackup", "ReadBackup"}, call)
 }
 
 // authorize returns an error unless token t permits the request.

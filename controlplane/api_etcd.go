@@ -1,6 +1,7 @@
 package controlplane
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -37,6 +38,9 @@ func (a *api) ListEtcdMembers(ctx context.Context, r *connect.Request[controlv1.
 
 // etcdStatus queries a region's etcd members. It reports failures in the result.
 func (a *api) etcdStatus(ctx context.Context, r state.Region) *controlv1.EtcdStatus {
+	if r.OnMachines {
+		return a.machineEtcdStatus(ctx, r)
+	}
 	admin := a.etcdAdmin(r)
 	ms := admin.Membership(ctx)
 	out := &controlv1.EtcdStatus{Region: r.ID, EtcdClusterId: etcdID(ms.Cluster), HasQuorum: ms.HasQuorum, Owner: ms.Owner, Problems: ms.Problems()}
@@ -54,6 +58,25 @@ func (a *api) etcdStatus(ctx context.Context, r state.Region) *controlv1.EtcdSta
 	return out
 }
 
+// machineEtcdStatus presents the separate etcd of each machine in a region as one member.
+func (a *api) machineEtcdStatus(ctx context.Context, r state.Region) *controlv1.EtcdStatus {
+	registries := a.n.lead.registriesOf(r)
+	all, _ := inParallel(registries, func(r state.Registry) (regions.Membership, error) { return a.etcdAdmin(r.Region).Membership(ctx), nil })
+	out := &controlv1.EtcdStatus{Region: r.ID}
+	for i, ms := range all {
+		m := ms.Members[0] // an endpoint that does not respond is listed too
+		m.Name = registries[i].Machine
+		out.Members, out.HasQuorum = append(out.Members, etcdMemberProto(m)), out.GetHasQuorum() || ms.HasQuorum
+		switch {
+		case ms.Full:
+			out.Problems = append(out.Problems, "the etcd of machine "+m.Name+" is full; free space on its disk")
+		case !m.Healthy():
+			out.Problems = append(out.Problems, "the etcd of machine "+m.Name+" "+m.Fault)
+		}
+	}
+	return out
+}
+
 func (a *api) etcdAdmin(r state.Region) regions.Admin {
 	admin := regions.Admin{Region: topology.RegionID(r.ID), Endpoints: r.Etcd, TLS: a.n.deps.Identity.Client(pki.RoleEtcd), Net: a.n.deps.Net}
 	a.n.fsm.read(func(s *state.State) { admin.Cluster = s.ClusterID() })
@@ -65,7 +88,7 @@ func (a *api) checkEtcdOwner(ctx context.Context, r state.Region, ms regions.Mem
 	if ms.Owner == a.etcdAdmin(r).Cluster {
 		return nil
 	}
-	p, err := a.n.lead.publisher(r)
+	p, err := a.n.lead.publisher(state.Registry{Region: r})
 	if err != nil {
 		return err
 	}
@@ -115,7 +138,7 @@ func (a *api) regionToChange(id string, m *controlv1.Mutation) (state.Region, er
 	if want := m.GetExpectedVersion(); err == nil && want != 0 && want != r.Version {
 		err = problem.New(problem.Precond, "version is %d, expected %d: the region was modified; read it again and retry", r.Version, want)
 	}
-	return r, err
+	return r, cmp.Or(err, r.CheckOwnEtcd())
 }
 
 // auditEtcd records a change to etcd before it is made, so that none goes unrecorded.
@@ -280,7 +303,7 @@ func (a *api) ClaimEtcd(ctx context.Context, r *connect.Request[controlv1.ClaimE
 	if err != nil {
 		return nil, err
 	}
-	p, err := a.n.lead.publisher(region)
+	p, err := a.n.lead.publisher(state.Registry{Region: region})
 	if err != nil {
 		return nil, err
 	}

@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"parley/internal/gen/parley/control/v1/controlv1connect"
+	"parley/internal/gen/parley/machine/v1/machinev1connect"
 	"parley/internal/operator"
 	"parley/internal/pki"
 	"parley/internal/problem"
@@ -103,7 +104,8 @@ func proxyError(err error) error {
 func servedLocally(r *http.Request) bool {
 	switch r.URL.Path {
 	case controlv1connect.ControlServiceGetStatusProcedure, controlv1connect.ControlServiceWatchProcedure,
-		controlv1connect.ControlServiceListPeersProcedure:
+		controlv1connect.ControlServiceListPeersProcedure, machinev1connect.MachineServiceDescribeProcedure,
+		machinev1connect.MachineServiceRecoverProcedure, machinev1connect.JoinServiceGetAuthorityProcedure:
 		return true
 	}
 	return r.Header.Get(HeaderConsistency) == "stale" && isReadOnly(r.URL.Path)

@@ -38,8 +38,10 @@ func (a *api) GetHealth(ctx context.Context, _ *connect.Request[controlv1.GetHea
 	}
 	l, out := a.n.lead, &controlv1.GetHealthResponse{}
 	var regionRows []state.Region
+	var registries []state.Registry
 	var cells []state.Cell
 	a.n.fsm.read(func(s *state.State) {
+		registries = s.Registries()
 		regionRows, cells = state.Sorted(s.Regions, "", len(s.Regions)), state.Sorted(s.Cells, "", len(s.Cells))
 		if s.Reconciling() {
 			out.Problems = append(out.Problems, s.Restore.Summary()+"; see: parley raft reconcile --status")
@@ -52,11 +54,13 @@ func (a *api) GetHealth(ctx context.Context, _ *connect.Request[controlv1.GetHea
 		etcd.Go(func() { out.Etcd[i] = a.etcdStatus(ctx, r) })
 		etcd.Go(func() { edges[i] = l.edgesOf(ctx, r) })
 	}
-	if !l.observedAll(regionRows) { // a new leader needs the addresses of the gateways first
+	if !l.observedAll(registries) { // a new leader needs the addresses of the gateways first
 		etcd.Wait()
 	}
 	var connectivity map[string]error
 	var checks sync.WaitGroup
+	var machines machineSurvey
+	checks.Go(func() { machines = a.n.surveyMachines(ctx) })
 	checks.Go(func() { connectivity = l.checkAllConnectivity(ctx, l.cellIDs()) })
 	probes := l.probeCells(ctx, l.cellIDs(), probeCellTimeout)
 	checks.Wait()
@@ -77,34 +81,43 @@ func (a *api) GetHealth(ctx context.Context, _ *connect.Request[controlv1.GetHea
 		for _, p := range out.GetEtcd()[i].GetProblems() {
 			out.Problems = append(out.Problems, "etcd of region "+r.ID+": "+p)
 		}
-		if inUse[r.ID] && len(edges[i]) > 0 && edges[i][0].GetHealth() == conditionDown {
+		if inUse[r.ID] && len(edges[i]) > 0 && !slices.ContainsFunc(edges[i], func(e *controlv1.EdgeHealth) bool { return e.GetHealth() != conditionDown }) {
 			out.Problems = append(out.Problems, "all edges of region "+r.ID+" are down")
 		}
 	}
 	if len(out.GetEdges()) == 0 && slices.ContainsFunc(regionRows, func(r state.Region) bool { return inUse[r.ID] }) {
 		out.Problems = append(out.Problems, "no edge is registered, so users cannot connect")
 	}
+	a.addMachineHealth(out, machines)
 	a.addProtection(out, regionRows)
 	out.Warnings = append(out.Warnings, heartbeatWarnings(l.cellHealth())...)
 	return connect.NewResponse(out), nil
 }
 
-// observedAll reports whether this leader has read the status of all the regions.
-func (l *leader) observedAll(all []state.Region) bool {
+// observedAll reports whether this leader has read the status of all the registries.
+func (l *leader) observedAll(all []state.Registry) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return !slices.ContainsFunc(all, func(r state.Region) bool { _, ok := l.seen[r.ID]; return !ok })
+	return !slices.ContainsFunc(all, func(r state.Registry) bool { _, ok := l.seen[r.Key]; return !ok })
 }
 
-// edgesOf returns a region's registered edges or, if there are none, the last known ones.
+// edgesOf returns the edges of a region's registries.
 func (l *leader) edgesOf(ctx context.Context, r state.Region) []*controlv1.EdgeHealth {
+	edges, _ := inParallel(l.registriesOf(r), func(r state.Registry) ([]*controlv1.EdgeHealth, error) { return l.edgesIn(ctx, r), nil })
+	return slices.Concat(edges...)
+}
+
+// edgesIn returns a registry's edges or, if there are none, the last known ones.
+func (l *leader) edgesIn(ctx context.Context, r state.Registry) []*controlv1.EdgeHealth {
 	live, err := l.refreshRegion(ctx, r)
 	if len(live) > 0 {
 		return live
 	}
 	known, _, _, _ := l.liveEndpoints()
-	known = slices.DeleteFunc(known, func(e regions.Edge) bool { return string(e.Region) != r.ID })
-	if err != nil {
+	l.n.fsm.read(func(s *state.State) {
+		known = slices.DeleteFunc(known, func(e regions.Edge) bool { return s.RegistryKeyOf(string(e.Region), string(e.ID)) != r.Key })
+	})
+	if err != nil && r.Machine == "" {
 		return edgeHealth(known, conditionUnknown)
 	}
 	return edgeHealth(known, conditionDown)

@@ -73,6 +73,9 @@ func (a *api) RemovePeer(ctx context.Context, r *connect.Request[controlv1.Remov
 	if !ok {
 		return nil, problem.New(problem.NotFound, "node %.80q is not a member; the members are %s", id, strings.Join(members.ids(), ", "))
 	}
+	if machine := n.machineOf(id).Name; machine != "" {
+		return nil, problem.New(problem.Conflict, "node %s belongs to machine %s; to remove both, run: parley node remove %[2]s", id, machine)
+	}
 	if m.voter {
 		if err := n.checkQuorumWithout(ctx, members, id); err != nil {
 			return nil, err

@@ -201,7 +201,7 @@ func (a *api) ListPeers(ctx context.Context, _ *connect.Request[controlv1.ListPe
 	for i, m := range members {
 		peer := peerProto(m, statuses[i], committed)
 		peer.Leader, peer.Site = m.ID == string(leader), cluster.Sites[m.ID]
-		if statuses[i].Peers != nil {
+		if peer.Machine = a.n.machineOf(m.ID).Name; statuses[i].Peers != nil && peer.GetMachine() == "" {
 			peer.ConfigDifference = members.difference(statuses[i].Peers)
 		}
 		if peer.GetHealth() == healthUnreachable {

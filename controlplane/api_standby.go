@@ -88,10 +88,13 @@ func (a *api) explainNoStandby(w state.Workspace, r state.Replication, avoid []s
 		problem.Show(noStandbyCellError(w.Slug, d)), quorumRemedy)
 }
 
-// standbyWarnings returns the risks of a standby in another region.
+// standbyWarnings returns the risks that keep a standby from being promoted.
 func (a *api) standbyWarnings(primary, standby string) []string {
 	var from, to string
 	a.n.fsm.read(func(s *state.State) { from, to = s.Cells[primary].Region, s.Cells[standby].Region })
+	if a.n.cfg.Machine != nil && len(a.n.members().voters()) == 1 {
+		return []string{"one machine has the only vote, so its loss stops the workspace despite the standby; " + growRemedy}
+	}
 	risk := a.n.voterSites().Describe(topology.RegionID(from))
 	if from == to || risk == "" {
 		return nil
@@ -157,7 +160,7 @@ func updatedPolicy(policy state.StandbyPolicy, in *controlv1.UpdateWorkspaceRequ
 	}
 	name := policyName(policy)
 	if in.StandbyPolicy != nil {
-		name = in.GetStandbyPolicy()
+		name, policy.Default = in.GetStandbyPolicy(), false
 	}
 	return withPolicyName(policy, name)
 }

@@ -36,6 +36,9 @@ func (a *api) describeWorkspace(w state.Workspace) *controlv1.Workspace {
 func (a *api) addReplication(w *controlv1.Workspace, r state.Replication, health map[string]failover.Health) {
 	w.StandbyPolicy, w.AllowQuorumLoss, w.Timeline, w.Promoting = policyName(r.Policy), r.Policy.AllowQuorumLoss, r.Timeline, r.Opening()
 	w.Standby, w.RetainedCopies, w.UnplacedReason = nil, nil, ""
+	a.n.fsm.read(func(s *state.State) {
+		w.StandbyDefault = r.Policy.Default || r.Policy.Mode == state.StandbyNone && !s.Workspaces[w.GetId()].NoStandby
+	})
 	for _, f := range r.Former {
 		if f.Retained {
 			w.RetainedCopies = append(w.RetainedCopies, &controlv1.RetainedCopy{Cell: f.Cell, SinceUs: f.At})
@@ -151,6 +154,7 @@ func (a *api) addProtection(out *controlv1.GetHealthResponse, regions []state.Re
 	p, crossRegion := &controlv1.Protection{}, false
 	a.n.fsm.read(func(s *state.State) {
 		retained = retainedByCell(s)
+		byDefault := s.CellMachines() > 1
 		for id, w := range s.Workspaces {
 			r := s.Replication[id]
 			crossRegion = crossRegion || r.Standby.Cell != "" && s.Cells[r.Standby.Cell].Region != s.Cells[w.Cell].Region
@@ -158,9 +162,10 @@ func (a *api) addProtection(out *controlv1.GetHealthResponse, regions []state.Re
 			case w.State == state.WorkspaceDeleting:
 			case r.Standby.Ready():
 				p.Ready++
-			case r.Policy.Mode == state.StandbyNone:
+			case r.Policy.Mode == state.StandbyNone && (w.NoStandby || !byDefault):
 				none = append(none, unprotectedProto(w, r))
 			default:
+				r.Policy.Mode = cmp.Or(r.Policy.Mode, state.StandbyAuto) // the leader is about to apply the default
 				notReady = append(notReady, unprotectedProto(w, r))
 			}
 		}
@@ -170,7 +175,9 @@ func (a *api) addProtection(out *controlv1.GetHealthResponse, regions []state.Re
 		p.Unprotected = append(p.Unprotected, list[:min(len(list), unprotectedMax-len(p.GetUnprotected()))]...)
 	}
 	p.NotReady, p.WithoutStandby, out.Protection = count32(notReady), count32(none), p
-	out.Warnings = quorumWarnings(a.n.voterSites(), regions, crossRegion)
+	if a.n.cfg.Machine == nil { // for machines, the report on fault tolerance names the remedy
+		out.Warnings = append(out.Warnings, quorumWarnings(a.n.voterSites(), regions, crossRegion)...)
+	}
 	if len(notReady) > 0 {
 		out.Warnings = append(out.Warnings, fmt.Sprintf("%d workspace(s) cannot fail over automatically, because their standby is not ready; see: parley workspace show %s",
 			len(notReady), notReady[0].GetSlug()))

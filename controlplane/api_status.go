@@ -17,19 +17,23 @@ func (a *api) ListSightings(_ context.Context, r *connect.Request[controlv1.List
 	if err := a.readBarrier(r.Header()); err != nil {
 		return nil, err
 	}
-	var regions []string
-	a.n.fsm.read(func(s *state.State) { regions = slices.Sorted(maps.Keys(s.Regions)) })
+	var registries []state.Registry
+	a.n.fsm.read(func(s *state.State) { registries = s.Registries() })
 	l := a.n.lead
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	out := &controlv1.ListSightingsResponse{}
-	for _, id := range regions {
-		status := &controlv1.Sighting{Region: id}
-		s, ok := l.seen[id]
+	var status *controlv1.Sighting
+	for _, r := range registries {
+		if status.GetRegion() != r.ID {
+			status = &controlv1.Sighting{Region: r.ID}
+			out.Sightings = append(out.Sightings, status)
+		}
+		s, ok := l.seen[r.Key]
 		if ok {
-			status.SeenUs = s.at.UnixMicro()
+			status.SeenUs = max(status.GetSeenUs(), s.at.UnixMicro())
 		} else {
-			s = l.inherited[id]
+			s = l.inherited[r.Key]
 		}
 		for _, e := range s.edges {
 			status.Edges = append(status.Edges, &controlv1.Edge{Id: string(e.ID), Url: e.URL})
@@ -39,7 +43,6 @@ func (a *api) ListSightings(_ context.Context, r *connect.Request[controlv1.List
 				status.Cells = append(status.Cells, string(cell))
 			}
 		}
-		out.Sightings = append(out.Sightings, status)
 	}
 	return connect.NewResponse(out), nil
 }

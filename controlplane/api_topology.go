@@ -121,7 +121,7 @@ func (a *api) DeleteRegion(ctx context.Context, r *connect.Request[controlv1.Del
 	if err != nil {
 		return nil, err
 	}
-	edges, err := a.n.lead.liveEdges(ctx, row)
+	edges, err := a.n.lead.liveEdges(ctx, state.Registry{Region: row})
 	if err != nil {
 		a.n.log.Warn("failed to list live edges before deleting region", "region", row.ID, "err", err)
 	}

@@ -147,7 +147,7 @@ func (a *api) newWorkspace(ctx context.Context, in *controlv1.Workspace) (row st
 	row = state.Workspace{
 		ID: ids.New(ids.Workspace), Slug: in.GetSlug(), Name: cmp.Or(in.GetName(), in.GetSlug()), HomeRegion: in.GetHomeRegion(),
 		Residency: in.GetResidency(), Pin: in.GetPin(), AntiAffinity: in.GetAntiAffinity(),
-		Protected: in.GetProtected(),
+		Protected: in.GetProtected(), NoStandby: in.GetStandbyPolicy() == policyNone,
 	}
 	limits := state.LimitsUpdate{Weight: new(cmp.Or(in.GetWeight(), 1)), PostsPerS: new(in.GetMaxPostsPerS()), RequestsPerS: new(in.GetMaxRequestsPerS())}
 	switch row.Limits, err = limits.Apply(state.Limits{}); {
@@ -212,8 +212,11 @@ func (l *leader) placementState(cellLoad func(regions.Load) placement.Load) (in 
 			started[s.Cells[string(id)].Region] = true
 		}
 		for _, c := range state.Sorted(s.Cells, "", len(s.Cells)) {
-			if lost[c.ID] != "" {
-				c.State = conditionLost // placement accepts only active cells
+			switch { // placement accepts only active cells
+			case lost[c.ID] != "":
+				c.State = conditionLost
+			case s.Machines[c.ID].Stopping:
+				c.State = machineStopping
 			}
 			p := placementCell(c)
 			load, reported := loads[p.ID]

@@ -19,8 +19,8 @@ const (
 // maintainEtcd compacts a region's etcd and monitors its storage usage. By default, etcd keeps
 // every revision and has a 2 GB quota. Each cell process writes its load every three seconds, so
 // without compaction etcd would start rejecting routes and registrations after a few weeks.
-func (l *leader) maintainEtcd(ctx context.Context, r state.Region, p *regions.Publisher) {
-	log := l.n.log.With("region", r.ID)
+func (l *leader) maintainEtcd(ctx context.Context, r state.Registry, p *regions.Publisher) {
+	log := l.n.log.With("region", r.Key)
 	var upTo int64
 	full := false
 	for n := 0; ; n++ {
@@ -38,7 +38,7 @@ func (l *leader) maintainEtcd(ctx context.Context, r state.Region, p *regions.Pu
 			}
 			full = c.Full
 			l.mu.Lock()
-			l.conditions[r.ID] = c
+			l.conditions[r.Key] = c
 			l.mu.Unlock()
 		}
 		if sleep.For(ctx, usageCheckPolls*l.n.cfg.GatherEvery) != nil {

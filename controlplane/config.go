@@ -90,6 +90,18 @@ type Config struct {
 	ManualFailover bool
 	// Snapshots schedules the snapshots for disaster recovery.
 	Snapshots SnapshotSchedule
+	// Machine is set if the node runs in `parley serve`.
+	Machine *MachineConfig
+}
+
+// MachineConfig configures a node that runs in one process with a cell and an edge.
+type MachineConfig struct {
+	Build string // the Parley version
+	CADir string // holds the cluster's CA, which machines receive when they join
+	// LocalAddr, if set, is a loopback address on which the API listens too.
+	LocalAddr string
+	// Recover asks the process to stop this node, call Node.Recover, and start the node again.
+	Recover func()
 }
 
 // Deps holds a Node's dependencies.

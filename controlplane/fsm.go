@@ -75,7 +75,16 @@ func (f *fsm) Apply(l *raft.Log) any {
 		}
 		return applyResult{} // audit-only entries are not sent to watchers
 	}
-	if e.Type == state.RemoveLostCell { // changes many objects, so readers must reload the state
+	if e.Type == state.PutShared {
+		return applyResult{} // the machines poll these values
+	}
+	if e.Type == state.AnnounceMachine { // it may have created the machine's cell
+		var m state.Machine
+		_ = json.Unmarshal(e.Body, &m) // the state has decoded it
+		f.recordChange(change{index: l.Index, kind: "cell", action: "update", id: m.Name})
+		return applyResult{}
+	}
+	if e.Type == state.RemoveLostCell || e.Type == state.RemoveMachine { // changes many objects, so readers must reload the state
 		f.changes, f.since = nil, l.Index
 		f.recordChange(change{index: l.Index, reset: true})
 		return applyResult{}

@@ -5,6 +5,7 @@ import (
 	"cmp"
 	"context"
 	"encoding/json"
+	"errors"
 	"io"
 	"maps"
 	"net/http"
@@ -30,6 +31,9 @@ import (
 //
 // A node with data contacts the leader only while it knows no leader or its addresses or directory
 // ID are not the recorded ones.
+
+// ErrObsolete is the cause of Run's error if the cluster was recovered or restored without this node.
+var ErrObsolete = errors.New("the Raft log was replaced")
 
 // joiner is the task that makes this node a member and detects when it no longer is.
 type joiner struct {
@@ -126,7 +130,7 @@ func (j *joiner) consultPeers(ctx context.Context, r localRecord, p phase) error
 	for _, url := range urls {
 		switch s := statuses[url]; {
 		case r.Cluster.LogID != "" && s.Cluster.Replaces == r.Cluster.LogID:
-			return problem.New(problem.Invalid, "this node's data is obsolete: node %s has recovered or restored cluster %s since it was written; move %s away and start the node again to rejoin", s.ID, s.Cluster.ID, n.cfg.Dir)
+			return problem.Wrap(ErrObsolete, problem.Invalid, "this node's data is obsolete: node %s has recovered or restored cluster %s since it was written; move %s away and start the node again to rejoin", s.ID, s.Cluster.ID, n.cfg.Dir)
 		case isForeign(r.Cluster, s.Cluster):
 			foreign = "node " + s.ID + " at " + url + " " + describeForeign(r.Cluster, s.Cluster)
 		case s.Leads:

@@ -33,12 +33,12 @@ type leader struct {
 	signed   map[string]token.Key // published keys by key ID
 
 	mu            sync.Mutex                   // lock order: mu before fsm.mu
-	seen          map[string]regionStatus      // by region: observed since this node became leader
-	inherited     map[string]regionStatus      // by region: published by a previous leader
+	seen          map[string]regionStatus      // by registry key: observed since this node became leader
+	inherited     map[string]regionStatus      // by registry key: published by a previous leader
 	statusVersion uint64                       // incremented when seen or inherited changes
 	statusChanged chan struct{}                // closed and replaced when statusVersion changes
-	published     map[string]uint64            // by region: the index its etcd reflects
-	conditions    map[string]regions.Condition // by region: etcd storage usage
+	published     map[string]uint64            // by registry key: the index its etcd reflects
+	conditions    map[string]regions.Condition // by registry key: etcd storage usage
 	uses          map[string]int64             // by operator token: last use not yet written to the log
 	driver        *migration.Driver            // nil unless this node is the leader
 	orders        *MoveOrders                  // nil unless this node is the leader
@@ -128,6 +128,8 @@ func (l *leader) start(ctx context.Context) (stop func()) {
 		tasks.Go(func() { l.runReconciliation(ctx) })
 		tasks.Go(func() { l.runStoreChecks(ctx) })
 		tasks.Go(func() { l.runRestores(ctx) })
+		tasks.Go(func() { l.watchMachines(ctx) })
+		tasks.Go(func() { l.runDefaultStandbys(ctx) })
 		tasks.Go(func() { l.balance(ctx) })
 		tasks.Go(func() { l.batches(ctx) })
 	})
@@ -299,24 +301,24 @@ func (l *leader) notifyStatusChange() {
 // that region as empty to the others.
 func (l *leader) inherit(cells []regions.Cell, edges []regions.Edge) {
 	found := map[string]regionStatus{}
-	of := func(region topology.RegionID) regionStatus {
-		s, ok := found[string(region)]
-		if !ok {
+	of := func(region topology.RegionID, id string) (key string, s regionStatus) {
+		l.n.fsm.read(func(s *state.State) { key = s.RegistryKeyOf(string(region), id) })
+		if s = found[key]; s.gateways == nil {
 			s.gateways = map[topology.CellID][]regions.Gateway{}
 		}
-		return s
+		return key, s
 	}
 	for _, c := range cells {
 		if len(c.Gateways) > 0 {
-			s := of(c.Region)
+			key, s := of(c.Region, string(c.ID))
 			s.gateways[c.ID] = c.Gateways
-			found[string(c.Region)] = s
+			found[key] = s
 		}
 	}
 	for _, e := range edges {
-		s := of(e.Region)
+		key, s := of(e.Region, string(e.ID))
 		s.edges = append(s.edges, e)
-		found[string(e.Region)] = s
+		found[key] = s
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -342,13 +344,10 @@ func (l *leader) liveEndpoints() (edges []regions.Edge, gateways map[topology.Ce
 	known := maps.Clone(l.inherited)
 	maps.Copy(known, l.seen)
 	l.n.fsm.read(func(s *state.State) {
-		for _, r := range slices.Sorted(maps.Keys(known)) {
-			if _, ok := s.Regions[r]; !ok {
-				continue
-			}
-			edges = append(edges, known[r].edges...)
-			for cell, gs := range known[r].gateways {
-				if s.Cells[string(cell)].Region == r {
+		for _, r := range s.Registries() {
+			edges = append(edges, known[r.Key].edges...)
+			for cell, gs := range known[r.Key].gateways {
+				if s.Cells[string(cell)].Region == r.ID {
 					gateways[cell] = gs
 				}
 			}
@@ -372,6 +371,21 @@ func (l *leader) loads() map[topology.CellID]regions.Load {
 			}
 		}
 	}
+	return out
+}
+
+// dropLoads discards the load reports from a registry, so that placement avoids its cells.
+func (l *leader) dropLoads(key string) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if s, ok := l.seen[key]; ok {
+		s.loads = nil
+		l.seen[key] = s
+	}
+}
+
+func (l *leader) registriesOf(r state.Region) (out []state.Registry) {
+	l.n.fsm.read(func(s *state.State) { out = s.RegistriesOf(r) })
 	return out
 }
 

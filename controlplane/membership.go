@@ -38,8 +38,7 @@ func (n *Node) runMembership(ctx context.Context) {
 		if identified {
 			changed = nil
 		}
-		members := n.members()
-		if n.raft.State() == raft.Leader && (!identified || len(members.voters()) < len(members)) {
+		if n.raft.State() == raft.Leader && (!identified || len(n.awaitingPromotion()) > 0) {
 			wait = n.cfg.Election / 5
 			if err := n.maintainMembership(ctx); err != nil && ctx.Err() == nil {
 				n.log.Warn("failed to update the cluster's membership; retrying", "err", err)
@@ -65,23 +64,36 @@ func (n *Node) maintainMembership(ctx context.Context) error {
 	if err := n.identifyCluster(ctx); err != nil {
 		return err
 	}
-	for _, m := range n.members() {
-		if m.voter {
+	for _, m := range n.awaitingPromotion() {
+		if !n.hasCaughtUp(m, n.fetchPeerStatus(ctx, m.APIURL)) {
 			continue
 		}
-		// The node must have applied the last change, which proves that its Raft address works.
-		s := n.fetchPeerStatus(ctx, m.APIURL)
-		if s.ID != m.ID || !n.canVote(s) || s.Applied < n.lastMemberChange || s.Applied+maxHealthyLag < n.raft.CommitIndex() {
-			continue
-		}
-		if _, _, err := n.recordMembers(callerInfo{actor: "node " + n.cfg.ID}, "raft.promote_peer", m.ID, n.cluster()); err != nil {
+		if err := n.promote(m); err != nil {
 			return err
 		}
-		if err := n.await(n.raft.AddVoter(raft.ServerID(m.ID), raft.ServerAddress(m.RaftAddr), 0, proposeTimeout)); err != nil {
-			return raftError(err)
-		}
-		n.log.Info("promoted a node to voter", "peer", m.ID)
 	}
+	return nil
+}
+
+// awaitingPromotion returns the non-voters, except those of machines, for which chooseVoters decides.
+func (n *Node) awaitingPromotion() memberList {
+	return slices.DeleteFunc(n.members(), func(m member) bool { return m.voter || n.machineOf(m.ID).Name != "" || n.wasRemoved(m.ID) })
+}
+
+// hasCaughtUp reports whether a member with status s can become a voter. It must have applied the last
+// change, which proves that its Raft address works.
+func (n *Node) hasCaughtUp(m member, s nodeStatus) bool {
+	return s.ID == m.ID && n.canVote(s) && s.Applied >= n.lastMemberChange && s.Applied+maxHealthyLag >= n.raft.CommitIndex()
+}
+
+func (n *Node) promote(m member) error {
+	if _, _, err := n.recordMembers(callerInfo{actor: "node " + n.cfg.ID}, "raft.promote_peer", m.ID, n.cluster()); err != nil {
+		return err
+	}
+	if err := n.await(n.raft.AddVoter(raft.ServerID(m.ID), raft.ServerAddress(m.RaftAddr), 0, proposeTimeout)); err != nil {
+		return raftError(err)
+	}
+	n.log.Info("promoted a node to voter", "peer", m.ID)
 	return nil
 }
 
@@ -233,7 +245,7 @@ func (n *Node) checkCandidate(members memberList, p Peer, s nodeStatus) error {
 		return problem.New(problem.Conflict, "node %s %s; start it with an empty data directory", p.ID, describeForeign(c, s.Cluster))
 	case !exists && !s.Empty && s.Cluster.LogID == "":
 		return problem.New(problem.Conflict, "node %s has data of an unknown cluster; start it with an empty data directory", p.ID)
-	case !exists && len(members) >= maxMembers:
+	case !exists && len(members) >= maxMembers && n.machineOf(p.ID).Name == "":
 		return problem.New(problem.Conflict, "the cluster already has %d members; remove one first", maxMembers)
 	case p.ID == n.cfg.ID && s.Since != n.startedAt.UnixMicro():
 		return problem.New(problem.Conflict, "the leader has the ID %s; give the new node another ID", p.ID)
@@ -307,7 +319,7 @@ func (n *Node) admitNode(ctx context.Context, who callerInfo, req joinRequest) (
 		return false, err
 	}
 	old, exists := members.find(p.ID)
-	if joining := s.Health == healthJoining; !joining && !exists || joining && req.Manual && (!exists || old.voter) {
+	if joining := s.Health == healthJoining; n.wasRemoved(p.ID) || !joining && !exists || joining && req.Manual && (!exists || old.voter) {
 		return false, nil
 	}
 	// Raft replicates to whichever directory is at the member's addresses, so that one is accepted.

@@ -20,6 +20,7 @@ type metrics struct {
 	pauses    prometheus.Histogram     // seconds
 	rollbacks prometheus.Counter
 	failovers *prometheus.CounterVec // workspaces, by kind
+	machines  *prometheus.GaugeVec   // by name; only on the leader
 }
 
 func newMetrics() *metrics {
@@ -39,6 +40,9 @@ func newMetrics() *metrics {
 			Buckets: prometheus.ExponentialBuckets(0.005, 2, 12),
 		}),
 		failovers: newFailoverCounter(),
+		machines: prometheus.NewGaugeVec(prometheus.GaugeOpts{
+			Name: "parley_control_machine_up", Help: "1 if a machine of a parley serve cluster responds, otherwise 0. Exported by the leader only.",
+		}, []string{"machine"}),
 		rollbacks: prometheus.NewCounter(prometheus.CounterOpts{
 			Name: "parley_control_rollbacks_total", Help: "Times that this node, as the leader, handled a cell or a primary whose data had gone back in time.",
 		}),
@@ -50,6 +54,16 @@ func newMetrics() *metrics {
 		m.restores.WithLabelValues(outcome)
 	}
 	return m
+}
+
+// setMachines replaces the machines' series.
+func (m *metrics) setMachines(survey machineSurvey) {
+	m.machines.Reset()
+	for _, s := range survey {
+		if !s.Joining() {
+			m.machines.WithLabelValues(s.Name).Set(boolToFloat(s.responds()))
+		}
+	}
 }
 
 // register registers the metrics. Raft must be running.
@@ -71,15 +85,12 @@ func (n *Node) register(r *prometheus.Registry) error {
 	}
 	var errs []error
 	for _, c := range []prometheus.Collector{
-		n.metrics.proposals, n.metrics.moves, n.metrics.restores, n.metrics.pauses, n.metrics.failovers, n.metrics.rollbacks,
+		n.metrics.proposals, n.metrics.moves, n.metrics.restores, n.metrics.pauses, n.metrics.failovers, n.metrics.rollbacks, n.metrics.machines,
 		gauge("moves", "Number of workspace moves in progress.", n.activeMoves),
 		gauge("is_leader", "1 if this node is the Raft leader, otherwise 0.", func() float64 { return boolToFloat(n.raft.State() == raft.Leader) }),
 		gauge("disk_stalls", "1 while a write to the Raft log is stalled, otherwise 0.", func() float64 { return boolToFloat(n.stall.active()) }),
 		gauge("voters", "Number of voters in the Raft configuration.", func() float64 { return float64(len(n.members().voters())) }),
-		gauge("non_voters", "Number of members that are catching up and cannot vote yet.", func() float64 {
-			members := n.members()
-			return float64(len(members) - len(members.voters()))
-		}),
+		gauge("non_voters", "Number of members that are catching up and cannot vote yet.", func() float64 { return float64(len(n.awaitingPromotion())) }),
 		gauge("reconciling", "1 while a reconciliation with the cells is pending, otherwise 0.", func() (v float64) {
 			n.fsm.read(func(s *state.State) { v = boolToFloat(s.Reconciling()) })
 			return v

@@ -210,6 +210,9 @@ func (n *Node) raftConfig(notify chan bool) *raft.Config {
 	// timeout is acceptable because followers serve only stale reads, and it avoids a constant
 	// stream of empty messages.
 	c.CommitTimeout = n.cfg.Election / 2
+	if n.cfg.Machine != nil { // its election timeout is short, and it shares its processors with a cell
+		c.LeaderLeaseTimeout = n.cfg.Election
+	}
 	if n.cfg.OneProcess {
 		c.LeaderLeaseTimeout, c.CommitTimeout = n.cfg.Election, n.cfg.Election
 	}

@@ -19,7 +19,7 @@ import (
 	"parley/regions"
 )
 
-// publishTask is the running publisher of one region.
+// publishTask is the running publisher of one registry.
 type publishTask struct {
 	etcd    []string
 	cluster string
@@ -28,11 +28,11 @@ type publishTask struct {
 
 // sharesEtcd reports whether r differs only in some of its etcd members, so that the observed status
 // of the region remains valid.
-func (t publishTask) sharesEtcd(r state.Region, cluster string) bool {
+func (t publishTask) sharesEtcd(r state.Registry, cluster string) bool {
 	return cluster == t.cluster && slices.ContainsFunc(r.Etcd, func(e string) bool { return slices.Contains(t.etcd, e) })
 }
 
-// runPublishers runs one publisher per region. It restarts a publisher when the region's etcd
+// runPublishers runs one publisher per registry. It restarts a publisher when the registry's etcd
 // endpoints or the cluster ID change, for example after a snapshot restore.
 func (l *leader) runPublishers(ctx context.Context) {
 	running := map[string]publishTask{}
@@ -43,10 +43,12 @@ func (l *leader) runPublishers(ctx context.Context) {
 	}()
 	for {
 		stateChanged := l.n.fsm.nextChange()
-		rs := map[string]state.Region{}
+		rs := map[string]state.Registry{}
 		var cluster string
 		l.n.fsm.read(func(s *state.State) {
-			maps.Copy(rs, s.Regions)
+			for _, r := range s.Registries() {
+				rs[r.Key] = r
+			}
 			cluster = s.ClusterID()
 		})
 		for id, p := range running {
@@ -73,7 +75,7 @@ func (l *leader) runPublishers(ctx context.Context) {
 	}
 }
 
-func (l *leader) startPublisher(ctx context.Context, r state.Region, cluster string) publishTask {
+func (l *leader) startPublisher(ctx context.Context, r state.Registry, cluster string) publishTask {
 	ctx, cancel := context.WithCancel(ctx)
 	var task sync.WaitGroup
 	task.Go(func() { l.publishTo(ctx, r, cluster) })
@@ -84,8 +86,8 @@ func (l *leader) startPublisher(ctx context.Context, r state.Region, cluster str
 }
 
 // publishTo keeps one region's etcd in sync with the state until ctx is done.
-func (l *leader) publishTo(ctx context.Context, r state.Region, cluster string) {
-	log := l.n.log.With("region", r.ID)
+func (l *leader) publishTo(ctx context.Context, r state.Registry, cluster string) {
+	log := l.n.log.With("region", r.Key)
 	p, err := l.publisherFor(r, cluster)
 	if err != nil {
 		log.Error("failed to create publisher for region", "err", err)
@@ -111,7 +113,7 @@ func (l *leader) publishTo(ctx context.Context, r state.Region, cluster string) 
 		case refused:
 			log.Error("the region's etcd belongs to another Parley cluster; not publishing to it", "cluster", cluster, "err", err)
 		default:
-			log.Warn("publishing failed; retrying with a full sync", "err", err)
+			log.Log(ctx, failureLevel(r), "publishing failed; retrying with a full sync", "err", err)
 			l.logIfEtcdAhead(ctx, p, log)
 		}
 		if sleep.For(ctx, retryDelay) != nil {
@@ -120,13 +122,22 @@ func (l *leader) publishTo(ctx context.Context, r state.Region, cluster string) 
 	}
 }
 
-func (l *leader) publisher(r state.Region) (*regions.Publisher, error) {
+// failureLevel returns the log level for failed requests to a registry. The leader logs a machine's
+// failure once, in watchMachines.
+func failureLevel(r state.Registry) slog.Level {
+	if r.Machine != "" {
+		return slog.LevelDebug
+	}
+	return slog.LevelWarn
+}
+
+func (l *leader) publisher(r state.Registry) (*regions.Publisher, error) {
 	var cluster string
 	l.n.fsm.read(func(s *state.State) { cluster = s.ClusterID() })
 	return l.publisherFor(r, cluster)
 }
 
-func (l *leader) publisherFor(r state.Region, cluster string) (*regions.Publisher, error) {
+func (l *leader) publisherFor(r state.Registry, cluster string) (*regions.Publisher, error) {
 	return regions.NewPublisher(regions.PublisherConfig{
 		Region: topology.RegionID(r.ID), Cluster: cluster, Endpoints: r.Etcd, TLS: l.n.deps.Identity.Client(pki.RoleEtcd), Log: l.n.log,
 		Sign: l.n.deps.Identity.Sign, Verify: l.n.deps.Identity.SignedBy(pki.RoleControl), Net: l.n.deps.Net,
@@ -157,12 +168,15 @@ const (
 )
 
 // pollRegion periodically reads a region's status until ctx is done.
-func (l *leader) pollRegion(ctx context.Context, r state.Region, p *regions.Publisher) {
+func (l *leader) pollRegion(ctx context.Context, r state.Registry, p *regions.Publisher) {
 	for {
 		if s, err := l.fetchRegionStatus(ctx, r, p); err == nil {
-			l.observe(r.ID, s)
+			l.observe(r.Key, s)
 		} else if ctx.Err() == nil && !errors.Is(err, regions.ErrOtherCluster) { // publishTo logs that
-			l.n.log.Warn("failed to poll region; using its last known status", "region", r.ID, "err", err)
+			l.n.log.Log(ctx, failureLevel(r), "failed to poll region; using its last known status", "region", r.Key, "err", err)
+			if r.Machine != "" { // the cell runs in the same process as this etcd
+				l.dropLoads(r.Key)
+			}
 		}
 		if sleep.For(ctx, l.n.cfg.GatherEvery) != nil {
 			return
@@ -172,7 +186,7 @@ func (l *leader) pollRegion(ctx context.Context, r state.Region, p *regions.Publ
 
 // liveEdges reads the registered edges directly from a region's etcd, because the cached status may
 // include edges that have stopped.
-func (l *leader) liveEdges(ctx context.Context, r state.Region) ([]regions.Edge, error) {
+func (l *leader) liveEdges(ctx context.Context, r state.Registry) ([]regions.Edge, error) {
 	p, err := l.publisher(r)
 	if err != nil {
 		return nil, err
@@ -190,7 +204,7 @@ func (l *leader) liveEdges(ctx context.Context, r state.Region) ([]regions.Edge,
 	}
 }
 
-func (l *leader) fetchRegionStatus(ctx context.Context, r state.Region, p *regions.Publisher) (regionStatus, error) {
+func (l *leader) fetchRegionStatus(ctx context.Context, r state.Registry, p *regions.Publisher) (regionStatus, error) {
 	ctx, cancel := context.WithTimeout(ctx, etcdTimeout)
 	defer cancel()
 	if err := l.checkOwner(ctx, p); err != nil {
@@ -214,7 +228,7 @@ func (l *leader) fetchRegionStatus(ctx context.Context, r state.Region, p *regio
 
 // publish performs a full sync and then publishes changes incrementally. It returns on the first
 // error.
-func (l *leader) publish(ctx context.Context, r state.Region, p *regions.Publisher) error {
+func (l *leader) publish(ctx context.Context, r state.Registry, p *regions.Publisher) error {
 	if err := l.checkOwner(ctx, p); err != nil {
 		return err
 	}
@@ -242,14 +256,14 @@ func (l *leader) publish(ctx context.Context, r state.Region, p *regions.Publish
 	if err != nil {
 		return err
 	}
-	l.setPublished(r.ID, snap.Index)
+	l.setPublished(r.Key, snap.Index)
 	l.n.log.Debug("region synced", "region", r.ID, "puts", report.Puts, "deletes", report.Deletes)
 	return l.publishChanges(ctx, r, p, snap.Index, seen, foreign)
 }
 
 // publishChanges publishes everything after Raft index at and status version seen, and restores the
 // routes of the workspaces received from foreign. It returns on the first error.
-func (l *leader) publishChanges(ctx context.Context, r state.Region, p *regions.Publisher, at, seen uint64, foreign <-chan []topology.WorkspaceID) error {
+func (l *leader) publishChanges(ctx context.Context, r state.Registry, p *regions.Publisher, at, seen uint64, foreign <-chan []topology.WorkspaceID) error {
 	wrote := at
 	var repair []topology.WorkspaceID // workspaces whose routes must be rewritten
 	check := time.NewTicker(indexCheckPolls * l.n.cfg.GatherEvery)
@@ -280,7 +294,7 @@ func (l *leader) publishChanges(ctx context.Context, r state.Region, p *regions.
 			wrote = index
 		}
 		at = index
-		l.setPublished(r.ID, at)
+		l.setPublished(r.Key, at)
 		if len(changes) > 0 {
 			continue
 		}

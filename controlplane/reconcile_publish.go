@@ -26,7 +26,7 @@ func (l *leader) checkNoReconciliationSince(index uint64) (err error) {
 
 // publishWhileReconciling publishes to a region for as long as a reconciliation is pending. It
 // starts once the reconciliation has read the region's etcd.
-func (l *leader) publishWhileReconciling(ctx context.Context, r state.Region, p *regions.Publisher) error {
+func (l *leader) publishWhileReconciling(ctx context.Context, r state.Registry, p *regions.Publisher) error {
 	for {
 		stateChanged := l.n.fsm.nextChange()
 		_, _, _, statusChanged := l.liveEndpoints()
@@ -39,7 +39,7 @@ func (l *leader) publishWhileReconciling(ctx context.Context, r state.Region, p 
 		if pending == nil {
 			return nil
 		}
-		if slices.Contains(pending.Regions, r.ID) {
+		if slices.Contains(pending.Regions, r.Key) {
 			if err := l.publishMerged(ctx, r, p, pending); err != nil {
 				return err
 			}
@@ -55,7 +55,7 @@ func (l *leader) publishWhileReconciling(ctx context.Context, r state.Region, p 
 
 // publishMerged syncs a region without replacing what may be newer than the state: routes with a
 // higher epoch, and unknown workspaces, cells and regions.
-func (l *leader) publishMerged(ctx context.Context, r state.Region, p *regions.Publisher, pending *state.Restore) error {
+func (l *leader) publishMerged(ctx context.Context, r state.Registry, p *regions.Publisher, pending *state.Restore) error {
 	ctx, cancel := context.WithTimeout(ctx, syncTimeout)
 	defer cancel()
 	old, err := readRegistry(ctx, p)
@@ -92,6 +92,6 @@ func (l *leader) publishMerged(ctx context.Context, r state.Region, p *regions.P
 	if _, err := p.Sync(ctx, snap); err != nil {
 		return err
 	}
-	l.setPublished(r.ID, snap.Index)
+	l.setPublished(r.Key, snap.Index)
 	return nil
 }

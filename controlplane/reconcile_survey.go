@@ -24,7 +24,7 @@ type survey struct {
 	web     *http.Client
 	preview bool // the plan is only reported
 
-	registries map[string]*registryContents // by region, if it was read
+	registries map[string]*registryContents // by registry key, if it was read
 	routes     map[string]topology.Route    // by workspace: the published route with the highest epoch
 	gateways   map[topology.CellID][]regions.Gateway
 	regionOf   map[string]string // by cell: where its gateways run
@@ -65,11 +65,11 @@ func (l *leader) survey(ctx context.Context, s *state.State) (*survey, error) {
 		state: s, web: web, registries: map[string]*registryContents{}, routes: map[string]topology.Route{},
 		regionOf: map[string]string{}, responded: map[string]bool{}, rows: map[string]map[string]cellapi.Holding{},
 	}
-	all := state.Sorted(s.Regions, "", len(s.Regions))
-	contents, errs := inParallel(all, func(r state.Region) (*registryContents, error) { return l.readRegion(ctx, r) })
+	all := s.Registries()
+	contents, errs := inParallel(all, func(r state.Registry) (*registryContents, error) { return l.readRegion(ctx, r) })
 	for i, r := range all {
 		if errs[i] == nil {
-			v.addRegistry(r.ID, contents[i])
+			v.addRegistry(r.Key, contents[i])
 		}
 	}
 	_, v.gateways, _, _ = l.liveEndpoints()
@@ -77,7 +77,13 @@ func (l *leader) survey(ctx context.Context, s *state.State) (*survey, error) {
 	v.readCells(ctx, published)
 	var unread []string
 	for i, r := range all {
-		if errs[i] != nil && v.needsRegion(r.ID) {
+		switch {
+		case errs[i] == nil:
+		case r.Machine != "":
+			if !v.lost[r.Machine] {
+				unread = append(unread, fmt.Sprintf("machine %s (%s)", r.Machine, causeText(errs[i])))
+			}
+		case v.needsRegion(r.ID):
 			unread = append(unread, fmt.Sprintf("region %s (%s; if its members have changed, run: parley region update %s --etcd ENDPOINTS)", r.ID, causeText(errs[i]), r.ID))
 		}
 	}
@@ -118,7 +124,7 @@ func inParallel[In, Out any](all []In, do func(In) (Out, error)) ([]Out, []error
 	return out, errs
 }
 
-func (l *leader) readRegion(ctx context.Context, r state.Region) (*registryContents, error) {
+func (l *leader) readRegion(ctx context.Context, r state.Registry) (*registryContents, error) {
 	p, err := l.publisher(r)
 	if err != nil {
 		return nil, err
@@ -194,7 +200,7 @@ func (v *survey) findGateways() (published map[string]bool) {
 	for _, region := range ids {
 		live := map[topology.CellID][]regions.Gateway{}
 		for _, g := range v.registries[region].live {
-			live[g.Cell], v.regionOf[string(g.Cell)] = append(live[g.Cell], g), region
+			live[g.Cell], v.regionOf[string(g.Cell)] = append(live[g.Cell], g), state.RegionOfRegistry(region)
 		}
 		maps.Copy(v.gateways, live)
 	}

@@ -171,7 +171,7 @@ func (n *Node) Ready() error {
 	if _, id := n.raft.LeaderWithID(); id == "" {
 		return problem.New(problem.Unavailable, "no leader is known")
 	}
-	if m, _ := n.members().find(n.cfg.ID); !m.voter {
+	if m, _ := n.members().find(n.cfg.ID); !m.voter && n.cfg.Machine == nil {
 		return problem.New(problem.Unavailable, "this node is not a voter")
 	}
 	return nil

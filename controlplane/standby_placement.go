@@ -55,7 +55,8 @@ func noStandbyCellError(slug string, d placement.Decision) error {
 }
 
 func standbyRequest(w state.Workspace, r state.Replication, loads *loadEstimates, avoid []string) placement.StandbyRequest {
-	req := placement.StandbyRequest{Request: placementRequest(w, r), Only: topology.CellID(r.Policy.Cell), AllowQuorumLoss: r.Policy.AllowQuorumLoss}
+	req := placement.StandbyRequest{Request: placementRequest(w, r), Only: topology.CellID(r.Policy.Cell), SameRegion: r.Policy.Default}
+	req.AllowQuorumLoss = r.Policy.AllowQuorumLoss || r.Policy.Default
 	req.Expected = loads.sum(w.Cell, w.ID)
 	for _, cell := range avoid {
 		req.Exclude = append(req.Exclude, topology.CellID(cell))

@@ -88,7 +88,7 @@ func (a *api) checkSideEffects(ctx context.Context, c state.Cell, losses state.L
 		return "", state.ErrSurvivesLoss(c.ID, slugs)
 	}
 	var routes map[topology.WorkspaceID]topology.Route
-	for _, region := range state.Sorted(s.Regions, "", len(s.Regions)) {
+	for _, region := range s.Registries() {
 		if contents, err := a.n.lead.readRegion(ctx, region); err == nil { // every region has all routes
 			routes = contents.routes
 			break
@@ -146,7 +146,12 @@ func (a *api) whyLost(ctx context.Context, c state.Cell) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	_, etcdErr := l.refreshRegion(ctx, region)
+	var etcdErr error
+	for _, r := range l.registriesOf(region) {
+		if _, err := l.refreshRegion(ctx, r); r.Machine == "" {
+			etcdErr = err
+		}
+	}
 	load, reporting := l.loads()[topology.CellID(c.ID)]
 	if load.StoreFault != "" {
 		return load.StoreFault, nil
@@ -169,7 +174,7 @@ func (a *api) whyLost(ctx context.Context, c state.Cell) (string, error) {
 }
 
 // refreshRegion reads and records a region's current status.
-func (l *leader) refreshRegion(ctx context.Context, r state.Region) (live []*controlv1.EdgeHealth, err error) {
+func (l *leader) refreshRegion(ctx context.Context, r state.Registry) (live []*controlv1.EdgeHealth, err error) {
 	p, err := l.publisher(r)
 	if err != nil {
 		return nil, err
@@ -180,7 +185,7 @@ func (l *leader) refreshRegion(ctx context.Context, r state.Region) (live []*con
 		return nil, err
 	}
 	live = edgeHealth(s.edges, conditionHealthy)
-	l.observe(r.ID, s)
+	l.observe(r.Key, s)
 	return live, nil
 }
 

@@ -4,6 +4,7 @@ import (
 	"context"
 	"crypto/tls"
 	"errors"
+	"fmt"
 	"io"
 	"log/slog"
 	"maps"
@@ -15,6 +16,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 	"github.com/hashicorp/raft"
 
+	"parley/internal/cache"
 	"parley/internal/network"
 	"parley/internal/pki"
 	"parley/internal/problem"
@@ -214,18 +216,31 @@ func clientHandshake(ctx context.Context, plain net.Conn, addr string, cfg *tls.
 // raftLogger returns a logger that forwards Raft's logs to slog.
 func raftLogger(log *slog.Logger) hclog.Logger { //nolint:ireturn // required by Raft
 	l := hclog.NewInterceptLogger(&hclog.LoggerOptions{Name: "raft", Level: hclog.Info, Output: io.Discard})
-	l.RegisterSink(sink{log})
+	l.RegisterSink(sink{log, cache.New[string, time.Time](maxRaftWarnings)})
 	return l
 }
 
-type sink struct{ log *slog.Logger }
+const (
+	// raftWarningInterval limits the warnings that Raft repeats for every heartbeat to a failed peer.
+	raftWarningInterval = time.Minute
+	maxRaftWarnings     = 256
+)
+
+type sink struct {
+	log    *slog.Logger
+	warned *cache.Cache[string, time.Time] // by message and first argument, which names the peer
+}
 
 // Accept implements hclog.SinkAdapter. It lowers each of Raft's log levels by one step.
 func (s sink) Accept(name string, level hclog.Level, msg string, args ...any) {
 	at := slog.LevelDebug
 	switch {
 	case level >= hclog.Error:
-		at = slog.LevelWarn // an unavailable peer is not an error on this node
+		key := fmt.Sprint(msg, args[:min(len(args), 2)])
+		if last, _ := s.warned.Get(key); time.Since(last) >= raftWarningInterval {
+			s.warned.Put(key, time.Now())
+			at = slog.LevelWarn // an unavailable peer is not an error on this node
+		}
 	case level == hclog.Warn:
 		at = slog.LevelInfo
 	}

@@ -17,13 +17,16 @@ type StandbyRequest struct {
 	// AllowQuorumLoss permits a standby in another region even if the control plane would not survive
 	// the loss of the primary's region.
 	AllowQuorumLoss bool
+	// SameRegion prefers the cells in the primary's region instead of those outside it.
+	SameRegion bool
 }
 
-// otherRegionBonus makes any eligible cell in another region rank above those in the primary's.
-const otherRegionBonus = 1
+// regionBonus makes any eligible cell in a preferred region rank above the others.
+const regionBonus = 1
 
 // DecideStandby picks the cell for a workspace's standby. It prefers a cell outside the primary's
-// region, and otherwise ranks cells as Decide does. With Only, it returns only that cell's verdict.
+// region, unless SameRegion is set, and otherwise ranks cells as Decide does. With Only, it returns
+// only that cell's verdict.
 func DecideStandby(s State, r StandbyRequest) Decision {
 	primary := s.cell(r.Primary)
 	var verdicts []Verdict
@@ -64,8 +67,8 @@ func evaluateStandby(s State, r StandbyRequest, primary, c Cell) Verdict {
 	}
 	if v.OK = len(v.Reasons) == 0; v.OK {
 		v.Score = score(added, c)
-		if c.Region != primary.Region {
-			v.Score += otherRegionBonus
+		if (c.Region == primary.Region) == r.SameRegion {
+			v.Score += regionBonus
 		}
 	}
 	return v

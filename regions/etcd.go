@@ -1,6 +1,7 @@
 package regions
 
 import (
+	"cmp"
 	"context"
 	"log/slog"
 	"net/url"
@@ -27,6 +28,7 @@ type EtcdConfig struct {
 	Dir        string
 	ClientAddr string // host:port
 	PeerAddr   string // host:port; required even though there are no peers
+	HTTPAddr   string // host:port on the loopback address, which nothing uses; empty selects any port
 	// TLSDir holds ca.pem, cert.pem and key.pem. If it is set, clients must present a certificate
 	// from that CA. If it is empty, TLS is disabled, for tests.
 	TLSDir string
@@ -185,7 +187,7 @@ func embedConfig(cfg EtcdConfig, fatal func(error)) (*embed.Config, error) {
 	}
 	client, peer := url.URL{Scheme: scheme, Host: cfg.ClientAddr}, url.URL{Scheme: scheme, Host: cfg.PeerAddr}
 	conf.ListenClientUrls, conf.AdvertiseClientUrls = []url.URL{client}, []url.URL{client}
-	serveOnlyGRPC(conf, scheme)
+	serveOnlyGRPC(conf, url.URL{Scheme: scheme, Host: cmp.Or(cfg.HTTPAddr, "127.0.0.1:0")})
 	conf.ListenPeerUrls, conf.AdvertisePeerUrls = []url.URL{peer}, []url.URL{peer}
 	conf.InitialCluster = conf.InitialClusterFromName(conf.Name)
 	conf.QuotaBackendBytes = etcdQuota
@@ -201,8 +203,8 @@ func embedConfig(cfg EtcdConfig, fatal func(error)) (*embed.Config, error) {
 // serveOnlyGRPC makes the client address serve gRPC only. If it also served HTTP, every call would
 // go through net/http, which costs more than the call itself. etcd separates them only if HTTP has
 // its own address, so HTTP gets an unadvertised loopback port with the same TLS settings.
-func serveOnlyGRPC(conf *embed.Config, scheme string) {
-	conf.ListenClientHttpUrls = []url.URL{{Scheme: scheme, Host: "127.0.0.1:0"}}
+func serveOnlyGRPC(conf *embed.Config, forHTTP url.URL) {
+	conf.ListenClientHttpUrls = []url.URL{forHTTP}
 	conf.EnableGRPCGateway = false
 	// Clients ping every 10 s, even when idle.
 	conf.GRPCAdditionalServerOptions = []grpc.ServerOption{

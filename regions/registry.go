@@ -29,6 +29,9 @@ type Config struct {
 	// WithoutRoutes skips loading routes, for processes that only register themselves or need only
 	// the other entries, such as the control plane.
 	WithoutRoutes bool
+	// PerMachine means that the region's other machines register in an etcd of their own. Their gateways
+	// and edges then come from the control plane, like those of other regions.
+	PerMachine bool
 	// ReadyWait limits how long Run waits for etcd before it reports ready with the disk cache, if
 	// any. Default 2 s.
 	ReadyWait time.Duration
@@ -120,9 +123,11 @@ func Open(cfg Config) (*Registry, error) {
 	}
 	runCtx, cancel := context.WithCancel(context.Background())
 	opened := make(chan struct{})
+	table := NewTable(cfg.Region)
+	table.partial = cfg.PerMachine
 	return &Registry{
 		runCtx: runCtx, cancel: cancel,
-		Table: NewTable(cfg.Region), cfg: cfg, log: cfg.Log.With("region", cfg.Region),
+		Table: table, cfg: cfg, log: cfg.Log.With("region", cfg.Region),
 		opened: opened, open: sync.OnceFunc(func() { close(opened) }),
 		loads: map[string]*Registration{},
 	}, nil

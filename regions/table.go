@@ -15,10 +15,11 @@ import (
 // wait for writers of other shards, and Route does not allocate. Callers must not modify the
 // returned slices.
 type Table struct {
-	region topology.RegionID
-	routes *routes
-	limits limitsTable
-	view   atomic.Pointer[view]
+	region  topology.RegionID
+	partial bool // see Config.PerMachine
+	routes  *routes
+	limits  limitsTable
+	view    atomic.Pointer[view]
 
 	mu      sync.Mutex // guards the fields below
 	records map[string]record

@@ -48,7 +48,7 @@ func (t *Table) rebuild() {
 		v.gateways[g.Cell] = append(v.gateways[g.Cell], g)
 	}
 	for _, c := range v.all.Cells {
-		if c.Region != t.region && len(v.gateways[c.ID]) == 0 {
+		if (c.Region != t.region || t.partial) && len(v.gateways[c.ID]) == 0 {
 			v.gateways[c.ID] = c.Gateways
 		}
 	}
@@ -58,7 +58,8 @@ func (t *Table) rebuild() {
 	v.edges = append(v.edges, v.all.Live...)
 	for _, e := range v.all.Edges {
 		// For the local region, registrations are more current than the published list.
-		if e.Region != t.region || len(v.all.Live) == 0 {
+		elsewhere := t.partial && !slices.ContainsFunc(v.all.Live, func(live Edge) bool { return live.ID == e.ID })
+		if e.Region != t.region || len(v.all.Live) == 0 || elsewhere {
 			v.edges = append(v.edges, e)
 		}
 	}

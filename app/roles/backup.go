@@ -102,8 +102,8 @@ func (c Cell) openBackups(bucket s3.Config) (*backup.Location, error) {
 	return l, nil
 }
 
-// checkBackup verifies the destination. It writes and deletes one small object in S3.
-func (c Cell) checkBackup(ctx context.Context) error {
+// CheckBackup verifies the destination. It writes and deletes one small object in S3.
+func (c Cell) CheckBackup(ctx context.Context) error {
 	if c.Backup.To == "" {
 		return nil
 	}

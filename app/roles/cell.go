@@ -301,7 +301,7 @@ func (w *cell) add(p lifecycle.Part) { w.parts = append(w.parts, p) }
 func (w *cell) wireRegistry() (err error) {
 	w.registry, err = regions.Open(regions.Config{
 		Region: w.Region, Endpoints: w.Etcd, TLS: w.identity.Client(pki.RoleEtcd), Dir: w.Dir, WithoutRoutes: true, Log: w.log,
-		AcceptCluster: w.AcceptCluster,
+		AcceptCluster: w.AcceptCluster, PerMachine: w.EtcdPerMachine,
 	})
 	if err != nil {
 		return err

@@ -74,7 +74,7 @@ func (c Cell) CheckServices(ctx context.Context) error {
 		return err
 	}
 	_, err = c.Secrets.load()
-	return errors.Join(err, c.checkFiles(ctx), c.checkBackup(ctx), c.checkNotifications())
+	return errors.Join(err, c.checkFiles(ctx), c.CheckBackup(ctx), c.checkNotifications())
 }
 
 // checkNotifications reads and parses the credentials. It contacts no provider.

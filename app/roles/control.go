@@ -33,6 +33,8 @@ type Control struct {
 	Snapshots          Snapshots     `yaml:"snapshots" doc:"scheduled snapshots of the control plane's state"`
 	OneProcess         bool          `yaml:"-"` // all nodes run in this process
 	PlainHTTP          bool          `yaml:"-"` // accept plain HTTP from local browsers
+
+	Machine *controlplane.MachineConfig `yaml:"-"` // set by parley serve
 }
 
 // Snapshots configures the scheduled snapshots of a control plane node.
@@ -92,7 +94,7 @@ func (c Control) nodeConfig() controlplane.Config {
 	cfg := controlplane.Config{
 		ID: c.ID, Site: c.Site, RaftAddr: c.RaftAddr, APIAddr: c.APIAddr, Dir: c.Dir, Election: c.Election, OneProcess: c.OneProcess,
 		PlainHTTP: c.PlainHTTP, ManualJoin: c.ManualJoin, Snapshots: controlplane.SnapshotSchedule(c.Snapshots),
-		FailoverAfter: c.FailoverAfter, ManualFailover: c.ManualFailover,
+		FailoverAfter: c.FailoverAfter, ManualFailover: c.ManualFailover, Machine: c.Machine,
 	}
 	for _, p := range c.Peers {
 		cfg.Peers = append(cfg.Peers, controlplane.Peer(p))

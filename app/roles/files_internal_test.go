@@ -66,5 +66,5 @@ func TestFilesAndBackups_UseRoleCredentials(t *testing.T) {
 		Backup: Backup{To: "s3://backups/parley", S3: BackupS3{Endpoint: bucket.URL, RoleCredentials: true}},
 	}
 	testutil.Must(t, c.checkFiles(t.Context()))
-	testutil.Must(t, c.checkBackup(t.Context()))
+	testutil.Must(t, c.CheckBackup(t.Context()))
 }

@@ -38,7 +38,7 @@ func TestOutboundProxy_CarriesS3AndSTS(t *testing.T) {
 	}.withOutboundProxy(nil)
 	testutil.Must(t, err)
 	testutil.Must(t, c.checkFiles(t.Context()))
-	testutil.Must(t, c.checkBackup(t.Context()))
+	testutil.Must(t, c.CheckBackup(t.Context()))
 
 	c.Files.S3.Endpoint = "https://refused.test"
 	if err := c.checkFiles(t.Context()); err == nil || !strings.Contains(problem.Show(err), "outbound proxy: it responded with status 403") {

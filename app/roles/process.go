@@ -33,6 +33,8 @@ type Process struct {
 	Net network.Network `yaml:"-"`
 	// Monitor, if set, also receives the role's metrics and readiness check.
 	Monitor *Monitor `yaml:"-"`
+	// EtcdPerMachine sets regions.Config.PerMachine.
+	EtcdPerMachine bool `yaml:"-"`
 }
 
 const (

@@ -120,10 +120,14 @@ func (d *Driver) view(s *state.State, id string, now time.Time) View {
 	w, r := s.Workspaces[id], s.Replication[id]
 	primary, standby := d.health[w.Cell], d.health[r.Standby.Cell]
 	link, linked := primary.Partner(r.Standby.Cell)
+	replaceAfter := d.cfg.ReplaceAfter
+	if r.Policy.Default {
+		replaceAfter = min(replaceAfter, defaultPolicyReplaceAfter)
+	}
 	v := View{
 		Replication: r, ID: id, State: w.State, CanAttach: s.CanAttach(w), InCutover: s.InCutover(id),
-		PrimaryUp: primary.Up(), Connected: primary.Up() && standby.Up() && linked && link.FailingUS == 0,
-		StandbyLost: standby.failedFor(d.cfg.ReplaceAfter, now),
+		PrimaryUp: primary.Up(), Connected: primary.Up() && standby.Up() && linked && link.FailingUS == 0 && !s.Machines[r.Standby.Cell].Stopping,
+		StandbyLost: standby.failedFor(replaceAfter, now),
 	}
 	v.Assignment, _ = s.Assignment(id)
 	if v.Version != 0 && v.Assignment.Version == 0 { // there is no record to build an order from

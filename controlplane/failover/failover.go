@@ -40,6 +40,9 @@ const (
 	DefaultReplaceAfter = 5 * time.Minute
 )
 
+// defaultPolicyReplaceAfter limits Config.ReplaceAfter for default standbys. It covers a restart.
+const defaultPolicyReplaceAfter = time.Minute
+
 // Config configures a Driver.
 type Config struct {
 	// After is how long a primary cell must fail before its workspaces fail over.

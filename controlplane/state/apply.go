@@ -38,6 +38,7 @@ func appliers() map[Type]applier {
 	maps.Copy(all, restoreAppliers())
 	maps.Copy(all, storeAppliers())
 	maps.Copy(all, standbyAppliers())
+	maps.Copy(all, machineAppliers())
 	maps.Copy(all, workspaceRestoreAppliers())
 	return all
 }
@@ -189,6 +190,9 @@ func deleteCell(s *State, _ uint64, _ int64, b DeleteBody) (string, error) {
 	}
 	if c.Protected {
 		return "", problem.New(problem.Conflict, "cell %s is protected from deletion; first run: parley cell update %s --protected=false", b.ID, b.ID)
+	}
+	if s.Machines[b.ID].HasCell() {
+		return "", problem.New(problem.Conflict, "cell %s belongs to a machine; to remove both, run: parley node remove %[1]s", b.ID)
 	}
 	if err := s.cellInUse(b.ID); err != nil {
 		return "", err

@@ -32,6 +32,7 @@ func (s *State) PrepareRestore(now *State, caller string, at int64) (known bool,
 		findings = slices.Concat(s.keepRevocations(now, carried.Revoked, caller), s.keepDeletions(now), s.keepWorkspaces(now), s.keepRemovals(now, at))
 		s.keepTimelines(now, at)
 	}
+	s.keepMachines(now, at)
 	if !known {
 		findings = append(findings, s.unknownRevocations()...)
 	}
@@ -97,7 +98,7 @@ func (s *State) keepRevocations(now *State, revoked []string, caller string) (fi
 		_, sameSecret := s.Tokens[s.hashes[t.Hash]]
 		switch {
 		case inSnapshot || sameSecret:
-		case t.ID == caller:
+		case t.ID == caller || slices.ContainsFunc(now.SortedMachines(), func(m Machine) bool { return m.TokenID == t.ID }):
 			s.Tokens[t.ID] = t
 		default:
 			findings = append(findings, Finding{"operator token " + t.Name, "created after the snapshot; it stops working", "create it again: parley token create"})

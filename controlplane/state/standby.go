@@ -27,6 +27,9 @@ type StandbyPolicy struct {
 	// AllowQuorumLoss permits a standby although the loss of the primary's region would also cost
 	// the control plane its quorum.
 	AllowQuorumLoss bool `json:"allow_quorum_loss,omitempty"`
+	// Default marks the StandbyAuto policy that a cluster of machines gives a workspace by itself. It
+	// protects against the loss of a machine, so it prefers the primary's region.
+	Default bool `json:"default,omitempty"`
 }
 
 // Standby is the second copy of a workspace. Cell is empty if there is none.

@@ -68,6 +68,7 @@ type (
 		Standby  uint64 `json:"standby,omitempty"`  // StandbyDegraded and StandbyAhead check this ID instead of Version
 		Cell     string `json:"cell,omitempty"`     // for AttachStandby and CellTold
 		Diverged bool   `json:"diverged,omitempty"` // for StandbyDegraded
+		Planned  bool   `json:"planned,omitempty"`  // for StandbyDegraded: its machine is stopping, which is no failure
 		Empty    bool   `json:"empty,omitempty"`    // for CellTold: the cell has no copy
 	}
 )
@@ -119,7 +120,7 @@ func (s *State) changeStandby(index uint64, at int64, c StandbyChange) error {
 		}
 		s.attach(&r, w, cell, index, at)
 	}
-	r.Policy, w.Version = c.Policy, index
+	r.Policy, w.NoStandby, w.Version = c.Policy, c.Policy.Mode == StandbyNone, index
 	s.Workspaces[w.ID] = w
 	s.putReplication(w.ID, r, at)
 	return nil
@@ -278,7 +279,9 @@ func degradedStep(_ *State, c stepContext) bool {
 	if b.Ready() && c.at-b.Since >= stablePeriod.Microseconds() {
 		b.Flaps = 0
 	}
-	b.Flaps, b.Diverged = b.Flaps+1, c.Diverged
+	if b.Diverged = c.Diverged; !c.Planned {
+		b.Flaps++
+	}
 	c.r.setStatus(cellapi.StandbyDegraded, c.why, c.index, c.at)
 	return true
 }

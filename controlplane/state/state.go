@@ -20,6 +20,8 @@ type Region struct {
 	Etcd    []string `json:"etcd"` // host:port of the members
 	Version uint64   `json:"version"`
 	Created int64    `json:"created"` // µs
+
+	OnMachines bool `json:"on_machines,omitempty"` // Etcd lists separate clusters; see Registry
 }
 
 // Capacity is the load that a cell is provisioned for. Zero means no limit.
@@ -82,6 +84,8 @@ type Workspace struct {
 
 	Protected bool `json:"protected,omitempty"` // deletion protection
 	Renamed   bool `json:"renamed,omitempty"`   // the cell has not applied the new name yet
+	// NoStandby records that an operator chose the policy none. Older builds drop it.
+	NoStandby bool `json:"no_standby,omitempty"`
 
 	Limits Limits `json:"limits,omitzero"`
 }
@@ -172,6 +176,11 @@ type State struct {
 
 	Restores map[uint64]WorkspaceRestore `json:"restores,omitempty"` // restores from backups, by number
 
+	Machines        map[string]Machine     `json:"machines,omitempty"`         // by name
+	RemovedMachines []string               `json:"removed_machines,omitempty"` // names and control node IDs; replaced, never modified in place
+	JoinTokens      map[string]JoinToken   `json:"join_tokens,omitempty"`
+	Shared          map[string]SharedValue `json:"shared,omitempty"`
+
 	// Secondary indexes, built by buildIndexes and maintained by the appliers.
 	slugs          map[string]string   // slug → workspace id
 	hashes         map[string]string   // hash → token id
@@ -189,6 +198,7 @@ func New() *State {
 		Regions: map[string]Region{}, Cells: map[string]Cell{}, Workspaces: map[string]Workspace{}, Deleted: map[string]Deleted{},
 		Tokens: map[string]OperatorToken{}, Keys: map[string]SigningKey{}, Moves: map[uint64]migration.Move{},
 		Replication: map[string]Replication{}, Restores: map[uint64]WorkspaceRestore{},
+		Machines: map[string]Machine{}, JoinTokens: map[string]JoinToken{}, Shared: map[string]SharedValue{},
 	}
 	s.buildIndexes()
 	return s
@@ -275,6 +285,7 @@ func (s *State) Clone() *State {
 		placed: maps.Clone(s.placed), groups: maps.Clone(s.groups), Moves: maps.Clone(s.Moves), latestMove: maps.Clone(s.latestMove), Policy: s.Policy,
 		Restore: s.Restore, Cluster: s.Cluster, Retired: s.Retired,
 		Replication: maps.Clone(s.Replication), Restores: maps.Clone(s.Restores), activeMoves: maps.Clone(s.activeMoves),
+		Machines: maps.Clone(s.Machines), RemovedMachines: s.RemovedMachines, JoinTokens: maps.Clone(s.JoinTokens), Shared: maps.Clone(s.Shared),
 	}
 }
 

@@ -74,6 +74,9 @@ func updateRegion(s *State, index uint64, _ int64, b UpdateRegionBody) (string, 
 		return "", err
 	}
 	if b.Etcd != nil {
+		if err := r.CheckOwnEtcd(); err != nil {
+			return "", err
+		}
 		if err := validEtcd("etcd_endpoints", b.Etcd); err != nil {
 			return "", err
 		}

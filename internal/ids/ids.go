@@ -21,6 +21,7 @@ const (
 	SignIn     Kind = 'S'
 	File       Kind = 'F'
 	Invitation Kind = 'I'
+	JoinToken  Kind = 'J'
 )
 
 // Len is the length of an id: the letter and 26 characters.

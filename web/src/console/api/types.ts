@@ -227,6 +227,12 @@ export type SignOutResponse = Record<string, never>
 export interface ControlService {
   GetStatus: [GetStatusRequest, GetStatusResponse]
   GetHealth: [GetHealthRequest, GetHealthResponse]
+  ListNodes: [ListNodesRequest, ListNodesResponse]
+  GetNode: [GetNodeRequest, GetNodeResponse]
+  RemoveNode: [RemoveNodeRequest, RemoveNodeResponse]
+  CreateJoinToken: [CreateJoinTokenRequest, CreateJoinTokenResponse]
+  ListJoinTokens: [ListJoinTokensRequest, ListJoinTokensResponse]
+  RevokeJoinToken: [RevokeJoinTokenRequest, RevokeJoinTokenResponse]
   ListRegions: [ListRegionsRequest, ListRegionsResponse]
   GetRegion: [GetRegionRequest, GetRegionResponse]
   CreateRegion: [CreateRegionRequest, CreateRegionResponse]
@@ -372,6 +378,7 @@ export interface Workspace {
   weight?: number
   maxPostsPerS?: number
   maxRequestsPerS?: number
+  standbyDefault?: boolean
 }
 
 export interface PlacementPolicy {
@@ -436,6 +443,7 @@ export interface Peer {
   behind?: Digits
   configDifference?: string
   site?: string
+  machine?: string
 }
 
 export interface AuditEntry {
@@ -1154,6 +1162,8 @@ export interface GetHealthResponse {
   problems?: string[]
   protection?: Protection
   warnings?: string[]
+  faultTolerance?: FaultTolerance
+  nodes?: Node[]
 }
 
 export interface CellHealth {
@@ -1233,6 +1243,98 @@ export interface ExportLostChangesResponse {
   channels?: Digits
   messages?: Digits
   otherChanges?: Digits
+}
+
+export interface Node {
+  name?: string
+  region?: string
+  address?: string
+  hostname?: string
+  witness?: boolean
+  controlId?: string
+  voter?: boolean
+  leader?: boolean
+  health?: string
+  drained?: boolean
+  build?: string
+  workspaces?: number
+  standbys?: number
+  settingsError?: string
+  version?: Digits
+  createdUs?: Digits
+}
+
+export interface FaultTolerance {
+  summary?: string
+  machines?: FailureDomain[]
+  regions?: FailureDomain[]
+}
+
+export interface FailureDomain {
+  name?: string
+  canBeLost?: boolean
+  reasons?: string[]
+}
+
+export type ListNodesRequest = Record<string, never>
+
+export interface ListNodesResponse {
+  nodes?: Node[]
+  faultTolerance?: FaultTolerance
+}
+
+export interface GetNodeRequest {
+  node?: string
+}
+
+export interface GetNodeResponse {
+  node?: Node
+}
+
+export interface RemoveNodeRequest {
+  mutation?: Mutation
+  node?: string
+  discardCopies?: boolean
+}
+
+export interface RemoveNodeResponse {
+  done?: Done
+  node?: Node
+  voters?: string[]
+  warnings?: string[]
+}
+
+export interface JoinToken {
+  id?: string
+  createdUs?: Digits
+  expiresUs?: Digits
+  usedBy?: string
+}
+
+export interface CreateJoinTokenRequest {
+  mutation?: Mutation
+  ttlSeconds?: Digits
+}
+
+export interface CreateJoinTokenResponse {
+  done?: Done
+  joinToken?: JoinToken
+  token?: string
+}
+
+export type ListJoinTokensRequest = Record<string, never>
+
+export interface ListJoinTokensResponse {
+  joinTokens?: JoinToken[]
+}
+
+export interface RevokeJoinTokenRequest {
+  mutation?: Mutation
+  id?: string
+}
+
+export interface RevokeJoinTokenResponse {
+  done?: Done
 }
 
 export interface RestoreReport {

@@ -602,7 +602,7 @@ type Workspace struct {
 	// Like connections, reported only for the top workspaces of each cell.
 	DeliveriesPerS float64 `protobuf:"fixed64,16,opt,name=deliveries_per_s,json=deliveriesPerS,proto3" json:"deliveries_per_s,omitempty"`
 	BytesStored    int64   `protobuf:"varint,17,opt,name=bytes_stored,json=bytesStored,proto3" json:"bytes_stored,omitempty"`
-	// none, auto, or the cell that should hold the standby. Empty in a request means none.
+	// none, auto, or the cell that should hold the standby. Empty in a request means the default.
 	StandbyPolicy string `protobuf:"bytes,18,opt,name=standby_policy,json=standbyPolicy,proto3" json:"standby_policy,omitempty"`
 	// Permits a standby in another region even if losing the primary's region would lose the control
 	// plane's quorum.
@@ -623,8 +623,11 @@ type Workspace struct {
 	// 1,000,000; 0 = no limit.
 	MaxPostsPerS    float64 `protobuf:"fixed64,26,opt,name=max_posts_per_s,json=maxPostsPerS,proto3" json:"max_posts_per_s,omitempty"`
 	MaxRequestsPerS float64 `protobuf:"fixed64,27,opt,name=max_requests_per_s,json=maxRequestsPerS,proto3" json:"max_requests_per_s,omitempty"`
-	unknownFields   protoimpl.UnknownFields
-	sizeCache       protoimpl.SizeCache
+	// Set if no operator has chosen the standby policy. It is then auto on a `parley serve` cluster
+	// with several cells, where it prefers the primary's region, and otherwise none.
+	StandbyDefault bool `protobuf:"varint,28,opt,name=standby_default,json=standbyDefault,proto3" json:"standby_default,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
 }
 
 func (x *Workspace) Reset() {
@@ -844,6 +847,13 @@ func (x *Workspace) GetMaxRequestsPerS() float64 {
 		return x.MaxRequestsPerS
 	}
 	return 0
+}
+
+func (x *Workspace) GetStandbyDefault() bool {
+	if x != nil {
+		return x.StandbyDefault
+	}
+	return false
 }
 
 type PlacementPolicy struct {
@@ -1384,7 +1394,9 @@ type Peer struct {
 	// How the peers list that the node started with differs from the members; empty if it matches.
 	ConfigDifference string `protobuf:"bytes,10,opt,name=config_difference,json=configDifference,proto3" json:"config_difference,omitempty"`
 	// The site from the node's config; empty if it has none.
-	Site          string `protobuf:"bytes,11,opt,name=site,proto3" json:"site,omitempty"`
+	Site string `protobuf:"bytes,11,opt,name=site,proto3" json:"site,omitempty"`
+	// Set if the node belongs to a machine of a `parley serve` cluster, which chooses its own voters.
+	Machine       string `protobuf:"bytes,12,opt,name=machine,proto3" json:"machine,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1492,6 +1504,13 @@ func (x *Peer) GetConfigDifference() string {
 func (x *Peer) GetSite() string {
 	if x != nil {
 		return x.Site
+	}
+	return ""
+}
+
+func (x *Peer) GetMachine() string {
+	if x != nil {
+		return x.Machine
 	}
 	return ""
 }
@@ -7802,7 +7821,7 @@ var File_parley_control_v1_control_proto protoreflect.FileDescriptor
 
 const file_parley_control_v1_control_proto_rawDesc = "" +
 	"\n" +
-	"\x1fparley/control/v1/control.proto\x12\x11parley.control.v1\x1a\x1eparley/control/v1/backup.proto\x1a\x1eparley/control/v1/common.proto\x1a\x1dparley/control/v1/drill.proto\x1a\x1cparley/control/v1/etcd.proto\x1a\x1eparley/control/v1/health.proto\x1a\x1cparley/control/v1/lost.proto\x1a\x1fparley/control/v1/restore.proto\x1a\x1fparley/control/v1/standby.proto\x1a\x1dparley/control/v1/usage.proto\"0\n" +
+	"\x1fparley/control/v1/control.proto\x12\x11parley.control.v1\x1a\x1eparley/control/v1/backup.proto\x1a\x1eparley/control/v1/common.proto\x1a\x1dparley/control/v1/drill.proto\x1a\x1cparley/control/v1/etcd.proto\x1a\x1eparley/control/v1/health.proto\x1a\x1cparley/control/v1/lost.proto\x1a\x1cparley/control/v1/node.proto\x1a\x1fparley/control/v1/restore.proto\x1a\x1fparley/control/v1/standby.proto\x1a\x1dparley/control/v1/usage.proto\"0\n" +
 	"\x04Page\x12\x12\n" +
 	"\x04size\x18\x01 \x01(\x05R\x04size\x12\x14\n" +
 	"\x05token\x18\x02 \x01(\tR\x05token\"x\n" +
@@ -7859,7 +7878,7 @@ const file_parley_control_v1_control_proto_rawDesc = "" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\x1b\n" +
 	"\aRegions\x12\x10\n" +
-	"\x03ids\x18\x01 \x03(\tR\x03ids\"\x81\a\n" +
+	"\x03ids\x18\x01 \x03(\tR\x03ids\"\xaa\a\n" +
 	"\tWorkspace\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x12\n" +
 	"\x04slug\x18\x02 \x01(\tR\x04slug\x12\x12\n" +
@@ -7892,7 +7911,8 @@ const file_parley_control_v1_control_proto_rawDesc = "" +
 	"\x0funplaced_reason\x18\x18 \x01(\tR\x0eunplacedReason\x12\x16\n" +
 	"\x06weight\x18\x19 \x01(\x05R\x06weight\x12%\n" +
 	"\x0fmax_posts_per_s\x18\x1a \x01(\x01R\fmaxPostsPerS\x12+\n" +
-	"\x12max_requests_per_s\x18\x1b \x01(\x01R\x0fmaxRequestsPerS\"\xf1\x01\n" +
+	"\x12max_requests_per_s\x18\x1b \x01(\x01R\x0fmaxRequestsPerS\x12'\n" +
+	"\x0fstandby_default\x18\x1c \x01(\bR\x0estandbyDefault\"\xf1\x01\n" +
 	"\x0fPlacementPolicy\x12\x1c\n" +
 	"\tautomatic\x18\x01 \x01(\bR\tautomatic\x12$\n" +
 	"\x0emoves_per_hour\x18\x02 \x01(\x05R\fmovesPerHour\x12\x1f\n" +
@@ -7932,7 +7952,7 @@ const file_parley_control_v1_control_proto_rawDesc = "" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x127\n" +
 	"\bmutation\x18\x02 \x01(\v2\x1b.parley.control.v1.MutationR\bmutation\"E\n" +
 	"\x16DropSigningKeyResponse\x12+\n" +
-	"\x04done\x18\x01 \x01(\v2\x17.parley.control.v1.DoneR\x04done\"\xa8\x02\n" +
+	"\x04done\x18\x01 \x01(\v2\x17.parley.control.v1.DoneR\x04done\"\xc2\x02\n" +
 	"\x04Peer\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x18\n" +
 	"\aaddress\x18\x02 \x01(\tR\aaddress\x12\x17\n" +
@@ -7945,7 +7965,8 @@ const file_parley_control_v1_control_proto_rawDesc = "" +
 	"\x06behind\x18\t \x01(\x04R\x06behind\x12+\n" +
 	"\x11config_difference\x18\n" +
 	" \x01(\tR\x10configDifference\x12\x12\n" +
-	"\x04site\x18\v \x01(\tR\x04site\"\xc8\x01\n" +
+	"\x04site\x18\v \x01(\tR\x04site\x12\x18\n" +
+	"\amachine\x18\f \x01(\tR\amachine\"\xc8\x01\n" +
 	"\n" +
 	"AuditEntry\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x13\n" +
@@ -8401,10 +8422,17 @@ const file_parley_control_v1_control_proto_rawDesc = "" +
 	"\x05index\x18\x01 \x01(\x04R\x05index\x12\x12\n" +
 	"\x04kind\x18\x02 \x01(\tR\x04kind\x12\x0e\n" +
 	"\x02id\x18\x03 \x01(\tR\x02id\x12\x16\n" +
-	"\x06action\x18\x04 \x01(\tR\x06action2\xf73\n" +
+	"\x06action\x18\x04 \x01(\tR\x06action2\xb78\n" +
 	"\x0eControlService\x12V\n" +
 	"\tGetStatus\x12#.parley.control.v1.GetStatusRequest\x1a$.parley.control.v1.GetStatusResponse\x12V\n" +
-	"\tGetHealth\x12#.parley.control.v1.GetHealthRequest\x1a$.parley.control.v1.GetHealthResponse\x12\\\n" +
+	"\tGetHealth\x12#.parley.control.v1.GetHealthRequest\x1a$.parley.control.v1.GetHealthResponse\x12V\n" +
+	"\tListNodes\x12#.parley.control.v1.ListNodesRequest\x1a$.parley.control.v1.ListNodesResponse\x12P\n" +
+	"\aGetNode\x12!.parley.control.v1.GetNodeRequest\x1a\".parley.control.v1.GetNodeResponse\x12Y\n" +
+	"\n" +
+	"RemoveNode\x12$.parley.control.v1.RemoveNodeRequest\x1a%.parley.control.v1.RemoveNodeResponse\x12h\n" +
+	"\x0fCreateJoinToken\x12).parley.control.v1.CreateJoinTokenRequest\x1a*.parley.control.v1.CreateJoinTokenResponse\x12e\n" +
+	"\x0eListJoinTokens\x12(.parley.control.v1.ListJoinTokensRequest\x1a).parley.control.v1.ListJoinTokensResponse\x12h\n" +
+	"\x0fRevokeJoinToken\x12).parley.control.v1.RevokeJoinTokenRequest\x1a*.parley.control.v1.RevokeJoinTokenResponse\x12\\\n" +
 	"\vListRegions\x12%.parley.control.v1.ListRegionsRequest\x1a&.parley.control.v1.ListRegionsResponse\x12V\n" +
 	"\tGetRegion\x12#.parley.control.v1.GetRegionRequest\x1a$.parley.control.v1.GetRegionResponse\x12_\n" +
 	"\fCreateRegion\x12&.parley.control.v1.CreateRegionRequest\x1a'.parley.control.v1.CreateRegionResponse\x12_\n" +
@@ -8626,41 +8654,53 @@ var file_parley_control_v1_control_proto_goTypes = []any{
 	(*Done)(nil),                        // 130: parley.control.v1.Done
 	(*RestoreReport)(nil),               // 131: parley.control.v1.RestoreReport
 	(*GetHealthRequest)(nil),            // 132: parley.control.v1.GetHealthRequest
-	(*ListEtcdMembersRequest)(nil),      // 133: parley.control.v1.ListEtcdMembersRequest
-	(*AddEtcdMemberRequest)(nil),        // 134: parley.control.v1.AddEtcdMemberRequest
-	(*PromoteEtcdMemberRequest)(nil),    // 135: parley.control.v1.PromoteEtcdMemberRequest
-	(*RemoveEtcdMemberRequest)(nil),     // 136: parley.control.v1.RemoveEtcdMemberRequest
-	(*ClaimEtcdRequest)(nil),            // 137: parley.control.v1.ClaimEtcdRequest
-	(*RemoveLostCellRequest)(nil),       // 138: parley.control.v1.RemoveLostCellRequest
-	(*GetCellContentsRequest)(nil),      // 139: parley.control.v1.GetCellContentsRequest
-	(*GetCellUsageRequest)(nil),         // 140: parley.control.v1.GetCellUsageRequest
-	(*FailoverRequest)(nil),             // 141: parley.control.v1.FailoverRequest
-	(*ReplaceStandbyRequest)(nil),       // 142: parley.control.v1.ReplaceStandbyRequest
-	(*DiscardCopyRequest)(nil),          // 143: parley.control.v1.DiscardCopyRequest
-	(*ExportLostChangesRequest)(nil),    // 144: parley.control.v1.ExportLostChangesRequest
-	(*BeginBackupRequest)(nil),          // 145: parley.control.v1.BeginBackupRequest
-	(*ReadBackupRequest)(nil),           // 146: parley.control.v1.ReadBackupRequest
-	(*GetBackupStatusRequest)(nil),      // 147: parley.control.v1.GetBackupStatusRequest
-	(*ReconcileRequest)(nil),            // 148: parley.control.v1.ReconcileRequest
-	(*RecordDrillEventRequest)(nil),     // 149: parley.control.v1.RecordDrillEventRequest
-	(*GetHealthResponse)(nil),           // 150: parley.control.v1.GetHealthResponse
-	(*ListEtcdMembersResponse)(nil),     // 151: parley.control.v1.ListEtcdMembersResponse
-	(*AddEtcdMemberResponse)(nil),       // 152: parley.control.v1.AddEtcdMemberResponse
-	(*PromoteEtcdMemberResponse)(nil),   // 153: parley.control.v1.PromoteEtcdMemberResponse
-	(*RemoveEtcdMemberResponse)(nil),    // 154: parley.control.v1.RemoveEtcdMemberResponse
-	(*ClaimEtcdResponse)(nil),           // 155: parley.control.v1.ClaimEtcdResponse
-	(*RemoveLostCellResponse)(nil),      // 156: parley.control.v1.RemoveLostCellResponse
-	(*GetCellContentsResponse)(nil),     // 157: parley.control.v1.GetCellContentsResponse
-	(*GetCellUsageResponse)(nil),        // 158: parley.control.v1.GetCellUsageResponse
-	(*FailoverResponse)(nil),            // 159: parley.control.v1.FailoverResponse
-	(*ReplaceStandbyResponse)(nil),      // 160: parley.control.v1.ReplaceStandbyResponse
-	(*DiscardCopyResponse)(nil),         // 161: parley.control.v1.DiscardCopyResponse
-	(*ExportLostChangesResponse)(nil),   // 162: parley.control.v1.ExportLostChangesResponse
-	(*BeginBackupResponse)(nil),         // 163: parley.control.v1.BeginBackupResponse
-	(*ReadBackupResponse)(nil),          // 164: parley.control.v1.ReadBackupResponse
-	(*GetBackupStatusResponse)(nil),     // 165: parley.control.v1.GetBackupStatusResponse
-	(*ReconcileResponse)(nil),           // 166: parley.control.v1.ReconcileResponse
-	(*RecordDrillEventResponse)(nil),    // 167: parley.control.v1.RecordDrillEventResponse
+	(*ListNodesRequest)(nil),            // 133: parley.control.v1.ListNodesRequest
+	(*GetNodeRequest)(nil),              // 134: parley.control.v1.GetNodeRequest
+	(*RemoveNodeRequest)(nil),           // 135: parley.control.v1.RemoveNodeRequest
+	(*CreateJoinTokenRequest)(nil),      // 136: parley.control.v1.CreateJoinTokenRequest
+	(*ListJoinTokensRequest)(nil),       // 137: parley.control.v1.ListJoinTokensRequest
+	(*RevokeJoinTokenRequest)(nil),      // 138: parley.control.v1.RevokeJoinTokenRequest
+	(*ListEtcdMembersRequest)(nil),      // 139: parley.control.v1.ListEtcdMembersRequest
+	(*AddEtcdMemberRequest)(nil),        // 140: parley.control.v1.AddEtcdMemberRequest
+	(*PromoteEtcdMemberRequest)(nil),    // 141: parley.control.v1.PromoteEtcdMemberRequest
+	(*RemoveEtcdMemberRequest)(nil),     // 142: parley.control.v1.RemoveEtcdMemberRequest
+	(*ClaimEtcdRequest)(nil),            // 143: parley.control.v1.ClaimEtcdRequest
+	(*RemoveLostCellRequest)(nil),       // 144: parley.control.v1.RemoveLostCellRequest
+	(*GetCellContentsRequest)(nil),      // 145: parley.control.v1.GetCellContentsRequest
+	(*GetCellUsageRequest)(nil),         // 146: parley.control.v1.GetCellUsageRequest
+	(*FailoverRequest)(nil),             // 147: parley.control.v1.FailoverRequest
+	(*ReplaceStandbyRequest)(nil),       // 148: parley.control.v1.ReplaceStandbyRequest
+	(*DiscardCopyRequest)(nil),          // 149: parley.control.v1.DiscardCopyRequest
+	(*ExportLostChangesRequest)(nil),    // 150: parley.control.v1.ExportLostChangesRequest
+	(*BeginBackupRequest)(nil),          // 151: parley.control.v1.BeginBackupRequest
+	(*ReadBackupRequest)(nil),           // 152: parley.control.v1.ReadBackupRequest
+	(*GetBackupStatusRequest)(nil),      // 153: parley.control.v1.GetBackupStatusRequest
+	(*ReconcileRequest)(nil),            // 154: parley.control.v1.ReconcileRequest
+	(*RecordDrillEventRequest)(nil),     // 155: parley.control.v1.RecordDrillEventRequest
+	(*GetHealthResponse)(nil),           // 156: parley.control.v1.GetHealthResponse
+	(*ListNodesResponse)(nil),           // 157: parley.control.v1.ListNodesResponse
+	(*GetNodeResponse)(nil),             // 158: parley.control.v1.GetNodeResponse
+	(*RemoveNodeResponse)(nil),          // 159: parley.control.v1.RemoveNodeResponse
+	(*CreateJoinTokenResponse)(nil),     // 160: parley.control.v1.CreateJoinTokenResponse
+	(*ListJoinTokensResponse)(nil),      // 161: parley.control.v1.ListJoinTokensResponse
+	(*RevokeJoinTokenResponse)(nil),     // 162: parley.control.v1.RevokeJoinTokenResponse
+	(*ListEtcdMembersResponse)(nil),     // 163: parley.control.v1.ListEtcdMembersResponse
+	(*AddEtcdMemberResponse)(nil),       // 164: parley.control.v1.AddEtcdMemberResponse
+	(*PromoteEtcdMemberResponse)(nil),   // 165: parley.control.v1.PromoteEtcdMemberResponse
+	(*RemoveEtcdMemberResponse)(nil),    // 166: parley.control.v1.RemoveEtcdMemberResponse
+	(*ClaimEtcdResponse)(nil),           // 167: parley.control.v1.ClaimEtcdResponse
+	(*RemoveLostCellResponse)(nil),      // 168: parley.control.v1.RemoveLostCellResponse
+	(*GetCellContentsResponse)(nil),     // 169: parley.control.v1.GetCellContentsResponse
+	(*GetCellUsageResponse)(nil),        // 170: parley.control.v1.GetCellUsageResponse
+	(*FailoverResponse)(nil),            // 171: parley.control.v1.FailoverResponse
+	(*ReplaceStandbyResponse)(nil),      // 172: parley.control.v1.ReplaceStandbyResponse
+	(*DiscardCopyResponse)(nil),         // 173: parley.control.v1.DiscardCopyResponse
+	(*ExportLostChangesResponse)(nil),   // 174: parley.control.v1.ExportLostChangesResponse
+	(*BeginBackupResponse)(nil),         // 175: parley.control.v1.BeginBackupResponse
+	(*ReadBackupResponse)(nil),          // 176: parley.control.v1.ReadBackupResponse
+	(*GetBackupStatusResponse)(nil),     // 177: parley.control.v1.GetBackupStatusResponse
+	(*ReconcileResponse)(nil),           // 178: parley.control.v1.ReconcileResponse
+	(*RecordDrillEventResponse)(nil),    // 179: parley.control.v1.RecordDrillEventResponse
 }
 var file_parley_control_v1_control_proto_depIdxs = []int32{
 	2,   // 0: parley.control.v1.Cell.capacity:type_name -> parley.control.v1.Capacity
@@ -8785,140 +8825,152 @@ var file_parley_control_v1_control_proto_depIdxs = []int32{
 	17,  // 119: parley.control.v1.ListAuditResponse.entries:type_name -> parley.control.v1.AuditEntry
 	55,  // 120: parley.control.v1.ControlService.GetStatus:input_type -> parley.control.v1.GetStatusRequest
 	132, // 121: parley.control.v1.ControlService.GetHealth:input_type -> parley.control.v1.GetHealthRequest
-	57,  // 122: parley.control.v1.ControlService.ListRegions:input_type -> parley.control.v1.ListRegionsRequest
-	59,  // 123: parley.control.v1.ControlService.GetRegion:input_type -> parley.control.v1.GetRegionRequest
-	61,  // 124: parley.control.v1.ControlService.CreateRegion:input_type -> parley.control.v1.CreateRegionRequest
-	63,  // 125: parley.control.v1.ControlService.UpdateRegion:input_type -> parley.control.v1.UpdateRegionRequest
-	65,  // 126: parley.control.v1.ControlService.DeleteRegion:input_type -> parley.control.v1.DeleteRegionRequest
-	133, // 127: parley.control.v1.ControlService.ListEtcdMembers:input_type -> parley.control.v1.ListEtcdMembersRequest
-	134, // 128: parley.control.v1.ControlService.AddEtcdMember:input_type -> parley.control.v1.AddEtcdMemberRequest
-	135, // 129: parley.control.v1.ControlService.PromoteEtcdMember:input_type -> parley.control.v1.PromoteEtcdMemberRequest
-	136, // 130: parley.control.v1.ControlService.RemoveEtcdMember:input_type -> parley.control.v1.RemoveEtcdMemberRequest
-	137, // 131: parley.control.v1.ControlService.ClaimEtcd:input_type -> parley.control.v1.ClaimEtcdRequest
-	67,  // 132: parley.control.v1.ControlService.ListCells:input_type -> parley.control.v1.ListCellsRequest
-	69,  // 133: parley.control.v1.ControlService.GetCell:input_type -> parley.control.v1.GetCellRequest
-	71,  // 134: parley.control.v1.ControlService.CreateCell:input_type -> parley.control.v1.CreateCellRequest
-	73,  // 135: parley.control.v1.ControlService.SetCellState:input_type -> parley.control.v1.SetCellStateRequest
-	75,  // 136: parley.control.v1.ControlService.UpdateCell:input_type -> parley.control.v1.UpdateCellRequest
-	77,  // 137: parley.control.v1.ControlService.DeleteCell:input_type -> parley.control.v1.DeleteCellRequest
-	138, // 138: parley.control.v1.ControlService.RemoveLostCell:input_type -> parley.control.v1.RemoveLostCellRequest
-	139, // 139: parley.control.v1.ControlService.GetCellContents:input_type -> parley.control.v1.GetCellContentsRequest
-	140, // 140: parley.control.v1.ControlService.GetCellUsage:input_type -> parley.control.v1.GetCellUsageRequest
-	79,  // 141: parley.control.v1.ControlService.ListWorkspaces:input_type -> parley.control.v1.ListWorkspacesRequest
-	81,  // 142: parley.control.v1.ControlService.GetWorkspace:input_type -> parley.control.v1.GetWorkspaceRequest
-	83,  // 143: parley.control.v1.ControlService.CreateWorkspace:input_type -> parley.control.v1.CreateWorkspaceRequest
-	85,  // 144: parley.control.v1.ControlService.UpdateWorkspace:input_type -> parley.control.v1.UpdateWorkspaceRequest
-	87,  // 145: parley.control.v1.ControlService.DeleteWorkspace:input_type -> parley.control.v1.DeleteWorkspaceRequest
-	19,  // 146: parley.control.v1.ControlService.MoveWorkspace:input_type -> parley.control.v1.MoveWorkspaceRequest
-	141, // 147: parley.control.v1.ControlService.Failover:input_type -> parley.control.v1.FailoverRequest
-	142, // 148: parley.control.v1.ControlService.ReplaceStandby:input_type -> parley.control.v1.ReplaceStandbyRequest
-	143, // 149: parley.control.v1.ControlService.DiscardCopy:input_type -> parley.control.v1.DiscardCopyRequest
-	144, // 150: parley.control.v1.ControlService.ExportLostChanges:input_type -> parley.control.v1.ExportLostChangesRequest
-	22,  // 151: parley.control.v1.ControlService.PlanRebalance:input_type -> parley.control.v1.PlanRebalanceRequest
-	89,  // 152: parley.control.v1.ControlService.GetPlacementPolicy:input_type -> parley.control.v1.GetPlacementPolicyRequest
-	91,  // 153: parley.control.v1.ControlService.SetPlacementPolicy:input_type -> parley.control.v1.SetPlacementPolicyRequest
-	93,  // 154: parley.control.v1.ControlService.ExplainPlacement:input_type -> parley.control.v1.ExplainPlacementRequest
-	95,  // 155: parley.control.v1.ControlService.IssueToken:input_type -> parley.control.v1.IssueTokenRequest
-	45,  // 156: parley.control.v1.ControlService.ListMigrations:input_type -> parley.control.v1.ListMigrationsRequest
-	47,  // 157: parley.control.v1.ControlService.GetMigration:input_type -> parley.control.v1.GetMigrationRequest
-	49,  // 158: parley.control.v1.ControlService.CancelMigration:input_type -> parley.control.v1.CancelMigrationRequest
-	51,  // 159: parley.control.v1.ControlService.TuneMigration:input_type -> parley.control.v1.TuneMigrationRequest
-	53,  // 160: parley.control.v1.ControlService.FinalizeMigration:input_type -> parley.control.v1.FinalizeMigrationRequest
-	28,  // 161: parley.control.v1.ControlService.StartConvoy:input_type -> parley.control.v1.StartConvoyRequest
-	30,  // 162: parley.control.v1.ControlService.ListConvoys:input_type -> parley.control.v1.ListConvoysRequest
-	32,  // 163: parley.control.v1.ControlService.StopConvoy:input_type -> parley.control.v1.StopConvoyRequest
-	34,  // 164: parley.control.v1.ControlService.Undrain:input_type -> parley.control.v1.UndrainRequest
-	38,  // 165: parley.control.v1.ControlService.ListSightings:input_type -> parley.control.v1.ListSightingsRequest
-	41,  // 166: parley.control.v1.ControlService.ListTrends:input_type -> parley.control.v1.ListTrendsRequest
-	43,  // 167: parley.control.v1.ControlService.CreateConsoleLink:input_type -> parley.control.v1.CreateConsoleLinkRequest
-	97,  // 168: parley.control.v1.ControlService.ListOperatorTokens:input_type -> parley.control.v1.ListOperatorTokensRequest
-	99,  // 169: parley.control.v1.ControlService.CreateOperatorToken:input_type -> parley.control.v1.CreateOperatorTokenRequest
-	101, // 170: parley.control.v1.ControlService.RevokeOperatorToken:input_type -> parley.control.v1.RevokeOperatorTokenRequest
-	12,  // 171: parley.control.v1.ControlService.ListSigningKeys:input_type -> parley.control.v1.ListSigningKeysRequest
-	14,  // 172: parley.control.v1.ControlService.DropSigningKey:input_type -> parley.control.v1.DropSigningKeyRequest
-	103, // 173: parley.control.v1.ControlService.ListPeers:input_type -> parley.control.v1.ListPeersRequest
-	105, // 174: parley.control.v1.ControlService.AddPeer:input_type -> parley.control.v1.AddPeerRequest
-	107, // 175: parley.control.v1.ControlService.RemovePeer:input_type -> parley.control.v1.RemovePeerRequest
-	109, // 176: parley.control.v1.ControlService.TransferLeader:input_type -> parley.control.v1.TransferLeaderRequest
-	145, // 177: parley.control.v1.ControlService.BeginBackup:input_type -> parley.control.v1.BeginBackupRequest
-	146, // 178: parley.control.v1.ControlService.ReadBackup:input_type -> parley.control.v1.ReadBackupRequest
-	147, // 179: parley.control.v1.ControlService.GetBackupStatus:input_type -> parley.control.v1.GetBackupStatusRequest
-	111, // 180: parley.control.v1.ControlService.SaveSnapshot:input_type -> parley.control.v1.SaveSnapshotRequest
-	113, // 181: parley.control.v1.ControlService.RestoreSnapshot:input_type -> parley.control.v1.RestoreSnapshotRequest
-	115, // 182: parley.control.v1.ControlService.CompareSnapshot:input_type -> parley.control.v1.CompareSnapshotRequest
-	148, // 183: parley.control.v1.ControlService.Reconcile:input_type -> parley.control.v1.ReconcileRequest
-	149, // 184: parley.control.v1.ControlService.RecordDrillEvent:input_type -> parley.control.v1.RecordDrillEventRequest
-	118, // 185: parley.control.v1.ControlService.ListAudit:input_type -> parley.control.v1.ListAuditRequest
-	120, // 186: parley.control.v1.ControlService.Watch:input_type -> parley.control.v1.WatchRequest
-	56,  // 187: parley.control.v1.ControlService.GetStatus:output_type -> parley.control.v1.GetStatusResponse
-	150, // 188: parley.control.v1.ControlService.GetHealth:output_type -> parley.control.v1.GetHealthResponse
-	58,  // 189: parley.control.v1.ControlService.ListRegions:output_type -> parley.control.v1.ListRegionsResponse
-	60,  // 190: parley.control.v1.ControlService.GetRegion:output_type -> parley.control.v1.GetRegionResponse
-	62,  // 191: parley.control.v1.ControlService.CreateRegion:output_type -> parley.control.v1.CreateRegionResponse
-	64,  // 192: parley.control.v1.ControlService.UpdateRegion:output_type -> parley.control.v1.UpdateRegionResponse
-	66,  // 193: parley.control.v1.ControlService.DeleteRegion:output_type -> parley.control.v1.DeleteRegionResponse
-	151, // 194: parley.control.v1.ControlService.ListEtcdMembers:output_type -> parley.control.v1.ListEtcdMembersResponse
-	152, // 195: parley.control.v1.ControlService.AddEtcdMember:output_type -> parley.control.v1.AddEtcdMemberResponse
-	153, // 196: parley.control.v1.ControlService.PromoteEtcdMember:output_type -> parley.control.v1.PromoteEtcdMemberResponse
-	154, // 197: parley.control.v1.ControlService.RemoveEtcdMember:output_type -> parley.control.v1.RemoveEtcdMemberResponse
-	155, // 198: parley.control.v1.ControlService.ClaimEtcd:output_type -> parley.control.v1.ClaimEtcdResponse
-	68,  // 199: parley.control.v1.ControlService.ListCells:output_type -> parley.control.v1.ListCellsResponse
-	70,  // 200: parley.control.v1.ControlService.GetCell:output_type -> parley.control.v1.GetCellResponse
-	72,  // 201: parley.control.v1.ControlService.CreateCell:output_type -> parley.control.v1.CreateCellResponse
-	74,  // 202: parley.control.v1.ControlService.SetCellState:output_type -> parley.control.v1.SetCellStateResponse
-	76,  // 203: parley.control.v1.ControlService.UpdateCell:output_type -> parley.control.v1.UpdateCellResponse
-	78,  // 204: parley.control.v1.ControlService.DeleteCell:output_type -> parley.control.v1.DeleteCellResponse
-	156, // 205: parley.control.v1.ControlService.RemoveLostCell:output_type -> parley.control.v1.RemoveLostCellResponse
-	157, // 206: parley.control.v1.ControlService.GetCellContents:output_type -> parley.control.v1.GetCellContentsResponse
-	158, // 207: parley.control.v1.ControlService.GetCellUsage:output_type -> parley.control.v1.GetCellUsageResponse
-	80,  // 208: parley.control.v1.ControlService.ListWorkspaces:output_type -> parley.control.v1.ListWorkspacesResponse
-	82,  // 209: parley.control.v1.ControlService.GetWorkspace:output_type -> parley.control.v1.GetWorkspaceResponse
-	84,  // 210: parley.control.v1.ControlService.CreateWorkspace:output_type -> parley.control.v1.CreateWorkspaceResponse
-	86,  // 211: parley.control.v1.ControlService.UpdateWorkspace:output_type -> parley.control.v1.UpdateWorkspaceResponse
-	88,  // 212: parley.control.v1.ControlService.DeleteWorkspace:output_type -> parley.control.v1.DeleteWorkspaceResponse
-	20,  // 213: parley.control.v1.ControlService.MoveWorkspace:output_type -> parley.control.v1.MoveWorkspaceResponse
-	159, // 214: parley.control.v1.ControlService.Failover:output_type -> parley.control.v1.FailoverResponse
-	160, // 215: parley.control.v1.ControlService.ReplaceStandby:output_type -> parley.control.v1.ReplaceStandbyResponse
-	161, // 216: parley.control.v1.ControlService.DiscardCopy:output_type -> parley.control.v1.DiscardCopyResponse
-	162, // 217: parley.control.v1.ControlService.ExportLostChanges:output_type -> parley.control.v1.ExportLostChangesResponse
-	23,  // 218: parley.control.v1.ControlService.PlanRebalance:output_type -> parley.control.v1.PlanRebalanceResponse
-	90,  // 219: parley.control.v1.ControlService.GetPlacementPolicy:output_type -> parley.control.v1.GetPlacementPolicyResponse
-	92,  // 220: parley.control.v1.ControlService.SetPlacementPolicy:output_type -> parley.control.v1.SetPlacementPolicyResponse
-	94,  // 221: parley.control.v1.ControlService.ExplainPlacement:output_type -> parley.control.v1.ExplainPlacementResponse
-	96,  // 222: parley.control.v1.ControlService.IssueToken:output_type -> parley.control.v1.IssueTokenResponse
-	46,  // 223: parley.control.v1.ControlService.ListMigrations:output_type -> parley.control.v1.ListMigrationsResponse
-	48,  // 224: parley.control.v1.ControlService.GetMigration:output_type -> parley.control.v1.GetMigrationResponse
-	50,  // 225: parley.control.v1.ControlService.CancelMigration:output_type -> parley.control.v1.CancelMigrationResponse
-	52,  // 226: parley.control.v1.ControlService.TuneMigration:output_type -> parley.control.v1.TuneMigrationResponse
-	54,  // 227: parley.control.v1.ControlService.FinalizeMigration:output_type -> parley.control.v1.FinalizeMigrationResponse
-	29,  // 228: parley.control.v1.ControlService.StartConvoy:output_type -> parley.control.v1.StartConvoyResponse
-	31,  // 229: parley.control.v1.ControlService.ListConvoys:output_type -> parley.control.v1.ListConvoysResponse
-	33,  // 230: parley.control.v1.ControlService.StopConvoy:output_type -> parley.control.v1.StopConvoyResponse
-	35,  // 231: parley.control.v1.ControlService.Undrain:output_type -> parley.control.v1.UndrainResponse
-	39,  // 232: parley.control.v1.ControlService.ListSightings:output_type -> parley.control.v1.ListSightingsResponse
-	42,  // 233: parley.control.v1.ControlService.ListTrends:output_type -> parley.control.v1.ListTrendsResponse
-	44,  // 234: parley.control.v1.ControlService.CreateConsoleLink:output_type -> parley.control.v1.CreateConsoleLinkResponse
-	98,  // 235: parley.control.v1.ControlService.ListOperatorTokens:output_type -> parley.control.v1.ListOperatorTokensResponse
-	100, // 236: parley.control.v1.ControlService.CreateOperatorToken:output_type -> parley.control.v1.CreateOperatorTokenResponse
-	102, // 237: parley.control.v1.ControlService.RevokeOperatorToken:output_type -> parley.control.v1.RevokeOperatorTokenResponse
-	13,  // 238: parley.control.v1.ControlService.ListSigningKeys:output_type -> parley.control.v1.ListSigningKeysResponse
-	15,  // 239: parley.control.v1.ControlService.DropSigningKey:output_type -> parley.control.v1.DropSigningKeyResponse
-	104, // 240: parley.control.v1.ControlService.ListPeers:output_type -> parley.control.v1.ListPeersResponse
-	106, // 241: parley.control.v1.ControlService.AddPeer:output_type -> parley.control.v1.AddPeerResponse
-	108, // 242: parley.control.v1.ControlService.RemovePeer:output_type -> parley.control.v1.RemovePeerResponse
-	110, // 243: parley.control.v1.ControlService.TransferLeader:output_type -> parley.control.v1.TransferLeaderResponse
-	163, // 244: parley.control.v1.ControlService.BeginBackup:output_type -> parley.control.v1.BeginBackupResponse
-	164, // 245: parley.control.v1.ControlService.ReadBackup:output_type -> parley.control.v1.ReadBackupResponse
-	165, // 246: parley.control.v1.ControlService.GetBackupStatus:output_type -> parley.control.v1.GetBackupStatusResponse
-	112, // 247: parley.control.v1.ControlService.SaveSnapshot:output_type -> parley.control.v1.SaveSnapshotResponse
-	114, // 248: parley.control.v1.ControlService.RestoreSnapshot:output_type -> parley.control.v1.RestoreSnapshotResponse
-	116, // 249: parley.control.v1.ControlService.CompareSnapshot:output_type -> parley.control.v1.CompareSnapshotResponse
-	166, // 250: parley.control.v1.ControlService.Reconcile:output_type -> parley.control.v1.ReconcileResponse
-	167, // 251: parley.control.v1.ControlService.RecordDrillEvent:output_type -> parley.control.v1.RecordDrillEventResponse
-	119, // 252: parley.control.v1.ControlService.ListAudit:output_type -> parley.control.v1.ListAuditResponse
-	121, // 253: parley.control.v1.ControlService.Watch:output_type -> parley.control.v1.WatchResponse
-	187, // [187:254] is the sub-list for method output_type
-	120, // [120:187] is the sub-list for method input_type
+	133, // 122: parley.control.v1.ControlService.ListNodes:input_type -> parley.control.v1.ListNodesRequest
+	134, // 123: parley.control.v1.ControlService.GetNode:input_type -> parley.control.v1.GetNodeRequest
+	135, // 124: parley.control.v1.ControlService.RemoveNode:input_type -> parley.control.v1.RemoveNodeRequest
+	136, // 125: parley.control.v1.ControlService.CreateJoinToken:input_type -> parley.control.v1.CreateJoinTokenRequest
+	137, // 126: parley.control.v1.ControlService.ListJoinTokens:input_type -> parley.control.v1.ListJoinTokensRequest
+	138, // 127: parley.control.v1.ControlService.RevokeJoinToken:input_type -> parley.control.v1.RevokeJoinTokenRequest
+	57,  // 128: parley.control.v1.ControlService.ListRegions:input_type -> parley.control.v1.ListRegionsRequest
+	59,  // 129: parley.control.v1.ControlService.GetRegion:input_type -> parley.control.v1.GetRegionRequest
+	61,  // 130: parley.control.v1.ControlService.CreateRegion:input_type -> parley.control.v1.CreateRegionRequest
+	63,  // 131: parley.control.v1.ControlService.UpdateRegion:input_type -> parley.control.v1.UpdateRegionRequest
+	65,  // 132: parley.control.v1.ControlService.DeleteRegion:input_type -> parley.control.v1.DeleteRegionRequest
+	139, // 133: parley.control.v1.ControlService.ListEtcdMembers:input_type -> parley.control.v1.ListEtcdMembersRequest
+	140, // 134: parley.control.v1.ControlService.AddEtcdMember:input_type -> parley.control.v1.AddEtcdMemberRequest
+	141, // 135: parley.control.v1.ControlService.PromoteEtcdMember:input_type -> parley.control.v1.PromoteEtcdMemberRequest
+	142, // 136: parley.control.v1.ControlService.RemoveEtcdMember:input_type -> parley.control.v1.RemoveEtcdMemberRequest
+	143, // 137: parley.control.v1.ControlService.ClaimEtcd:input_type -> parley.control.v1.ClaimEtcdRequest
+	67,  // 138: parley.control.v1.ControlService.ListCells:input_type -> parley.control.v1.ListCellsRequest
+	69,  // 139: parley.control.v1.ControlService.GetCell:input_type -> parley.control.v1.GetCellRequest
+	71,  // 140: parley.control.v1.ControlService.CreateCell:input_type -> parley.control.v1.CreateCellRequest
+	73,  // 141: parley.control.v1.ControlService.SetCellState:input_type -> parley.control.v1.SetCellStateRequest
+	75,  // 142: parley.control.v1.ControlService.UpdateCell:input_type -> parley.control.v1.UpdateCellRequest
+	77,  // 143: parley.control.v1.ControlService.DeleteCell:input_type -> parley.control.v1.DeleteCellRequest
+	144, // 144: parley.control.v1.ControlService.RemoveLostCell:input_type -> parley.control.v1.RemoveLostCellRequest
+	145, // 145: parley.control.v1.ControlService.GetCellContents:input_type -> parley.control.v1.GetCellContentsRequest
+	146, // 146: parley.control.v1.ControlService.GetCellUsage:input_type -> parley.control.v1.GetCellUsageRequest
+	79,  // 147: parley.control.v1.ControlService.ListWorkspaces:input_type -> parley.control.v1.ListWorkspacesRequest
+	81,  // 148: parley.control.v1.ControlService.GetWorkspace:input_type -> parley.control.v1.GetWorkspaceRequest
+	83,  // 149: parley.control.v1.ControlService.CreateWorkspace:input_type -> parley.control.v1.CreateWorkspaceRequest
+	85,  // 150: parley.control.v1.ControlService.UpdateWorkspace:input_type -> parley.control.v1.UpdateWorkspaceRequest
+	87,  // 151: parley.control.v1.ControlService.DeleteWorkspace:input_type -> parley.control.v1.DeleteWorkspaceRequest
+	19,  // 152: parley.control.v1.ControlService.MoveWorkspace:input_type -> parley.control.v1.MoveWorkspaceRequest
+	147, // 153: parley.control.v1.ControlService.Failover:input_type -> parley.control.v1.FailoverRequest
+	148, // 154: parley.control.v1.ControlService.ReplaceStandby:input_type -> parley.control.v1.ReplaceStandbyRequest
+	149, // 155: parley.control.v1.ControlService.DiscardCopy:input_type -> parley.control.v1.DiscardCopyRequest
+	150, // 156: parley.control.v1.ControlService.ExportLostChanges:input_type -> parley.control.v1.ExportLostChangesRequest
+	22,  // 157: parley.control.v1.ControlService.PlanRebalance:input_type -> parley.control.v1.PlanRebalanceRequest
+	89,  // 158: parley.control.v1.ControlService.GetPlacementPolicy:input_type -> parley.control.v1.GetPlacementPolicyRequest
+	91,  // 159: parley.control.v1.ControlService.SetPlacementPolicy:input_type -> parley.control.v1.SetPlacementPolicyRequest
+	93,  // 160: parley.control.v1.ControlService.ExplainPlacement:input_type -> parley.control.v1.ExplainPlacementRequest
+	95,  // 161: parley.control.v1.ControlService.IssueToken:input_type -> parley.control.v1.IssueTokenRequest
+	45,  // 162: parley.control.v1.ControlService.ListMigrations:input_type -> parley.control.v1.ListMigrationsRequest
+	47,  // 163: parley.control.v1.ControlService.GetMigration:input_type -> parley.control.v1.GetMigrationRequest
+	49,  // 164: parley.control.v1.ControlService.CancelMigration:input_type -> parley.control.v1.CancelMigrationRequest
+	51,  // 165: parley.control.v1.ControlService.TuneMigration:input_type -> parley.control.v1.TuneMigrationRequest
+	53,  // 166: parley.control.v1.ControlService.FinalizeMigration:input_type -> parley.control.v1.FinalizeMigrationRequest
+	28,  // 167: parley.control.v1.ControlService.StartConvoy:input_type -> parley.control.v1.StartConvoyRequest
+	30,  // 168: parley.control.v1.ControlService.ListConvoys:input_type -> parley.control.v1.ListConvoysRequest
+	32,  // 169: parley.control.v1.ControlService.StopConvoy:input_type -> parley.control.v1.StopConvoyRequest
+	34,  // 170: parley.control.v1.ControlService.Undrain:input_type -> parley.control.v1.UndrainRequest
+	38,  // 171: parley.control.v1.ControlService.ListSightings:input_type -> parley.control.v1.ListSightingsRequest
+	41,  // 172: parley.control.v1.ControlService.ListTrends:input_type -> parley.control.v1.ListTrendsRequest
+	43,  // 173: parley.control.v1.ControlService.CreateConsoleLink:input_type -> parley.control.v1.CreateConsoleLinkRequest
+	97,  // 174: parley.control.v1.ControlService.ListOperatorTokens:input_type -> parley.control.v1.ListOperatorTokensRequest
+	99,  // 175: parley.control.v1.ControlService.CreateOperatorToken:input_type -> parley.control.v1.CreateOperatorTokenRequest
+	101, // 176: parley.control.v1.ControlService.RevokeOperatorToken:input_type -> parley.control.v1.RevokeOperatorTokenRequest
+	12,  // 177: parley.control.v1.ControlService.ListSigningKeys:input_type -> parley.control.v1.ListSigningKeysRequest
+	14,  // 178: parley.control.v1.ControlService.DropSigningKey:input_type -> parley.control.v1.DropSigningKeyRequest
+	103, // 179: parley.control.v1.ControlService.ListPeers:input_type -> parley.control.v1.ListPeersRequest
+	105, // 180: parley.control.v1.ControlService.AddPeer:input_type -> parley.control.v1.AddPeerRequest
+	107, // 181: parley.control.v1.ControlService.RemovePeer:input_type -> parley.control.v1.RemovePeerRequest
+	109, // 182: parley.control.v1.ControlService.TransferLeader:input_type -> parley.control.v1.TransferLeaderRequest
+	151, // 183: parley.control.v1.ControlService.BeginBackup:input_type -> parley.control.v1.BeginBackupRequest
+	152, // 184: parley.control.v1.ControlService.ReadBackup:input_type -> parley.control.v1.ReadBackupRequest
+	153, // 185: parley.control.v1.ControlService.GetBackupStatus:input_type -> parley.control.v1.GetBackupStatusRequest
+	111, // 186: parley.control.v1.ControlService.SaveSnapshot:input_type -> parley.control.v1.SaveSnapshotRequest
+	113, // 187: parley.control.v1.ControlService.RestoreSnapshot:input_type -> parley.control.v1.RestoreSnapshotRequest
+	115, // 188: parley.control.v1.ControlService.CompareSnapshot:input_type -> parley.control.v1.CompareSnapshotRequest
+	154, // 189: parley.control.v1.ControlService.Reconcile:input_type -> parley.control.v1.ReconcileRequest
+	155, // 190: parley.control.v1.ControlService.RecordDrillEvent:input_type -> parley.control.v1.RecordDrillEventRequest
+	118, // 191: parley.control.v1.ControlService.ListAudit:input_type -> parley.control.v1.ListAuditRequest
+	120, // 192: parley.control.v1.ControlService.Watch:input_type -> parley.control.v1.WatchRequest
+	56,  // 193: parley.control.v1.ControlService.GetStatus:output_type -> parley.control.v1.GetStatusResponse
+	156, // 194: parley.control.v1.ControlService.GetHealth:output_type -> parley.control.v1.GetHealthResponse
+	157, // 195: parley.control.v1.ControlService.ListNodes:output_type -> parley.control.v1.ListNodesResponse
+	158, // 196: parley.control.v1.ControlService.GetNode:output_type -> parley.control.v1.GetNodeResponse
+	159, // 197: parley.control.v1.ControlService.RemoveNode:output_type -> parley.control.v1.RemoveNodeResponse
+	160, // 198: parley.control.v1.ControlService.CreateJoinToken:output_type -> parley.control.v1.CreateJoinTokenResponse
+	161, // 199: parley.control.v1.ControlService.ListJoinTokens:output_type -> parley.control.v1.ListJoinTokensResponse
+	162, // 200: parley.control.v1.ControlService.RevokeJoinToken:output_type -> parley.control.v1.RevokeJoinTokenResponse
+	58,  // 201: parley.control.v1.ControlService.ListRegions:output_type -> parley.control.v1.ListRegionsResponse
+	60,  // 202: parley.control.v1.ControlService.GetRegion:output_type -> parley.control.v1.GetRegionResponse
+	62,  // 203: parley.control.v1.ControlService.CreateRegion:output_type -> parley.control.v1.CreateRegionResponse
+	64,  // 204: parley.control.v1.ControlService.UpdateRegion:output_type -> parley.control.v1.UpdateRegionResponse
+	66,  // 205: parley.control.v1.ControlService.DeleteRegion:output_type -> parley.control.v1.DeleteRegionResponse
+	163, // 206: parley.control.v1.ControlService.ListEtcdMembers:output_type -> parley.control.v1.ListEtcdMembersResponse
+	164, // 207: parley.control.v1.ControlService.AddEtcdMember:output_type -> parley.control.v1.AddEtcdMemberResponse
+	165, // 208: parley.control.v1.ControlService.PromoteEtcdMember:output_type -> parley.control.v1.PromoteEtcdMemberResponse
+	166, // 209: parley.control.v1.ControlService.RemoveEtcdMember:output_type -> parley.control.v1.RemoveEtcdMemberResponse
+	167, // 210: parley.control.v1.ControlService.ClaimEtcd:output_type -> parley.control.v1.ClaimEtcdResponse
+	68,  // 211: parley.control.v1.ControlService.ListCells:output_type -> parley.control.v1.ListCellsResponse
+	70,  // 212: parley.control.v1.ControlService.GetCell:output_type -> parley.control.v1.GetCellResponse
+	72,  // 213: parley.control.v1.ControlService.CreateCell:output_type -> parley.control.v1.CreateCellResponse
+	74,  // 214: parley.control.v1.ControlService.SetCellState:output_type -> parley.control.v1.SetCellStateResponse
+	76,  // 215: parley.control.v1.ControlService.UpdateCell:output_type -> parley.control.v1.UpdateCellResponse
+	78,  // 216: parley.control.v1.ControlService.DeleteCell:output_type -> parley.control.v1.DeleteCellResponse
+	168, // 217: parley.control.v1.ControlService.RemoveLostCell:output_type -> parley.control.v1.RemoveLostCellResponse
+	169, // 218: parley.control.v1.ControlService.GetCellContents:output_type -> parley.control.v1.GetCellContentsResponse
+	170, // 219: parley.control.v1.ControlService.GetCellUsage:output_type -> parley.control.v1.GetCellUsageResponse
+	80,  // 220: parley.control.v1.ControlService.ListWorkspaces:output_type -> parley.control.v1.ListWorkspacesResponse
+	82,  // 221: parley.control.v1.ControlService.GetWorkspace:output_type -> parley.control.v1.GetWorkspaceResponse
+	84,  // 222: parley.control.v1.ControlService.CreateWorkspace:output_type -> parley.control.v1.CreateWorkspaceResponse
+	86,  // 223: parley.control.v1.ControlService.UpdateWorkspace:output_type -> parley.control.v1.UpdateWorkspaceResponse
+	88,  // 224: parley.control.v1.ControlService.DeleteWorkspace:output_type -> parley.control.v1.DeleteWorkspaceResponse
+	20,  // 225: parley.control.v1.ControlService.MoveWorkspace:output_type -> parley.control.v1.MoveWorkspaceResponse
+	171, // 226: parley.control.v1.ControlService.Failover:output_type -> parley.control.v1.FailoverResponse
+	172, // 227: parley.control.v1.ControlService.ReplaceStandby:output_type -> parley.control.v1.ReplaceStandbyResponse
+	173, // 228: parley.control.v1.ControlService.DiscardCopy:output_type -> parley.control.v1.DiscardCopyResponse
+	174, // 229: parley.control.v1.ControlService.ExportLostChanges:output_type -> parley.control.v1.ExportLostChangesResponse
+	23,  // 230: parley.control.v1.ControlService.PlanRebalance:output_type -> parley.control.v1.PlanRebalanceResponse
+	90,  // 231: parley.control.v1.ControlService.GetPlacementPolicy:output_type -> parley.control.v1.GetPlacementPolicyResponse
+	92,  // 232: parley.control.v1.ControlService.SetPlacementPolicy:output_type -> parley.control.v1.SetPlacementPolicyResponse
+	94,  // 233: parley.control.v1.ControlService.ExplainPlacement:output_type -> parley.control.v1.ExplainPlacementResponse
+	96,  // 234: parley.control.v1.ControlService.IssueToken:output_type -> parley.control.v1.IssueTokenResponse
+	46,  // 235: parley.control.v1.ControlService.ListMigrations:output_type -> parley.control.v1.ListMigrationsResponse
+	48,  // 236: parley.control.v1.ControlService.GetMigration:output_type -> parley.control.v1.GetMigrationResponse
+	50,  // 237: parley.control.v1.ControlService.CancelMigration:output_type -> parley.control.v1.CancelMigrationResponse
+	52,  // 238: parley.control.v1.ControlService.TuneMigration:output_type -> parley.control.v1.TuneMigrationResponse
+	54,  // 239: parley.control.v1.ControlService.FinalizeMigration:output_type -> parley.control.v1.FinalizeMigrationResponse
+	29,  // 240: parley.control.v1.ControlService.StartConvoy:output_type -> parley.control.v1.StartConvoyResponse
+	31,  // 241: parley.control.v1.ControlService.ListConvoys:output_type -> parley.control.v1.ListConvoysResponse
+	33,  // 242: parley.control.v1.ControlService.StopConvoy:output_type -> parley.control.v1.StopConvoyResponse
+	35,  // 243: parley.control.v1.ControlService.Undrain:output_type -> parley.control.v1.UndrainResponse
+	39,  // 244: parley.control.v1.ControlService.ListSightings:output_type -> parley.control.v1.ListSightingsResponse
+	42,  // 245: parley.control.v1.ControlService.ListTrends:output_type -> parley.control.v1.ListTrendsResponse
+	44,  // 246: parley.control.v1.ControlService.CreateConsoleLink:output_type -> parley.control.v1.CreateConsoleLinkResponse
+	98,  // 247: parley.control.v1.ControlService.ListOperatorTokens:output_type -> parley.control.v1.ListOperatorTokensResponse
+	100, // 248: parley.control.v1.ControlService.CreateOperatorToken:output_type -> parley.control.v1.CreateOperatorTokenResponse
+	102, // 249: parley.control.v1.ControlService.RevokeOperatorToken:output_type -> parley.control.v1.RevokeOperatorTokenResponse
+	13,  // 250: parley.control.v1.ControlService.ListSigningKeys:output_type -> parley.control.v1.ListSigningKeysResponse
+	15,  // 251: parley.control.v1.ControlService.DropSigningKey:output_type -> parley.control.v1.DropSigningKeyResponse
+	104, // 252: parley.control.v1.ControlService.ListPeers:output_type -> parley.control.v1.ListPeersResponse
+	106, // 253: parley.control.v1.ControlService.AddPeer:output_type -> parley.control.v1.AddPeerResponse
+	108, // 254: parley.control.v1.ControlService.RemovePeer:output_type -> parley.control.v1.RemovePeerResponse
+	110, // 255: parley.control.v1.ControlService.TransferLeader:output_type -> parley.control.v1.TransferLeaderResponse
+	175, // 256: parley.control.v1.ControlService.BeginBackup:output_type -> parley.control.v1.BeginBackupResponse
+	176, // 257: parley.control.v1.ControlService.ReadBackup:output_type -> parley.control.v1.ReadBackupResponse
+	177, // 258: parley.control.v1.ControlService.GetBackupStatus:output_type -> parley.control.v1.GetBackupStatusResponse
+	112, // 259: parley.control.v1.ControlService.SaveSnapshot:output_type -> parley.control.v1.SaveSnapshotResponse
+	114, // 260: parley.control.v1.ControlService.RestoreSnapshot:output_type -> parley.control.v1.RestoreSnapshotResponse
+	116, // 261: parley.control.v1.ControlService.CompareSnapshot:output_type -> parley.control.v1.CompareSnapshotResponse
+	178, // 262: parley.control.v1.ControlService.Reconcile:output_type -> parley.control.v1.ReconcileResponse
+	179, // 263: parley.control.v1.ControlService.RecordDrillEvent:output_type -> parley.control.v1.RecordDrillEventResponse
+	119, // 264: parley.control.v1.ControlService.ListAudit:output_type -> parley.control.v1.ListAuditResponse
+	121, // 265: parley.control.v1.ControlService.Watch:output_type -> parley.control.v1.WatchResponse
+	193, // [193:266] is the sub-list for method output_type
+	120, // [120:193] is the sub-list for method input_type
 	120, // [120:120] is the sub-list for extension type_name
 	120, // [120:120] is the sub-list for extension extendee
 	0,   // [0:120] is the sub-list for field type_name
@@ -8935,6 +8987,7 @@ func file_parley_control_v1_control_proto_init() {
 	file_parley_control_v1_etcd_proto_init()
 	file_parley_control_v1_health_proto_init()
 	file_parley_control_v1_lost_proto_init()
+	file_parley_control_v1_node_proto_init()
 	file_parley_control_v1_restore_proto_init()
 	file_parley_control_v1_standby_proto_init()
 	file_parley_control_v1_usage_proto_init()

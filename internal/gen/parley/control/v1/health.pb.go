@@ -70,7 +70,10 @@ type GetHealthResponse struct {
 	Problems   []string    `protobuf:"bytes,6,rep,name=problems,proto3" json:"problems,omitempty"`
 	Protection *Protection `protobuf:"bytes,7,opt,name=protection,proto3" json:"protection,omitempty"`
 	// Risks that do not affect users now, such as a quorum that depends on one region.
-	Warnings      []string `protobuf:"bytes,8,rep,name=warnings,proto3" json:"warnings,omitempty"`
+	Warnings       []string        `protobuf:"bytes,8,rep,name=warnings,proto3" json:"warnings,omitempty"`
+	FaultTolerance *FaultTolerance `protobuf:"bytes,9,opt,name=fault_tolerance,json=faultTolerance,proto3" json:"fault_tolerance,omitempty"`
+	// The machines of a `parley serve` cluster.
+	Nodes         []*Node `protobuf:"bytes,10,rep,name=nodes,proto3" json:"nodes,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -157,6 +160,20 @@ func (x *GetHealthResponse) GetProtection() *Protection {
 func (x *GetHealthResponse) GetWarnings() []string {
 	if x != nil {
 		return x.Warnings
+	}
+	return nil
+}
+
+func (x *GetHealthResponse) GetFaultTolerance() *FaultTolerance {
+	if x != nil {
+		return x.FaultTolerance
+	}
+	return nil
+}
+
+func (x *GetHealthResponse) GetNodes() []*Node {
+	if x != nil {
+		return x.Nodes
 	}
 	return nil
 }
@@ -798,8 +815,8 @@ var File_parley_control_v1_health_proto protoreflect.FileDescriptor
 
 const file_parley_control_v1_health_proto_rawDesc = "" +
 	"\n" +
-	"\x1eparley/control/v1/health.proto\x12\x11parley.control.v1\x1a\x1eparley/control/v1/common.proto\x1a\x1cparley/control/v1/etcd.proto\x1a\x1fparley/control/v1/standby.proto\"\x12\n" +
-	"\x10GetHealthRequest\"\x90\x03\n" +
+	"\x1eparley/control/v1/health.proto\x12\x11parley.control.v1\x1a\x1eparley/control/v1/common.proto\x1a\x1cparley/control/v1/etcd.proto\x1a\x1cparley/control/v1/node.proto\x1a\x1fparley/control/v1/standby.proto\"\x12\n" +
+	"\x10GetHealthRequest\"\x8b\x04\n" +
 	"\x11GetHealthResponse\x123\n" +
 	"\x05cells\x18\x01 \x03(\v2\x1d.parley.control.v1.CellHealthR\x05cells\x123\n" +
 	"\x05edges\x18\x02 \x03(\v2\x1d.parley.control.v1.EdgeHealthR\x05edges\x121\n" +
@@ -810,7 +827,10 @@ const file_parley_control_v1_health_proto_rawDesc = "" +
 	"\n" +
 	"protection\x18\a \x01(\v2\x1d.parley.control.v1.ProtectionR\n" +
 	"protection\x12\x1a\n" +
-	"\bwarnings\x18\b \x03(\tR\bwarnings\"\xbb\x01\n" +
+	"\bwarnings\x18\b \x03(\tR\bwarnings\x12J\n" +
+	"\x0ffault_tolerance\x18\t \x01(\v2!.parley.control.v1.FaultToleranceR\x0efaultTolerance\x12-\n" +
+	"\x05nodes\x18\n" +
+	" \x03(\v2\x17.parley.control.v1.NodeR\x05nodes\"\xbb\x01\n" +
 	"\n" +
 	"CellHealth\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x16\n" +
@@ -894,8 +914,10 @@ var file_parley_control_v1_health_proto_goTypes = []any{
 	(*SurvivingCopy)(nil),          // 9: parley.control.v1.SurvivingCopy
 	(*EtcdStatus)(nil),             // 10: parley.control.v1.EtcdStatus
 	(*Protection)(nil),             // 11: parley.control.v1.Protection
-	(*Mutation)(nil),               // 12: parley.control.v1.Mutation
-	(*Done)(nil),                   // 13: parley.control.v1.Done
+	(*FaultTolerance)(nil),         // 12: parley.control.v1.FaultTolerance
+	(*Node)(nil),                   // 13: parley.control.v1.Node
+	(*Mutation)(nil),               // 14: parley.control.v1.Mutation
+	(*Done)(nil),                   // 15: parley.control.v1.Done
 }
 var file_parley_control_v1_health_proto_depIdxs = []int32{
 	2,  // 0: parley.control.v1.GetHealthResponse.cells:type_name -> parley.control.v1.CellHealth
@@ -903,16 +925,18 @@ var file_parley_control_v1_health_proto_depIdxs = []int32{
 	10, // 2: parley.control.v1.GetHealthResponse.etcd:type_name -> parley.control.v1.EtcdStatus
 	4,  // 3: parley.control.v1.GetHealthResponse.unserved:type_name -> parley.control.v1.UnservedWorkspace
 	11, // 4: parley.control.v1.GetHealthResponse.protection:type_name -> parley.control.v1.Protection
-	12, // 5: parley.control.v1.RemoveLostCellRequest.mutation:type_name -> parley.control.v1.Mutation
-	13, // 6: parley.control.v1.RemoveLostCellResponse.done:type_name -> parley.control.v1.Done
-	7,  // 7: parley.control.v1.RemoveLostCellResponse.workspaces:type_name -> parley.control.v1.LostWorkspace
-	8,  // 8: parley.control.v1.RemoveLostCellResponse.moves:type_name -> parley.control.v1.EndedMove
-	9,  // 9: parley.control.v1.RemoveLostCellResponse.copies:type_name -> parley.control.v1.SurvivingCopy
-	10, // [10:10] is the sub-list for method output_type
-	10, // [10:10] is the sub-list for method input_type
-	10, // [10:10] is the sub-list for extension type_name
-	10, // [10:10] is the sub-list for extension extendee
-	0,  // [0:10] is the sub-list for field type_name
+	12, // 5: parley.control.v1.GetHealthResponse.fault_tolerance:type_name -> parley.control.v1.FaultTolerance
+	13, // 6: parley.control.v1.GetHealthResponse.nodes:type_name -> parley.control.v1.Node
+	14, // 7: parley.control.v1.RemoveLostCellRequest.mutation:type_name -> parley.control.v1.Mutation
+	15, // 8: parley.control.v1.RemoveLostCellResponse.done:type_name -> parley.control.v1.Done
+	7,  // 9: parley.control.v1.RemoveLostCellResponse.workspaces:type_name -> parley.control.v1.LostWorkspace
+	8,  // 10: parley.control.v1.RemoveLostCellResponse.moves:type_name -> parley.control.v1.EndedMove
+	9,  // 11: parley.control.v1.RemoveLostCellResponse.copies:type_name -> parley.control.v1.SurvivingCopy
+	12, // [12:12] is the sub-list for method output_type
+	12, // [12:12] is the sub-list for method input_type
+	12, // [12:12] is the sub-list for extension type_name
+	12, // [12:12] is the sub-list for extension extendee
+	0,  // [0:12] is the sub-list for field type_name
 }
 
 func init() { file_parley_control_v1_health_proto_init() }
@@ -922,6 +946,7 @@ func file_parley_control_v1_health_proto_init() {
 	}
 	file_parley_control_v1_common_proto_init()
 	file_parley_control_v1_etcd_proto_init()
+	file_parley_control_v1_node_proto_init()
 	file_parley_control_v1_standby_proto_init()
 	type x struct{}
 	out := protoimpl.TypeBuilder{

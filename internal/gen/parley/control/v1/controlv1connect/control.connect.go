@@ -46,6 +46,23 @@ const (
 	// ControlServiceGetHealthProcedure is the fully-qualified name of the ControlService's GetHealth
 	// RPC.
 	ControlServiceGetHealthProcedure = "/parley.control.v1.ControlService/GetHealth"
+	// ControlServiceListNodesProcedure is the fully-qualified name of the ControlService's ListNodes
+	// RPC.
+	ControlServiceListNodesProcedure = "/parley.control.v1.ControlService/ListNodes"
+	// ControlServiceGetNodeProcedure is the fully-qualified name of the ControlService's GetNode RPC.
+	ControlServiceGetNodeProcedure = "/parley.control.v1.ControlService/GetNode"
+	// ControlServiceRemoveNodeProcedure is the fully-qualified name of the ControlService's RemoveNode
+	// RPC.
+	ControlServiceRemoveNodeProcedure = "/parley.control.v1.ControlService/RemoveNode"
+	// ControlServiceCreateJoinTokenProcedure is the fully-qualified name of the ControlService's
+	// CreateJoinToken RPC.
+	ControlServiceCreateJoinTokenProcedure = "/parley.control.v1.ControlService/CreateJoinToken"
+	// ControlServiceListJoinTokensProcedure is the fully-qualified name of the ControlService's
+	// ListJoinTokens RPC.
+	ControlServiceListJoinTokensProcedure = "/parley.control.v1.ControlService/ListJoinTokens"
+	// ControlServiceRevokeJoinTokenProcedure is the fully-qualified name of the ControlService's
+	// RevokeJoinToken RPC.
+	ControlServiceRevokeJoinTokenProcedure = "/parley.control.v1.ControlService/RevokeJoinToken"
 	// ControlServiceListRegionsProcedure is the fully-qualified name of the ControlService's
 	// ListRegions RPC.
 	ControlServiceListRegionsProcedure = "/parley.control.v1.ControlService/ListRegions"
@@ -243,6 +260,18 @@ type ControlServiceClient interface {
 	GetStatus(context.Context, *connect.Request[v1.GetStatusRequest]) (*connect.Response[v1.GetStatusResponse], error)
 	// GetHealth reports the health of cells, edges and etcd clusters, and the unserved workspaces.
 	GetHealth(context.Context, *connect.Request[v1.GetHealthRequest]) (*connect.Response[v1.GetHealthResponse], error)
+	// ListNodes lists the machines of a `parley serve` cluster, and says which of them can be lost.
+	ListNodes(context.Context, *connect.Request[v1.ListNodesRequest]) (*connect.Response[v1.ListNodesResponse], error)
+	GetNode(context.Context, *connect.Request[v1.GetNodeRequest]) (*connect.Response[v1.GetNodeResponse], error)
+	// RemoveNode removes a machine that is drained or lost. It fails if the cluster would lose its
+	// quorum or the last copy of a workspace. To remove the leader, it transfers leadership and fails
+	// with unavailable; call it again.
+	RemoveNode(context.Context, *connect.Request[v1.RemoveNodeRequest]) (*connect.Response[v1.RemoveNodeResponse], error)
+	// A join token lets one machine join a `parley serve` cluster, and so gives full access to it.
+	CreateJoinToken(context.Context, *connect.Request[v1.CreateJoinTokenRequest]) (*connect.Response[v1.CreateJoinTokenResponse], error)
+	ListJoinTokens(context.Context, *connect.Request[v1.ListJoinTokensRequest]) (*connect.Response[v1.ListJoinTokensResponse], error)
+	// RevokeJoinToken does not affect a machine that has already used the token.
+	RevokeJoinToken(context.Context, *connect.Request[v1.RevokeJoinTokenRequest]) (*connect.Response[v1.RevokeJoinTokenResponse], error)
 	ListRegions(context.Context, *connect.Request[v1.ListRegionsRequest]) (*connect.Response[v1.ListRegionsResponse], error)
 	GetRegion(context.Context, *connect.Request[v1.GetRegionRequest]) (*connect.Response[v1.GetRegionResponse], error)
 	CreateRegion(context.Context, *connect.Request[v1.CreateRegionRequest]) (*connect.Response[v1.CreateRegionResponse], error)
@@ -394,6 +423,42 @@ func NewControlServiceClient(httpClient connect.HTTPClient, baseURL string, opts
 			httpClient,
 			baseURL+ControlServiceGetHealthProcedure,
 			connect.WithSchema(controlServiceMethods.ByName("GetHealth")),
+			connect.WithClientOptions(opts...),
+		),
+		listNodes: connect.NewClient[v1.ListNodesRequest, v1.ListNodesResponse](
+			httpClient,
+			baseURL+ControlServiceListNodesProcedure,
+			connect.WithSchema(controlServiceMethods.ByName("ListNodes")),
+			connect.WithClientOptions(opts...),
+		),
+		getNode: connect.NewClient[v1.GetNodeRequest, v1.GetNodeResponse](
+			httpClient,
+			baseURL+ControlServiceGetNodeProcedure,
+			connect.WithSchema(controlServiceMethods.ByName("GetNode")),
+			connect.WithClientOptions(opts...),
+		),
+		removeNode: connect.NewClient[v1.RemoveNodeRequest, v1.RemoveNodeResponse](
+			httpClient,
+			baseURL+ControlServiceRemoveNodeProcedure,
+			connect.WithSchema(controlServiceMethods.ByName("RemoveNode")),
+			connect.WithClientOptions(opts...),
+		),
+		createJoinToken: connect.NewClient[v1.CreateJoinTokenRequest, v1.CreateJoinTokenResponse](
+			httpClient,
+			baseURL+ControlServiceCreateJoinTokenProcedure,
+			connect.WithSchema(controlServiceMethods.ByName("CreateJoinToken")),
+			connect.WithClientOptions(opts...),
+		),
+		listJoinTokens: connect.NewClient[v1.ListJoinTokensRequest, v1.ListJoinTokensResponse](
+			httpClient,
+			baseURL+ControlServiceListJoinTokensProcedure,
+			connect.WithSchema(controlServiceMethods.ByName("ListJoinTokens")),
+			connect.WithClientOptions(opts...),
+		),
+		revokeJoinToken: connect.NewClient[v1.RevokeJoinTokenRequest, v1.RevokeJoinTokenResponse](
+			httpClient,
+			baseURL+ControlServiceRevokeJoinTokenProcedure,
+			connect.WithSchema(controlServiceMethods.ByName("RevokeJoinToken")),
 			connect.WithClientOptions(opts...),
 		),
 		listRegions: connect.NewClient[v1.ListRegionsRequest, v1.ListRegionsResponse](
@@ -793,6 +858,12 @@ func NewControlServiceClient(httpClient connect.HTTPClient, baseURL string, opts
 type controlServiceClient struct {
 	getStatus           *connect.Client[v1.GetStatusRequest, v1.GetStatusResponse]
 	getHealth           *connect.Client[v1.GetHealthRequest, v1.GetHealthResponse]
+	listNodes           *connect.Client[v1.ListNodesRequest, v1.ListNodesResponse]
+	getNode             *connect.Client[v1.GetNodeRequest, v1.GetNodeResponse]
+	removeNode          *connect.Client[v1.RemoveNodeRequest, v1.RemoveNodeResponse]
+	createJoinToken     *connect.Client[v1.CreateJoinTokenRequest, v1.CreateJoinTokenResponse]
+	listJoinTokens      *connect.Client[v1.ListJoinTokensRequest, v1.ListJoinTokensResponse]
+	revokeJoinToken     *connect.Client[v1.RevokeJoinTokenRequest, v1.RevokeJoinTokenResponse]
 	listRegions         *connect.Client[v1.ListRegionsRequest, v1.ListRegionsResponse]
 	getRegion           *connect.Client[v1.GetRegionRequest, v1.GetRegionResponse]
 	createRegion        *connect.Client[v1.CreateRegionRequest, v1.CreateRegionResponse]
@@ -868,6 +939,36 @@ func (c *controlServiceClient) GetStatus(ctx context.Context, req *connect.Reque
 // GetHealth calls parley.control.v1.ControlService.GetHealth.
 func (c *controlServiceClient) GetHealth(ctx context.Context, req *connect.Request[v1.GetHealthRequest]) (*connect.Response[v1.GetHealthResponse], error) {
 	return c.getHealth.CallUnary(ctx, req)
+}
+
+// ListNodes calls parley.control.v1.ControlService.ListNodes.
+func (c *controlServiceClient) ListNodes(ctx context.Context, req *connect.Request[v1.ListNodesRequest]) (*connect.Response[v1.ListNodesResponse], error) {
+	return c.listNodes.CallUnary(ctx, req)
+}
+
+// GetNode calls parley.control.v1.ControlService.GetNode.
+func (c *controlServiceClient) GetNode(ctx context.Context, req *connect.Request[v1.GetNodeRequest]) (*connect.Response[v1.GetNodeResponse], error) {
+	return c.getNode.CallUnary(ctx, req)
+}
+
+// RemoveNode calls parley.control.v1.ControlService.RemoveNode.
+func (c *controlServiceClient) RemoveNode(ctx context.Context, req *connect.Request[v1.RemoveNodeRequest]) (*connect.Response[v1.RemoveNodeResponse], error) {
+	return c.removeNode.CallUnary(ctx, req)
+}
+
+// CreateJoinToken calls parley.control.v1.ControlService.CreateJoinToken.
+func (c *controlServiceClient) CreateJoinToken(ctx context.Context, req *connect.Request[v1.CreateJoinTokenRequest]) (*connect.Response[v1.CreateJoinTokenResponse], error) {
+	return c.createJoinToken.CallUnary(ctx, req)
+}
+
+// ListJoinTokens calls parley.control.v1.ControlService.ListJoinTokens.
+func (c *controlServiceClient) ListJoinTokens(ctx context.Context, req *connect.Request[v1.ListJoinTokensRequest]) (*connect.Response[v1.ListJoinTokensResponse], error) {
+	return c.listJoinTokens.CallUnary(ctx, req)
+}
+
+// RevokeJoinToken calls parley.control.v1.ControlService.RevokeJoinToken.
+func (c *controlServiceClient) RevokeJoinToken(ctx context.Context, req *connect.Request[v1.RevokeJoinTokenRequest]) (*connect.Response[v1.RevokeJoinTokenResponse], error) {
+	return c.revokeJoinToken.CallUnary(ctx, req)
 }
 
 // ListRegions calls parley.control.v1.ControlService.ListRegions.
@@ -1200,6 +1301,18 @@ type ControlServiceHandler interface {
 	GetStatus(context.Context, *connect.Request[v1.GetStatusRequest]) (*connect.Response[v1.GetStatusResponse], error)
 	// GetHealth reports the health of cells, edges and etcd clusters, and the unserved workspaces.
 	GetHealth(context.Context, *connect.Request[v1.GetHealthRequest]) (*connect.Response[v1.GetHealthResponse], error)
+	// ListNodes lists the machines of a `parley serve` cluster, and says which of them can be lost.
+	ListNodes(context.Context, *connect.Request[v1.ListNodesRequest]) (*connect.Response[v1.ListNodesResponse], error)
+	GetNode(context.Context, *connect.Request[v1.GetNodeRequest]) (*connect.Response[v1.GetNodeResponse], error)
+	// RemoveNode removes a machine that is drained or lost. It fails if the cluster would lose its
+	// quorum or the last copy of a workspace. To remove the leader, it transfers leadership and fails
+	// with unavailable; call it again.
+	RemoveNode(context.Context, *connect.Request[v1.RemoveNodeRequest]) (*connect.Response[v1.RemoveNodeResponse], error)
+	// A join token lets one machine join a `parley serve` cluster, and so gives full access to it.
+	CreateJoinToken(context.Context, *connect.Request[v1.CreateJoinTokenRequest]) (*connect.Response[v1.CreateJoinTokenResponse], error)
+	ListJoinTokens(context.Context, *connect.Request[v1.ListJoinTokensRequest]) (*connect.Response[v1.ListJoinTokensResponse], error)
+	// RevokeJoinToken does not affect a machine that has already used the token.
+	RevokeJoinToken(context.Context, *connect.Request[v1.RevokeJoinTokenRequest]) (*connect.Response[v1.RevokeJoinTokenResponse], error)
 	ListRegions(context.Context, *connect.Request[v1.ListRegionsRequest]) (*connect.Response[v1.ListRegionsResponse], error)
 	GetRegion(context.Context, *connect.Request[v1.GetRegionRequest]) (*connect.Response[v1.GetRegionResponse], error)
 	CreateRegion(context.Context, *connect.Request[v1.CreateRegionRequest]) (*connect.Response[v1.CreateRegionResponse], error)
@@ -1347,6 +1460,42 @@ func NewControlServiceHandler(svc ControlServiceHandler, opts ...connect.Handler
 		ControlServiceGetHealthProcedure,
 		svc.GetHealth,
 		connect.WithSchema(controlServiceMethods.ByName("GetHealth")),
+		connect.WithHandlerOptions(opts...),
+	)
+	controlServiceListNodesHandler := connect.NewUnaryHandler(
+		ControlServiceListNodesProcedure,
+		svc.ListNodes,
+		connect.WithSchema(controlServiceMethods.ByName("ListNodes")),
+		connect.WithHandlerOptions(opts...),
+	)
+	controlServiceGetNodeHandler := connect.NewUnaryHandler(
+		ControlServiceGetNodeProcedure,
+		svc.GetNode,
+		connect.WithSchema(controlServiceMethods.ByName("GetNode")),
+		connect.WithHandlerOptions(opts...),
+	)
+	controlServiceRemoveNodeHandler := connect.NewUnaryHandler(
+		ControlServiceRemoveNodeProcedure,
+		svc.RemoveNode,
+		connect.WithSchema(controlServiceMethods.ByName("RemoveNode")),
+		connect.WithHandlerOptions(opts...),
+	)
+	controlServiceCreateJoinTokenHandler := connect.NewUnaryHandler(
+		ControlServiceCreateJoinTokenProcedure,
+		svc.CreateJoinToken,
+		connect.WithSchema(controlServiceMethods.ByName("CreateJoinToken")),
+		connect.WithHandlerOptions(opts...),
+	)
+	controlServiceListJoinTokensHandler := connect.NewUnaryHandler(
+		ControlServiceListJoinTokensProcedure,
+		svc.ListJoinTokens,
+		connect.WithSchema(controlServiceMethods.ByName("ListJoinTokens")),
+		connect.WithHandlerOptions(opts...),
+	)
+	controlServiceRevokeJoinTokenHandler := connect.NewUnaryHandler(
+		ControlServiceRevokeJoinTokenProcedure,
+		svc.RevokeJoinToken,
+		connect.WithSchema(controlServiceMethods.ByName("RevokeJoinToken")),
 		connect.WithHandlerOptions(opts...),
 	)
 	controlServiceListRegionsHandler := connect.NewUnaryHandler(
@@ -1745,6 +1894,18 @@ func NewControlServiceHandler(svc ControlServiceHandler, opts ...connect.Handler
 			controlServiceGetStatusHandler.ServeHTTP(w, r)
 		case ControlServiceGetHealthProcedure:
 			controlServiceGetHealthHandler.ServeHTTP(w, r)
+		case ControlServiceListNodesProcedure:
+			controlServiceListNodesHandler.ServeHTTP(w, r)
+		case ControlServiceGetNodeProcedure:
+			controlServiceGetNodeHandler.ServeHTTP(w, r)
+		case ControlServiceRemoveNodeProcedure:
+			controlServiceRemoveNodeHandler.ServeHTTP(w, r)
+		case ControlServiceCreateJoinTokenProcedure:
+			controlServiceCreateJoinTokenHandler.ServeHTTP(w, r)
+		case ControlServiceListJoinTokensProcedure:
+			controlServiceListJoinTokensHandler.ServeHTTP(w, r)
+		case ControlServiceRevokeJoinTokenProcedure:
+			controlServiceRevokeJoinTokenHandler.ServeHTTP(w, r)
 		case ControlServiceListRegionsProcedure:
 			controlServiceListRegionsHandler.ServeHTTP(w, r)
 		case ControlServiceGetRegionProcedure:
@@ -1890,6 +2051,30 @@ func (UnimplementedControlServiceHandler) GetStatus(context.Context, *connect.Re
 
 func (UnimplementedControlServiceHandler) GetHealth(context.Context, *connect.Request[v1.GetHealthRequest]) (*connect.Response[v1.GetHealthResponse], error) {
 	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("parley.control.v1.ControlService.GetHealth is not implemented"))
+}
+
+func (UnimplementedControlServiceHandler) ListNodes(context.Context, *connect.Request[v1.ListNodesRequest]) (*connect.Response[v1.ListNodesResponse], error) {
+	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("parley.control.v1.ControlService.ListNodes is not implemented"))
+}
+
+func (UnimplementedControlServiceHandler) GetNode(context.Context, *connect.Request[v1.GetNodeRequest]) (*connect.Response[v1.GetNodeResponse], error) {
+	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("parley.control.v1.ControlService.GetNode is not implemented"))
+}
+
+func (UnimplementedControlServiceHandler) RemoveNode(context.Context, *connect.Request[v1.RemoveNodeRequest]) (*connect.Response[v1.RemoveNodeResponse], error) {
+	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("parley.control.v1.ControlService.RemoveNode is not implemented"))
+}
+
+func (UnimplementedControlServiceHandler) CreateJoinToken(context.Context, *connect.Request[v1.CreateJoinTokenRequest]) (*connect.Response[v1.CreateJoinTokenResponse], error) {
+	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("parley.control.v1.ControlService.CreateJoinToken is not implemented"))
+}
+
+func (UnimplementedControlServiceHandler) ListJoinTokens(context.Context, *connect.Request[v1.ListJoinTokensRequest]) (*connect.Response[v1.ListJoinTokensResponse], error) {
+	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("parley.control.v1.ControlService.ListJoinTokens is not implemented"))
+}
+
+func (UnimplementedControlServiceHandler) RevokeJoinToken(context.Context, *connect.Request[v1.RevokeJoinTokenRequest]) (*connect.Response[v1.RevokeJoinTokenResponse], error) {
+	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("parley.control.v1.ControlService.RevokeJoinToken is not implemented"))
 }
 
 func (UnimplementedControlServiceHandler) ListRegions(context.Context, *connect.Request[v1.ListRegionsRequest]) (*connect.Response[v1.ListRegionsResponse], error) {

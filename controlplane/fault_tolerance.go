@@ -1,0 +1,204 @@
+package controlplane
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"parley/controlplane/state"
+	controlv1 "parley/internal/gen/parley/control/v1"
+)
+
+// component is a voter, a cell or an edge, and where it runs. machine is empty if that is unknown, and
+// so is the region of a voter without a site.
+type component struct {
+	machine, region string
+	up              bool
+}
+
+// layout is the input for the report on fault tolerance.
+type layout struct {
+	voters, edges []component
+	cells         map[string]component
+	workspaces    []protectedWorkspace // sorted by slug
+	machines      []string             // that are running
+	down          []string
+	manual        bool
+}
+
+// protectedWorkspace names the cells of a workspace. standby is empty unless it is ready.
+type protectedWorkspace struct{ slug, primary, standby string }
+
+// faultTolerance reports which machine or region can be lost. health, if set, has the verified state of
+// the cells and edges. Otherwise they count as running if their machine does.
+func (a *api) faultTolerance(survey machineSurvey, health *controlv1.GetHealthResponse) *controlv1.FaultTolerance {
+	l := layout{cells: map[string]component{}, manual: a.n.cfg.ManualFailover}
+	a.n.fsm.read(func(s *state.State) {
+		for _, c := range s.Cells {
+			l.cells[c.ID] = component{region: c.Region, up: true}
+		}
+		for id, w := range s.Workspaces {
+			if b := s.Replication[id].Standby; w.State == state.WorkspaceActive && b.Ready() {
+				l.workspaces = append(l.workspaces, protectedWorkspace{w.Slug, w.Cell, b.Cell})
+			} else if w.State == state.WorkspaceActive {
+				l.workspaces = append(l.workspaces, protectedWorkspace{w.Slug, w.Cell, ""})
+			}
+		}
+	})
+	slices.SortFunc(l.workspaces, func(x, y protectedWorkspace) int { return strings.Compare(x.slug, y.slug) })
+	for _, c := range health.GetCells() {
+		l.cells[c.GetId()] = component{region: c.GetRegion(), up: c.GetHealth() == conditionHealthy}
+	}
+	switch {
+	case len(survey) > 0:
+		l.addMachines(survey)
+	case a.n.cfg.Machine != nil:
+		return &controlv1.FaultTolerance{Summary: "No machine can be lost without an outage: Parley runs on one machine. For automatic failover, restart it with --advertise and " + growRemedy}
+	case health == nil:
+		return nil
+	default:
+		a.addProcesses(&l, health)
+	}
+	return l.report()
+}
+
+func (l *layout) addMachines(survey machineSurvey) {
+	for _, m := range survey {
+		c := component{m.Name, m.Region, m.health() == machineUp}
+		switch {
+		case m.Joining():
+			continue
+		case c.up:
+			l.machines = append(l.machines, m.Name)
+		default:
+			l.down = append(l.down, m.Name)
+		}
+		if m.member.voter {
+			l.voters = append(l.voters, c)
+		}
+		if !m.Witness {
+			l.edges = append(l.edges, c)
+			c.up = c.up && l.cells[m.Name].up
+			l.cells[m.Name] = c
+		}
+	}
+}
+
+func (a *api) addProcesses(l *layout, health *controlv1.GetHealthResponse) {
+	sites, unheard := a.n.cluster().Sites, a.n.contacts.all()
+	for _, m := range a.n.members().voters() {
+		l.voters = append(l.voters, component{region: sites[m.ID], up: unheard[m.ID] == 0})
+	}
+	for _, e := range health.GetEdges() {
+		l.edges = append(l.edges, component{region: e.GetRegion(), up: e.GetHealth() == conditionHealthy})
+	}
+}
+
+func (l *layout) report() *controlv1.FaultTolerance {
+	out := &controlv1.FaultTolerance{}
+	for _, name := range l.machines {
+		out.Machines = append(out.Machines, l.losing(name, func(c component) bool { return c.machine == name }))
+	}
+	regions := map[string]bool{}
+	for _, c := range slices.Concat(l.voters, l.edges, slices.Collect(maps.Values(l.cells))) {
+		if c.region != "" {
+			regions[c.region] = true
+		}
+	}
+	for _, name := range slices.Sorted(maps.Keys(regions)) {
+		out.Regions = append(out.Regions, l.losing(name, func(c component) bool { return c.region == name || c.region == "" }))
+	}
+	out.Summary = l.summarize(out)
+	return out
+}
+
+func (l *layout) hasQuorum(lost func(component) bool) bool {
+	return 2*len(slices.DeleteFunc(slices.Clone(l.voters), func(c component) bool { return !c.up || lost(c) })) > len(l.voters)
+}
+
+// losing returns the effect of losing the components for which lost is true.
+func (l *layout) losing(name string, lost func(component) bool) *controlv1.FailureDomain {
+	survives := func(c component) bool { return c.up && !lost(c) }
+	quorum := l.hasQuorum(lost)
+	var unprotected, notPromoted, stalled []string
+	for _, w := range l.workspaces {
+		switch primaryLost := lost(l.cells[w.primary]); {
+		case primaryLost && (w.standby == "" || !survives(l.cells[w.standby])):
+			unprotected = append(unprotected, w.slug)
+		case primaryLost && (!quorum || l.manual):
+			notPromoted = append(notPromoted, w.slug)
+		case w.standby != "" && lost(l.cells[w.standby]) && !quorum:
+			stalled = append(stalled, w.slug)
+		}
+	}
+	d := &controlv1.FailureDomain{Name: name}
+	add := func(slugs []string, format string) {
+		if len(slugs) > 0 {
+			d.Reasons = append(d.Reasons, fmt.Sprintf(format, nameWorkspaces(slugs)))
+		}
+	}
+	if !slices.ContainsFunc(l.edges, survives) {
+		d.Reasons = append(d.Reasons, "users could connect nowhere else")
+	}
+	add(unprotected, "there is no ready standby elsewhere for %s")
+	if quorum {
+		add(notPromoted, "manual_failover is set, so %s would not fail over")
+	} else {
+		add(notPromoted, "the cluster would lose its quorum, so %s would not fail over")
+	}
+	add(stalled, "the cluster would lose its quorum, so writes to %s would wait for the lost standby")
+	if !quorum && len(l.workspaces) == 0 {
+		d.Reasons = append(d.Reasons, "the cluster would lose its quorum")
+	}
+	d.CanBeLost = len(d.GetReasons()) == 0
+	return d
+}
+
+func nameWorkspaces(slugs []string) string {
+	if len(slugs) == 1 {
+		return "workspace " + slugs[0]
+	}
+	return fmt.Sprintf("%d workspaces, including %s", len(slugs), slugs[0])
+}
+
+func (l *layout) summarize(t *controlv1.FaultTolerance) string {
+	var sentences []string
+	if len(l.down) > 0 {
+		sentences = append(sentences, "Not running: "+strings.Join(l.down, ", ")+".")
+	}
+	if len(l.machines) > 0 && !l.hasQuorum(func(component) bool { return false }) {
+		return strings.Join(append(sentences, "The cluster has no quorum, so failover is manual: "+recoverRemedy), " ")
+	}
+	if len(l.machines) > 0 {
+		sentences = append(sentences, describeDomains("machine", t.GetMachines()))
+	}
+	if len(t.GetRegions()) > 1 || len(l.machines) == 0 {
+		sentences = append(sentences, describeDomains("region", t.GetRegions()))
+	}
+	switch n := len(l.machines) + len(l.down); {
+	case n == 2 && len(l.voters) == 1:
+		sentences = append(sentences, fmt.Sprintf("With two machines, failover is manual: if %s is lost, run `parley node recover` on the other one.", l.voters[0].machine))
+		fallthrough
+	case n == 1:
+		sentences = append(sentences, "For automatic failover, "+growRemedy)
+	}
+	return strings.Join(sentences, " ")
+}
+
+func describeDomains(kind string, all []*controlv1.FailureDomain) string {
+	var safe []string
+	for _, d := range all {
+		if d.GetCanBeLost() {
+			safe = append(safe, d.GetName())
+		}
+	}
+	switch len(safe) {
+	case 0:
+		return "No " + kind + " can be lost without an outage."
+	case len(all):
+		return "Any one " + kind + " can be lost without an outage."
+	default:
+		return "Only " + kind + " " + strings.Join(safe, " or ") + " can be lost without an outage."
+	}
+}

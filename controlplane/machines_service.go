@@ -1,0 +1,153 @@
+package controlplane
+
+import (
+	"context"
+	"net/http"
+	"slices"
+	"strings"
+	"time"
+
+	"connectrpc.com/connect"
+
+	"parley/controlplane/state"
+	machinev1 "parley/internal/gen/parley/machine/v1"
+	"parley/internal/gen/parley/machine/v1/machinev1connect"
+	"parley/internal/problem"
+	"parley/internal/sleep"
+)
+
+// machineAPI implements JoinService and MachineService.
+type machineAPI struct{ *api }
+
+func (a *api) registerMachineServices(mux *http.ServeMux) {
+	if a.n.cfg.Machine == nil {
+		return
+	}
+	const maxJoinRequest = 16 << 10
+	path, join := machinev1connect.NewJoinServiceHandler(machineAPI{a}, append(a.n.handlerOptions(), connect.WithReadMaxBytes(maxJoinRequest))...)
+	mux.Handle(path, a.forwardToLeader(withClientAddr(join)))
+	path, machines := machinev1connect.NewMachineServiceHandler(machineAPI{a}, a.n.handlerOptions()...)
+	machines = a.forwardToLeader(machines)
+	// Authenticate before forwarding, because a forwarded request has this node's certificate.
+	mux.HandleFunc(path, func(w http.ResponseWriter, r *http.Request) {
+		if !fromControlNode(r) {
+			a.writeError(w, r, problem.New(problem.Unauthentic, "a control node's certificate is required"))
+			return
+		}
+		machines.ServeHTTP(w, r)
+	})
+}
+
+func machineRecord(m *machinev1.Machine) state.Machine {
+	return state.Machine{
+		Name: m.GetName(), Region: m.GetRegion(), Control: m.GetControlId(), Edge: m.GetEdgeId(), Witness: m.GetWitness(),
+		MachineReport: state.MachineReport{
+			Hostname: m.GetHostname(), Address: m.GetAddress(), EtcdAddr: m.GetEtcdAddr(), RaftAddr: m.GetRaftAddr(), ControlAddr: m.GetControlAddr(),
+			CellAddrs: m.GetCellAddrs(), Build: m.GetBuild(), SettingsError: m.GetSettingsError(),
+		},
+	}
+}
+
+func machineProto(m state.Machine) *machinev1.Machine {
+	return &machinev1.Machine{
+		Name: m.Name, Region: m.Region, ControlId: m.Control, EdgeId: m.Edge, Witness: m.Witness, Hostname: m.Hostname, Address: m.Address,
+		EtcdAddr: m.EtcdAddr, RaftAddr: m.RaftAddr, ControlAddr: m.ControlAddr, CellAddrs: m.CellAddrs, Build: m.Build, SettingsError: m.SettingsError,
+		Joining: m.Joining(), Stopping: m.Stopping,
+	}
+}
+
+// Announce implements MachineService. It waits briefly until the machine's etcd has the current routes,
+// so that its edge does not start with those from before a failover.
+func (m machineAPI) Announce(ctx context.Context, r *connect.Request[machinev1.AnnounceRequest]) (*connect.Response[machinev1.AnnounceResponse], error) {
+	const publishTimeout, pollInterval = 5 * time.Second, 20 * time.Millisecond
+	row := machineRecord(r.Msg.GetMachine())
+	if err := m.n.linearizable(); err != nil {
+		return nil, err
+	}
+	_, index, err := m.n.propose(state.AnnounceMachine, callerInfo{actor: "machine " + row.Name}, row)
+	if err != nil {
+		return nil, err
+	}
+	row = m.n.machineOf(row.Control)
+	ctx, cancel := context.WithTimeout(ctx, publishTimeout)
+	defer cancel()
+	for !row.Witness && m.n.lead.publishedIndexes()[row.RegistryKey()] < index && m.checkReconciled() == nil {
+		if sleep.For(ctx, pollInterval) != nil {
+			break
+		}
+	}
+	return connect.NewResponse(&machinev1.AnnounceResponse{}), nil
+}
+
+// Describe implements MachineService.
+func (m machineAPI) Describe(context.Context, *connect.Request[machinev1.DescribeRequest]) (*connect.Response[machinev1.DescribeResponse], error) {
+	local, _ := m.n.local.get()
+	out := &machinev1.DescribeResponse{
+		ControlId: m.n.cfg.ID, LogId: local.Cluster.LogID, ReplacesLogId: local.Cluster.Replaces, HasLeader: m.n.checkMachineHasLeader() == nil,
+	}
+	m.n.fsm.read(func(s *state.State) {
+		out.Removed = s.RemovedMachines
+		for _, row := range s.SortedMachines() {
+			out.Machines = append(out.Machines, machineProto(row))
+		}
+		for key, v := range s.Shared {
+			if strings.HasPrefix(key, settingsPrefix) {
+				out.SettingsVersion = max(out.GetSettingsVersion(), v.Version)
+			}
+		}
+	})
+	return connect.NewResponse(out), nil
+}
+
+// Recover implements MachineService.
+func (m machineAPI) Recover(ctx context.Context, r *connect.Request[machinev1.RecoverRequest]) (*connect.Response[machinev1.RecoverResponse], error) {
+	n := m.n
+	if n.checkMachineHasLeader() == nil {
+		return nil, problem.New(problem.Conflict, "the cluster has not lost its quorum")
+	}
+	local, _ := n.local.get()
+	if err := n.checkRecoveryNeeded(ctx, n.members(), local.Cluster, n.lastEntry()); err != nil {
+		return nil, err
+	}
+	if !r.Msg.GetDryRun() {
+		n.cfg.Machine.Recover()
+	}
+	return connect.NewResponse(&machinev1.RecoverResponse{}), nil
+}
+
+// GetShared implements MachineService.
+func (m machineAPI) GetShared(_ context.Context, r *connect.Request[machinev1.GetSharedRequest]) (*connect.Response[machinev1.GetSharedResponse], error) {
+	if err := m.n.linearizable(); err != nil {
+		return nil, err
+	}
+	return connect.NewResponse(&machinev1.GetSharedResponse{Values: m.n.sharedValues(r.Msg.GetPrefix())}), nil
+}
+
+func (n *Node) sharedValues(prefix string) (out []*machinev1.SharedValue) {
+	n.fsm.read(func(s *state.State) {
+		for key, v := range s.Shared {
+			if strings.HasPrefix(key, prefix) {
+				out = append(out, &machinev1.SharedValue{Key: key, Value: v.Value, Version: v.Version, ModifiedUs: v.Modified})
+			}
+		}
+	})
+	slices.SortFunc(out, func(a, b *machinev1.SharedValue) int { return strings.Compare(a.GetKey(), b.GetKey()) })
+	return out
+}
+
+// PutShared implements MachineService. It audits changes of the settings.
+func (m machineAPI) PutShared(_ context.Context, r *connect.Request[machinev1.PutSharedRequest]) (*connect.Response[machinev1.PutSharedResponse], error) {
+	var who callerInfo
+	var changes []state.SharedChange
+	for _, c := range r.Msg.GetChanges() {
+		changes = append(changes, state.SharedChange{Key: c.GetKey(), Value: c.GetValue(), Delete: c.GetDelete(), Expected: c.ExpectedVersion, Lease: c.GetLeaseUs()}) //nolint:protogetter // getters cannot distinguish unset from zero
+		if strings.HasPrefix(c.GetKey(), settingsPrefix) {
+			who.actor = "machine " + r.Msg.GetMachine()
+		}
+	}
+	_, index, err := m.n.propose(state.PutShared, who, changes)
+	if err != nil {
+		return nil, err
+	}
+	return connect.NewResponse(&machinev1.PutSharedResponse{Version: index}), nil
+}

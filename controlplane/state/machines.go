@@ -1,0 +1,326 @@
+package state
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"parley/internal/problem"
+)
+
+// Entry types for the machines of a `parley serve` cluster.
+const (
+	JoinMachine     Type = "node.join"
+	AnnounceMachine Type = "node.announce"
+	StopMachine     Type = "node.stop"
+	RemoveMachine   Type = "node.remove"
+	CreateJoinToken Type = "join_token.create"
+	RevokeJoinToken Type = "join_token.revoke"
+	PutShared       Type = "shared.put"
+	DefaultStandby  Type = "standby.default"
+)
+
+func machineAppliers() map[Type]applier {
+	return map[Type]applier{
+		JoinMachine: withBody(joinMachine), AnnounceMachine: withBody(announceMachine), StopMachine: withBody(stopMachine),
+		RemoveMachine: onceReconciled(withBody(removeMachine)), CreateJoinToken: withBody(createJoinToken), RevokeJoinToken: withBody(revokeJoinToken),
+		PutShared: withBody(putShared), DefaultStandby: onceReconciled(withBody(defaultStandby)),
+	}
+}
+
+// MaxMachines limits a cluster, because every machine has a copy of this state.
+const MaxMachines = 16
+
+// Machine runs a control node and, unless it is a witness, an etcd, a cell with the machine's name,
+// and an edge.
+type Machine struct {
+	Name    string `json:"name"`
+	Region  string `json:"region"`
+	Control string `json:"control"`
+	Edge    string `json:"edge,omitempty"`
+	Witness bool   `json:"witness,omitempty"`
+	MachineReport
+
+	Founder  bool `json:"founder,omitempty"`  // it existed before the cluster had machines
+	Stopping bool `json:"stopping,omitempty"` // from a stop signal until its next start
+	// JoinBy is when the leader gives up on a machine that has not announced itself yet (µs). It is 0
+	// afterwards.
+	JoinBy    int64  `json:"join_by,omitempty"`
+	TokenID   string `json:"token_id,omitempty"` // the operator token that the join creates
+	TokenHash string `json:"token_hash,omitempty"`
+	Version   uint64 `json:"version"`
+	Created   int64  `json:"created"`
+}
+
+// MachineReport is the part of a machine's record that can change when it restarts.
+type MachineReport struct {
+	Hostname      string   `json:"hostname,omitempty"`
+	Address       string   `json:"address,omitempty"` // empty if it advertises none
+	EtcdAddr      string   `json:"etcd_addr,omitempty"`
+	RaftAddr      string   `json:"raft_addr"`
+	ControlAddr   string   `json:"control_addr"`
+	CellAddrs     []string `json:"cell_addrs,omitempty"`
+	Build         string   `json:"build"`
+	SettingsError string   `json:"settings_error,omitempty"`
+}
+
+func (r MachineReport) addrs() []string {
+	return slices.DeleteFunc(append([]string{r.EtcdAddr, r.RaftAddr, r.ControlAddr}, r.CellAddrs...), func(a string) bool { return a == "" })
+}
+
+// Joining reports whether the machine has used a join token but has not started yet.
+func (m Machine) Joining() bool { return m.JoinBy != 0 }
+
+// HasCell reports whether the machine can hold workspaces.
+func (m Machine) HasCell() bool { return m.Name != "" && !m.Witness && !m.Joining() }
+
+// SortedMachines returns the machines by name.
+func (s *State) SortedMachines() []Machine { return Sorted(s.Machines, "", len(s.Machines)) }
+
+// MachineOf returns the machine that runs a control node.
+func (s *State) MachineOf(control string) (Machine, bool) {
+	for _, m := range s.Machines {
+		if m.Control == control {
+			return m, true
+		}
+	}
+	return Machine{}, false
+}
+
+// CellMachines returns the number of machines that can hold workspaces.
+func (s *State) CellMachines() (n int) {
+	for _, m := range s.Machines {
+		if m.HasCell() {
+			n++
+		}
+	}
+	return n
+}
+
+// JoinBody is the body of JoinMachine.
+type JoinBody struct {
+	Token   string  `json:"token"` // ID of the join token
+	Machine Machine `json:"machine"`
+}
+
+// joinMachine uses up a join token and reserves a name. The rest of the cluster is not affected until
+// the machine announces itself.
+func joinMachine(s *State, index uint64, at int64, b JoinBody) (string, error) {
+	t, m := s.JoinTokens[b.Token], b.Machine
+	if err := s.CheckJoinToken(t, m.TokenHash, at); err != nil {
+		return "", err
+	}
+	if err := s.checkJoin(m, t.UsedBy); err != nil {
+		return "", err
+	}
+	for _, o := range s.SortedMachines() { // abandoned attempts of the same machine
+		if o.Joining() && o.Name != t.UsedBy && (o.TokenHash == m.TokenHash || sharesAddress(o, m)) {
+			s.dropMachine(o)
+		}
+	}
+	if was, repeated := s.Machines[t.UsedBy]; repeated {
+		was.MachineReport, was.JoinBy = m.MachineReport, m.JoinBy
+		m = was
+	} else {
+		s.nameMachine(&m)
+		m.Created = at
+	}
+	m.Version, t.UsedBy = index, m.Name
+	s.Machines[m.Name], s.JoinTokens[t.ID] = m, t
+	return m.Name + " " + m.Address, nil
+}
+
+// checkJoin checks a joining machine against the others. name is its name from an earlier attempt.
+func (s *State) checkJoin(m Machine, name string) error {
+	const maxRegionLen = 30 // leaves room for the suffixes in nameMachine
+	if err := validName("region", m.Region); err != nil || len(m.Region) > maxRegionLen {
+		return problem.Field("region", "%.80q must consist of 1 to %d lowercase letters, digits and hyphens", m.Region, maxRegionLen)
+	}
+	if r, ok := s.Regions[m.Region]; ok && !r.OnMachines && !m.Witness {
+		return problem.Field("region", "%s has an etcd cluster of its own, so machines cannot join it; choose another name", m.Region)
+	}
+	if was, repeated := s.Machines[name]; repeated && (was.Region != m.Region || was.Witness != m.Witness) {
+		return problem.New(problem.Invalid, "this machine has begun to join as %s in region %s; use the same --region and --witness again, or a new token", name, was.Region)
+	}
+	if name == "" && len(s.Machines) >= MaxMachines {
+		return problem.New(problem.Invalid, "the cluster already has %d machines; remove one, or run the roles as separate processes", MaxMachines)
+	}
+	return s.checkAddresses(m, name)
+}
+
+func (s *State) checkAddresses(m Machine, name string) error {
+	for _, o := range s.SortedMachines() {
+		if o.Name != name && !o.Joining() && sharesAddress(o, m) {
+			return problem.Field("advertise", "machine %s has the address %s. If it is lost, first run `parley node remove %[1]s` on another machine. "+
+				"Otherwise choose another address, or a cluster_port that differs by at least 10", o.Name, o.Address)
+		}
+	}
+	return nil
+}
+
+func sharesAddress(a, b Machine) bool {
+	return slices.ContainsFunc(a.addrs(), func(addr string) bool { return slices.Contains(b.addrs(), addr) })
+}
+
+// nameMachine assigns the first name that no machine or cell has ever had.
+func (s *State) nameMachine(m *Machine) {
+	prefix := m.Region
+	if m.Witness {
+		prefix = "witness"
+	}
+	for n := 1; ; n++ {
+		m.Name = fmt.Sprintf("%s-%d", prefix, n)
+		_, isCell := s.Cells[m.Name]
+		_, wasCell := s.Retired[m.Name]
+		_, isControl := s.MachineOf(m.Name)
+		if _, isMachine := s.Machines[m.Name]; isCell || wasCell || isMachine || isControl || slices.Contains(s.RemovedMachines, m.Name) {
+			continue
+		}
+		if m.Control = m.Name; !m.Witness {
+			m.Edge = fmt.Sprintf("%s-edge-%d", prefix, n)
+		}
+		return
+	}
+}
+
+// announceMachine records a running machine. It creates the region, the cell and the operator token
+// that the machine lacks. Only the first machine of a cluster needs no join.
+func announceMachine(s *State, index uint64, at int64, in Machine) (string, error) {
+	m, known := s.Machines[in.Name]
+	if !known && (len(s.Machines) > 0 || slices.Contains(s.RemovedMachines, in.Name)) {
+		return "", problem.New(problem.NotFound, "machine %.80s is not a member of the cluster", in.Name)
+	}
+	if !known {
+		m = Machine{Name: in.Name, Region: in.Region, Control: in.Control, Edge: in.Edge, Founder: true, Created: at}
+	}
+	if err := cmp.Or(validName("name", m.Name), validName("region", m.Region), s.checkAddresses(in, m.Name)); err != nil {
+		return "", err
+	}
+	if _, taken := s.hashes[m.TokenHash]; m.Joining() && !taken {
+		s.Tokens[m.TokenID] = OperatorToken{ID: m.TokenID, Name: "machine " + m.Name, Hash: m.TokenHash, Version: index, Created: at}
+		s.hashes[m.TokenHash] = m.TokenID
+	}
+	m.MachineReport, m.JoinBy, m.Stopping, m.Version = in.MachineReport, 0, false, index
+	s.Machines[m.Name] = m
+	if !m.Witness {
+		s.updateMachineRegion(m.Region, index, at)
+		if _, ok := s.Cells[m.Name]; !ok {
+			s.Cells[m.Name] = Cell{ID: m.Name, Region: m.Region, State: CellActive, Version: index, Created: at}
+		}
+	}
+	return strings.TrimSpace(m.Name + " " + m.Address), nil
+}
+
+// updateMachineRegion makes a region's record list the etcd of each of its machines.
+func (s *State) updateMachineRegion(id string, index uint64, at int64) {
+	r, exists := s.Regions[id]
+	var etcd []string
+	for _, m := range s.SortedMachines() {
+		if m.HasCell() && m.Region == id {
+			etcd = append(etcd, m.EtcdAddr)
+		}
+	}
+	if len(etcd) == 0 || r.OnMachines && slices.Equal(etcd, r.Etcd) {
+		return
+	}
+	if !exists {
+		r = Region{ID: id, Created: at}
+	}
+	r.Etcd, r.OnMachines, r.Version = etcd, true, index
+	s.Regions[id] = r
+}
+
+func stopMachine(s *State, index uint64, _ int64, b DeleteBody) (string, error) {
+	m, ok := s.Machines[b.ID]
+	if !ok {
+		return "", problem.New(problem.NotFound, "machine %.80q not found", b.ID)
+	}
+	m.Stopping, m.Version = true, index
+	s.Machines[m.Name] = m
+	return m.Name, nil
+}
+
+// RemoveMachineBody is the body of RemoveMachine.
+type RemoveMachineBody struct {
+	ID            string `json:"id"`
+	Expected      uint64 `json:"expected"` // version; 0 = any
+	DiscardCopies bool   `json:"discard_copies,omitempty"`
+	Store         string `json:"store,omitempty"` // see RemoveLostCellBody
+}
+
+// removeMachine removes a machine with its cell, which must serve no workspace.
+func removeMachine(s *State, index uint64, at int64, b RemoveMachineBody) (string, error) {
+	m, ok := s.Machines[b.ID]
+	if !ok {
+		return "", problem.New(problem.NotFound, "machine %.80q not found", b.ID)
+	}
+	if err := checkVersion(b.Expected, m.Version); err != nil {
+		return "", err
+	}
+	if m.HasCell() && s.CellMachines() == 1 {
+		return "", problem.New(problem.Conflict, "%s is the only machine that can serve users; first add another one with `parley node token`", m.Name)
+	}
+	if _, ok := s.Cells[m.Name]; ok && m.HasCell() {
+		if err := s.checkMachineEmpty(m.Name, b.DiscardCopies); err != nil {
+			return "", err
+		}
+		if _, err := removeLostCell(s, index, at, RemoveLostCellBody{ID: m.Name, Losses: s.LossesOf(m.Name).ID(), Store: b.Store}); err != nil {
+			return "", err
+		}
+	}
+	s.dropMachine(m)
+	if r := s.Regions[m.Region]; r.OnMachines && s.regionInUse(m.Region) == nil {
+		delete(s.Regions, m.Region)
+	}
+	s.updateMachineRegion(m.Region, index, at)
+	return m.Name, nil
+}
+
+func (s *State) checkMachineEmpty(name string, discardCopies bool) error {
+	if served, _ := s.slugsOf(func(w Workspace) bool { return w.Cell == name }); len(served) > 0 {
+		return problem.New(problem.Conflict, "%s has the primary copy of %s; first run: parley node drain %[1]s", name, formatNames("workspace", served))
+	}
+	retained := slugsOf(s.replicated(func(_ Workspace, r Replication) bool { f, _ := r.FormerIn(name); return f.Retained }))
+	if len(retained) > 0 && !discardCopies {
+		return problem.New(problem.Conflict, "%s retains a copy of %s, which may have the only record of changes that a forced failover lost; "+
+			"start the machine and run `parley workspace export-lost`, or give the copies up with --discard-copies", name, formatNames("workspace", retained))
+	}
+	return nil
+}
+
+// dropMachine deletes a machine's record and its operator token, and retires its names.
+func (s *State) dropMachine(m Machine) {
+	delete(s.Machines, m.Name)
+	s.RemovedMachines = union(s.RemovedMachines, []string{m.Name, m.Control})
+	if t, ok := s.Tokens[m.TokenID]; ok && len(s.Tokens) > 1 {
+		delete(s.Tokens, t.ID)
+		delete(s.hashes, t.Hash)
+	}
+}
+
+// keepMachines gives s, a snapshot, the machines of the running cluster, with their cells, operator
+// tokens and shared values. A restore must not cut off a machine or readmit a removed one.
+func (s *State) keepMachines(now *State, at int64) {
+	if len(now.Machines) == 0 {
+		return
+	}
+	for _, m := range s.Machines {
+		if _, ok := now.Machines[m.Name]; !ok {
+			delete(s.Tokens, m.TokenID)
+		}
+	}
+	s.Machines, s.JoinTokens, s.Shared, s.RemovedMachines = maps.Clone(now.Machines), maps.Clone(now.JoinTokens), maps.Clone(now.Shared), now.RemovedMachines
+	for _, m := range s.SortedMachines() {
+		if t, ok := now.Tokens[m.TokenID]; ok {
+			s.Tokens[t.ID] = t
+		}
+		if c, ok := now.Cells[m.Name]; ok && m.HasCell() {
+			s.updateMachineRegion(m.Region, now.Index, at)
+			if _, ok := s.Cells[m.Name]; !ok {
+				s.Cells[m.Name] = c
+			}
+		}
+	}
+}

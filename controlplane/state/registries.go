@@ -1,0 +1,71 @@
+package state
+
+import (
+	"strings"
+
+	"parley/internal/problem"
+)
+
+// Registry is an etcd cluster that the leader publishes to. A region has one, unless it runs on
+// machines. Each of those has a single-member etcd of its own, so that no machine depends on another
+// one for its routes.
+type Registry struct {
+	Region
+	Key     string // the region's ID, followed by "/" and Machine unless that is the founder
+	Machine string
+}
+
+// RegionOfRegistry returns the region in a registry's key.
+func RegionOfRegistry(key string) string {
+	region, _, _ := strings.Cut(key, "/")
+	return region
+}
+
+// RegistryKey returns the key of the machine's registry. The founder keeps the key that its etcd had as
+// the region's, where cells that run as separate processes may have registered too.
+func (m Machine) RegistryKey() string {
+	if m.Founder {
+		return m.Region
+	}
+	return m.Region + "/" + m.Name
+}
+
+// Registries returns the registries of all regions, sorted by region and machine.
+func (s *State) Registries() (out []Registry) {
+	for _, r := range Sorted(s.Regions, "", len(s.Regions)) {
+		out = append(out, s.RegistriesOf(r)...)
+	}
+	return out
+}
+
+// RegistriesOf returns the registries of a region, sorted by machine.
+func (s *State) RegistriesOf(r Region) (out []Registry) {
+	if !r.OnMachines {
+		return []Registry{{Region: r, Key: r.ID}}
+	}
+	for _, m := range s.SortedMachines() {
+		if m.HasCell() && m.Region == r.ID {
+			r.Etcd = []string{m.EtcdAddr}
+			out = append(out, Registry{Region: r, Key: m.RegistryKey(), Machine: m.Name})
+		}
+	}
+	return out
+}
+
+// RegistryKeyOf returns the key of the registry in which a cell or an edge of a region registers.
+func (s *State) RegistryKeyOf(region, cellOrEdge string) string {
+	for _, m := range s.Machines {
+		if m.HasCell() && m.Region == region && (m.Name == cellOrEdge || m.Edge == cellOrEdge) {
+			return m.RegistryKey()
+		}
+	}
+	return region
+}
+
+// CheckOwnEtcd returns an error if an operator cannot manage the region's etcd.
+func (r Region) CheckOwnEtcd() error {
+	if r.OnMachines {
+		return problem.New(problem.Conflict, "each machine of region %s runs and manages its own etcd; to change the machines, see: parley node --help", r.ID)
+	}
+	return nil
+}
