@@ -107,7 +107,7 @@ func checkPeerHealth(peers []*controlv1.Peer) error {
 				text += " since " + formatTime(p.GetSinceUs())
 			}
 			bad = append(bad, text)
-		} else if !p.GetVoter() {
+		} else if !p.GetVoter() && p.GetMachine() == "" {
 			bad = append(bad, p.GetId()+" is not a voter yet")
 		}
 	}

@@ -25,9 +25,10 @@ const cellHealthHelp = "Health values of cells:\n\n" +
 func statusCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "status", Short: "Show the health of control nodes, cells, edges, etcd and workspaces", Args: exactArgs(),
-		Long: "Show the health of the control nodes, the cells, the edges and each region's etcd, and list the\n" +
-			"workspaces that no cell serves. Exits with code 1 and a summary if anything is unhealthy, and with 5\n" +
-			"if no control node responds. Without a leader, it shows only the control nodes.\n\n" +
+		Long: "Say which single machine or region can be lost without an outage. Then show the health of the\n" +
+			"control nodes, the cells, the edges and each region's etcd, and list the workspaces that no cell\n" +
+			"serves. Exits with code 1 and a summary if anything is unhealthy, and with 5 if no control node\n" +
+			"responds. Without a leader, it shows only the machines and the control nodes.\n\n" +
 			"It also lists the workspaces that have no ready standby, and warns if losing one region would lose\n" +
 			"the control plane's quorum. Neither changes the exit code.\n\n" + healthHelp + "\n\n" + cellHealthHelp,
 	}
@@ -49,8 +50,16 @@ func statusCommand() *cobra.Command {
 			status.health, status.backups = clusterHealth(cmd, c), cellBackups(cmd.Context(), c)
 			status.health.Problems = append(status.health.Problems, backupProblems(status.backups, "late", "failing")...)
 		}
+		onMachines := slices.ContainsFunc(status.peers, func(p *controlv1.Peer) bool { return p.GetMachine() != "" })
+		if !*controlOnly && onMachines && status.health.GetFaultTolerance() == nil {
+			nodes, _ := listNodes(cmd.Context(), c) // the control nodes' health explains a failure
+			status.health.Nodes, status.health.FaultTolerance = nodes.GetNodes(), nodes.GetFaultTolerance()
+		}
 		if err := checkPeerHealth(status.peers); err != nil {
 			status.health.Problems = slices.Insert(status.health.GetProblems(), 0, err.Error())
+		}
+		if isJSON, _ := asJSON(cmd); !isJSON { // loadSession has checked --output
+			printFaultTolerance(cmd, status.health.GetFaultTolerance())
 		}
 		if err := showJSON(cmd, status, status.tables()...); err != nil {
 			return err
@@ -132,6 +141,9 @@ func (s *statusOutput) tables() []table {
 		edges.add(e.GetId(), e.GetRegion(), e.GetHealth(), e.GetUrl())
 	}
 	all := []table{node, peerTable(s.peers), etcdHealthTable(s.health.GetEtcd()), cells, edges, unservedTable(s.health)}
+	if nodes := s.health.GetNodes(); len(nodes) > 1 { // a machine's row covers its control node and its etcd
+		all = []table{nodeTable(nodes, s.health.GetFaultTolerance()), cells, edges, unservedTable(s.health)}
+	}
 	if slices.ContainsFunc(s.backups, func(c *controlv1.CellBackup) bool { return c.GetDestination() != "" }) {
 		all = append(all, cellBackupTable(s.backups))
 	}

@@ -9,7 +9,6 @@ import (
 	"log/slog"
 	"net"
 	"net/http"
-	"path/filepath"
 	"strconv"
 	"time"
 
@@ -52,7 +51,7 @@ func (c Config) acmeRoots() (*x509.CertPool, error) {
 
 // newACMECert returns a certificate manager that makes no request before it runs. The caller must
 // stop its cache.
-func newACMECert(c Config, log *slog.Logger) (*acmeCert, error) {
+func newACMECert(c Config, storage certmagic.Storage, log *slog.Logger) (*acmeCert, error) {
 	roots, err := c.acmeRoots()
 	if err != nil {
 		return nil, err
@@ -70,7 +69,7 @@ func newACMECert(c Config, log *slog.Logger) (*acmeCert, error) {
 		RenewCheckInterval: c.ACMECheck, Logger: quiet,
 	})
 	a.magic = certmagic.New(a.cache, certmagic.Config{
-		Storage: &certmagic.FileStorage{Path: filepath.Join(c.Data, "acme")}, OnEvent: a.onEvent, Logger: quiet,
+		Storage: storage, OnEvent: a.onEvent, Logger: quiet,
 		DefaultServerName: a.host, FallbackServerName: a.host, OCSP: certmagic.OCSPConfig{HTTPProxy: proxy.ForRequest},
 	})
 	// certmagic finds our listeners at these addresses, and then opens none of its own.

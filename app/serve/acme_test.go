@@ -8,6 +8,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/caddyserver/certmagic"
+
 	"parley/internal/credential/credentialtest"
 	"parley/internal/outbound/outboundtest"
 	"parley/internal/problem"
@@ -44,7 +46,7 @@ func refusingCA(t *testing.T, path string, status int) (c Config, addr string) {
 // firstCertificate returns the result of the first attempt to get a certificate.
 func firstCertificate(t *testing.T, c Config) error {
 	t.Helper()
-	a, err := newACMECert(c, testutil.Logger())
+	a, err := newACMECert(c, &certmagic.FileStorage{Path: t.TempDir()}, testutil.Logger())
 	testutil.Must(t, err)
 	defer a.cache.Stop()
 	_ = a.magic.ObtainCertSync(t.Context(), a.host) // unlike start, it leaves no retries running

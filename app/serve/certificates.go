@@ -10,19 +10,21 @@ import (
 	"parley/app/oneprocess"
 	"parley/app/roles"
 	"parley/internal/pki"
+	"parley/internal/topology"
 )
 
 // issuer issues and renews the internal certificates.
 type issuer struct {
 	Config
-	log     *slog.Logger
-	bundles map[string]*pki.Bundle // by role name
-	reloads []chan os.Signal       // one per role
+	log      *slog.Logger
+	bundles  map[string]*pki.Bundle // by directory name
+	reloads  []chan os.Signal       // one per role
+	onSignal func()
 }
 
 // newIssuer issues new certificates with new keys. A start therefore never depends on the previous
-// ones, which may have expired or name another address.
-func newIssuer(c Config, log *slog.Logger) (*issuer, error) {
+// ones, which may have expired or name another address, or on another machine. onSignal is called on SIGHUP.
+func newIssuer(c Config, machine identity, log *slog.Logger, onSignal func()) (*issuer, error) {
 	ca, err := pki.OpenRenewedAuthority(c.caDir())
 	if err != nil {
 		return nil, err
@@ -31,21 +33,22 @@ func newIssuer(c Config, log *slog.Logger) (*issuer, error) {
 	if c.Advertise != "" {
 		hosts = append(hosts, c.Advertise)
 	}
-	i := &issuer{Config: c, log: log, bundles: map[string]*pki.Bundle{}}
-	for _, id := range []pki.Identity{
-		{Role: pki.RoleControl, Name: controlID},
-		{Role: pki.RoleEtcd, Region: region, Name: etcdID},
-		{Role: pki.RoleGateway, Region: region, Cell: cellID, Name: string(cellID)},
-		{Role: pki.RoleEdge, Region: region, Name: string(edgeID)},
-	} {
+	i := &issuer{Config: c, log: log, bundles: map[string]*pki.Bundle{}, onSignal: onSignal}
+	all := map[string]pki.Identity{firstControlID: {Role: pki.RoleControl, Name: machine.ControlID}}
+	if region := topology.RegionID(machine.Region); !machine.Witness {
+		all[machine.etcdName()] = pki.Identity{Role: pki.RoleEtcd, Region: region, Name: machine.etcdName()}
+		all[machine.Name] = pki.Identity{Role: pki.RoleGateway, Region: region, Cell: topology.CellID(machine.Name), Name: machine.Name}
+		all[machine.EdgeID] = pki.Identity{Role: pki.RoleEdge, Region: region, Name: machine.EdgeID}
+	}
+	for dir, id := range all {
 		b, err := ca.IssueFor(id, hosts, c.CertLifetime)
 		if err != nil {
 			return nil, err
 		}
-		if err := b.Write(c.certDir(id.Name)); err != nil {
+		if err := b.Write(c.certDir(dir)); err != nil {
 			return nil, err
 		}
-		if i.bundles[id.Name], err = pki.LoadBundle(c.certDir(id.Name)); err != nil {
+		if i.bundles[dir], err = pki.LoadBundle(c.certDir(dir)); err != nil {
 			return nil, err
 		}
 	}
@@ -72,6 +75,7 @@ func (i *issuer) run(ctx context.Context, ready func()) error {
 			return nil
 		case <-roles.ReloadRequests(ctx):
 			i.reload()
+			i.onSignal()
 		case <-tick.C:
 			if err := i.renew(); err != nil {
 				i.log.Error("failed to renew the internal certificates; retrying", "err", err)

@@ -7,6 +7,7 @@ import (
 	"net/mail"
 	"net/netip"
 	"net/url"
+	"regexp"
 	"strconv"
 	"strings"
 	"time"
@@ -24,7 +25,7 @@ import (
 // Config configures an installation.
 type Config struct {
 	Data        string `yaml:"data" doc:"data directory (required)"`
-	URL         string `yaml:"url" doc:"URL at which users reach Parley, such as https://chat.example.com, or http://127.0.0.1:8080 for a trial (required)"`
+	URL         string `yaml:"url" doc:"URL at which users reach Parley, such as https://chat.example.com, or http://127.0.0.1:8080 for a trial (required on the first machine)"`
 	PreviousURL string `yaml:"previous_url" doc:"the former url, to confirm a change; links and webhook URLs that contain it stop working"`
 	Listen      string `yaml:"listen" doc:"listen address (host:port) for clients; defaults to the port of url on all addresses, or on the loopback address if url names it"`
 	HTTPListen  string `yaml:"http_listen" doc:"listen address (host:port) that redirects HTTP to HTTPS and answers ACME challenges, or off; defaults to :80 if Parley serves HTTPS on port 443"`
@@ -47,8 +48,11 @@ type Config struct {
 	BackupTo  string   `yaml:"backup_to" doc:"directory or s3://BUCKET/PREFIX that receives continuous backups, short for backup.to; it should not be on this machine's disk"`
 	BackupKey []string `yaml:"backup_key" doc:"public key (age1...) from parley backup keygen that backups are encrypted to, short for backup.recipients"`
 
-	Advertise    string        `yaml:"advertise" doc:"IP address of this machine at which cells and edges on other machines reach it; if empty, all internal ports are on the loopback address"`
-	ClusterPort  int           `yaml:"cluster_port" doc:"first of the three ports on the advertise address: etcd (TCP), then the cell's links and its API (UDP)"`
+	Join         string        `yaml:"join" doc:"token from parley node token with which this machine joins a cluster, or @FILE to read it from a file; ignored once the machine has joined"`
+	Region       string        `yaml:"region" doc:"region of this machine, which cannot change after its first start; empty selects main"`
+	Witness      bool          `yaml:"witness" doc:"join as a machine that only votes, and neither stores messages nor serves users"`
+	Advertise    string        `yaml:"advertise" doc:"IP address of this machine at which other machines reach it; a machine that joins detects it. If empty on a machine that runs alone, all internal ports are on the loopback address"`
+	ClusterPort  int           `yaml:"cluster_port" doc:"first of ten consecutive ports for traffic within the cluster; other machines connect to the first six, with TCP and UDP"`
 	CertLifetime time.Duration `yaml:"internal_cert_lifetime" doc:"lifetime of the internal certificates, 4s to 8760h; they are renewed after half of it"`
 
 	Outbound outbound.Config `yaml:",inline"`
@@ -62,6 +66,8 @@ type Config struct {
 	Backup        roles.Backup        `yaml:"backup" doc:"continuous backup" see:"cell"`
 	Notifications roles.Notifications `yaml:"notifications" doc:"push and email notifications; public_url defaults to url" see:"cell"`
 	SSO           roles.SSO           `yaml:"sso" doc:"single sign-on; allow_private defaults to true, because the workspace's owner is the operator" see:"cell"`
+
+	Build string `yaml:"-"` // the Parley version, which must match the cluster's for a join
 }
 
 // Default returns the default configuration. The caller must set Data and URL.
@@ -69,15 +75,16 @@ func Default() Config {
 	cell := roles.DefaultCell()
 	cell.SSO.AllowPrivate = true
 	return Config{
-		ACMECA: certmagic.LetsEncryptProductionCA, ACMECheck: certmagic.DefaultRenewCheckInterval, ClusterPort: 8410, CertLifetime: pki.DefaultLifetime,
+		ACMECA: certmagic.LetsEncryptProductionCA, ACMECheck: certmagic.DefaultRenewCheckInterval, ClusterPort: defaultClusterPort, CertLifetime: pki.DefaultLifetime,
 		Files: cell.Files, Backup: cell.Backup, Notifications: cell.Notifications, SSO: cell.SSO,
 	}
 }
 
 const (
-	minCertLifetime = 4 * time.Second
-	maxPort         = 65535
-	off             = "off"
+	minCertLifetime    = 4 * time.Second
+	maxPort            = 65535
+	defaultClusterPort = 8410
+	off                = "off"
 )
 
 // origin is the public URL in the form that browsers send in the Origin header.
@@ -206,36 +213,58 @@ func (v *checker) optionalAddr(field, addr string) {
 	v.check(addr == "" || err == nil && n >= 1 && n <= maxPort, field, "%q must be host:port, such as 127.0.0.1:8080 or :8080", addr)
 }
 
-// Validate returns all configuration errors, joined.
+// Validate returns all configuration errors, joined. If the machine takes settings from a cluster, it
+// checks only the others.
 func (c Config) Validate() error {
-	var v checker
-	v.check(c.Data != "", "data", "is required; name the directory in which Parley keeps its data")
-	_, err := parseOrigin(c.URL)
-	if v.check(err == nil, "url", "%v", err); err == nil {
-		c.validateTLS(&v)
+	if c.Join == "" && !c.hasFile(settingsFile) {
+		return c.validateResolved()
 	}
-	_, err = parseOrigin(c.PreviousURL)
+	var v checker
+	c.validateOwn(&v)
+	_, err := parseOrigin(c.URL)
+	v.check(c.URL == "" || err == nil, "url", "%v", err)
+	return errors.Join(v.errs...)
+}
+
+// validateOwn checks the settings that belong to one machine.
+func (c Config) validateOwn(v *checker) {
+	v.check(c.Data != "", "data", "is required; name the directory in which Parley keeps its data")
+	_, err := parseOrigin(c.PreviousURL)
 	v.check(c.PreviousURL == "" || err == nil, "previous_url", "%v", err)
 	v.optionalAddr("listen", c.Listen)
 	v.optionalAddr("admin", c.Admin)
 	v.optionalAddr("metrics_listen", c.MetricsListen)
-	v.optionalAddr("smtp", c.SMTP)
 	if c.HTTPListen != off {
 		v.optionalAddr("http_listen", c.HTTPListen)
 	}
-	v.check(c.notifications().Email.SMTP.Address != "" || c.SMTPSecurity+c.SMTPUser+c.SMTPPasswordFile == "", "smtp", "is required with the other smtp settings")
-	c.validateBackup(&v)
 	ip, err := netip.ParseAddr(c.Advertise)
 	v.check(c.Advertise == "" || err == nil && !ip.IsUnspecified(), "advertise", "%q must be an IP address of this machine, without a port", c.Advertise)
-	v.check(c.ClusterPort >= 1 && c.ClusterPort <= maxPort-2, "cluster_port", "must be between 1 and %d", maxPort-2)
+	v.check(c.ClusterPort >= 1 && c.ClusterPort <= maxPort-clusterPorts+1, "cluster_port", "must be between 1 and %d", maxPort-clusterPorts+1)
 	v.check(c.CertLifetime >= minCertLifetime && c.CertLifetime <= pki.DefaultLifetime, "internal_cert_lifetime", "must be between 4s and 8760h")
+	v.check(c.Region == "" || regexp.MustCompile(`^[a-z0-9][a-z0-9-]{0,29}$`).MatchString(c.Region), "region", "%.80q must consist of 1 to 30 lowercase letters, digits and hyphens", c.Region)
+	v.check(c.Region != "control", "region", "control is reserved; choose another name")
+	v.check(!c.Witness || c.Join != "" || c.hasFile(settingsFile), "witness", "requires join; start the first machine without it")
+}
+
+// validateResolved is Validate for a configuration that has all settings.
+func (c Config) validateResolved() error {
+	var v checker
+	c.validateOwn(&v)
+	_, err := parseOrigin(c.URL)
+	if v.check(err == nil, "url", "%v", err); err == nil {
+		c.validateTLS(&v)
+	}
+	v.optionalAddr("smtp", c.SMTP)
+	v.check(c.notifications().Email.SMTP.Address != "" || c.SMTPSecurity+c.SMTPUser+c.SMTPPasswordFile == "", "smtp", "is required with the other smtp settings")
+	c.validateBackup(&v)
 	if len(v.errs) > 0 { // the roles would repeat these errors under other names
 		return errors.Join(v.errs...)
 	}
-	if err := c.cell(placeholderAddresses()).Validate(); err != nil {
+	id := firstIdentity(defaultRegion)
+	if err := c.cell(id, placeholderAddresses()).Validate(); err != nil {
 		return c.withShortKeys(err)
 	}
-	return c.edge(placeholderAddresses()).Validate()
+	return c.edge(id, placeholderAddresses()).Validate()
 }
 
 // withShortKeys makes the cell's errors name the short keys that the operator has used.
@@ -279,6 +308,7 @@ func (c Config) validateTLS(v *checker) {
 func (c Config) Risks() (out []string) {
 	local := func(addr string) bool { host, _, _ := net.SplitHostPort(addr); return isLoopback(host) }
 	switch {
+	case c.URL == "": // the machine on which it is set has the warning
 	case !c.origin().secure && !isLoopback(c.origin().host):
 		out = append(out, "url: passwords and messages are sent unencrypted; use an https URL")
 	case !c.servesTLS() && !local(c.listen()):

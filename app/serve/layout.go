@@ -1,6 +1,7 @@
 package serve
 
 import (
+	"cmp"
 	"context"
 	"net"
 	"path/filepath"
@@ -9,90 +10,141 @@ import (
 
 	"parley/app/oneprocess"
 	"parley/app/roles"
+	"parley/controlplane"
 	"parley/internal/freeport"
 	"parley/internal/topology"
 	"parley/regions"
 )
 
-// Names of the region and its roles. They are recorded in the data directory and cannot change.
-const (
-	region    topology.RegionID = "main"
-	cellID    topology.CellID   = "main-1"
-	edgeID    topology.EdgeID   = "main-edge-1"
-	controlID                   = "control-1"
-	etcdID                      = "etcd-main"
-)
-
 const (
 	loopback = "127.0.0.1"
-	// drainTimeout is short because all roles stop together, so none can take over work.
+	// drainTimeout is short because the workspaces have left before the roles stop.
 	drainTimeout = 2 * time.Second
+	// memberElection is the Raft election timeout in a cluster of machines. A user may have to wait for an
+	// election and then for a failover.
+	memberElection = 500 * time.Millisecond
+	// maxConfiguredPeers is the limit of controlplane.Config.Peers.
+	maxConfiguredPeers = 9
+)
+
+// The ports of a machine that advertises an address, as offsets from cluster_port.
+const (
+	etcdPort = iota
+	linkPort
+	apiPort
+	controlPort
+	raftPort
+	relayPort
+	// The others are on the loopback address.
+	localControlPort
+	operatorPort
+	etcdPeerPort
+	etcdHTTPPort
+	clusterPorts
 )
 
 // addresses holds the internal listen addresses.
 type addresses struct {
-	Control  string `json:"control"`
+	Control  string `json:"control"` // on the loopback address
 	Raft     string `json:"raft"`
 	Etcd     string `json:"etcd"`
 	EtcdPeer string `json:"etcd_peer"`
 	Link     string `json:"link"`     // UDP
 	API      string `json:"api"`      // UDP
 	Operator string `json:"operator"` // the edge's listener for operator commands
+
+	// Only with an advertised address:
+	SharedControl string `json:"shared_control,omitempty"`
+	Relay         string `json:"relay,omitempty"`
+	EtcdHTTP      string `json:"etcd_http,omitempty"`
 }
+
+// controlAPI returns the address at which other control nodes reach this machine's.
+func (a addresses) controlAPI() string { return cmp.Or(a.SharedControl, a.Control) }
 
 // placeholderAddresses lets the roles validate their settings before ports are assigned.
 func placeholderAddresses() addresses {
 	const a = loopback + ":1"
-	return addresses{a, a, a, a, a, a, a}
+	return addresses{Control: a, Raft: a, Etcd: a, EtcdPeer: a, Link: a, API: a, Operator: a}
 }
 
-// advertised returns the address of the nth port that other machines connect to.
-func (c Config) advertised(n int) string {
-	return net.JoinHostPort(c.Advertise, strconv.Itoa(c.ClusterPort+n))
+// advertised returns the address of a port that other machines connect to.
+func (c Config) advertised(offset int) string {
+	return net.JoinHostPort(c.Advertise, strconv.Itoa(c.ClusterPort+offset))
 }
 
-// configuredListeners returns the addresses that the operator has chosen.
-func (c Config) configuredListeners() []roles.Address {
-	all := []roles.Address{{Setting: "listen", Protocol: "tcp", Addr: c.listen()}}
-	add := func(setting, protocol, addr string) {
+// clusterAddresses returns the addresses that follow from advertise and cluster_port, if any.
+func (c Config) clusterAddresses() addresses {
+	if c.Advertise == "" {
+		return addresses{}
+	}
+	host := loopback
+	if isLoopback(c.Advertise) { // nodes on one machine may differ only in that address
+		host = c.Advertise
+	}
+	local := func(offset int) string { return net.JoinHostPort(host, strconv.Itoa(c.ClusterPort+offset)) }
+	return addresses{
+		Etcd: c.advertised(etcdPort), Link: c.advertised(linkPort), API: c.advertised(apiPort), SharedControl: c.advertised(controlPort),
+		Raft: c.advertised(raftPort), Relay: c.advertised(relayPort),
+		Control: local(localControlPort), Operator: local(operatorPort), EtcdPeer: local(etcdPeerPort), EtcdHTTP: local(etcdHTTPPort),
+	}
+}
+
+// publicListeners returns the addresses for users, starting with the main one, and for monitoring.
+func (c Config) publicListeners() (all []roles.Address) {
+	add := func(setting, addr string) {
 		if addr != "" {
-			all = append(all, roles.Address{Setting: setting, Protocol: protocol, Addr: addr})
+			all = append(all, roles.Address{Setting: setting, Protocol: "tcp", Addr: addr})
 		}
 	}
-	if c.Listen == "" {
-		all[0].Setting = "url"
+	if !c.Witness {
+		if add("listen", c.listen()); c.Listen == "" && c.Join == "" {
+			all[0].Setting = "url"
+		}
+		add("http_listen", c.httpListen())
 	}
-	add("http_listen", "tcp", c.httpListen())
-	add("admin", "tcp", c.Admin)
-	add("metrics_listen", "tcp", c.MetricsListen)
-	if c.Advertise != "" {
-		for n, protocol := range []string{"tcp", "udp", "udp"} {
-			add("advertise, cluster_port", protocol, c.advertised(n))
+	add("admin", c.Admin)
+	add("metrics_listen", c.MetricsListen)
+	return all
+}
+
+// clusterListeners returns the addresses that other machines connect to.
+func (c Config) clusterListeners() (all []roles.Address) {
+	protocols := [...]string{etcdPort: "tcp", linkPort: "udp", apiPort: "udp", controlPort: "tcp", raftPort: "tcp", relayPort: "tcp"}
+	for offset, protocol := range protocols {
+		if c.Advertise != "" && (!c.Witness || offset == controlPort || offset == raftPort) {
+			all = append(all, roles.Address{Setting: "advertise, cluster_port", Protocol: protocol, Addr: c.advertised(offset)})
 		}
 	}
 	return all
 }
 
-// assignAddresses returns the addresses for this run. A loopback port of the previous run is kept
-// if it is free and replaced otherwise, because only this process and its operator file name it.
-func (c Config) assignAddresses(ctx context.Context, a addresses) (addresses, error) {
-	taken := c.configuredListeners()
-	if err := roles.CheckFree(ctx, taken...); err != nil {
-		return a, err
+func checkFree(ctx context.Context, all []roles.Address) error { return roles.CheckFree(ctx, all...) }
+
+// assignAddresses returns the addresses for this run. It replaces a loopback port that is not free,
+// because only this process and its operator file name it. Without an advertised address, it starts
+// from the ports of the previous run.
+func (c Config) assignAddresses(ctx context.Context, previous addresses) (addresses, error) {
+	taken := append(c.publicListeners(), c.clusterListeners()...)
+	if err := checkFree(ctx, taken); err != nil {
+		return previous, err
 	}
 	type slot struct {
 		protocol string
 		addr     *string
 	}
-	slots := []slot{{"tcp", &a.Control}, {"tcp", &a.Raft}, {"tcp", &a.EtcdPeer}, {"tcp", &a.Operator}}
+	a := c.clusterAddresses()
+	slots := []slot{{"tcp", &a.Control}, {"tcp", &a.EtcdPeer}, {"tcp", &a.Operator}}
 	if c.Advertise == "" {
-		slots = append(slots, slot{"tcp", &a.Etcd}, slot{"udp", &a.Link}, slot{"udp", &a.API})
+		a = previous
+		a.SharedControl, a.Relay, a.EtcdHTTP = "", "", ""
+		slots = append(slots, slot{"tcp", &a.Raft}, slot{"tcp", &a.Etcd}, slot{"udp", &a.Link}, slot{"udp", &a.API})
 	} else {
-		a.Etcd, a.Link, a.API = c.advertised(0), c.advertised(1), c.advertised(2)
+		slots = append(slots, slot{"tcp", &a.EtcdHTTP})
 	}
 	for _, s := range slots {
 		taken = append(taken, roles.Address{Protocol: s.protocol, Addr: *s.addr})
-		if host, _, _ := net.SplitHostPort(*s.addr); host == loopback && roles.CheckFree(ctx, taken...) == nil {
+		if host, _, _ := net.SplitHostPort(*s.addr); (host == loopback || c.Advertise != "") && checkFree(ctx, taken) == nil {
 			continue
 		}
 		port, err := freeport.Next(ctx)
@@ -108,36 +160,45 @@ func (c Config) assignAddresses(ctx context.Context, a addresses) (addresses, er
 func (c Config) caDir() string              { return filepath.Join(c.Data, "ca") }
 func (c Config) certDir(name string) string { return filepath.Join(c.Data, "certs", name) }
 
-func (c Config) process(name string) roles.Process {
-	return roles.Process{Dir: filepath.Join(c.Data, name), CertDir: c.certDir(name), DrainMax: drainTimeout, TraceEndpoint: c.TraceEndpoint}
+func (c Config) process(id identity, name string) roles.Process {
+	return roles.Process{
+		Dir: filepath.Join(c.Data, name), CertDir: c.certDir(name), DrainMax: drainTimeout, TraceEndpoint: c.TraceEndpoint, EtcdPerMachine: id.Member,
+	}
 }
 
-func (c Config) etcd(a addresses) regions.EtcdConfig {
-	return regions.EtcdConfig{Dir: filepath.Join(c.Data, etcdID), ClientAddr: a.Etcd, PeerAddr: a.EtcdPeer, TLSDir: c.certDir(etcdID)}
+func (c Config) etcd(id identity, a addresses) regions.EtcdConfig {
+	return regions.EtcdConfig{Dir: filepath.Join(c.Data, id.etcdName()), ClientAddr: a.Etcd, PeerAddr: a.EtcdPeer, HTTPAddr: a.EtcdHTTP, TLSDir: c.certDir(id.etcdName())}
 }
 
-func (c Config) control(a addresses) roles.Control {
-	r := roles.DefaultControl()
-	r.Process, r.ID, r.RaftAddr, r.APIAddr = c.process(controlID), controlID, a.Raft, a.Control
-	r.Peers = []roles.Peer{{ID: controlID, RaftAddr: a.Raft, APIURL: "https://" + a.Control}}
-	r.BootstrapTokenFile, r.OneProcess, r.PlainHTTP = oneprocess.OperatorTokenFile(c.Data), true, true
+func (s *server) control() roles.Control {
+	r, id, a := roles.DefaultControl(), s.current(), s.state.Addresses
+	r.Process, r.ID, r.RaftAddr, r.APIAddr = s.process(id, firstControlID), id.ControlID, a.Raft, a.controlAPI()
+	r.Peers = []roles.Peer{{ID: id.ControlID, RaftAddr: a.Raft, APIURL: "https://" + a.controlAPI()}}
+	for _, p := range id.Peers[:min(len(id.Peers), maxConfiguredPeers-1)] {
+		r.Peers = append(r.Peers, roles.Peer{ID: p.ControlID, RaftAddr: p.RaftAddr, APIURL: "https://" + p.ControlAddr})
+	}
+	r.BootstrapTokenFile, r.OneProcess, r.PlainHTTP = oneprocess.OperatorTokenFile(s.Data), s.Advertise == "", true
+	r.Machine = &controlplane.MachineConfig{Build: s.Build, CADir: s.caDir(), Recover: func() { s.stop(errRecover) }}
+	if s.Advertise != "" {
+		r.Site, r.Election, r.Machine.LocalAddr = id.Region, memberElection, a.Control
+	}
 	return r
 }
 
-func (c Config) cell(a addresses) roles.Cell {
+func (c Config) cell(id identity, a addresses) roles.Cell {
 	r := roles.DefaultCell()
-	r.Process, r.ID, r.Region, r.Etcd = c.process(string(cellID)), cellID, region, []string{a.Etcd}
-	r.Servers = []topology.ServerID{topology.ServerID(cellID + "-cs-1")}
-	r.Gateways = []roles.Gateway{{ID: topology.GatewayID(cellID + "-gw-1"), LinkAddr: a.Link, APIAddr: a.API}}
+	r.Process, r.ID, r.Region, r.Etcd = c.process(id, id.Name), topology.CellID(id.Name), topology.RegionID(id.Region), []string{a.Etcd}
+	r.Servers = []topology.ServerID{topology.ServerID(id.Name + "-cs-1")}
+	r.Gateways = []roles.Gateway{{ID: topology.GatewayID(id.Name + "-gw-1"), LinkAddr: a.Link, APIAddr: a.API}}
 	r.Files, r.Backup, r.Notifications, r.SSO = c.Files, c.backup(), c.notifications(), c.SSO
 	r.Outbound, r.Secrets = c.Outbound, c.Secrets
 	return r
 }
 
-func (c Config) edge(a addresses) roles.Edge {
+func (c Config) edge(id identity, a addresses) roles.Edge {
 	r := roles.DefaultEdge()
-	r.Process, r.ID, r.Region, r.Etcd = c.process(string(edgeID)), edgeID, region, []string{a.Etcd}
+	r.Process, r.ID, r.Region, r.Etcd = c.process(id, id.EdgeID), topology.EdgeID(id.EdgeID), topology.RegionID(id.Region), []string{a.Etcd}
 	r.Listen, r.URL, r.PlainHTTP, r.PublicCerts, r.Proxies = c.listen(), c.origin().String(), !c.servesTLS(), c.PublicCerts, c.proxies()
-	r.DrainSpread, r.Outbound = drainTimeout/2, c.Outbound
+	r.DrainSpread, r.Outbound, r.RelayAddr = drainTimeout/2, c.Outbound, a.Relay
 	return r
 }

@@ -11,6 +11,10 @@ import (
 // SendTestEmail sends one message with the installation's mail settings, and writes the SMTP
 // conversation to transcript.
 func (c Config) SendTestEmail(ctx context.Context, to string, transcript io.Writer) error {
+	c, err := c.withClusterSettings()
+	if err != nil {
+		return err
+	}
 	if _, err := parseOrigin(c.URL); err != nil {
 		return problem.Field("url", "%v", err)
 	}
@@ -19,4 +23,9 @@ func (c Config) SendTestEmail(ctx context.Context, to string, transcript io.Writ
 		return problem.Field("smtp", "is not set, so there is no mail server to test")
 	}
 	return roles.Cell{Notifications: n, Outbound: c.Outbound}.SendTestEmail(ctx, to, transcript)
+}
+
+func (c Config) mailConfigured() bool {
+	email := c.notifications().Email
+	return email.SMTP.Address+email.Folder != ""
 }

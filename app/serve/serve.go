@@ -1,6 +1,6 @@
-// Package serve runs a production installation in one process: a one-node control plane, an
+// Package serve runs a production installation in one process per machine: a control node, an
 // embedded etcd, one cell on embedded stores and an edge. These are the ordinary roles, which
-// communicate over mutual TLS, so cells on other machines can join them.
+// communicate over mutual TLS. Further machines join with a token.
 package serve
 
 import (
@@ -9,21 +9,29 @@ import (
 	"errors"
 	"log/slog"
 	"net"
+	"net/http"
+	"os"
 	"path/filepath"
+	"sync"
+	"sync/atomic"
 	"time"
 
 	"parley/app/devcluster"
 	"parley/app/oneprocess"
 	"parley/app/roles"
+	"parley/app/serve/internal/shared"
+	"parley/controlplane"
 	"parley/internal/admin"
 	"parley/internal/lifecycle"
 	"parley/internal/network"
-	"parley/internal/pki"
 	"parley/internal/problem"
 )
 
 // startTimeout limits each wait for the roles of this process.
 const startTimeout = 2 * time.Minute
+
+// errRecover makes Run recover the control plane from lost quorum and start again.
+var errRecover = errors.New("an operator has requested a recovery")
 
 // Started describes a running installation.
 type Started struct {
@@ -31,22 +39,37 @@ type Started struct {
 	SetupLink string // empty once the workspace has an owner
 	Mail      bool   // email is configured
 	BackupTo  string // empty without continuous backup
+	Machine   string // this machine's name; empty if it runs alone
+	Witness   bool
 }
 
-// server holds what the roles of an installation share.
+// server holds what the roles of a machine share during one run.
 type server struct {
-	Config
-	state     state
-	log       *slog.Logger
-	certs     *issuer
-	operator  devcluster.Info
-	trust     *tls.Config // for clients of the control plane and of the edge's operator listener
-	client    *oneprocess.Control
-	setup     *setup
-	acme      *acmeCert // nil unless the public certificate comes from ACME
-	monitor   roles.Monitor
-	inProcess network.InProcess // lets the edge reach the cell through memory
-	revoked   bool              // the control plane refuses the operator token
+	Config        // with the cluster's settings
+	own    Config // as the operator gave it
+
+	id       identity // at the start
+	latest   atomic.Pointer[identity]
+	state    state
+	settings resolvedSettings // zero unless the machine is a member
+
+	log         *slog.Logger
+	certs       *issuer
+	operator    devcluster.Info
+	trust       *tls.Config  // for clients of the control plane and of the edge's operator listener
+	web         *http.Client // has the control node's certificate
+	client      *oneprocess.Control
+	store       shared.Store
+	setup       *setup
+	acme        *acmeCert           // nil unless the public certificate comes from ACME
+	acmeStorage *shared.ACMEStorage // nil unless a member uses ACME
+	monitor     roles.Monitor
+	inProcess   network.InProcess // lets the edge reach the cell through memory
+	revoked     bool              // the control plane refuses the operator token
+
+	stop              context.CancelCauseFunc
+	started, stopping atomic.Bool
+	reloaded          atomic.Bool // a reload signal has arrived since the last check of the settings
 }
 
 // Run runs the installation until ctx is done. It calls ready once users can connect.
@@ -62,119 +85,118 @@ func Run(ctx context.Context, c Config, log *slog.Logger, ready func(Started)) e
 		return err
 	}
 	defer unlock()
-	if err := c.checkOwnFiles(); err != nil {
+	var once sync.Once
+	for {
+		s := &server{Config: c, own: c, log: log}
+		err := s.run(ctx, func(started Started) { once.Do(func() { ready(started) }) })
+		if ctx.Err() == nil {
+			if err = s.prepareRestart(ctx, err); err == nil {
+				continue
+			}
+		}
+		if p, ok := errors.AsType[*problem.Error](err); ok && (p.Field != "" || errors.Is(err, errRemoved)) {
+			return s.withShortKeys(p) // it names the cause, which says more than the name of the part
+		}
 		return err
 	}
-	group := oneprocess.NewGroup(ctx, log)
-	s := &server{Config: c, log: group.Log}
+}
+
+// prepareRestart handles the reason why a run has ended. It returns nil if the machine must start again.
+func (s *server) prepareRestart(ctx context.Context, cause error) error {
+	switch {
+	case errors.Is(cause, errNewSettings):
+		return nil
+	case errors.Is(cause, errRecover):
+		if _, err := roles.RecoverControl(ctx, s.control(), func(controlplane.Recovery) (bool, error) { return true, nil }); err != nil {
+			s.log.Error("failed to recover from lost quorum", "err", problem.Show(err))
+			return nil
+		}
+		return s.updateIdentity(func(id *identity) { id.LogID = "" })
+	case errors.Is(cause, errRemoved) && s.current().Joining: // the directory has no data yet, so a new token can use it
+		if token, err := s.joinToken(); err != nil || hashOf(token) == s.id.TokenHash {
+			return cause
+		}
+		return errors.Join(os.RemoveAll(filepath.Join(s.Data, firstControlID)), os.Remove(filepath.Join(s.Data, stateFile)), os.Remove(filepath.Join(s.Data, identityFile)))
+	case errors.Is(cause, errObsolete), errors.Is(cause, controlplane.ErrObsolete) && s.id.Member:
+		return s.discardControlData()
+	default:
+		return cause
+	}
+}
+
+// run starts the roles, and stops them when ctx is done or s.stop is called. In the second case it returns
+// the cause.
+func (s *server) run(ctx context.Context, ready func(Started)) error {
+	log := s.log
+	requested, stop := context.WithCancelCause(ctx)
+	defer stop(nil)
+	running, halt := context.WithCancelCause(context.WithoutCancel(ctx))
+	defer halt(nil)
+	group := oneprocess.NewGroup(running, log)
+	s.stop, s.log = stop, group.Log
+	defer func() { s.log = log }()
+	defer s.close()
 	if err := s.prepare(ctx); err != nil {
 		return err
 	}
-	defer s.close()
-	health := &admin.Server{Addr: c.Admin, MetricsAddr: c.MetricsListen, Metrics: &s.monitor, Check: s.monitor.Ready}
-	defer context.AfterFunc(ctx, health.MarkDraining)()
-	part := func(name string, run oneprocess.Runner) lifecycle.Part {
-		return lifecycle.Part{Name: name, Run: group.Parallel(run)}
-	}
-	err = lifecycle.Run(ctx, func() {
+	health := &admin.Server{Addr: s.Admin, MetricsAddr: s.MetricsListen, Metrics: &s.monitor, Check: s.monitor.Ready}
+	var stopper sync.WaitGroup
+	stopper.Go(func() {
+		select {
+		case <-requested.Done():
+			health.MarkDraining()
+			if !errors.Is(context.Cause(requested), errRecover) {
+				s.handOver(running)
+			}
+			halt(context.Cause(requested))
+		case <-running.Done():
+		}
+	})
+	err := lifecycle.Run(running, func() {
 		health.MarkReady()
-		ready(Started{URL: c.origin().String(), SetupLink: s.setup.link(), Mail: c.mailConfigured(), BackupTo: c.backup().To})
-	}, drainTimeout, log,
-		part("admin", health.Run),
-		part("internal certificates", s.certs.run),
-		part("etcd", s.runEtcd),
-		part("control plane", s.certs.reloading(s.runControl)),
-		part("registration", step(s.register)),
-		part("cell", s.certs.reloading(s.runCell)),
-		part("edge", s.certs.reloading(s.runEdge)),
-		part("redirect", s.runRedirect),
-		part("public certificate", s.runACME),
-		part("setup", step(s.finishStartup)),
-	)
-	if p, ok := errors.AsType[*problem.Error](err); ok && p.Field != "" {
-		return c.withShortKeys(p) // it names the setting, which says more than the name of the part
+		s.started.Store(true)
+		ready(s.describeStart())
+	}, drainTimeout, log, s.parts(group, health)...)
+	halt(nil)
+	stopper.Wait()
+	if ctx.Err() == nil && requested.Err() != nil {
+		return context.Cause(requested)
 	}
 	return err
 }
 
-// Check verifies the files, directories and buckets that the configuration names, without changing any data.
-func (c Config) Check(ctx context.Context) error {
-	if err := c.Validate(); err != nil {
-		return err
+func (s *server) describeStart() Started {
+	out := Started{URL: s.origin().String(), SetupLink: s.setup.link(), Mail: s.mailConfigured(), BackupTo: s.backup().To, Witness: s.id.Witness}
+	if len(s.id.Peers) > 0 {
+		out.Machine = s.id.Name
 	}
-	return errors.Join(c.checkOwnFiles(), c.withShortKeys(c.cell(placeholderAddresses()).CheckServices(ctx)))
+	return out
 }
 
-// checkOwnFiles verifies the data directory and the public certificate's files. Startup checks no more,
-// because chat must start while a bucket is unavailable.
-func (c Config) checkOwnFiles() error {
-	_, err := c.acmeRoots()
-	errs := []error{checkDataDir(c.Data), err}
-	if c.PublicCerts != "" {
-		errs = append(errs, c.checkPublicCert())
+// parts returns the machine's roles and tasks in the order in which they start.
+func (s *server) parts(group *oneprocess.Group, health *admin.Server) (parts []lifecycle.Part) {
+	add := func(name string, run oneprocess.Runner) {
+		parts = append(parts, lifecycle.Part{Name: name, Run: group.Parallel(run)})
 	}
-	if _, err := c.Outbound.Load(nil); err != nil {
-		errs = append(errs, err)
+	add("admin", health.Run)
+	add("internal certificates", s.certs.run)
+	if !s.id.Witness {
+		add("etcd", s.runEtcd)
 	}
-	return errors.Join(errs...)
-}
-
-func (c Config) checkPublicCert() error {
-	cert, err := pki.LoadPublicCert(c.PublicCerts)
-	if err != nil {
-		return problem.Field("public_cert_dir", "%s", problem.Show(err))
+	add("control plane", s.certs.reloading(s.runControl))
+	if s.id.Member {
+		add("membership", s.runMember)
+	} else {
+		add("registration", step(s.register))
 	}
-	if err := cert.VerifyHostname(c.origin().host); err != nil {
-		return problem.Field("public_cert_dir", "the certificate in %s does not match url: %v", c.PublicCerts, err)
+	if !s.id.Witness {
+		add("cell", s.certs.reloading(s.runCell))
+		add("edge", s.certs.reloading(s.runEdge))
+		add("redirect", s.runRedirect)
+		add("public certificate", s.runACME)
+		add("setup", step(s.finishStartup))
 	}
-	return nil
-}
-
-func (c Config) mailConfigured() bool {
-	email := c.notifications().Email
-	return email.SMTP.Address+email.Folder != ""
-}
-
-// prepare assigns the ports and creates the credentials.
-func (s *server) prepare(ctx context.Context) (err error) {
-	if err := s.readJSON(stateFile, &s.state); err != nil {
-		return err
-	}
-	if s.state.Addresses, err = s.assignAddresses(ctx, s.state.Addresses); err != nil {
-		return err
-	}
-	if err := s.writeJSON(stateFile, s.state); err != nil {
-		return err
-	}
-	if s.certs, err = newIssuer(s.Config, s.log); err != nil {
-		return err
-	}
-	s.operator = devcluster.Info{
-		Control: []string{"https://" + s.state.Addresses.Control}, PlainHTTP: true,
-		Edges: []devcluster.EdgeInfo{{Region: region, URL: s.origin().String(), LocalAddr: s.state.Addresses.Operator}},
-	}
-	if s.operator.CA, err = filepath.Abs(filepath.Join(s.caDir(), "ca.pem")); err != nil {
-		return err
-	}
-	if s.operator.OperatorToken, err = oneprocess.OperatorToken(s.Data); err != nil {
-		return err
-	}
-	if s.usesACME() {
-		if s.acme, err = newACMECert(s.Config, s.log); err != nil {
-			return err
-		}
-	}
-	s.trust = &tls.Config{RootCAs: s.certs.bundles[controlID].CAPool(), MinVersion: tls.VersionTLS12}
-	s.client = oneprocess.NewControl(s.operator.Control[0], s.operator.OperatorToken, s.trust)
-	s.setup = newSetup(s)
-	return s.writeJSON(OperatorFile, s.operator)
-}
-
-func (s *server) close() {
-	s.client.Close()
-	if s.acme != nil {
-		s.acme.cache.Stop()
-	}
+	return parts
 }
 
 // step returns a runner that is ready once do has succeeded.
@@ -192,25 +214,28 @@ func step(do func(context.Context) error) oneprocess.Runner {
 }
 
 func (s *server) runEtcd(ctx context.Context, ready func()) error {
-	c := s.etcd(s.state.Addresses)
+	c := s.etcd(s.id, s.state.Addresses)
 	c.Log = s.log
 	return oneprocess.RunEtcd(ctx, ready, c)
 }
 
 func (s *server) runControl(ctx context.Context, ready func()) error {
-	c := s.control(s.state.Addresses)
+	c := s.control()
 	c.Monitor = &s.monitor
+	if len(s.id.Peers) > 0 { // chat must start without a quorum
+		ready()
+	}
 	return roles.RunControl(ctx, ready, c, s.log)
 }
 
 func (s *server) runCell(ctx context.Context, ready func()) error {
-	c := s.cell(s.state.Addresses)
+	c := s.cell(s.id, s.state.Addresses)
 	c.Monitor, c.Net.Offer = &s.monitor, &s.inProcess
 	return roles.RunCell(ctx, ready, c, s.log)
 }
 
 func (s *server) runEdge(ctx context.Context, ready func()) error {
-	c := s.edge(s.state.Addresses)
+	c := s.edge(s.id, s.state.Addresses)
 	c.Monitor, c.Handlers, c.Net.Local = &s.monitor, s.setup.handlers(), &s.inProcess
 	if s.acme != nil {
 		c.PublicCert = s.acme
@@ -223,7 +248,7 @@ func (s *server) runEdge(ctx context.Context, ready func()) error {
 	}
 	defer func() { _ = l.Close() }() // the edge has closed it, unless it failed to start
 	if s.origin().secure {
-		l = tls.NewListener(l, s.certs.bundles[string(edgeID)].Public())
+		l = tls.NewListener(l, s.certs.bundles[s.id.EdgeID].Public())
 	}
 	c.Listeners = []net.Listener{l}
 	return roles.RunEdge(ctx, ready, c, s.log)

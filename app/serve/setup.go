@@ -5,6 +5,7 @@ import (
 	"context"
 	"crypto/rand"
 	"crypto/subtle"
+	"encoding/json"
 	"slices"
 	"strings"
 	"time"
@@ -20,12 +21,14 @@ import (
 	controlv1 "parley/internal/gen/parley/control/v1"
 	"parley/internal/operator"
 	"parley/internal/problem"
+	"parley/internal/topology"
 	"parley/internal/wire/chat"
 )
 
 const (
 	setupFragment  = "/#setup="
 	defaultChannel = "general"
+	setupKey       = "setup" // in the cluster's store
 	// The control plane's limits.
 	maxNameRunes = 80
 	maxSlugLen   = 40
@@ -56,15 +59,18 @@ func newSetup(s *server) *setup {
 
 // start loads the progress, and creates a link if there is no workspace.
 func (s *setup) start(ctx context.Context) error {
-	if err := s.readJSON(setupFile, &s.progress); err != nil {
+	defer close(s.started)
+	release, err := s.lock(ctx)
+	if err != nil {
 		return err
 	}
+	defer release()
 	inUse, err := s.hasWorkspaces(ctx)
 	if err != nil {
 		return err
 	}
 	if !inUse && (s.progress.Secret == "" || s.progress.WorkspaceID != "") { // the first start, or the workspace was deleted
-		if err := s.save(setupState{Secret: rand.Text()}); err != nil {
+		if err := s.save(ctx, setupState{Secret: rand.Text()}); err != nil {
 			return err
 		}
 	}
@@ -74,7 +80,6 @@ func (s *setup) start(ctx context.Context) error {
 		s.log.Warn("cannot tell whether the workspace has an owner; the setup link works only if it has none", "err", err)
 	}
 	s.secret = s.progress.Secret
-	close(s.started)
 	return nil
 }
 
@@ -85,8 +90,53 @@ func (s *setup) link() string {
 	return s.origin().String() + setupFragment + s.secret
 }
 
-func (s *setup) save(next setupState) error {
-	err := s.writeJSON(setupFile, next)
+// load returns the progress. The machines of a cluster share it, because any of them may get the request.
+func (s *setup) load(ctx context.Context) (progress setupState, err error) {
+	if !s.id.Member {
+		return progress, s.readJSON(setupFile, &progress)
+	}
+	switch v, err := s.store.Get(ctx, setupKey); {
+	case err != nil:
+		return progress, err
+	case v != nil:
+		return progress, json.Unmarshal(v.GetValue(), &progress)
+	}
+	if err := s.readJSON(setupFile, &progress); err != nil || progress.Secret == "" { // from the time when it ran alone
+		return progress, err
+	}
+	text, _ := json.Marshal(progress) //nolint:gosec // only the machines can read it
+	return progress, s.store.Put(ctx, setupKey, text)
+}
+
+// lock waits until no other request on any machine is using the progress, and loads it.
+func (s *setup) lock(ctx context.Context) (release func(), err error) {
+	select {
+	case s.turn <- struct{}{}:
+	case <-ctx.Done():
+		return nil, ctx.Err()
+	}
+	unlock := func() {}
+	if s.id.Member {
+		if unlock, err = s.store.Lock(ctx, setupKey); err != nil {
+			<-s.turn
+			return nil, err
+		}
+	}
+	release = func() { unlock(); <-s.turn }
+	if s.progress, err = s.load(ctx); err != nil {
+		release()
+		return nil, err
+	}
+	return release, nil
+}
+
+func (s *setup) save(ctx context.Context, next setupState) (err error) {
+	if s.id.Member {
+		text, _ := json.Marshal(next) //nolint:gosec // only the machines can read it
+		err = s.store.Put(ctx, setupKey, text)
+	} else {
+		err = s.writeJSON(setupFile, next)
+	}
 	if err == nil {
 		s.progress = next
 	}
@@ -104,18 +154,18 @@ func (s *setup) acquire(ctx context.Context, secret string) (release func(), err
 	case <-ctx.Done():
 		return nil, ctx.Err()
 	}
-	if s.secret == "" {
+	stored, err := s.load(ctx)
+	if err != nil {
+		return nil, problem.Wrap(err, problem.Unavailable, "cannot check the setup link now; try again")
+	}
+	known := cmp.Or(stored.Secret, s.secret)
+	if known == "" {
 		return nil, usedLinkError()
 	}
-	if subtle.ConstantTimeCompare([]byte(secret), []byte(s.secret)) != 1 {
+	if subtle.ConstantTimeCompare([]byte(secret), []byte(known)) != 1 {
 		return nil, problem.New(problem.NotFound, "this setup link is not valid; copy the whole link that `parley serve` printed when it last started")
 	}
-	select {
-	case s.turn <- struct{}{}:
-		return func() { <-s.turn }, nil
-	case <-ctx.Done():
-		return nil, ctx.Err()
-	}
+	return s.lock(ctx)
 }
 
 // refresh returns the workspace that this link has created, or nil. If the link must no longer be
@@ -136,7 +186,7 @@ func (s *setup) refresh(ctx context.Context) (*controlv1.Workspace, error) {
 	if err != nil || !used {
 		return ws, err
 	}
-	if err := s.save(setupState{}); err != nil {
+	if err := s.save(ctx, setupState{}); err != nil {
 		return nil, err
 	}
 	return nil, usedLinkError()
@@ -235,15 +285,15 @@ func (s *setup) createWorkspace(ctx context.Context, name string) (*controlv1.Wo
 	// An earlier request that timed out may still create its slug, so the slug never changes.
 	next := s.progress
 	next.Slug = cmp.Or(next.Slug, slugOf(name))
-	if err := s.save(next); err != nil {
+	if err := s.save(ctx, next); err != nil {
 		return nil, err
 	}
-	ws, err := s.client.EnsureWorkspace(ctx, next.Slug, name, region)
+	ws, err := s.client.EnsureWorkspace(ctx, next.Slug, name, topology.RegionID(s.id.Region))
 	if err != nil {
 		return nil, err
 	}
 	next.WorkspaceID = ws.GetId()
-	return ws, s.save(next)
+	return ws, s.save(ctx, next)
 }
 
 // inviteOwner makes sure that progress has a pending invitation. All requests get the same
@@ -262,7 +312,7 @@ func (s *setup) inviteOwner(ctx context.Context, c *client.Client) error {
 	}
 	next := s.progress
 	next.Invitation = made.Invitations[0].Token
-	return s.save(next)
+	return s.save(ctx, next)
 }
 
 // slugOf derives a slug from a workspace's name: "Müller & Söhne" becomes muller-sohne.

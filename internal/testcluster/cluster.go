@@ -199,7 +199,7 @@ func Start(ctx context.Context, nodes ...*Node) error {
 
 // Stop shuts the nodes down gracefully, in the order edges, cells, control nodes and etcd.
 func (c *Cluster) Stop() (errs error) {
-	for _, role := range []Role{Edge, Cell, Control, Etcd} {
+	for _, role := range []Role{Serve, Edge, Cell, Control, Etcd} {
 		for _, n := range c.Nodes(role) {
 			errs = errors.Join(errs, n.Stop())
 		}

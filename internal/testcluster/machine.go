@@ -71,8 +71,10 @@ func (m *Machine) allocate(preferred int) (string, error) {
 		port++
 	}
 	m.ports[port] = true
-	return net.JoinHostPort(m.IP, strconv.Itoa(port)), nil
+	return m.addr(port), nil
 }
+
+func (m *Machine) addr(port int) string { return net.JoinHostPort(m.IP, strconv.Itoa(port)) }
 
 // Dial connects from the machine to an IP address and port. It does not resolve names there. Clients
 // in the caller's process use it to reach a Network.

@@ -53,6 +53,7 @@ type Plan struct {
 	Standbys []Replacement
 
 	sources []string          // cells to drain, in order
+	machine bool              // see Drain.Machine
 	regions map[string]string // target region by workspace
 	closed  bool
 	note    Note // from the first call of Close

@@ -25,6 +25,9 @@ type Drain struct {
 	// free capacity that its data residency allows.
 	ToRegion string
 	Pace     Pace
+	// Machine lets a cell drain use other regions if the home region has no room, and leave a default
+	// standby that no other cell can hold.
+	Machine bool
 }
 
 func (d Drain) validate() error {

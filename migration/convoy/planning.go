@@ -49,7 +49,7 @@ func (d Drain) Plan(ctx context.Context) (*Plan, error) {
 		return nil, err
 	}
 	p := &planner{
-		Plan:  &Plan{Client: d.Client, Pace: d.Pace, sources: sources, regions: map[string]string{}},
+		Plan:  &Plan{Client: d.Client, Pace: d.Pace, sources: sources, machine: d.Machine, regions: map[string]string{}},
 		drain: d, cells: cells, running: map[string]*controlv1.Migration{}, capacity: capacityByRegion(rules, cells, sources),
 	}
 	p.recordRunning(moves)
@@ -108,15 +108,18 @@ func (p *planner) candidateRegions(w *controlv1.Workspace) (regions []string) {
 	switch {
 	case p.drain.ToRegion != "":
 		return []string{p.drain.ToRegion}
-	case p.drain.Region == "":
+	case p.drain.Region == "" && !p.drain.Machine:
 		return []string{w.GetHomeRegion()}
 	}
 	for region := range p.capacity {
-		if allowed := w.GetResidency(); region != p.drain.Region && (len(allowed) == 0 || slices.Contains(allowed, region)) {
+		if allowed := w.GetResidency(); region != cmp.Or(p.drain.Region, w.GetHomeRegion()) && (len(allowed) == 0 || slices.Contains(allowed, region)) {
 			regions = append(regions, region)
 		}
 	}
 	slices.SortFunc(regions, func(a, b string) int { return cmp.Or(p.capacity[b].compare(p.capacity[a]), cmp.Compare(a, b)) })
+	if p.drain.Machine {
+		return append([]string{w.GetHomeRegion()}, regions...)
+	}
 	return regions
 }
 

@@ -49,6 +49,7 @@ func (p *planner) planStandbys(ctx context.Context, rows []*controlv1.Workspace)
 			Workspace: w.GetId(), ExcludeCells: exclude, Mutation: &controlv1.Mutation{DryRun: true},
 		}))
 		switch {
+		case p.keepsStandby(w, err):
 		case isConflict(err):
 			p.addBlocker(w.GetSlug(), "%s\nadd a cell, or drain without a standby: parley workspace update WORKSPACE --standby none", errorMessage(err))
 		case err != nil:
@@ -97,6 +98,9 @@ func (r *execution) replaceStandbys(ctx context.Context) {
 
 func (r *execution) replaceStandby(ctx context.Context, w *controlv1.Workspace) error {
 	res, err := r.Client.ReplaceStandby(ctx, connect.NewRequest(&controlv1.ReplaceStandbyRequest{Workspace: w.GetId(), ExcludeCells: r.sources}))
+	if r.keepsStandby(w, err) {
+		return nil
+	}
 	if err != nil {
 		return err
 	}
@@ -134,4 +138,9 @@ func (r *execution) awaitStandby(ctx context.Context, s Replacement) error {
 		last = now
 	}
 	return problem.New(problem.Conflict, "the new standby of workspace %s in cell %s has made no progress for %s; see: parley workspace show %s", s.Slug, s.To, seedStallTimeout, s.Slug)
+}
+
+// keepsStandby reports whether a drain continues although the replacement of a standby failed with err.
+func (p *Plan) keepsStandby(w *controlv1.Workspace, err error) bool {
+	return p.machine && w.GetStandbyDefault() && isConflict(err)
 }

@@ -1,0 +1,274 @@
+package cli
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"connectrpc.com/connect"
+	"github.com/spf13/cobra"
+
+	"parley/controlplane"
+	controlv1 "parley/internal/gen/parley/control/v1"
+	"parley/internal/gen/parley/control/v1/controlv1connect"
+	"parley/internal/operator"
+	"parley/internal/problem"
+	"parley/internal/sleep"
+	"parley/migration/convoy"
+)
+
+func nodeCommand() *cobra.Command {
+	return group("node", "Add, list and remove the machines that run parley serve",
+		nodeToken(), nodeTokens(), nodeRevokeToken(), nodeList(), nodeWait(), nodeDrain(), nodeUndrain(), nodeRemove(), nodeRecover(), nodeSettings())
+}
+
+// withNodes is like withControl, but explains the error of a control plane that predates machines.
+func withNodes(do func(cmd *cobra.Command, c controlv1connect.ControlServiceClient, args []string) error) func(*cobra.Command, []string) error {
+	return withControl(func(cmd *cobra.Command, c controlv1connect.ControlServiceClient, args []string) error {
+		err := do(cmd, c, args)
+		if connect.CodeOf(err) == connect.CodeUnimplemented {
+			return problem.New(problem.Unsupported, "the running version of Parley does not support this command; upgrade and restart it first")
+		}
+		return err
+	})
+}
+
+// listNodes asks the leader or, if there is none, the control node that receives the request.
+func listNodes(ctx context.Context, c controlv1connect.ControlServiceClient) (*controlv1.ListNodesResponse, error) {
+	const leaderTimeout = 3 * time.Second
+	request := connect.NewRequest(&controlv1.ListNodesRequest{})
+	limited, cancel := context.WithTimeout(ctx, leaderTimeout)
+	defer cancel()
+	r, err := c.ListNodes(limited, request)
+	if kind := operator.KindOf(err); err != nil && (kind == problem.Unavailable || kind == problem.Unknown || limited.Err() != nil) {
+		request = connect.NewRequest(request.Msg)
+		request.Header().Set(controlplane.HeaderConsistency, "stale")
+		r, err = c.ListNodes(ctx, request)
+	}
+	if err != nil {
+		return nil, err
+	}
+	return r.Msg, nil
+}
+
+func nodeList() *cobra.Command {
+	return &cobra.Command{
+		Use: "list", Short: "List the machines, and which of them can be lost", Args: exactArgs(), Example: "  parley node list\n  parley node list -o json",
+		RunE: withNodes(func(cmd *cobra.Command, c controlv1connect.ControlServiceClient, _ []string) error {
+			r, err := listNodes(cmd.Context(), c)
+			if err != nil {
+				return err
+			}
+			if summary := r.GetFaultTolerance().GetSummary(); summary != "" {
+				fmt.Fprintln(cmd.ErrOrStderr(), withProgramName(cmd, summary))
+			}
+			return show(cmd, r, nodeTable(r.GetNodes(), r.GetFaultTolerance()))
+		}),
+	}
+}
+
+func nodeTable(nodes []*controlv1.Node, tolerance *controlv1.FaultTolerance) table {
+	t := table{head: []string{"MACHINE", "REGION", "ADDRESS", "HOST", "HEALTH", "ROLE", "WORKSPACES", "STANDBYS", "CAN BE LOST", "VERSION"}}
+	for _, n := range nodes {
+		role, health, safe := "non-voter", n.GetHealth(), "-"
+		switch {
+		case n.GetLeader():
+			role = "leader"
+		case n.GetVoter():
+			role = "voter"
+		}
+		if n.GetWitness() {
+			role += ", witness"
+		}
+		if n.GetDrained() {
+			health += ", drained"
+		}
+		for _, d := range tolerance.GetMachines() {
+			if d.GetName() == n.GetName() {
+				safe = map[bool]string{true: "yes", false: "no"}[d.GetCanBeLost()]
+			}
+		}
+		t.add(n.GetName(), n.GetRegion(), orDash(n.GetAddress()), orDash(n.GetHostname()), health, role,
+			strconv.Itoa(int(n.GetWorkspaces())), strconv.Itoa(int(n.GetStandbys())), safe, n.GetBuild())
+	}
+	return t
+}
+
+// printFaultTolerance prints which machine or region can be lost, and why the others cannot.
+func printFaultTolerance(cmd *cobra.Command, t *controlv1.FaultTolerance) {
+	if t.GetSummary() == "" {
+		return
+	}
+	out := cmd.OutOrStdout()
+	fmt.Fprintln(out, withProgramName(cmd, t.GetSummary()))
+	explain := func(kind string, all []*controlv1.FailureDomain) {
+		for _, d := range all {
+			if !d.GetCanBeLost() && len(all) > 1 {
+				printf(out, "  Without %s %s, %s.\n", kind, d.GetName(), strings.Join(d.GetReasons(), ", and "))
+			}
+		}
+	}
+	explain("machine", t.GetMachines())
+	explain("region", t.GetRegions())
+	fmt.Fprintln(out)
+}
+
+func nodeWait() *cobra.Command {
+	cmd := &cobra.Command{
+		Use: "wait", Short: "Wait until all machines are up and all standbys are ready", Args: exactArgs(),
+		Long: "Wait until all machines are up, the voters are chosen and all standbys are ready. Run it before you\n" +
+			"restart the next machine. It exits with code 5 after the timeout.",
+		Example: "  parley node wait --timeout 10m",
+	}
+	timeout := cmd.Flags().Duration("timeout", 30*time.Minute, "how long to wait")
+	cmd.RunE = withNodes(func(cmd *cobra.Command, c controlv1connect.ControlServiceClient, _ []string) error {
+		last := ""
+		for deadline := time.Now().Add(*timeout); ; {
+			r, err := c.GetHealth(cmd.Context(), connect.NewRequest(&controlv1.GetHealthRequest{}))
+			var reason string
+			switch kind := operator.KindOf(err); {
+			case err == nil:
+				reason = unsettledReason(r.Msg)
+			case kind != problem.Unavailable && kind != problem.Unknown:
+				return err
+			default:
+				reason, _, _ = strings.Cut(formatError(err), "\n")
+			}
+			switch {
+			case reason == "":
+				fmt.Fprintln(cmd.ErrOrStderr(), withProgramName(cmd, r.Msg.GetFaultTolerance().GetSummary()))
+				return show(cmd, &controlv1.ListNodesResponse{Nodes: r.Msg.GetNodes(), FaultTolerance: r.Msg.GetFaultTolerance()}, table{})
+			case time.Now().After(deadline):
+				return problem.New(problem.Unavailable, "timed out after %s: %s", *timeout, reason)
+			case reason != last:
+				last = reason
+				fmt.Fprintln(cmd.ErrOrStderr(), "waiting:", withProgramName(cmd, reason))
+			}
+			if err := sleep.For(cmd.Context(), peerPollInterval); err != nil {
+				return err
+			}
+		}
+	})
+	return cmd
+}
+
+// unsettledReason returns what `node wait` is waiting for, or "" if nothing.
+func unsettledReason(h *controlv1.GetHealthResponse) string {
+	const quorumSize = 3
+	voters := 0
+	for _, n := range h.GetNodes() {
+		if n.GetHealth() != "up" {
+			return "machine " + n.GetName() + " is " + n.GetHealth()
+		}
+		if n.GetVoter() {
+			voters++
+		}
+	}
+	switch {
+	case len(h.GetProblems()) > 0:
+		return h.GetProblems()[0]
+	case len(h.GetNodes()) >= quorumSize && voters < quorumSize:
+		return "the cluster is choosing its voters"
+	case h.GetProtection().GetNotReady() > 0:
+		return fmt.Sprintf("%d workspace(s) have no ready standby, including %s", h.GetProtection().GetNotReady(), h.GetProtection().GetUnprotected()[0].GetSlug())
+	default:
+		return ""
+	}
+}
+
+// findNode returns the machine with the given name, address or host name.
+func findNode(ctx context.Context, c controlv1connect.ControlServiceClient, ref string) (*controlv1.Node, error) {
+	r, err := c.GetNode(ctx, connect.NewRequest(&controlv1.GetNodeRequest{Node: ref}))
+	if err != nil {
+		return nil, err
+	}
+	return r.Msg.GetNode(), nil
+}
+
+func nodeDrain() *cobra.Command {
+	cmd := &cobra.Command{
+		Use: "drain MACHINE", Short: "Move all workspaces and standbys off a machine while users stay connected", Args: exactArgs("MACHINE"),
+		Long: "Move a machine's workspaces and standbys to the other machines, in the same region if possible, and\n" +
+			"place no new ones on it. A default standby stays if no other machine can hold it. The machine still\n" +
+			"serves users and votes. A restart needs no drain.\n\n" +
+			"MACHINE is a name, an address or a host name. Run the command again to resume, or `parley node undrain` to cancel.",
+		Example: "  parley node drain main-2 --dry-run\n  parley node drain main-2",
+	}
+	d := addDrainFlags(cmd, "move all workspaces to this region and make it their home region")
+	cmd.RunE = withNodes(func(cmd *cobra.Command, c controlv1connect.ControlServiceClient, args []string) error {
+		n, err := findNode(cmd.Context(), c, args[0])
+		if err != nil {
+			return err
+		}
+		if n.GetWitness() {
+			fmt.Fprintf(cmd.ErrOrStderr(), "%s is a witness and has no workspaces\n", n.GetName())
+			return showMoves(cmd, nil)
+		}
+		drain := convoy.Drain{Cell: n.GetName(), Machine: true}
+		plan, err := d.plan(cmd, c, drain)
+		if err != nil {
+			return err
+		}
+		if d.dry {
+			printChange(cmd, nil, fmt.Sprintf("%d workspaces and %d standbys would be moved off machine %s", len(plan.Moves), len(plan.Standbys), n.GetName()))
+			return showBatch(cmd, plan.Moves, plan.Standbys)
+		}
+		return d.run(cmd, c, drain, plan, "machine "+n.GetName(), "parley node drain "+n.GetName())
+	})
+	return cmd
+}
+
+func nodeUndrain() *cobra.Command {
+	cmd := cellUndrain()
+	undrainCell := cmd.RunE
+	cmd.Use, cmd.Short, cmd.Args, cmd.Example = "undrain MACHINE", "Cancel a drain and let the machine hold workspaces again", exactArgs("MACHINE"), "  parley node undrain main-2"
+	cmd.RunE = withNodes(func(cmd *cobra.Command, c controlv1connect.ControlServiceClient, args []string) error {
+		n, err := findNode(cmd.Context(), c, args[0])
+		if err != nil {
+			return err
+		}
+		return undrainCell(cmd, []string{n.GetName()})
+	})
+	return cmd
+}
+
+func nodeRemove() *cobra.Command {
+	cmd := &cobra.Command{
+		Use: "remove MACHINE", Short: "Remove a drained or lost machine from the cluster", Args: exactArgs("MACHINE"),
+		Long: "Remove a machine that is drained or lost. If it is still running, it stops, and it can return only with\n" +
+			"an empty data directory. The command changes nothing if the cluster would lose its quorum or the last\n" +
+			"copy of a workspace.\n\nMACHINE is a name, an address or a host name.",
+		Example: "  parley node remove main-2 --dry-run\n  parley node remove 10.0.0.2",
+	}
+	req := &controlv1.RemoveNodeRequest{Mutation: addMutation(cmd)}
+	cmd.Flags().BoolVar(&req.DiscardCopies, "discard-copies", false, "give up the copies that the machine retains after a forced failover")
+	ifExists := cmd.Flags().Bool("if-exists", false, "succeed if the machine is not a member")
+	timeout := cmd.Flags().Duration("timeout", time.Minute, "how long to wait for a leader")
+	addConfirmFlag(cmd) // no data is lost, so there is no prompt, but scripts pass this flag to every removal
+	cmd.Flags().Lookup("yes").Hidden = true
+	cmd.RunE = withNodes(func(cmd *cobra.Command, c controlv1connect.ControlServiceClient, args []string) error {
+		req.Node = args[0]
+		maybeRemoved := false
+		r, err := retryPeerChange(cmd, time.Now().Add(*timeout), req.GetMutation(), func(ctx context.Context) (*connect.Response[controlv1.RemoveNodeResponse], error) {
+			r, err := c.RemoveNode(ctx, connect.NewRequest(req))
+			maybeRemoved = maybeRemoved || err != nil && operator.KindOf(err) == problem.Unknown
+			return r, err
+		})
+		switch {
+		case err == nil:
+			printChange(cmd, r.GetDone(), "removed machine "+r.GetNode().GetName())
+			printVoters(cmd, slices.Sorted(slices.Values(r.GetVoters())), req.GetMutation())
+			printWarnings(cmd, r.GetWarnings())
+		case operator.KindOf(err) == problem.NotFound && (*ifExists || maybeRemoved):
+			fmt.Fprintf(cmd.ErrOrStderr(), "%s is not a member\n", req.GetNode())
+		default:
+			return err
+		}
+		return show(cmd, cmp.Or(r, &controlv1.RemoveNodeResponse{}), table{})
+	})
+	return cmd
+}

@@ -1,0 +1,122 @@
+package serve
+
+import (
+	"cmp"
+	"errors"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"reflect"
+
+	machinev1 "parley/internal/gen/parley/machine/v1"
+	"parley/internal/problem"
+)
+
+const (
+	identityFile  = "machine.json"
+	defaultRegion = "main"
+	// firstControlID is the control node of a cluster's first machine. On every machine it is also the
+	// name of the control node's directories.
+	firstControlID = "control-1"
+)
+
+// identity is a machine's place in its cluster. The names cannot change.
+type identity struct {
+	Name      string `json:"name"` // also of its cell
+	Region    string `json:"region"`
+	ControlID string `json:"control_id"`
+	EdgeID    string `json:"edge_id,omitempty"`
+	Witness   bool   `json:"witness,omitempty"`
+
+	// Member is set once the machine has advertised an address. Until then the control plane has no
+	// record of it, so that an earlier release can still read the data.
+	Member    bool   `json:"member,omitempty"`
+	Joining   bool   `json:"joining,omitempty"`    // it has used a token, but has not announced itself
+	TokenHash string `json:"token_hash,omitempty"` // of that token
+
+	// The cluster as this machine last saw it.
+	Advertise   string `json:"advertise,omitempty"`
+	ClusterPort int    `json:"cluster_port,omitempty"`
+	LogID       string `json:"log_id,omitempty"`
+	Peers       []peer `json:"peers,omitempty"`
+}
+
+// peer is another machine.
+type peer struct {
+	Name        string `json:"name"`
+	ControlID   string `json:"control_id"`
+	RaftAddr    string `json:"raft_addr"`
+	ControlAddr string `json:"control_addr"`
+}
+
+func (id identity) peersAmong(machines []*machinev1.Machine) (out []peer) {
+	for _, m := range machines {
+		if m.GetName() != id.Name && !m.GetJoining() {
+			out = append(out, peer{m.GetName(), m.GetControlId(), m.GetRaftAddr(), m.GetControlAddr()})
+		}
+	}
+	return out
+}
+
+func (id identity) etcdName() string { return "etcd-" + id.Region }
+
+func firstIdentity(region string) identity {
+	return identity{Name: region + "-1", Region: region, ControlID: firstControlID, EdgeID: region + "-edge-1"}
+}
+
+// hasFile reports whether the data directory contains a file.
+func (c Config) hasFile(name string) bool {
+	_, err := os.Stat(filepath.Join(c.Data, name))
+	return c.Data != "" && !errors.Is(err, fs.ErrNotExist)
+}
+
+// loadIdentity returns the stored identity, or that of a first machine. found reports whether the
+// directory belongs to an installation.
+func (c Config) loadIdentity() (id identity, found bool, err error) {
+	switch {
+	case c.hasFile(identityFile):
+		if err := c.readJSON(identityFile, &id); err != nil || id.Name == "" {
+			return id, true, problem.Wrap(err, problem.Invalid, "cannot read %s; check its owner, or restore it from a copy", filepath.Join(c.Data, identityFile))
+		}
+		return id, true, nil
+	case c.hasFile(stateFile) || c.hasFile(firstControlID): // from a release without that file
+		return firstIdentity(defaultRegion), true, nil
+	default:
+		return firstIdentity(cmp.Or(c.Region, defaultRegion)), false, nil
+	}
+}
+
+// withIdentity checks the settings that cannot change. A machine that has peers keeps its previous
+// address unless the operator sets one.
+func (c Config) withIdentity(id identity) (Config, error) {
+	switch {
+	case c.Region != "" && c.Region != id.Region:
+		return c, problem.Field("region", "this machine is in region %s, which cannot change; remove the setting, or join with an empty data directory", id.Region)
+	case c.Witness && !id.Witness:
+		return c, problem.Field("witness", "%s is the data directory of a machine with a cell; a witness joins with an empty one", c.Data)
+	}
+	if c.Advertise == "" && len(id.Peers) > 0 {
+		if c.Advertise = id.Advertise; c.ClusterPort == defaultClusterPort {
+			c.ClusterPort = id.ClusterPort
+		}
+	}
+	c.Witness = id.Witness
+	return c, nil
+}
+
+// updateIdentity changes the identity, and stores it if necessary. Only one goroutine calls it at a time.
+func (s *server) updateIdentity(change func(*identity)) error {
+	next := s.current()
+	change(&next)
+	if reflect.DeepEqual(s.current(), next) && s.hasFile(identityFile) {
+		return nil
+	}
+	if err := s.writeJSON(identityFile, next); err != nil {
+		return err
+	}
+	s.latest.Store(&next)
+	return nil
+}
+
+// current returns the identity with the latest peers.
+func (s *server) current() identity { return *s.latest.Load() }

@@ -1,0 +1,282 @@
+package serve
+
+import (
+	"cmp"
+	"context"
+	"crypto/tls"
+	"crypto/x509"
+	"errors"
+	"log/slog"
+	"net"
+	"net/http"
+	"net/netip"
+	"strings"
+	"time"
+
+	"connectrpc.com/connect"
+
+	"parley/app/oneprocess"
+	"parley/app/roles"
+	"parley/app/serve/internal/shared"
+	"parley/cell/backup"
+	controlstate "parley/controlplane/state"
+	machinev1 "parley/internal/gen/parley/machine/v1"
+	"parley/internal/gen/parley/machine/v1/machinev1connect"
+	"parley/internal/jointoken"
+	"parley/internal/operator"
+	"parley/internal/pki"
+	"parley/internal/portcheck"
+	"parley/internal/problem"
+	"parley/internal/sleep"
+	"parley/internal/textfile"
+)
+
+const (
+	discoveryTimeout = 5 * time.Second
+	// joinTimeout limits one request with its retries. It covers an election.
+	joinTimeout    = 30 * time.Second
+	joinRetryDelay = 250 * time.Millisecond
+)
+
+// joinToken decodes the join setting, which is a token or @FILE.
+func (c Config) joinToken() (jointoken.Token, error) {
+	file, named := strings.CutPrefix(c.Join, "@")
+	if !named {
+		return jointoken.Parse(c.Join)
+	}
+	text, err := textfile.ReadCredential(file)
+	if err != nil {
+		return jointoken.Token{}, problem.Field("join", "%v", err)
+	}
+	return jointoken.Parse(string(text))
+}
+
+func hashOf(t jointoken.Token) string { return controlstate.HashSecret(t.Secret()) }
+
+// checkJoinSetting verifies that a directory which belongs to an installation is not meant to join. The
+// token that it joined with is ignored, so that the same command starts the machine again.
+func (c Config) checkJoinSetting(id identity) error {
+	token, err := c.joinToken()
+	if c.Join == "" || err != nil && id.TokenHash != "" { // its file may have been deleted
+		return nil
+	}
+	if err != nil {
+		return err
+	}
+	ca, err := pki.ReadAuthorityCertificate(c.caDir())
+	switch moved := c.Advertise != id.Advertise || c.ClusterPort != id.ClusterPort; {
+	case err != nil || !token.Pins(ca):
+		return problem.Field("join", "this token belongs to another cluster than the data in %s; to join that cluster, use an empty data directory", c.Data)
+	case moved && hashOf(token) != id.TokenHash:
+		return problem.Field("join", "%s already belongs to machine %s, so it may be a clone. To add a machine, use an empty data directory; to change the address of %[2]s, remove this setting", c.Data, id.Name)
+	default:
+		return nil
+	}
+}
+
+// join admits this machine to the token's cluster, and stores its identity. Everything that can be
+// checked is checked before the token is used up.
+func (c Config) join(ctx context.Context, log *slog.Logger) error {
+	token, err := c.joinToken()
+	if err != nil {
+		return err
+	}
+	ca, addr, err := findCluster(ctx, token)
+	if err != nil {
+		return err
+	}
+	if c.Advertise == "" {
+		if c.Advertise, err = sourceAddress(ctx, addr); err != nil {
+			return err
+		}
+	}
+	secret, err := oneprocess.OperatorToken(c.Data)
+	if err != nil {
+		return err
+	}
+	id := identity{Region: cmp.Or(c.Region, defaultRegion), Witness: c.Witness}
+	request := &machinev1.JoinRequest{DryRun: true, Secret: token.Secret(), OperatorTokenHash: controlstate.HashSecret(secret), Machine: c.describeMachine(id, c.clusterAddresses())}
+	if err := checkFree(ctx, c.clusterListeners()); err != nil {
+		return err
+	}
+	stopAnswering, err := portsOf(request.GetMachine()).Answer(ctx)
+	if err != nil {
+		return problem.Wrap(err, problem.Conflict, "advertise, cluster_port: %v", err)
+	}
+	defer stopAnswering()
+	web := newWebClient(pki.JoinClient(ca))
+	defer web.CloseIdleConnections()
+	cluster := machinev1connect.NewJoinServiceClient(web, "https://"+addr.String())
+	preview, err := requestJoin(ctx, cluster, request)
+	if err != nil {
+		return err
+	}
+	if err := cmp.Or(c.checkClusterSettings(ctx, preview), checkPeersReachable(ctx, preview.GetPeers())); err != nil {
+		return err
+	}
+	request.DryRun = false
+	admitted, err := requestJoin(ctx, cluster, request)
+	if err != nil {
+		return err
+	}
+	log.Info("joined the cluster", "name", admitted.GetMachine().GetName(), "advertise", c.Advertise)
+	return c.storeJoin(ca, token, admitted)
+}
+
+// storeJoin writes the identity last. Until then, the next start repeats the request.
+func (c Config) storeJoin(ca *x509.Certificate, token jointoken.Token, r *machinev1.JoinResponse) error {
+	cluster, err := shared.DecodeSettings(r.GetSettings())
+	if err != nil {
+		return err
+	}
+	if err := pki.ImportAuthority(c.caDir(), ca, r.GetAuthorityKey()); err != nil {
+		return err
+	}
+	if err := c.writeJSON(settingsFile, storedSettings{Cluster: cluster, Given: c.sharedSettings(shared.Settings{})}); err != nil {
+		return err
+	}
+	m := r.GetMachine()
+	id := identity{
+		Name: m.GetName(), Region: m.GetRegion(), ControlID: m.GetControlId(), EdgeID: m.GetEdgeId(), Witness: m.GetWitness(),
+		Member: true, Joining: true, TokenHash: hashOf(token), Advertise: c.Advertise, ClusterPort: c.ClusterPort,
+	}
+	id.Peers = id.peersAmong(r.GetPeers())
+	return c.writeJSON(identityFile, id)
+}
+
+// newWebClient returns a client for control nodes. It ignores any proxy in the environment.
+func newWebClient(trust *tls.Config) *http.Client {
+	return &http.Client{Transport: &http.Transport{
+		TLSClientConfig: trust, ForceAttemptHTTP2: true, DialContext: (&net.Dialer{Timeout: discoveryTimeout}).DialContext, TLSHandshakeTimeout: discoveryTimeout,
+		HTTP2: &http.HTTP2Config{SendPingTimeout: discoveryTimeout, PingTimeout: discoveryTimeout},
+	}}
+}
+
+// findCluster returns the CA that the token pins, and the first address that has it.
+func findCluster(ctx context.Context, token jointoken.Token) (*x509.Certificate, netip.AddrPort, error) {
+	ctx, cancel := context.WithTimeout(ctx, discoveryTimeout)
+	defer cancel()
+	web := newWebClient(&tls.Config{MinVersion: tls.VersionTLS13, InsecureSkipVerify: true}) //nolint:gosec // the request has no secret, and the token verifies the response
+	defer web.CloseIdleConnections()
+	type result struct {
+		ca   *x509.Certificate
+		addr netip.AddrPort
+		err  error
+	}
+	results := make(chan result, len(token.Addrs))
+	for _, addr := range token.Addrs {
+		go func() { // ends with ctx
+			const maxResponse = 64 << 10
+			client := machinev1connect.NewJoinServiceClient(web, "https://"+addr.String(), connect.WithReadMaxBytes(maxResponse))
+			r, err := client.GetAuthority(ctx, connect.NewRequest(&machinev1.GetAuthorityRequest{}))
+			out := result{addr: addr, err: err}
+			if err == nil {
+				out.ca, out.err = x509.ParseCertificate(r.Msg.GetCertificate())
+			}
+			results <- out
+		}()
+	}
+	var failures []string
+	var foreign error
+	for range token.Addrs {
+		switch r := <-results; {
+		case r.err != nil:
+			failures = append(failures, r.addr.String()+" ("+describeFailure(r.err)+")")
+		case token.Pins(r.ca):
+			return r.ca, r.addr, nil
+		default:
+			foreign = problem.Field("join", "this token belongs to another cluster than the one at %s; run `parley node token` there to get a new one", r.addr)
+		}
+	}
+	return nil, netip.AddrPort{}, cmp.Or(foreign, error(problem.New(problem.Unavailable,
+		"join: cannot reach the cluster at %s; check that Parley is running there, and that the firewall allows this TCP port", strings.Join(failures, " or "))))
+}
+
+func describeFailure(err error) string {
+	if op, ok := errors.AsType[*net.OpError](err); ok && !op.Timeout() {
+		return op.Err.Error()
+	}
+	if call, ok := errors.AsType[*connect.Error](err); ok && call.Code() != connect.CodeDeadlineExceeded {
+		return call.Message()
+	}
+	return "no response"
+}
+
+// sourceAddress returns the address from which this machine reaches the cluster.
+func sourceAddress(ctx context.Context, cluster netip.AddrPort) (string, error) {
+	conn, err := new(net.Dialer).DialContext(ctx, "udp", cluster.String()) // sends nothing
+	if err != nil {
+		return "", problem.Field("advertise", "is required, because this machine's address cannot be detected: %v", err)
+	}
+	host, _, err := net.SplitHostPort(conn.LocalAddr().String())
+	return host, errors.Join(err, conn.Close())
+}
+
+// requestJoin sends a request, and repeats it while the cluster has no leader.
+func requestJoin(ctx context.Context, cluster machinev1connect.JoinServiceClient, request *machinev1.JoinRequest) (*machinev1.JoinResponse, error) {
+	ctx, cancel := context.WithTimeout(ctx, joinTimeout)
+	defer cancel()
+	for {
+		request.NowUs = time.Now().UnixMicro()
+		r, err := cluster.Join(ctx, connect.NewRequest(request))
+		if err == nil {
+			return r.Msg, nil
+		}
+		if kind := operator.KindOf(err); kind != problem.Unavailable && kind != problem.Unknown {
+			return nil, problem.Wrap(err, kind, "%s", describeFailure(err))
+		}
+		if sleep.For(ctx, joinRetryDelay) != nil {
+			return nil, problem.Wrap(err, problem.Unavailable, "join: the cluster cannot admit machines now (%s); check it with `parley status`, and run this command again", describeFailure(err))
+		}
+	}
+}
+
+// checkClusterSettings verifies that this machine could start with the cluster's settings.
+func (c Config) checkClusterSettings(ctx context.Context, r *machinev1.JoinResponse) error {
+	cluster, err := shared.DecodeSettings(r.GetSettings())
+	if err != nil {
+		return err
+	}
+	given := c.sharedSettings(shared.Settings{})
+	if keys := given.Conflicts(cluster); len(keys) > 0 {
+		return problem.Field(keys[0], "is set once for the whole cluster, which has %s; remove it here, and change it after the join if necessary", cmp.Or(string(cluster.Values[keys[0]]), "no value"))
+	}
+	next, err := c.withSettings(cluster, given)
+	if err != nil || c.Witness {
+		return err
+	}
+	if err := next.validateResolved(); err != nil {
+		return err
+	}
+	if b := next.backup(); b.To != "" && !backup.IsS3(b.To) { // a bucket's credentials arrive only with the join
+		if err := (roles.Cell{Backup: b}).CheckBackup(ctx); err != nil {
+			return problem.Wrap(err, problem.Invalid, "the cluster backs up to %s, which every machine needs: %s", b.To, problem.Show(err))
+		}
+	}
+	return checkFree(ctx, next.publicListeners())
+}
+
+func portsOf(m *machinev1.Machine) portcheck.Ports {
+	ports := portcheck.Ports{TCP: []string{m.GetControlAddr(), m.GetRaftAddr()}, UDP: m.GetCellAddrs()}
+	if !m.GetWitness() {
+		ports.TCP = append(ports.TCP, m.GetEtcdAddr())
+	}
+	return ports
+}
+
+// checkPeersReachable probes the ports of the running machines.
+func checkPeersReachable(ctx context.Context, peers []*machinev1.Machine) error {
+	var all portcheck.Ports
+	for _, m := range peers {
+		ports := portsOf(m)
+		all.TCP, all.UDP = append(all.TCP, ports.TCP...), append(all.UDP, ports.UDP...)
+	}
+	switch failed := all.Unreachable(ctx); {
+	case len(failed.TCP) > 0:
+		return problem.New(problem.Conflict, "this machine cannot reach all machines of the cluster; open %s in the firewall", failed)
+	case !failed.Empty():
+		return problem.New(problem.Conflict, "UDP is blocked between this machine and the cluster, although TCP works; open %s in the firewall, in both directions", failed)
+	default:
+		return nil
+	}
+}

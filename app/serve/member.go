@@ -1,0 +1,232 @@
+package serve
+
+import (
+	"context"
+	"errors"
+	"net"
+	"os"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"sync"
+	"time"
+
+	"connectrpc.com/connect"
+	"google.golang.org/protobuf/proto"
+
+	machinev1 "parley/internal/gen/parley/machine/v1"
+	"parley/internal/gen/parley/machine/v1/machinev1connect"
+	"parley/internal/problem"
+	"parley/internal/sleep"
+)
+
+const (
+	memberInterval = time.Second
+	// announceRetryDelay replaces memberInterval until the first announcement.
+	announceRetryDelay = 50 * time.Millisecond
+	announceTimeout    = 10 * time.Second
+	describeTimeout    = 1500 * time.Millisecond
+	// quorumWait is how long a machine waits for its cluster before it serves with its cached routes.
+	quorumWait = 5 * time.Second
+)
+
+// errObsolete makes Run discard the control plane's data on this machine and start again.
+var errObsolete = errors.New("the cluster was recovered without this machine")
+
+// describeMachine returns the record that the cluster should have of this machine.
+func (c Config) describeMachine(id identity, a addresses) *machinev1.Machine {
+	hostname, _ := os.Hostname() // it is only displayed
+	m := &machinev1.Machine{
+		Name: id.Name, Region: id.Region, ControlId: id.ControlID, EdgeId: id.EdgeID, Witness: id.Witness, Hostname: hostname,
+		RaftAddr: a.Raft, ControlAddr: a.controlAPI(), Build: c.Build,
+	}
+	if c.Advertise != "" {
+		m.Address = c.advertised(0)
+	}
+	if !id.Witness {
+		m.EtcdAddr, m.CellAddrs = a.Etcd, []string{a.Link, a.API}
+	}
+	return m
+}
+
+// describe asks the control node at addr about the cluster. It returns nil if there is no response.
+func (s *server) describe(ctx context.Context, addr string) *machinev1.DescribeResponse {
+	ctx, cancel := context.WithTimeout(ctx, describeTimeout)
+	defer cancel()
+	r, err := machinev1connect.NewMachineServiceClient(s.web, "https://"+addr).Describe(ctx, connect.NewRequest(&machinev1.DescribeRequest{}))
+	if err != nil {
+		return nil
+	}
+	return r.Msg
+}
+
+// checkMembership runs before any role starts. It asks the other machines whether this one was removed
+// or is a clone. Without a response the machine starts, because chat must not depend on the others.
+func (s *server) checkMembership(ctx context.Context) error {
+	id := s.current()
+	errs := make([]error, len(id.Peers)+1)
+	var all sync.WaitGroup
+	for i, p := range id.Peers {
+		all.Go(func() { errs[i] = s.checkView(ctx, s.describe(ctx, p.ControlAddr)) })
+	}
+	if id.Advertise != "" {
+		errs[len(id.Peers)] = s.checkNotCloned(ctx, net.JoinHostPort(id.Advertise, strconv.Itoa(id.ClusterPort+controlPort)))
+	}
+	all.Wait()
+	if i := slices.IndexFunc(errs, func(err error) bool { return err != nil && !errors.Is(err, errObsolete) }); i >= 0 {
+		return errs[i]
+	}
+	return errors.Join(errs...)
+}
+
+// checkView returns an error if a control node's view of the cluster forbids this machine to run.
+func (s *server) checkView(ctx context.Context, view *machinev1.DescribeResponse) error {
+	id := s.current()
+	switch {
+	case slices.Contains(view.GetRemoved(), id.Name) && id.Joining:
+		return problem.Wrap(errRemoved, problem.Invalid, "the cluster has given up on this machine's join, because it did not start in time; run the command again with a new token")
+	case slices.Contains(view.GetRemoved(), id.Name):
+		return problem.Wrap(errRemoved, problem.Invalid, "this machine (%s) was removed from its cluster; to add it again, delete %s and join with a new token", id.Name, s.Data)
+	}
+	if recorded := recordOf(view, id.Name); recorded != nil {
+		if err := s.checkNotCloned(ctx, recorded.GetControlAddr()); err != nil {
+			return err
+		}
+	}
+	if id.LogID != "" && view.GetReplacesLogId() == id.LogID && view.GetControlId() != id.ControlID {
+		return errObsolete
+	}
+	return nil
+}
+
+var errRemoved = errors.New("the machine was removed")
+
+func recordOf(view *machinev1.DescribeResponse, name string) *machinev1.Machine {
+	if i := slices.IndexFunc(view.GetMachines(), func(m *machinev1.Machine) bool { return m.GetName() == name }); i >= 0 {
+		return view.GetMachines()[i]
+	}
+	return nil
+}
+
+// checkNotCloned returns an error if a machine with this one's identity runs at another address.
+func (s *server) checkNotCloned(ctx context.Context, addr string) error {
+	if a := s.state.Addresses; addr == a.controlAPI() || addr == a.Control || s.describe(ctx, addr).GetControlId() != s.id.ControlID {
+		return nil
+	}
+	return problem.New(problem.Invalid, "%s is a copy of the data directory of machine %s, which is running at %s; to add a machine, delete the copy and join with a token from `parley node token`",
+		s.Data, s.id.Name, addr)
+}
+
+// discardControlData makes this machine a follower of a cluster that was recovered without it. It also
+// drops the routes, which may send users to a copy that is no longer the primary.
+func (s *server) discardControlData() error {
+	s.log.Warn("the cluster was recovered without this machine; rejoining it. The cell keeps its data")
+	for _, dir := range []string{s.id.EdgeID, s.id.etcdName(), firstControlID} {
+		if dir == "" {
+			continue
+		}
+		if err := os.RemoveAll(filepath.Join(s.Data, dir)); err != nil {
+			return problem.Wrap(err, problem.Internal, "cannot delete obsolete data: %v", err)
+		}
+	}
+	return s.updateIdentity(func(id *identity) { id.LogID = "" })
+}
+
+// member keeps the cluster's record of this machine and this machine's view of the cluster current.
+type member struct {
+	settingsSync
+	announced bool
+	unlocked  bool // the restart lock of a previous run was released
+	nextPeer  int
+}
+
+// runMember is ready once the machine has announced itself. If the cluster has no leader, it is ready
+// after quorumWait, unless the machine has never run in it.
+func (s *server) runMember(ctx context.Context, ready func()) error {
+	if len(s.id.Peers) == 0 {
+		if err := s.recordURL(ctx); err != nil {
+			return err
+		}
+	}
+	ready = sync.OnceFunc(ready)
+	optional := len(s.id.Peers) > 0 && !s.id.Joining
+	if optional {
+		defer time.AfterFunc(quorumWait, ready).Stop()
+	}
+	m := &member{settingsSync: settingsSync{server: s}}
+	for began := time.Now(); ; {
+		view := s.describe(ctx, s.state.Addresses.Control)
+		if err := m.verify(ctx, view); err != nil {
+			return err
+		}
+		err, delay := m.update(ctx, view), memberInterval
+		switch {
+		case m.announced && !m.checked.IsZero():
+			ready()
+		case !optional && time.Since(began) > startTimeout:
+			return problem.Wrap(err, problem.Unavailable, "cannot register this machine with the cluster (%s); check it with `parley status`, and run this command again", describeFailure(err))
+		case !optional || time.Since(began) < quorumWait:
+			delay = announceRetryDelay
+		}
+		if err != nil {
+			s.log.Debug("failed to synchronize with the cluster; retrying", "err", err)
+		}
+		if sleep.For(ctx, delay) != nil {
+			return nil //nolint:nilerr // stopped
+		}
+	}
+}
+
+// verify checks the local view and, in turn, that of one other machine. A removed machine and one that a
+// recovery has left behind receive no entries, so only another machine can tell them.
+func (m *member) verify(ctx context.Context, local *machinev1.DescribeResponse) error {
+	if err := m.checkView(ctx, local); err != nil {
+		return err
+	}
+	peers := m.current().Peers
+	if len(peers) == 0 || !m.started.Load() {
+		return nil
+	}
+	m.nextPeer++
+	return m.checkView(ctx, m.describe(ctx, peers[m.nextPeer%len(peers)].ControlAddr))
+}
+
+func (m *member) update(ctx context.Context, view *machinev1.DescribeResponse) error {
+	if !view.GetHasLeader() || m.stopping.Load() {
+		return problem.New(problem.Unavailable, "there is no leader")
+	}
+	want := m.describeMachine(m.id, m.state.Addresses)
+	want.SettingsError = m.failure
+	recorded := recordOf(view, m.id.Name)
+	if !m.announced || !proto.Equal(recorded, want) {
+		if err := m.announce(ctx, want); err != nil {
+			return err
+		}
+	}
+	if err := m.updateIdentity(func(id *identity) {
+		id.Joining, id.Advertise, id.ClusterPort, id.LogID = false, m.Advertise, m.ClusterPort, view.GetLogId()
+		if proto.Equal(recorded, want) { // the local node has caught up
+			id.Peers = id.peersAmong(view.GetMachines())
+		}
+	}); err != nil {
+		return err
+	}
+	if m.started.Load() && !m.unlocked && !m.restart {
+		m.unlocked = true
+		m.store.Unlock(ctx, restartLock, m.id.Name)
+	}
+	return m.step(ctx, view.GetSettingsVersion())
+}
+
+func (m *member) announce(ctx context.Context, record *machinev1.Machine) error {
+	ctx, cancel := context.WithTimeout(ctx, announceTimeout)
+	defer cancel()
+	if !m.announced && m.acmeStorage != nil {
+		if err := m.acmeStorage.Seed(ctx); err != nil {
+			return err
+		}
+	}
+	_, err := m.store.Client.Announce(ctx, connect.NewRequest(&machinev1.AnnounceRequest{Machine: record}))
+	m.announced = m.announced || err == nil
+	return err
+}

@@ -1,0 +1,215 @@
+package serve
+
+import (
+	"context"
+	"crypto/tls"
+	"errors"
+	"path/filepath"
+
+	"github.com/caddyserver/certmagic"
+
+	"parley/app/devcluster"
+	"parley/app/oneprocess"
+	"parley/app/serve/internal/shared"
+	"parley/internal/gen/parley/machine/v1/machinev1connect"
+	"parley/internal/pki"
+	"parley/internal/problem"
+	"parley/internal/topology"
+)
+
+// prepare joins the cluster if necessary, resolves the settings, assigns the ports and creates the
+// credentials.
+func (s *server) prepare(ctx context.Context) (err error) {
+	if err := s.identify(ctx); err != nil {
+		return err
+	}
+	if err := s.readJSON(stateFile, &s.state); err != nil {
+		return err
+	}
+	if s.id.Member {
+		if err := s.adoptSettings(); err != nil {
+			return err
+		}
+	}
+	if err := s.checkOwnFiles(); err != nil {
+		return err
+	}
+	if s.certs, err = newIssuer(s.Config, s.id, s.log, func() { s.reloaded.Store(true) }); err != nil {
+		return err
+	}
+	control := s.certs.bundles[firstControlID]
+	s.web = newWebClient(control.Client(pki.RoleControl))
+	previous := s.state.Addresses
+	s.state.Addresses = s.clusterAddresses() // for the check, which explains more than a port that is in use
+	if err := s.checkMembership(ctx); err != nil {
+		return err
+	}
+	if s.state.Addresses, err = s.assignAddresses(ctx, previous); err != nil {
+		return err
+	}
+	if err := errors.Join(s.updateIdentity(func(*identity) {}), s.writeJSON(stateFile, s.state)); err != nil {
+		return err
+	}
+	s.store = shared.Store{Client: machinev1connect.NewMachineServiceClient(s.web, "https://"+s.state.Addresses.Control), Machine: s.id.Name}
+	s.trust = &tls.Config{RootCAs: control.CAPool(), MinVersion: tls.VersionTLS12}
+	s.setup = newSetup(s)
+	if err := s.prepareACME(); err != nil {
+		return err
+	}
+	return s.writeOperatorFile()
+}
+
+// identify loads the machine's identity, and first joins the cluster if the directory has none.
+func (s *server) identify(ctx context.Context) error {
+	id, found, err := s.loadIdentity()
+	if err == nil && !found && s.Join != "" {
+		if err = s.join(ctx, s.log); err == nil {
+			id, found, err = s.loadIdentity()
+		}
+	}
+	s.latest.Store(&id)
+	if err != nil {
+		return err
+	}
+	if s.own, err = s.withIdentity(id); err != nil {
+		return err
+	}
+	if s.Config, s.id = s.own, id; found {
+		if err := s.checkJoinSetting(id); err != nil {
+			return err
+		}
+	}
+	if s.id.Member || s.Advertise == "" {
+		return nil
+	}
+	s.id.Member = true
+	return s.updateIdentity(func(id *identity) { id.Member = true })
+}
+
+// adoptSettings combines this machine's settings with the cluster's.
+func (s *server) adoptSettings() (err error) {
+	if s.settings, err = s.own.resolveSettings(); err != nil {
+		return err
+	}
+	if s.Config = s.settings.config; s.id.Witness {
+		return nil
+	}
+	if err := s.validateResolved(); err != nil {
+		return err
+	}
+	if len(s.id.Peers) > 0 {
+		if err := s.confirmClusterURL(); err != nil {
+			return err
+		}
+	}
+	s.removeUnusedFiles(s.settings.cluster)
+	_, err = s.writeSharedFiles(s.settings.cluster, s.settings.given)
+	return err
+}
+
+func (s *server) prepareACME() (err error) {
+	if s.id.Witness || !s.usesACME() {
+		return nil
+	}
+	dir := filepath.Join(s.Data, "acme")
+	var storage certmagic.Storage = &certmagic.FileStorage{Path: dir}
+	if s.id.Member {
+		s.acmeStorage = shared.NewACMEStorage(s.store, dir)
+		storage = s.acmeStorage
+	}
+	s.acme, err = newACMECert(s.Config, storage, s.log)
+	return err
+}
+
+func (s *server) writeOperatorFile() (err error) {
+	edge := devcluster.EdgeInfo{Region: topology.RegionID(s.id.Region), URL: s.origin().String()}
+	if !s.id.Witness {
+		edge.LocalAddr = s.state.Addresses.Operator
+	}
+	s.operator = devcluster.Info{Control: []string{"https://" + s.state.Addresses.Control}, PlainHTTP: true, Edges: []devcluster.EdgeInfo{edge}}
+	if s.operator.CA, err = filepath.Abs(filepath.Join(s.caDir(), "ca.pem")); err != nil {
+		return err
+	}
+	if s.operator.OperatorToken, err = oneprocess.OperatorToken(s.Data); err != nil {
+		return err
+	}
+	s.client = oneprocess.NewControl(s.operator.Control[0], s.operator.OperatorToken, s.trust)
+	return s.writeJSON(OperatorFile, s.operator)
+}
+
+func (s *server) close() {
+	if s.client != nil {
+		s.client.Close()
+	}
+	if s.web != nil {
+		s.web.CloseIdleConnections()
+	}
+	if s.acme != nil {
+		s.acme.cache.Stop()
+	}
+}
+
+// Check verifies the files, directories and buckets that the configuration names, without changing any
+// data. For a member of a cluster, these include the cluster's settings as the machine last saw them.
+func (c Config) Check(ctx context.Context) error {
+	if err := c.Validate(); err != nil {
+		return err
+	}
+	id, found, err := c.loadIdentity()
+	switch {
+	case err != nil:
+		return err
+	case !found && c.Join != "":
+		_, err := c.joinToken()
+		return errors.Join(err, checkDataDir(c.Data))
+	}
+	if c, err = c.withClusterSettings(); err != nil || id.Witness {
+		return err
+	}
+	return c.checkResolved(ctx, id)
+}
+
+// withClusterSettings returns c with the cluster's settings, if its directory belongs to a member.
+func (c Config) withClusterSettings() (Config, error) {
+	if !c.hasFile(settingsFile) {
+		return c, nil
+	}
+	r, err := c.resolveSettings()
+	return r.config, err
+}
+
+// checkResolved is Check for a configuration that has the cluster's settings.
+func (c Config) checkResolved(ctx context.Context, id identity) error {
+	if err := c.validateResolved(); err != nil {
+		return err
+	}
+	return errors.Join(c.checkOwnFiles(), c.withShortKeys(c.cell(id, placeholderAddresses()).CheckServices(ctx)))
+}
+
+// checkOwnFiles verifies the data directory and the public certificate's files. Startup checks no more,
+// because chat must start while a bucket is unavailable.
+func (c Config) checkOwnFiles() error {
+	if c.Witness {
+		return nil
+	}
+	_, err := c.acmeRoots()
+	errs := []error{checkDataDir(c.Data), err}
+	if c.PublicCerts != "" {
+		errs = append(errs, c.checkPublicCert())
+	}
+	if _, err := c.Outbound.Load(nil); err != nil {
+		errs = append(errs, err)
+	}
+	return errors.Join(errs...)
+}
+
+func (c Config) checkPublicCert() error {
+	cert, err := pki.LoadPublicCert(c.PublicCerts)
+	if err != nil {
+		return problem.Field("public_cert_dir", "%s", problem.Show(err))
+	}
+	if err := cert.VerifyHostname(c.origin().host); err != nil {
+		return problem.Field("public_cert_dir", "the certificate in %s does not match url: %v", c.PublicCerts, err)
+	}
+	return nil
+}
