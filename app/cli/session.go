@@ -10,6 +10,7 @@ import (
 	"io"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"time"
 	"unicode"
@@ -43,7 +44,7 @@ const defaultDevFile = devcluster.InfoFileNormal
 
 func addSessionFlags(root *cobra.Command) {
 	f := root.PersistentFlags()
-	f.String("data", "", "data directory of a local parley serve or parley dev, to read addresses and tokens from ($"+envData+"; default "+serve.PackagedData+" if it is readable)")
+	f.String("data", "", "data directory of a local parley serve or parley dev, to read addresses and tokens from ($"+envData+"; default "+serve.PackagedData+" if it is readable, or else the only one in the working directory)")
 	f.String("dev-file", "", "dev.json file to read addresses and tokens from ($"+envDev+"; default "+defaultDevFile+" if it exists)")
 	f.StringSlice("control", nil, "comma-separated control plane URLs ($"+envControl+")")
 	f.String("token", "", "operator token, @FILE to read it from a file, or - for standard input ($"+envToken+")")
@@ -74,12 +75,27 @@ func infoFile(cmd *cobra.Command) (string, error) {
 	if _, err := os.Stat(defaultDevFile); err == nil {
 		return defaultDevFile, nil
 	}
-	// The packaged installation's token must not be sent to another cluster.
-	packaged := filepath.Join(serve.PackagedData, serve.OperatorFile)
-	if setting(cmd, "control", envControl)+setting(cmd, "edge", envEdge) == "" && unix.Access(packaged, unix.R_OK) == nil {
+	if setting(cmd, "control", envControl)+setting(cmd, "edge", envEdge) != "" {
+		return "", nil // a local installation's token must not be sent to another cluster
+	}
+	if packaged := filepath.Join(serve.PackagedData, serve.OperatorFile); unix.Access(packaged, unix.R_OK) == nil {
 		return packaged, nil
 	}
-	return "", nil
+	return onlyInstallationHere(), nil
+}
+
+// onlyInstallationHere returns the operator file in a subdirectory of the working directory, if this user
+// owns exactly one.
+func onlyInstallationHere() string {
+	files, _ := filepath.Glob(filepath.Join("*", serve.OperatorFile)) // the pattern is valid
+	files = slices.DeleteFunc(files, func(file string) bool {
+		var stat unix.Stat_t
+		return unix.Stat(file, &stat) != nil || int(stat.Uid) != os.Geteuid()
+	})
+	if len(files) != 1 {
+		return ""
+	}
+	return files[0]
 }
 
 // infoFileIn returns the file that `parley serve` or `parley dev` has written to its data directory.

@@ -66,6 +66,10 @@ func TestConfig_NamesTheInvalidSetting(t *testing.T) {
 		valid + "--listen 8080":                 "listen: \"8080\" must be host:port",
 		valid + "--advertise 10.0.0.1:8410":     "advertise:",
 		valid + "--outbound-proxy proxy:3128":   "outbound_proxy: must be",
+		valid + "--witness":                     "witness: requires join",
+		valid + "--region EU":                   "region:",
+		valid + "--cluster-port 65530":          "cluster_port:",
+		"--join t --listen 80":                  "listen:",
 		valid + "--smtp-user u":                 "smtp: is required",
 		valid + "--smtp a:25 --mail-from x":     "mail_from: must be an address",
 		valid + "--trusted-proxies proxy":       "trusted_proxies:",
@@ -83,7 +87,7 @@ func TestConfig_PackagedExample(t *testing.T) {
 	if err := c.Validate(); err != nil {
 		t.Fatal(err)
 	}
-	cell := c.cell(placeholderAddresses())
+	cell := c.cell(firstIdentity(defaultRegion), placeholderAddresses())
 	if n := cell.Notifications; c.Data != PackagedData || !cell.SSO.AllowPrivate || n.PublicURL != c.URL || n.Email.From != "Parley <parley@chat.example.com>" {
 		t.Errorf("got data %s, %+v and %+v", c.Data, cell.SSO, n)
 	}

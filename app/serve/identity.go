@@ -108,7 +108,7 @@ func (c Config) withIdentity(id identity) (Config, error) {
 func (s *server) updateIdentity(change func(*identity)) error {
 	next := s.current()
 	change(&next)
-	if reflect.DeepEqual(s.current(), next) && s.hasFile(identityFile) {
+	if reflect.DeepEqual(s.current(), next) {
 		return nil
 	}
 	if err := s.writeJSON(identityFile, next); err != nil {

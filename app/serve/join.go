@@ -96,7 +96,7 @@ func (c Config) join(ctx context.Context, log *slog.Logger) error {
 	}
 	id := identity{Region: cmp.Or(c.Region, defaultRegion), Witness: c.Witness}
 	request := &machinev1.JoinRequest{DryRun: true, Secret: token.Secret(), OperatorTokenHash: controlstate.HashSecret(secret), Machine: c.describeMachine(id, c.clusterAddresses())}
-	if err := checkFree(ctx, c.clusterListeners()); err != nil {
+	if err := cmp.Or(c.checkAdvertise(ctx), roles.CheckFree(ctx, c.clusterListeners()...)); err != nil {
 		return err
 	}
 	stopAnswering, err := portsOf(request.GetMachine()).Answer(ctx)
@@ -223,7 +223,7 @@ func requestJoin(ctx context.Context, cluster machinev1connect.JoinServiceClient
 			return r.Msg, nil
 		}
 		if kind := operator.KindOf(err); kind != problem.Unavailable && kind != problem.Unknown {
-			return nil, problem.Wrap(err, kind, "%s", describeFailure(err))
+			return nil, problem.New(kind, "%s", describeFailure(err))
 		}
 		if sleep.For(ctx, joinRetryDelay) != nil {
 			return nil, problem.Wrap(err, problem.Unavailable, "join: the cluster cannot admit machines now (%s); check it with `parley status`, and run this command again", describeFailure(err))
@@ -253,7 +253,7 @@ func (c Config) checkClusterSettings(ctx context.Context, r *machinev1.JoinRespo
 			return problem.Wrap(err, problem.Invalid, "the cluster backs up to %s, which every machine needs: %s", b.To, problem.Show(err))
 		}
 	}
-	return checkFree(ctx, next.publicListeners())
+	return roles.CheckFree(ctx, next.publicListeners()...)
 }
 
 func portsOf(m *machinev1.Machine) portcheck.Ports {

@@ -3,15 +3,19 @@ package serve
 import (
 	"cmp"
 	"context"
+	"errors"
 	"net"
 	"path/filepath"
 	"strconv"
+	"strings"
+	"syscall"
 	"time"
 
 	"parley/app/oneprocess"
 	"parley/app/roles"
 	"parley/controlplane"
 	"parley/internal/freeport"
+	"parley/internal/problem"
 	"parley/internal/topology"
 	"parley/regions"
 )
@@ -119,14 +123,28 @@ func (c Config) clusterListeners() (all []roles.Address) {
 	return all
 }
 
-func checkFree(ctx context.Context, all []roles.Address) error { return roles.CheckFree(ctx, all...) }
+// checkAdvertise verifies that the advertised address belongs to this machine. It may be assigned later,
+// so the error is not a configuration error.
+func (c Config) checkAdvertise(ctx context.Context) error {
+	if c.Advertise == "" || !errors.Is(roles.CheckFree(ctx, roles.Address{Protocol: "udp", Addr: net.JoinHostPort(c.Advertise, "0")}), syscall.EADDRNOTAVAIL) {
+		return nil
+	}
+	var own []string
+	all, _ := net.InterfaceAddrs() // they only improve the message
+	for _, a := range all {
+		if ip, ok := a.(*net.IPNet); ok && !ip.IP.IsLinkLocalUnicast() {
+			own = append(own, ip.IP.String())
+		}
+	}
+	return problem.New(problem.Unavailable, "advertise: %s is not an address of this machine, which has %s; choose one that the other machines can reach without NAT", c.Advertise, strings.Join(own, ", "))
+}
 
 // assignAddresses returns the addresses for this run. It replaces a loopback port that is not free,
 // because only this process and its operator file name it. Without an advertised address, it starts
 // from the ports of the previous run.
 func (c Config) assignAddresses(ctx context.Context, previous addresses) (addresses, error) {
 	taken := append(c.publicListeners(), c.clusterListeners()...)
-	if err := checkFree(ctx, taken); err != nil {
+	if err := cmp.Or(c.checkAdvertise(ctx), roles.CheckFree(ctx, taken...)); err != nil {
 		return previous, err
 	}
 	type slot struct {
@@ -144,7 +162,7 @@ func (c Config) assignAddresses(ctx context.Context, previous addresses) (addres
 	}
 	for _, s := range slots {
 		taken = append(taken, roles.Address{Protocol: s.protocol, Addr: *s.addr})
-		if host, _, _ := net.SplitHostPort(*s.addr); (host == loopback || c.Advertise != "") && checkFree(ctx, taken) == nil {
+		if host, _, _ := net.SplitHostPort(*s.addr); (host == loopback || c.Advertise != "") && roles.CheckFree(ctx, taken...) == nil {
 			continue
 		}
 		port, err := freeport.Next(ctx)

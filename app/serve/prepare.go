@@ -1,6 +1,7 @@
 package serve
 
 import (
+	"cmp"
 	"context"
 	"crypto/tls"
 	"errors"
@@ -47,7 +48,7 @@ func (s *server) prepare(ctx context.Context) (err error) {
 	if s.state.Addresses, err = s.assignAddresses(ctx, previous); err != nil {
 		return err
 	}
-	if err := errors.Join(s.updateIdentity(func(*identity) {}), s.writeJSON(stateFile, s.state)); err != nil {
+	if err := cmp.Or(s.writeJSON(identityFile, s.id), s.writeJSON(stateFile, s.state)); err != nil {
 		return err
 	}
 	s.store = shared.Store{Client: machinev1connect.NewMachineServiceClient(s.web, "https://"+s.state.Addresses.Control), Machine: s.id.Name}
@@ -79,11 +80,9 @@ func (s *server) identify(ctx context.Context) error {
 			return err
 		}
 	}
-	if s.id.Member || s.Advertise == "" {
-		return nil
-	}
-	s.id.Member = true
-	return s.updateIdentity(func(id *identity) { id.Member = true })
+	s.id.Member = id.Member || s.Advertise != ""
+	s.latest.Store(new(s.id))
+	return nil
 }
 
 // adoptSettings combines this machine's settings with the cluster's.

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"parley/app/roles"
 	"parley/app/serve/internal/shared"
 	"parley/internal/problem"
 )
@@ -108,7 +109,7 @@ func (y *settingsSync) accept(ctx context.Context, cluster, given shared.Setting
 		err = next.checkResolved(ctx, y.id)
 	}
 	if err == nil && next.listen() != y.listen() {
-		err = checkFree(ctx, next.publicListeners()[:1])
+		err = roles.CheckFree(ctx, next.publicListeners()[0])
 	}
 	y.restart = err == nil
 	return err

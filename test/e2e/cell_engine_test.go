@@ -30,7 +30,7 @@ func TestCellOnEngines(t *testing.T) {
 		name := strings.TrimSuffix(archive, ".tar.zst")
 		t.Run(filepath.Base(name), func(t *testing.T) {
 			dir := t.TempDir()
-			unpack(t, archive, dir)
+			clustertest.Unpack(t, archive, dir)
 			restoreEngines(t, filepath.Join(dir, "engines.json"))
 			d := start(t, dir, "--regions", "eu", "--cells", "1")
 			first := startCellProcess(t, d, "first", "mentions", "search")

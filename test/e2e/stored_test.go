@@ -3,11 +3,9 @@
 package e2e_test
 
 import (
-	"archive/tar"
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"io/fs"
 	"os"
 	"path/filepath"
@@ -17,11 +15,11 @@ import (
 	"time"
 
 	"github.com/google/go-cmp/cmp"
-	"github.com/klauspost/compress/zstd"
 
 	"parley/client"
 	"parley/internal/freeport"
 	"parley/internal/sleep"
+	"parley/internal/testcluster/clustertest"
 	"parley/internal/testutil"
 	"parley/internal/topology"
 	"parley/internal/wire/chat"
@@ -74,7 +72,7 @@ func TestStoredData(t *testing.T) { //nolint:tparallel // several archives have 
 		t.Run(filepath.Base(name), func(t *testing.T) {
 			want := readJSON[stored](t, name+".json")
 			dir := t.TempDir()
-			unpack(t, archive, dir)
+			clustertest.Unpack(t, archive, dir)
 			awaitStoredPorts(t, dir)
 			requireClearSecrets(t, dir, want)
 			d := start(t, dir, "--email-delay", "200ms")
@@ -246,51 +244,4 @@ func storedIn(t *testing.T, c *client.Client, ch topology.ChannelID) (all []stor
 		}
 	}
 	return all
-}
-
-// unpack extracts an archive. The Raft and etcd logs are mostly holes, so it writes sparse files.
-func unpack(t *testing.T, archive, dir string) {
-	t.Helper()
-	f, err := os.Open(archive)
-	testutil.Must(t, err)
-	defer func() { _ = f.Close() }() // it was only read
-	z, err := zstd.NewReader(f)
-	testutil.Must(t, err)
-	defer z.Close()
-	for r := tar.NewReader(z); ; {
-		h, err := r.Next()
-		if errors.Is(err, io.EOF) {
-			return
-		}
-		testutil.Must(t, err)
-		to := filepath.Join(dir, h.Name)
-		if h.Typeflag == tar.TypeDir {
-			testutil.Must(t, os.MkdirAll(to, 0o700))
-			continue
-		}
-		testutil.Must(t, sparse(to, r, h.Size))
-	}
-}
-
-func sparse(file string, r io.Reader, size int64) error {
-	f, err := os.OpenFile(file, os.O_CREATE|os.O_WRONLY, 0o600)
-	if err != nil {
-		return err
-	}
-	block, zeros := make([]byte, 64<<10), make([]byte, 64<<10)
-	for at := int64(0); ; {
-		n, err := io.ReadFull(r, block)
-		if n > 0 && string(block[:n]) != string(zeros[:n]) {
-			if _, err := f.WriteAt(block[:n], at); err != nil {
-				return errors.Join(err, f.Close())
-			}
-		}
-		at += int64(n)
-		if errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) {
-			return errors.Join(f.Truncate(size), f.Close())
-		}
-		if err != nil {
-			return errors.Join(err, f.Close())
-		}
-	}
 }

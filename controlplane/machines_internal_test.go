@@ -1,0 +1,93 @@
+package controlplane
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+
+	"pgregory.net/rapid"
+)
+
+// candidatesOf parses words such as eu1:lv. The flags are leader, voter, witness and down.
+func candidatesOf(text string) (out []voterCandidate) {
+	for word := range strings.FieldsSeq(text) {
+		id, flags, _ := strings.Cut(word, ":")
+		has := func(flag string) bool { return strings.Contains(flags, flag) }
+		out = append(out, voterCandidate{id: id, region: id[:2], leader: has("l"), voter: has("v"), witness: has("w"), available: !has("d")})
+	}
+	return out
+}
+
+func TestChooseVoters(t *testing.T) {
+	for machines, want := range map[string]string{
+		"eu1:lv eu2":                       "eu1",
+		"eu1:v eu2:lv":                     "eu2",
+		"eu1:v xx1:lvw":                    "eu1",
+		"eu1:lv eu2 us1":                   "eu1 eu2 us1",
+		"eu1:lv eu2:d eu3":                 "eu1",
+		"eu1:lv eu2:v eu3:vd":              "eu1 eu2 eu3",
+		"eu1:lv eu2:v eu3:vd eu4":          "eu1 eu2 eu4",
+		"eu1:v eu2:lv us1:v ap1":           "ap1 eu2 us1",
+		"eu1:lv eu2:v eu3:v eu4:w":         "eu1 eu2 eu4",
+		"eu1:lv eu2 eu3 us1:v ap1:v":       "ap1 eu1 us1",
+		"eu1:lv eu2 us1:v us2 ap1:v":       "ap1 eu1 eu2 us1 us2",
+		"eu1:lv eu2:v eu3:v eu4 eu5 eu6:d": "eu1 eu2 eu3 eu4 eu5",
+	} {
+		if got := strings.Join(chooseVoters(candidatesOf(machines)), " "); got != want {
+			t.Errorf("%s: got %s, want %s", machines, got, want)
+		}
+	}
+}
+
+func TestChooseVoters_IsOddAndStable(t *testing.T) {
+	rapid.Check(t, func(t *rapid.T) {
+		all := candidatesOf("eu0:lv")
+		for i := range rapid.IntRange(0, 8).Draw(t, "others") {
+			region := rapid.SampledFrom([]string{"eu", "us", "ap"}).Draw(t, "region")
+			all = append(all, candidatesOf(fmt.Sprint(region, i+1, ":", rapid.SampledFrom([]string{"", "v", "d", "vd", "w", "vw"}).Draw(t, "flags")))...)
+		}
+		chosen := chooseVoters(all)
+		for i, c := range all {
+			if all[i].voter = slices.Contains(chosen, c.id); all[i].voter && !c.voter && !c.available {
+				t.Fatalf("%s is promoted although it is down", c.id)
+			}
+		}
+		if again := chooseVoters(all); len(chosen)%2 == 0 || !slices.Equal(again, chosen) {
+			t.Fatalf("got %v, and then %v", chosen, again)
+		}
+	})
+}
+
+func TestFaultTolerance_Summary(t *testing.T) {
+	for _, tc := range []struct {
+		machines, primary, standby string
+		want                       []string
+	}{
+		{"eu1:v", "eu1", "", []string{"No machine can be lost", "run three machines"}},
+		{"eu1:v eu2", "eu1", "eu2", []string{"Only machine eu2 can be lost", "failover is manual: if eu1 is lost"}},
+		{"eu1:vd eu2", "eu1", "eu2", []string{"Not running: eu1.", "no quorum", "parley node recover"}},
+		{"eu1:v eu2:v us1:v", "eu1", "eu2", []string{"Any one machine", "Only region us"}},
+		{"eu1:v eu2:v us1:v", "eu1", "", []string{"Only machine eu2 or us1"}},
+		{"eu1:v ap1:v us1:v", "eu1", "us1", []string{"Any one machine", "Any one region"}},
+		{"eu1:v eu2:v eu3:vw", "eu1", "eu2", []string{"Any one machine"}},
+		{"eu1:v eu2:v eu3:vd", "eu1", "eu2", []string{"Not running: eu3.", "No machine can be lost"}},
+	} {
+		l, survey := layout{cells: map[string]component{}, workspaces: []protectedWorkspace{{"acme", tc.primary, tc.standby}}}, machineSurvey{}
+		for _, c := range candidatesOf(tc.machines) {
+			m := machineStatus{member: member{voter: c.voter}}
+			if m.Name, m.Control, m.Region, m.Witness = c.id, c.id, c.region, c.witness; c.available {
+				m.status.ID = c.id
+			}
+			if survey = append(survey, m); !c.witness {
+				l.cells[c.id] = component{up: true}
+			}
+		}
+		l.addMachines(survey)
+		for _, want := range tc.want {
+			if got := l.report().GetSummary(); !strings.Contains(got, want) {
+				t.Errorf("%+v: got %q", tc, got)
+			}
+		}
+	}
+}
