@@ -167,6 +167,15 @@ func (l *layout) summarize(t *controlv1.FaultTolerance) string {
 	if len(l.down) > 0 {
 		sentences = append(sentences, "Not running: "+strings.Join(l.down, ", ")+".")
 	}
+	var unserved []string
+	for _, w := range l.workspaces {
+		if slices.Contains(l.down, w.primary) && w.standby == "" {
+			unserved = append(unserved, w.slug)
+		}
+	}
+	if len(unserved) > 0 {
+		sentences = append(sentences, "Unavailable now: "+nameWorkspaces(unserved)+".")
+	}
 	if len(l.machines) > 0 && !l.hasQuorum(func(component) bool { return false }) {
 		return strings.Join(append(sentences, "The cluster has no quorum, so failover is manual: "+recoverRemedy), " ")
 	}
@@ -198,7 +207,9 @@ func describeDomains(kind string, all []*controlv1.FailureDomain) string {
 		return "No " + kind + " can be lost without an outage."
 	case len(all):
 		return "Any one " + kind + " can be lost without an outage."
+	case 1:
+		return "Only " + kind + " " + safe[0] + " can be lost without an outage."
 	default:
-		return "Only " + kind + " " + strings.Join(safe, " or ") + " can be lost without an outage."
+		return "Only " + kind + " " + strings.Join(safe[:len(safe)-1], ", ") + " or " + safe[len(safe)-1] + " can be lost without an outage."
 	}
 }

@@ -69,6 +69,7 @@ func TestFaultTolerance_Summary(t *testing.T) {
 		{"eu1:vd eu2", "eu1", "eu2", []string{"Not running: eu1.", "no quorum", "parley node recover"}},
 		{"eu1:v eu2:v us1:v", "eu1", "eu2", []string{"Any one machine", "Only region us"}},
 		{"eu1:v eu2:v us1:v", "eu1", "", []string{"Only machine eu2 or us1"}},
+		{"eu1:v eu2:v eu3:v eu4:d", "eu4", "", []string{"Not running: eu4. Unavailable now: workspace acme."}},
 		{"eu1:v ap1:v us1:v", "eu1", "us1", []string{"Any one machine", "Any one region"}},
 		{"eu1:v eu2:v eu3:vw", "eu1", "eu2", []string{"Any one machine"}},
 		{"eu1:v eu2:v eu3:vd", "eu1", "eu2", []string{"Not running: eu3.", "No machine can be lost"}},

@@ -27,7 +27,7 @@ func serveCommands() []*cobra.Command {
 			})
 		},
 	}.command()
-	cmd.Use = "serve --data DIR (--url URL | --join TOKEN)"
+	cmd.Use = "serve --data DIR [--url URL] [--join TOKEN]"
 	cmd.Long = "Run Parley for production, with one process per machine: a control node, etcd, one cell and an edge.\n" +
 		"The first start prints a link at which you create the workspace. For an https URL, Parley gets its\n" +
 		"certificate from Let's Encrypt, unless you set --public-cert-dir or --plain-http.\n\n" +

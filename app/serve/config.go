@@ -25,7 +25,7 @@ import (
 // Config configures an installation.
 type Config struct {
 	Data        string `yaml:"data" doc:"data directory (required)"`
-	URL         string `yaml:"url" doc:"URL at which users reach Parley, such as https://chat.example.com, or http://127.0.0.1:8080 for a trial (required on the first machine)"`
+	URL         string `yaml:"url" doc:"URL at which users reach Parley, such as https://chat.example.com, or http://127.0.0.1:8080 for a trial; only a machine that joins a cluster can omit it"`
 	PreviousURL string `yaml:"previous_url" doc:"the former url, to confirm a change; links and webhook URLs that contain it stop working"`
 	Listen      string `yaml:"listen" doc:"listen address (host:port) for clients; defaults to the port of url on all addresses, or on the loopback address if url names it"`
 	HTTPListen  string `yaml:"http_listen" doc:"listen address (host:port) that redirects HTTP to HTTPS and answers ACME challenges, or off; defaults to :80 if Parley serves HTTPS on port 443"`
