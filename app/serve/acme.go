@@ -9,6 +9,8 @@ import (
 	"log/slog"
 	"net"
 	"net/http"
+	"path/filepath"
+	"slices"
 	"strconv"
 	"time"
 
@@ -31,7 +33,8 @@ type acmeCert struct {
 	cache    *certmagic.Cache
 	magic    *certmagic.Config
 	issuer   *certmagic.ACMEIssuer
-	results  chan error // the result of the first attempt to load or obtain a certificate
+	results  chan error       // the result of the first attempt to load or obtain a certificate
+	previous *tls.Certificate // from the disk, or nil; served until certmagic has loaded one
 }
 
 func (c Config) acmeRoots() (*x509.CertPool, error) {
@@ -85,6 +88,16 @@ func newACMECert(c Config, storage certmagic.Storage, log *slog.Logger) (*acmeCe
 	a.issuer = certmagic.NewACMEIssuer(a.magic, template)
 	a.magic.Issuers = []certmagic.Issuer{a.issuer}
 	return a, nil
+}
+
+// loadPrevious lets the edge serve the certificate in dir as soon as it listens. certmagic loads it later,
+// and in a cluster without a leader only after its requests have timed out.
+func (a *acmeCert) loadPrevious(dir string) {
+	keys, issuer := certmagic.StorageKeys, a.issuer.IssuerKey()
+	cert, err := tls.LoadX509KeyPair(filepath.Join(dir, keys.SiteCert(issuer, a.host)), filepath.Join(dir, keys.SitePrivateKey(issuer, a.host)))
+	if err == nil { // there is none at the first start
+		a.previous = &cert
+	}
 }
 
 func splitAddr(addr string) (host string, port int) {
@@ -168,7 +181,15 @@ func (a *acmeCert) explain(err error) error {
 
 // Public returns a server configuration that also answers TLS-ALPN challenges.
 func (a *acmeCert) Public() *tls.Config {
-	return &tls.Config{MinVersion: tls.VersionTLS12, GetCertificate: a.magic.GetCertificate, NextProtos: []string{acmez.ACMETLS1Protocol}}
+	return &tls.Config{MinVersion: tls.VersionTLS12, GetCertificate: a.getCertificate, NextProtos: []string{acmez.ACMETLS1Protocol}}
+}
+
+func (a *acmeCert) getCertificate(hello *tls.ClientHelloInfo) (*tls.Certificate, error) {
+	cert, err := a.magic.GetCertificate(hello)
+	if err != nil && a.previous != nil && !slices.Contains(hello.SupportedProtos, acmez.ACMETLS1Protocol) {
+		return a.previous, nil
+	}
+	return cert, err
 }
 
 // Ends returns the certificate's expiry time, or zero if there is none yet.

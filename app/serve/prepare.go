@@ -116,7 +116,9 @@ func (s *server) prepareACME() (err error) {
 		s.acmeStorage = shared.NewACMEStorage(s.store, dir)
 		storage = s.acmeStorage
 	}
-	s.acme, err = newACMECert(s.Config, storage, s.log)
+	if s.acme, err = newACMECert(s.Config, storage, s.log); err == nil {
+		s.acme.loadPrevious(dir)
+	}
 	return err
 }
 
