@@ -218,5 +218,19 @@ func (c Config) edge(id identity, a addresses) roles.Edge {
 	r.Process, r.ID, r.Region, r.Etcd = c.process(id, id.EdgeID), topology.EdgeID(id.EdgeID), topology.RegionID(id.Region), []string{a.Etcd}
 	r.Listen, r.URL, r.PlainHTTP, r.PublicCerts, r.Proxies = c.listen(), c.origin().String(), !c.servesTLS(), c.PublicCerts, c.proxies()
 	r.DrainSpread, r.Outbound, r.RelayAddr = drainTimeout/2, c.Outbound, a.Relay
+	if own := c.trialURL(); id.Member && own != "" {
+		r.URL, r.Origins = own, []string{r.URL}
+	}
 	return r
+}
+
+// trialURL returns the URL of this node's own listener in a trial with several nodes on one machine, or "".
+// No DNS record or load balancer leads there, so browsers need that URL to fail over.
+func (c Config) trialURL() string {
+	o := c.origin()
+	host, port, _ := net.SplitHostPort(c.listen())
+	if o.secure || c.PlainHTTP || !isLoopback(o.host) || !isLoopback(host) || port == o.port && o.host == "localhost" {
+		return ""
+	}
+	return origin{host: host, port: port}.String()
 }
