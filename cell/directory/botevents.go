@@ -9,11 +9,14 @@ import (
 )
 
 const (
-	// BotLeaseTTL is how long a bot's events wait for an edge that has failed. The edge's sockets
-	// count against the bot's limit for the same time.
-	BotLeaseTTL = 10 * time.Second
+	// BotLeaseTTL is how long a bot's events wait for an edge that has failed.
+	BotLeaseTTL = 4 * time.Second
+	// botSocketsTTL is how long the sockets of an edge that has failed count against the bot's limit.
+	botSocketsTTL = 10 * time.Second
 	// botLeaseRenewal is the age at which a sync renews a lease. Earlier syncs only read.
-	botLeaseRenewal = 4 * time.Second
+	botLeaseRenewal = 1500 * time.Millisecond
+	// botSocketsRenewal is the same for an edge's count of sockets.
+	botSocketsRenewal = 4 * time.Second
 	// botTicketTTL is how long a bot has to open the socket for which it has a ticket.
 	botTicketTTL = 30 * time.Second
 	// botTicketsMax limits a bot's stored tickets. A new ticket replaces the oldest.
@@ -149,9 +152,8 @@ func (b botSyncState) grants(s BotSync, now time.Time) bool {
 
 // current reports whether the sync needs no write.
 func (b botSyncState) current(s BotSync, held bool, now time.Time) bool {
-	fresh := now.Add(BotLeaseTTL - botLeaseRenewal).UnixMicro()
-	return s.Sockets > 0 && s.Sockets == b.sockets && b.socketsExpires > fresh &&
-		(!held || s.Holding && s.Progress == "" && b.leaseExpires > fresh)
+	return s.Sockets > 0 && s.Sockets == b.sockets && b.socketsExpires > now.Add(botSocketsTTL-botSocketsRenewal).UnixMicro() &&
+		(!held || s.Holding && s.Progress == "" && b.leaseExpires > now.Add(BotLeaseTTL-botLeaseRenewal).UnixMicro())
 }
 
 func putBotSockets(ctx context.Context, tx *txn, p topology.Place, s BotSync, now time.Time) error {
@@ -161,7 +163,7 @@ func putBotSockets(ctx context.Context, tx *txn, p topology.Place, s BotSync, no
 		return err
 	}
 	_, err = tx.ExecContext(ctx, `INSERT INTO bot_sockets (workspace, generation, bot, edge, sockets, expires) VALUES ($1, $2, $3, $4, $5, $6)`,
-		p.Workspace, p.Generation, s.Bot, s.Edge, s.Sockets, now.Add(BotLeaseTTL).UnixMicro())
+		p.Workspace, p.Generation, s.Bot, s.Edge, s.Sockets, now.Add(botSocketsTTL).UnixMicro())
 	return err
 }
 

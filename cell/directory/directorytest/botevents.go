@@ -31,7 +31,8 @@ func botLeases(t *testing.T, w *fixture) {
 		{2 * ttl, directory.BotSync{Edge: "b", Holding: true, Progress: "2"}, false, ""},
 		{2 * ttl, directory.BotSync{Edge: "a", Sockets: 1, Holding: true, Progress: "stale"}, false, ""},
 		{2 * ttl, directory.BotSync{Edge: "a", Sockets: 1}, true, "2"},
-		{3*ttl + keepFor, directory.BotSync{Edge: "b", Sockets: 3}, true, ""},
+		{2*ttl + 4*time.Second, directory.BotSync{Edge: "c", Sockets: 1}, true, "2"}, // with a sync each second, a takeover takes at most 5 s
+		{4*ttl + keepFor, directory.BotSync{Edge: "b", Sockets: 3}, true, ""},
 	} {
 		step.sync.Bot, step.sync.KeepFor = "U1", keepFor
 		held, progress, err := w.Directory().SyncBot(bg(), w.place, step.sync, start.Add(step.at))
@@ -39,7 +40,7 @@ func botLeases(t *testing.T, w *fixture) {
 			t.Fatalf("step %d: held %t with %q, %v; want %t with %q", i, held, progress, err, step.held, step.progress)
 		}
 	}
-	sockets, err := w.Directory().BotSockets(bg(), w.place, "U1", start.Add(3*ttl+keepFor))
+	sockets, err := w.Directory().BotSockets(bg(), w.place, "U1", start.Add(4*ttl+keepFor))
 	if err != nil || len(sockets) != 1 || sockets["b"] != 3 {
 		t.Errorf("BotSockets = %v, %v", sockets, err)
 	}
