@@ -15,10 +15,15 @@ const heartbeatInterval = 10 * time.Second
 // does not block.
 func (s *Stream) SetActive(active bool) {
 	if s.idle.Swap(!active) == active {
-		select {
-		case s.activityChanged <- struct{}{}:
-		default:
-		}
+		notify(s.activityChanged)
+	}
+}
+
+// notify wakes the receiver of a channel with capacity 1, without blocking.
+func notify(c chan<- struct{}) {
+	select {
+	case c <- struct{}{}:
+	default:
 	}
 }
 

@@ -36,15 +36,19 @@ type Config struct {
 	Timeout time.Duration
 	// Dial opens network connections. If it is nil, a net.Dialer is used.
 	Dial func(ctx context.Context, network, addr string) (net.Conn, error)
+	// LookupHost returns the IP addresses of the URL's host, which the client then passes to Dial until
+	// one accepts. If it is nil, the client uses the system's resolver, or passes the name to a Dial that
+	// is set.
+	LookupHost func(ctx context.Context, host string) ([]string, error)
 }
 
 // Client calls the HTTP API. It is safe for concurrent use.
 type Client struct {
-	base  *url.URL
-	token string
-	tls   *tls.Config
-	dial  func(ctx context.Context, network, addr string) (net.Conn, error)
-	http  *http.Client
+	base   *url.URL
+	token  string
+	tls    *tls.Config
+	dialer *dialer
+	http   *http.Client
 	// transfers sends and receives file content. It has no overall timeout, and its own connections,
 	// so that a large file does not delay other requests.
 	transfers *http.Client
@@ -63,23 +67,30 @@ func New(cfg Config) (*Client, error) {
 	if cfg.Timeout <= 0 {
 		cfg.Timeout = 15 * time.Second
 	}
-	if cfg.Dial == nil {
-		cfg.Dial = (&net.Dialer{}).DialContext
-	}
+	d := newDialer(cfg)
 	u.Path = strings.TrimSuffix(u.Path, "/")
 	return &Client{
-		base: u, token: cfg.Token, tls: cfg.TLS, dial: cfg.Dial,
-		http:      &http.Client{Timeout: cfg.Timeout, Transport: newTransport(cfg)},
-		transfers: &http.Client{Transport: newTransport(cfg)},
+		base: u, token: cfg.Token, tls: cfg.TLS, dialer: d,
+		http:      &http.Client{Timeout: cfg.Timeout, Transport: newTransport(cfg, d)},
+		transfers: &http.Client{Transport: newTransport(cfg, d)},
 	}, nil
 }
 
-func newTransport(cfg Config) *http.Transport {
+func newTransport(cfg Config, d *dialer) *http.Transport {
 	// Clone the TLS config: the transport enables HTTP/2 in it, which WebSocket dials must not
 	// offer.
 	return &http.Transport{
-		DialContext: cfg.Dial, TLSClientConfig: cfg.TLS.Clone(), MaxConnsPerHost: connsMax, MaxIdleConnsPerHost: connsMax,
-		IdleConnTimeout: time.Minute, ForceAttemptHTTP2: true,
+		DialContext: func(ctx context.Context, network, addr string) (net.Conn, error) {
+			c, err := d.dial(ctx, network, addr)
+			if err != nil {
+				return nil, err
+			}
+			return c, nil
+		},
+		TLSClientConfig: cfg.TLS.Clone(), MaxConnsPerHost: connsMax, MaxIdleConnsPerHost: connsMax,
+		IdleConnTimeout: time.Minute, ForceAttemptHTTP2: true, TLSHandshakeTimeout: silenceTimeout(cfg.Timeout),
+		// The pings only provoke a response. withReadTimeout decides that a connection is dead.
+		HTTP2: &http.HTTP2Config{SendPingTimeout: http2PingInterval, PingTimeout: maxPingTimeout},
 	}
 }
 
@@ -196,7 +207,7 @@ func retryable(err error, idempotent bool) bool {
 
 // doOnce makes one attempt.
 func (c *Client) doOnce(ctx context.Context, r call, body []byte, out any) error {
-	req, err := c.newRequest(ctx, r, bytes.NewReader(body))
+	req, err := c.newRequest(withReadTimeout(ctx, silenceTimeout(c.http.Timeout)), r, bytes.NewReader(body))
 	if err != nil {
 		return err
 	}

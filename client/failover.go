@@ -35,7 +35,13 @@ func (s *Stream) handleGoaway(ctx, socketCtx context.Context, index int, raw []b
 	if json.Unmarshal(raw, &g) == nil && g.AfterMS > 0 { // reconnect immediately if the event is malformed
 		_ = sleep.For(socketCtx, rand.N(time.Duration(g.AfterMS)*time.Millisecond)/2) // if the old socket closes first, dial immediately
 	}
-	others := make([]*Client, len(s.edges)) // the current edge is tried last
+	return s.dialOthers(ctx, socketCtx, index, len(s.edges))
+}
+
+// dialOthers makes rounds of hedged attempts at the edges after index, until one sends a hello. It starts
+// no new round once retryCtx is done.
+func (s *Stream) dialOthers(ctx, retryCtx context.Context, index, attempts int) dialTarget {
+	others := make([]*Client, attempts) // the current edge comes after the others
 	for n := range others {
 		others[n] = s.edge(index + 1 + n)
 	}
@@ -49,7 +55,7 @@ func (s *Stream) handleGoaway(ctx, socketCtx context.Context, index int, raw []b
 		for _, f := range w.failed {
 			shortest = min(shortest, refusalDelay(f.err))
 		}
-		if sleep.For(socketCtx, shortest+retryDelay(round)) != nil {
+		if sleep.For(retryCtx, shortest+retryDelay(round)) != nil {
 			return w
 		}
 	}

@@ -89,6 +89,7 @@ func (s *Stream) postOnce(ctx context.Context, ch topology.ChannelID, p chat.Pos
 	}
 	t := time.NewTimer(ackTimeout)
 	defer t.Stop()
+	defer time.AfterFunc(slowAck, func() { notify(s.ackOverdue) }).Stop()
 	select {
 	case a := <-wait:
 		return a.posted, a.err

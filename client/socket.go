@@ -21,6 +21,7 @@ import (
 // safe for concurrent use.
 type Socket struct {
 	ws          *websocket.Conn
+	conn        *conn
 	readTimeout time.Duration // owned by the reading goroutine
 	peeked      *peeked       // the next result of Read; owned by the reading goroutine
 	writeMu     sync.Mutex    // gorilla allows one writer at a time
@@ -54,12 +55,13 @@ func (c *Client) Dial(ctx context.Context, resume bool) (*Socket, error) {
 	ctx, cancel := context.WithTimeout(ctx, handshakeTimeout)
 	defer cancel()
 	stop := func() bool { return true }
-	connect := func(dialCtx context.Context, network, addr string) (net.Conn, error) {
-		conn, err := c.dial(dialCtx, network, addr)
-		if err == nil { // after the dial, gorilla honors ctx's deadline but not its cancellation
-			stop = context.AfterFunc(ctx, func() { _ = conn.Close() })
+	var raw *conn
+	connect := func(dialCtx context.Context, network, addr string) (_ net.Conn, err error) {
+		if raw, err = c.dialer.dial(dialCtx, network, addr); err != nil {
+			return nil, err
 		}
-		return conn, err
+		stop = context.AfterFunc(ctx, func() { _ = raw.Close() }) // after the dial, gorilla honors ctx's deadline but not its cancellation
+		return raw, nil
 	}
 	d := websocket.Dialer{NetDialContext: connect, TLSClientConfig: c.tls, HandshakeTimeout: handshakeTimeout, ReadBufferSize: 16 << 10}
 	ws, res, err := d.DialContext(ctx, u.String(), http.Header{"Authorization": {"Bearer " + c.token}})
@@ -68,13 +70,16 @@ func (c *Client) Dial(ctx context.Context, resume bool) (*Socket, error) {
 	}
 	if err != nil {
 		if res != nil && errors.Is(err, websocket.ErrBadHandshake) {
-			defer func() { _ = res.Body.Close() }() // gorilla has already buffered the body
+			defer func() { _ = res.Body.Close() }()              // gorilla has already buffered the body
+			if res.StatusCode == http.StatusServiceUnavailable { // the edge may be draining
+				raw.avoid()
+			}
 			return nil, decodeProblem(res)
 		}
 		return nil, problem.Wrap(err, problem.Unavailable, "cannot open a WebSocket to %s", c.base.Host)
 	}
 	ws.SetReadLimit(eventBytesMax)
-	s := &Socket{ws: ws, readTimeout: idleTimeout}
+	s := &Socket{ws: ws, conn: raw, readTimeout: idleTimeout}
 	pong := ws.PingHandler()
 	ws.SetPingHandler(func(data string) error {
 		_ = ws.SetReadDeadline(time.Now().Add(s.readTimeout)) // fails only on a closed socket, which the next read reports
@@ -139,6 +144,11 @@ func (s *Socket) Send(f chat.ClientFrame) error {
 		return problem.Wrap(err, problem.Unavailable, "the WebSocket connection was lost")
 	}
 	return nil
+}
+
+// ping asks the edge for a response that Read does not return.
+func (s *Socket) ping() {
+	_ = s.ws.WriteControl(websocket.PingMessage, nil, time.Now().Add(writeTimeout)) // the reader will also see a failure
 }
 
 // Resume sends the cursors: the last rev received for each channel and, under chat.UserCursor, for

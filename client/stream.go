@@ -45,6 +45,7 @@ type Stream struct {
 
 	idle            atomic.Bool // see SetActive
 	activityChanged chan struct{}
+	ackOverdue      chan struct{} // a post has waited for slowAck
 
 	mu           sync.Mutex
 	socket       *Socket       // nil while disconnected
@@ -83,7 +84,7 @@ func NewStream(edges []*Client, cursors map[topology.ChannelID]topology.Rev, log
 	s := &Stream{
 		edges: edges, log: log, out: make(chan Event, streamQueueMax), observer: nopObserver{}, activityChanged: make(chan struct{}, 1),
 		changed: make(chan struct{}), waiters: map[string]chan postResult{}, cursors: maps.Clone(cursors), shouldResume: cursors != nil,
-		notBefore: map[*Client]time.Time{},
+		notBefore: map[*Client]time.Time{}, ackOverdue: make(chan struct{}, 1),
 	}
 	if s.cursors == nil {
 		s.cursors = make(map[topology.ChannelID]topology.Rev)
@@ -165,7 +166,7 @@ func (s *Stream) remainingDelay(index int) time.Duration {
 func (s *Stream) edge(index int) *Client { return s.edges[index%len(s.edges)] }
 
 // serve runs one socket until it closes, dialing first if target has none. It returns whether any
-// event was received, and the next target, which may already be connected after a goaway.
+// event was received, and the next target, which may already be connected after a goaway or a silence.
 func (s *Stream) serve(ctx context.Context, target dialTarget) (received bool, next dialTarget, err error) {
 	next = dialTarget{index: target.index + 1}
 	s.mu.Lock()
@@ -194,29 +195,23 @@ func (s *Stream) serve(ctx context.Context, target dialTarget) (received bool, n
 	socketCtx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	go s.heartbeat(socketCtx, socket)
-	var replacement chan dialTarget // non-nil after a goaway
-	received, err = s.readLoop(ctx, socket, resume, func(goaway []byte) {
-		if replacement != nil {
-			return
-		}
-		replacement = make(chan dialTarget, 1)
-		go func() {
-			replacement <- s.handleGoaway(ctx, socketCtx, target.index, goaway)
-			_ = socket.Close() // unblock the reader so that it switches to the new socket
-		}()
-	})
-	if replacement != nil {
-		cancel()
-		next = <-replacement
-		for _, f := range next.failed {
-			s.observer.Failed(f.edge.base.String(), f.err)
-		}
+	greeted, goaways, replacement := make(chan struct{}), make(chan []byte, 1), make(chan dialTarget, 1)
+	go func() {
+		replacement <- s.replace(ctx, socketCtx, dialTarget{index: target.index, socket: socket}, greeted, goaways)
+		_ = socket.Close() // unblock the reader so that it switches to the new socket
+	}()
+	received, err = s.readLoop(ctx, socket, resume, greeted, goaways)
+	cancel()
+	next = <-replacement
+	for _, f := range next.failed {
+		s.observer.Failed(f.edge.base.String(), f.err)
 	}
 	return received, next, err
 }
 
-// readLoop processes a socket's events until an error occurs, and reports whether it processed any.
-func (s *Stream) readLoop(ctx context.Context, socket *Socket, resumed bool, onGoaway func(goaway []byte)) (received bool, err error) {
+// readLoop processes a socket's events until an error occurs, and reports whether it processed any. It
+// closes greeted after the first one, and passes on the first goaway.
+func (s *Stream) readLoop(ctx context.Context, socket *Socket, resumed bool, greeted chan<- struct{}, goaways chan<- []byte) (received bool, err error) {
 	var refusal error // set if the last event gave a delay before reconnecting
 	for {
 		raw, e, err := s.read(socket, !received)
@@ -226,13 +221,19 @@ func (s *Stream) readLoop(ctx context.Context, socket *Socket, resumed bool, onG
 		refusal = socketRefusal(e, raw)
 		s.observer.Came(s.sockets, raw)
 		if e.Type == chat.TypeGoaway {
-			onGoaway(raw)
+			select {
+			case goaways <- raw:
+			default:
+			}
 			continue
 		}
 		if err := s.handleEvent(ctx, Event{Envelope: e, Raw: raw}, resumed); err != nil {
 			return received, err
 		}
-		received = received || e.Type != chat.TypeError // a refused socket must not reset the backoff
+		if !received && e.Type != chat.TypeError { // a refused socket must not reset the backoff
+			received = true
+			close(greeted)
+		}
 	}
 }
 

@@ -72,7 +72,7 @@ func (c *Client) exchange(ctx context.Context, r call, body io.Reader, size int6
 	timeout := 2 * c.http.Timeout
 	watchdog := time.AfterFunc(timeout, func() { cancel(errStalled) })
 	defer watchdog.Stop()
-	req, err := c.newRequest(ctx, r, nil)
+	req, err := c.newRequest(withReadTimeout(ctx, max(c.http.Timeout, minSilenceTimeout)), r, nil)
 	if err != nil {
 		return err
 	}
