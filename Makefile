@@ -123,7 +123,7 @@ test-operations: build etcd ## Follow the manual's procedures on real processes 
 	$(TEST) -tags e2e -p 1 -parallel 5 -timeout 30m $(if $(RUN),-run '$(RUN)') ./internal/testcluster ./test/operations
 
 .PHONY: test-adoption
-test-adoption: build ## Test parley serve, sign-in, export and the Slack API with outside programs (PARLEY_BIN=/usr/bin/parley; RUN=pattern)
+test-adoption: build ## Test parley serve, sign-in, export and the Slack API with outside programs (SHORT=1 skips the slow tests; PARLEY_BIN=/usr/bin/parley; RUN=pattern)
 	$(TEST) -tags e2e -parallel 6 -timeout 30m $(if $(RUN),-run '$(RUN)') ./test/adoption
 
 # Drills need a parley binary with failpoints, and an etcd binary.

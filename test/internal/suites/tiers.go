@@ -51,7 +51,7 @@ func ciSuites(enginePackages []string) []suite {
 		{args: "test"},
 		{args: "-j2 -O e2e-smoke linters"}, // the drills mostly wait
 		{args: "test-operations SHORT=1"},
-		{args: "test-adoption"},
+		{args: "test-adoption SHORT=1"},
 		{args: "test-web SHORT=1"},
 		{args: "test-race SHORT=1"}, // late, because make ci compiles it in the background
 		{"terraform", []part{{
