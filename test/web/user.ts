@@ -9,14 +9,14 @@ const programs = [
   '/usr/bin/google-chrome',
 ]
 
-export async function openBrowser(): Promise<Browser> {
+export async function openBrowser(...args: string[]): Promise<Browser> {
   const CHROMIUM = programs.find((p) => p && existsSync(p))
   if (!CHROMIUM) throw new Error('Chromium not found: run apt-get install chromium, or set CHROMIUM to its path')
   // Chromium's sandbox does not work as root, and CI runs as root.
   return chromium.launch({
     executablePath: join(import.meta.dirname, 'launch.sh'),
     env: { ...process.env, CHROMIUM },
-    args: process.getuid?.() === 0 ? ['--no-sandbox'] : [],
+    args: process.getuid?.() === 0 ? ['--no-sandbox', ...args] : args,
   })
 }
 

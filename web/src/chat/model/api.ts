@@ -1,3 +1,4 @@
+import { Pools, type Pool } from './pools'
 import { ApiError } from './problem'
 import type { HttpClient, RequestOptions } from './types'
 import type { WireSession } from './wire'
@@ -23,8 +24,11 @@ export const browser: Transport = {
 export class Edges {
   #all: string[]
   #first = 0
+  /** The connections to the edge that served the page. */
+  readonly pools: Pools
 
   constructor(readonly transport: Transport) {
+    this.pools = new Pools(transport)
     this.#all = [transport.origin]
   }
 
@@ -94,20 +98,30 @@ export class Api implements HttpClient {
     let last = new ApiError('offline', 'cannot reach the server; check your connection')
     for (let attempt = 0; attempt < maxAttempts; attempt++) {
       const edge = this.edges.at(0)
-      const headers = this.credentials(edge)
+      const pool = this.#poolFor(edge)
+      const headers = pool === 'omit' ? this.#keyHeaders() : this.credentials(edge)
       if (!headers) {
         this.edges.avoid(edge)
         continue
+      }
+      const abandon = new AbortController()
+      const onSlow = () => {
+        if (!this.edges.isOwn(edge)) return
+        void this.edges.pools.check()
+        if (call.idempotent !== false && this.#poolFor(edge) !== pool) abandon.abort()
       }
       try {
         return await request<T>(this.edges.transport, edge, method, path, {
           ...call,
           headers: { ...headers, ...call.headers },
+          signal: call.signal ? AbortSignal.any([call.signal, abandon.signal]) : abandon.signal,
+          pool,
+          onSlow,
         })
       } catch (err) {
         if (!(err instanceof ApiError) || call.signal?.aborted) throw err
         if (err.kind === 'unauthentic') {
-          if (!this.edges.isOwn(edge)) this.#key = undefined
+          if (pool === 'omit') this.#key = undefined
           else this.onSessionEnded()
           throw err
         }
@@ -126,7 +140,15 @@ export class Api implements HttpClient {
    * need a session key, which is held only in memory; without a valid key, the result is undefined.
    */
   credentials(edge: string): Record<string, string> | undefined {
-    if (this.edges.isOwn(edge)) return { 'Parley-Session': this.session }
+    return this.edges.isOwn(edge) ? { 'Parley-Session': this.session } : this.#keyHeaders()
+  }
+
+  #poolFor(edge: string): Pool {
+    if (!this.edges.isOwn(edge)) return 'omit'
+    return this.#keyHeaders() ? this.edges.pools.current : 'same-origin'
+  }
+
+  #keyHeaders(): Record<string, string> | undefined {
     if (this.#key && this.#key.expiresAt > Date.now()) return { Authorization: `Bearer ${this.#key.key}` }
     return undefined
   }
@@ -160,13 +182,23 @@ export class Api implements HttpClient {
   }
 }
 
+/** A request without a response is slow after this time, and is reported again at half the interval. */
+const slowRequestMs = 1_000
+
+/** Calls onSlow repeatedly until the response arrives. */
+async function watch(response: Promise<Response>, onSlow?: () => void): Promise<Response> {
+  let ticks = 0
+  const timer = setInterval(() => ++ticks > 1 && onSlow?.(), slowRequestMs / 2)
+  return response.finally(() => clearInterval(timer))
+}
+
 /** Sends one request to one edge, without retries. */
 export async function request<T>(
   transport: Transport,
   edge: string,
   method: string,
   path: string,
-  call: RequestOptions = {},
+  call: RequestOptions & { pool?: Pool; onSlow?: () => void } = {},
 ): Promise<T> {
   const query = new URLSearchParams()
   for (const [name, value] of Object.entries(call.query ?? {})) if (value !== undefined) query.set(name, String(value))
@@ -174,14 +206,15 @@ export async function request<T>(
   let timer = setTimeout(() => limit.abort(), call.timeoutMs ?? requestTimeoutMs)
   let problem: ApiError
   try {
-    const res = await transport.fetch(edge + path + (query.size ? `?${query}` : ''), {
+    const sent = transport.fetch(edge + path + (query.size ? `?${query}` : ''), {
       method,
       headers: { ...call.headers, ...(call.body === undefined ? {} : { 'Content-Type': 'application/json' }) },
       body: call.body === undefined ? undefined : JSON.stringify(call.body),
-      credentials: edge === transport.origin ? 'same-origin' : 'omit',
+      credentials: call.pool ?? (edge === transport.origin ? 'same-origin' : 'omit'),
       cache: 'no-store',
       signal: call.signal ? AbortSignal.any([call.signal, limit.signal]) : limit.signal,
     })
+    const res = await watch(sent, call.onSlow)
     if (res.ok && call.blob) {
       clearTimeout(timer)
       timer = setTimeout(() => limit.abort(), downloadTimeoutMs)

@@ -12,6 +12,8 @@ import type { Posted, WireMessage } from './wire'
 /** The server retains idempotency keys for 24 h. A later retry of an unacknowledged message could duplicate it. */
 const retryWindowMs = 23 * 3_600_000
 const retryDelayMs = 500
+/** The delay after a lost response. The stream usually has a new connection by then. */
+const resendDelayMs = 100
 
 interface Deps extends MessageDeps {
   readonly store: Store
@@ -171,7 +173,7 @@ export class Outbox {
       await this.#queue.set(r.id, undefined)
     } catch (err) {
       const t = toApiError(err)
-      if (t.retryable) return sleep(Math.max(t.retryAfterMs, retryDelayMs))
+      if (t.retryable) return sleep(Math.max(t.retryAfterMs, t.kind === 'unknown' ? resendDelayMs : retryDelayMs))
       await this.#queue.update(r.id, (row) => ({ ...row, problem: t.message }))
       if (m) {
         m.state = 'failed'

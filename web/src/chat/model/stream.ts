@@ -25,6 +25,22 @@ const maxDialTimeoutMs = 15_000
 /** An urgent dial also tries the next edge after this delay. */
 const hedgeDelayMs = 1_000
 const pingIntervalMs = 10_000
+/*
+ * A machine that dies sends no reset, so the stream pings a socket that is silent for too long. If the ping gets no
+ * response either, it opens another socket, and keeps the old one until that is ready.
+ */
+/** How long a request waits for its ack before the ping. */
+const slowAckMs = 500
+/** How long a socket receives nothing before the ping, while the user is active and the page is visible. */
+const activeSilenceMs = 2_500
+/** A socket's pong timeout doubles whenever a pong is late, because the network is then only slow. */
+const minPongTimeoutMs = 1_000
+const maxPongTimeoutMs = 8_000
+/**
+ * The least timeout for the WebSocket handshake with the only edge. Behind one URL, the next attempt may reach another
+ * machine, but browsers start it only after this one has ended. It doubles like the dial timeout.
+ */
+const minHandshakeTimeoutMs = 1_000
 /** The connection is considered dead if nothing arrives for this long after a ping. */
 const pingTimeoutMs = 15_000
 /** The shorter ping timeout used after a wake-up, when the user is waiting. */
@@ -54,6 +70,11 @@ export class Stream {
   #dialTimeouts = 0
   /** Consecutive connections that failed to open or closed early. */
   #failures = 0
+  /** How long the last successful WebSocket handshake took. */
+  #handshakeMs = Infinity
+  /** Set while the only reason to dial is that the connection is silent. */
+  #suspect?: Connection
+  #silenceTimer?: ReturnType<typeof setTimeout>
   #retryTimer?: ReturnType<typeof setTimeout>
   #sessionCheck?: Promise<void>
   #active = true
@@ -72,6 +93,7 @@ export class Stream {
   stop(): void {
     this.#stopped = true
     clearInterval(this.#tick)
+    clearTimeout(this.#silenceTimer)
     clearTimeout(this.#retryTimer)
     this.#dialer?.end()
     this.#conn?.close()
@@ -100,11 +122,40 @@ export class Stream {
       this.#dial(true)
       return
     }
-    const lastReceivedAt = conn.lastReceivedAt
+    this.#probe(conn, probeTimeoutMs)
+  }
+
+  /** Pings the edge, and dials a replacement if nothing arrives in time. */
+  #probe(conn: Connection, timeoutMs = conn.pongTimeoutMs): void {
+    const received = conn.received
     conn.ping(this.#active)
     setTimeout(() => {
-      if (this.#conn === conn && conn.lastReceivedAt === lastReceivedAt) this.#dial(true)
-    }, probeTimeoutMs)
+      if (this.#conn !== conn || conn.received !== received || this.#suspect) return
+      if (this.#dialer || conn.outdated) return this.#dial(true)
+      this.api.edges.avoid(conn.edge)
+      this.#dial(true)
+      this.#suspect = conn
+    }, timeoutMs)
+  }
+
+  /** Stops dialing, because the connection was only slow. */
+  #clearSuspicion(conn: Connection): void {
+    this.#suspect = undefined
+    conn.pongTimeoutMs = Math.min(2 * conn.pongTimeoutMs, maxPongTimeoutMs)
+    this.api.edges.prefer(conn.edge)
+    clearTimeout(this.#retryTimer)
+    this.#dialer?.end()
+    this.#dialer = undefined
+  }
+
+  /** Probes the connection whenever it has been silent for a short time while the user is watching. */
+  #watchSilence(conn: Connection): void {
+    const remainingMs = Math.max(conn.lastReceivedAt, conn.lastPingAt) + activeSilenceMs - Date.now()
+    const watching = this.#active && globalThis.document?.visibilityState !== 'hidden'
+    if (remainingMs <= 0 && watching && this.#conn === conn) this.#probe(conn)
+    clearTimeout(this.#silenceTimer)
+    const delayMs = remainingMs > 0 ? Math.min(remainingMs, activeSilenceMs) : activeSilenceMs
+    this.#silenceTimer = setTimeout(() => this.#watchSilence(conn), delayMs)
   }
 
   /** Reports to the server whether the user is active. */
@@ -128,9 +179,10 @@ export class Stream {
         () => this.#settleRequest(id, unknown('timed out waiting for the server to respond')),
         ackTimeoutMs,
       )
+      const slow = setTimeout(() => this.#probe(conn), slowAckMs)
       this.#pending.set(id, {
-        resolve: (p) => (clearTimeout(timer), resolve(p)),
-        reject: (t) => (clearTimeout(timer), reject(t)),
+        resolve: (p) => (clearTimeout(timer), clearTimeout(slow), resolve(p)),
+        reject: (t) => (clearTimeout(timer), clearTimeout(slow), reject(t)),
       })
       conn.send({ ...frame, id })
     })
@@ -153,7 +205,7 @@ export class Stream {
     else if (slept) this.wake()
     else if (conn?.isUnresponsive(now)) {
       this.#drop(conn)
-    } else if (conn && now - conn.lastPingAt >= pingIntervalMs) conn.ping(this.#active)
+    } else if (conn && now - conn.lastPingAt >= pingIntervalMs) this.#probe(conn)
   }
 
   /** Dials the edges for a new connection. The current one stays in use until the new one receives hello. */
@@ -164,9 +216,13 @@ export class Stream {
       if (urgent) this.#dialer.expedite()
       return
     }
-    const timeoutMs = Math.min(maxDialTimeoutMs, initialDialTimeoutMs * 2 ** Math.min(this.#dialTimeouts, 4))
-    this.#dialer = new Dialer(this.api, urgent, timeoutMs, {
+    const scaled = (ms: number) => Math.min(maxDialTimeoutMs, ms * 2 ** Math.min(this.#dialTimeouts, 4))
+    const handshakeMs = this.api.edges.count > 1 ? Infinity : Math.max(minHandshakeTimeoutMs, 3 * this.#handshakeMs)
+    const timeouts = { handshakeMs: scaled(handshakeMs), helloMs: scaled(initialDialTimeoutMs) }
+    this.#dialer = new Dialer(this.api, urgent, timeouts, {
       found: (conn, hello) => {
+        this.#handshakeMs = conn.handshakeMs
+        if (this.#suspect) void this.api.edges.pools.check()
         this.#dialer = undefined
         this.#dialTimeouts = 0
         this.#adopt(conn, hello)
@@ -207,6 +263,9 @@ export class Stream {
   #adopt(conn: Connection, hello: Hello): void {
     const old = this.#conn
     this.#conn = conn
+    this.#suspect = undefined
+    if (old) this.#failures = 0
+    this.#watchSilence(conn)
     conn.connectedAt = Date.now()
     old?.close()
     this.#rejectPending()
@@ -228,7 +287,7 @@ export class Stream {
   #drop(conn: Connection): void {
     if (this.#conn !== conn) return
     conn.close()
-    this.#conn = undefined
+    this.#conn = this.#suspect = undefined
     this.#rejectPending()
     this.api.edges.avoid(conn.edge)
     this.listener.setConnected(false)
@@ -238,13 +297,14 @@ export class Stream {
 
   #event(conn: Connection, e: Event): void {
     if (this.#conn !== conn) return
+    if (this.#suspect) this.#clearSuspicion(conn)
     switch (e.type) {
       case 'hello':
       case 'pong':
         return
       case 'goaway':
         this.api.edges.avoid(conn.edge)
-        return this.#dial(true)
+        return this.#replace(conn)
       case 'ack':
         return this.#settleRequest(e.id, e as Posted)
       case 'error':
@@ -255,11 +315,17 @@ export class Stream {
         this.#behind.delete(e.channel_id)
         if (e.type === 'reset') this.listener.change(e, true)
         // Only a hello lists the user's channels, including those that the skipped changes removed.
-        if (e.type === 'reset' && e.channel_id === userCursor) this.#dial(true)
+        if (e.type === 'reset' && e.channel_id === userCursor) this.#replace(conn)
         return
       default:
         return this.#change(conn, e)
     }
+  }
+
+  /** Dials a new connection, also if the current one keeps responding. */
+  #replace(conn: Connection): void {
+    conn.outdated = true
+    this.#dial(true)
   }
 
   #onError(e: ErrorEvent): void {
@@ -308,6 +374,13 @@ function unknown(why: string): ApiError {
 class Connection {
   #socket?: WebSocket
   #closed = false
+  /** The number of frames received. */
+  received = 0
+  /** Set if the connection must be replaced although it works. */
+  outdated = false
+  pongTimeoutMs = minPongTimeoutMs
+  /** How long the WebSocket took to open, or Infinity if it has not opened yet. */
+  handshakeMs = Infinity
   lastReceivedAt = 0
   lastPingAt = 0
   connectedAt = 0
@@ -332,8 +405,11 @@ class Connection {
     if (this.#closed) return
     const socket = api.edges.transport.socket(url)
     this.#socket = socket
+    const began = Date.now()
+    socket.onopen = () => (this.handshakeMs = Date.now() - began)
     socket.onmessage = (m) => {
       if (this.#closed) return
+      this.received++
       this.lastReceivedAt = Date.now()
       const e = JSON.parse(String(m.data)) as Event
       this.retryAfterMs = e.type === 'error' && !e.id ? Math.min(e.retry_ms ?? 0, maxRetryAfterMs) : 0
@@ -382,7 +458,7 @@ class Dialer {
   constructor(
     readonly api: Api,
     private urgent: boolean,
-    readonly timeoutMs: number,
+    readonly timeouts: { handshakeMs: number; helloMs: number },
     readonly done: {
       found: (conn: Connection, hello: Hello) => void
       failed: (timedOut: boolean, retryAfterMs: number) => void
@@ -402,11 +478,17 @@ class Dialer {
     if (this.#finished || this.#attempt >= this.api.edges.count) return
     const conn = new Connection(this.api, this.api.edges.at(this.#attempt++))
     this.#conns.add(conn)
-    const timer = setTimeout(() => {
+    const { handshakeMs, helloMs } = this.timeouts
+    const expire = () => {
       this.#timedOut = true
       conn.close()
       this.#onDialFailed(conn)
-    }, this.timeoutMs)
+    }
+    const firstMs = Math.min(handshakeMs, helloMs)
+    let timer = setTimeout(() => {
+      if (conn.handshakeMs === Infinity) expire()
+      else timer = setTimeout(expire, helloMs - firstMs)
+    }, firstMs)
     conn.onEnd = () => (clearTimeout(timer), this.#onDialFailed(conn))
     conn.onEvent = (e) => {
       if (e.type !== 'hello') return

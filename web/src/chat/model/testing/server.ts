@@ -278,7 +278,7 @@ export class Server {
     const u = new URL(url)
     const network = this.network(u.origin)
     await new Promise((resolve) => setTimeout(resolve, network.ms))
-    if (network.hangs) {
+    if (network.hangs || (network.deadPool && network.deadPool === init?.credentials)) {
       return new Promise((_, reject) => init?.signal?.addEventListener('abort', () => reject(new Error('aborted'))))
     }
     if (network.down) throw new TypeError('Failed to fetch')

@@ -7,6 +7,8 @@ export interface Network {
   down: boolean
   /** Requests and sockets hang without a response. */
   hangs: boolean
+  /** Requests with these credentials hang, as on a connection to a machine that has died. */
+  deadPool?: RequestCredentials
   ms: number
   /** Delays HTTP responses after the server has built them, so that events can overtake them. */
   responseMs?: number
@@ -44,6 +46,7 @@ export class Socket {
   userId = ''
   /** Whether the last ping reported the user as active. */
   active = true
+  pings = 0
   subscribed: string[] = []
   /** The last rev delivered for each channel. Empty until the client resumes. */
   readonly cursors = new Map<string, number>()
@@ -119,6 +122,7 @@ export class Socket {
           })),
         })
       case 'ping':
+        this.pings++
         this.active = !!f.active
         return this.emit({ type: 'pong', id })
       case 'typing_start':
