@@ -3,7 +3,9 @@ package controlplane
 import (
 	"cmp"
 	"context"
+	"net"
 	"net/http"
+	"net/url"
 	"slices"
 	"strings"
 	"sync"
@@ -261,8 +263,12 @@ func withClientAddr(next http.Handler) http.Handler {
 	})
 }
 
-// isNodeOrigin reports whether origin belongs to a control node.
+// isNodeOrigin reports whether origin belongs to a control node. The machines of `parley serve` serve the
+// console on a loopback port, which an SSH tunnel may map to any other, so they accept all of those.
 func (a *api) isNodeOrigin(origin string) bool {
+	if u, err := url.Parse(origin); err == nil && a.n.cfg.Machine != nil && (u.Hostname() == "localhost" || net.ParseIP(u.Hostname()).IsLoopback()) {
+		return true
+	}
 	if a.n.cfg.PlainHTTP {
 		origin = strings.Replace(origin, "http://", "https://", 1)
 	}
