@@ -11,6 +11,7 @@ import type {
   Workspace,
   WorkspaceBackup,
 } from '../../web/src/console/api/types'
+import { machineLists } from './screens.machines'
 
 /** The scenario for the mock control plane. */
 export interface Control {
@@ -24,6 +25,8 @@ export interface Control {
   readonly leaderless?: boolean
   /** After the first poll, the node that served the page stops responding, or all nodes do. */
   readonly lost?: 'own' | 'all'
+  /** The cluster consists of the machines of `parley serve`. */
+  readonly machines?: keyof typeof machineLists
   /** Uses names of the maximum length. */
   readonly long?: boolean
   /** The number of workspaces. */
@@ -101,7 +104,11 @@ function fixtures(scenario: Control) {
   ]
   const standby = { cell: 'us-1', region: 'us', status: 'degraded', notReadySinceUs: ago(4) }
   const standbys: Workspace[] = [
-    { standbyPolicy: 'auto', standby: { cell: 'us-1', region: 'us', status: 'ready', seeded: true, lagUs: '84000' } },
+    {
+      standbyPolicy: 'auto',
+      standbyDefault: !!scenario.machines,
+      standby: { cell: 'us-1', region: 'us', status: 'ready', seeded: true, lagUs: '84000' },
+    },
     {
       standbyPolicy: 'us-1',
       standby: { ...standby, changesCopied: '81234', changesBehind: '40100', bytesCopied: '52000000' },
@@ -304,7 +311,8 @@ function respond(scenario: Control, nodes: readonly string[], call: string, body
           address: `control-${n}.example.net:7400`,
           apiUrl: nodes[(n - 1) % nodes.length],
           leader: !scenario.leaderless && n === 2,
-          voter: true,
+          machine: scenario.machines && `eu-${n}`,
+          voter: scenario.machines !== 'two' || n === 2,
           health: scenario.outage && n === 3 ? 'silent' : scenario.leaderless ? 'apart' : 'well',
           sinceUs: all.ago(scenario.outage && n === 3 ? 12 : 60 * 24 * 3),
           appliedIndex: scenario.outage && n === 3 ? '0' : '9001',
@@ -323,9 +331,12 @@ function respond(scenario: Control, nodes: readonly string[], call: string, body
     }
     case 'ExplainPlacement':
       return { workspace: all.workspaces.find((w) => w.id === body.workspace), verdicts: all.verdicts }
+    case 'ListNodes':
+      return machineLists[scenario.machines ?? 'none']
     case 'GetHealth':
       if (scenario.empty) return {}
       return {
+        ...machineLists[scenario.machines ?? 'none'],
         protection: {
           ready: 4210,
           notReady: 3,

@@ -26,6 +26,10 @@ const consoleCalls = new Set<Call>(['LookAtLink', 'SignIn', 'GetSession', 'Creat
 
 /** A slower node is probably down: most requests take milliseconds, and planning thousands of moves takes seconds. */
 const requestTimeoutMs = 30_000
+/** The timeout for a read that plans nothing. It covers a report that waits for unreachable cells. */
+const readTimeoutMs = 10_000
+
+const isLoopback = (host: string) => /^(localhost|127(\.\d+){3}|\[::1\])$/.test(host)
 
 /** Session keys expire after ten minutes. */
 const keyRenewMs = 5 * 60_000
@@ -45,12 +49,11 @@ export class Client {
     return this.#nodes[this.#nodeIndex] ?? ''
   }
 
-  /** Sets the URLs of the nodes available for failover. */
+  /** Sets the URLs of the nodes available for failover. Nodes accept plain HTTP only from their own machine. */
   setNodes(urls: string[]) {
-    const here = location.origin
-    const others = urls.map((u) => new URL(u).host).filter((host) => host !== location.host)
+    const others = urls.map((u) => new URL(u)).filter((u) => u.host !== location.host)
     const now = this.failoverNode
-    this.#nodes = ['', ...others.map((host) => `${new URL(here).protocol}//${host}`)]
+    this.#nodes = ['', ...others.map((u) => (isLoopback(u.hostname) ? `${location.protocol}//${u.host}` : u.origin))]
     this.#nodeIndex = Math.max(0, this.#nodes.indexOf(now))
   }
 
@@ -59,14 +62,15 @@ export class Client {
     let lastError: unknown
     for (let tried = 0; tried < this.#nodes.length; tried++) {
       if (this.#nodeIndex !== 0 && !this.#key) this.#nodeIndex = 0
+      const node = this.failoverNode
       try {
-        const response = await this.#request(this.#nodes[this.#nodeIndex] ?? '', name, request, options.stale)
-        return response
+        return await this.#request(node, name, request, options.stale)
       } catch (e) {
         if (e instanceof ApiError) throw e
         lastError = e
       }
-      this.#nodeIndex = (this.#nodeIndex + 1) % this.#nodes.length
+      // Concurrent requests fail together, and must skip only one node.
+      if (node === this.failoverNode) this.#nodeIndex = (this.#nodeIndex + 1) % this.#nodes.length
       // The node may have applied a write before it failed, so retry only reads.
       if (!isRead) throw new ApiError(String(lastError), 'unknown')
     }
@@ -83,7 +87,7 @@ export class Client {
       headers,
       body: JSON.stringify(request),
       credentials: 'same-origin',
-      signal: AbortSignal.timeout(requestTimeoutMs),
+      signal: AbortSignal.timeout(/^(Get|List)/.test(name) ? readTimeoutMs : requestTimeoutMs),
     })
     if (response.ok) return (await response.json()) as Calls[C][1]
     const body = (await response.json().catch(() => ({}))) as { message?: string; code?: string }

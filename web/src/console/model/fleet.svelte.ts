@@ -19,6 +19,9 @@ export interface Fleet {
   leader: string
 }
 
+/** The ID of the node that served the page. */
+let ownNode: string | undefined
+
 /** The polled state that all pages share: topology, region status and moves. */
 export const fleet = new Poller<Fleet>(async (rpc) => {
   const size = { size: 1000 }
@@ -38,7 +41,10 @@ export const fleet = new Poller<Fleet>(async (rpc) => {
     rpc('GetStatus', {}),
     rpc('ListPeers', {}),
   ])
-  client.setNodes((peers.peers ?? []).map((p) => p.apiUrl ?? '').filter(Boolean))
+  // The page may have come from another address of its node, such as a loopback port.
+  if (!client.failoverNode) ownNode = status.node
+  const others = (peers.peers ?? []).filter((p) => p.id !== ownNode)
+  client.setNodes(others.map((p) => p.apiUrl ?? '').filter(Boolean))
   return {
     regions,
     cells,
@@ -78,7 +84,7 @@ export function alertsOf(f: Fleet, now = Date.now()): Alert[] {
       out.push({ kind: 'lostCell', subject: c.id ?? '', count: Number(c.workspaces ?? 0), to: `/cells/${c.id}` })
   const unreachable = f.regionStatuses.filter((s) => !isReachable(s, now)).map((s) => s.region ?? '')
   for (const region of unreachable) out.push({ kind: 'unseen', subject: region, count: 1, to: '' })
-  const unhealthy = f.peers.filter(isUnhealthy).map((p) => p.id ?? '')
+  const unhealthy = f.peers.filter(isUnhealthy).map((p) => p.machine || (p.id ?? ''))
   if (unhealthy.length)
     out.push({ kind: 'node', subject: unhealthy.join(', '), count: unhealthy.length, to: '/control' })
   const silent = f.cells.filter((c) => !c.load && !unreachable.includes(c.region ?? '')).map((c) => c.id ?? '')

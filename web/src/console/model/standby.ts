@@ -12,6 +12,9 @@ export function standbyStatus(w: Workspace): StandbyStatus {
   return w.standby.seeded ? 'degraded' : 'seeding'
 }
 
+/** Reports whether the cluster gives a workspace a standby because no operator has chosen a policy. */
+export const hasDefaultStandby = (w: Workspace) => !!w.standbyDefault && standbyStatus(w) !== 'none'
+
 const standbyTones: Record<StandbyStatus, Tone> = {
   none: 'plain',
   unplaced: 'bad',

@@ -51,7 +51,9 @@
         <tbody>
           {#each v.peers as p (p.id)}
             <tr>
-              <th scope="row">{p.id}</th>
+              <th scope="row">
+                {p.id}{#if p.machine}&nbsp;<span class="quiet">{p.machine}</span>{/if}
+              </th>
               <td>
                 {#if p.health === 'silent'}
                   {t.none}
@@ -81,6 +83,7 @@
         </tbody>
       </table>
     </Scroll>
+    {#if v.peers.some((p) => p.machine && !p.voter)}<p class="quiet">{t.control.automaticVoters}</p>{/if}
     <dl class="facts">
       <div>
         <dt>{t.control.applied}</dt>

@@ -11,6 +11,7 @@
   import Badge from '../parts/Badge.svelte'
   import Chart from '../parts/Chart.svelte'
   import Actions from '../parts/Actions.svelte'
+  import FaultTolerance from '../parts/FaultTolerance.svelte'
   import Meter from '../parts/Meter.svelte'
   import Protection from '../parts/Protection.svelte'
   import Scroll from '../parts/Scroll.svelte'
@@ -53,6 +54,8 @@
 </header>
 
 {#if !regions.length}<Empty icon={Globe} title={t.region.none} />{/if}
+
+<FaultTolerance f={all} />
 
 <Protection />
 

@@ -13,7 +13,7 @@
   import { Poller } from '../model/poller.svelte'
   import { workspaceBackups } from '../model/protection.svelte'
   import { route } from '../model/route.svelte'
-  import { formatLag, standbyBadge, standbyStatus } from '../model/standby'
+  import { formatLag, hasDefaultStandby, standbyBadge, standbyStatus } from '../model/standby'
   import { i18n } from '../strings/i18n.svelte'
   import Backup from '../parts/Backup.svelte'
   import Badge from '../parts/Badge.svelte'
@@ -148,6 +148,7 @@
                     {formatLag(w.standby.lagUs, t, f)}
                   </span>{/if}
               {/if}
+              {#if hasDefaultStandby(w)}<div class="quiet">{t.standby.byDefault}</div>{/if}
               {#if Number(w.timeline ?? 0)}<div class="quiet">{t.standby.timeline} {f.count(w.timeline)}</div>{/if}
               {#if w.retainedCopies?.length}
                 <div class="quiet">{t.standby.retainedIn(w.retainedCopies.map((c) => c.cell).join(', '))}</div>

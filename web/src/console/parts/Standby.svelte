@@ -5,7 +5,7 @@
   import type { Workspace } from '../api/types'
   import { Poller } from '../model/poller.svelte'
   import { reportIntervalMs } from '../model/protection.svelte'
-  import { formatLag, standbyBadge, standbyStatus } from '../model/standby'
+  import { formatLag, hasDefaultStandby, standbyBadge, standbyStatus } from '../model/standby'
   import { i18n } from '../strings/i18n.svelte'
   import Actions from './Actions.svelte'
   import Backup from './Backup.svelte'
@@ -45,7 +45,10 @@
   <dl class="facts">
     <div>
       <dt>{t.standby.title}</dt>
-      <dd><Badge {...standbyBadge(status, t)} /></dd>
+      <dd>
+        <Badge {...standbyBadge(status, t)} />
+        {#if hasDefaultStandby(w)}<span class="quiet">{t.standby.byDefault}</span>{/if}
+      </dd>
     </div>
     {#if w.standby}
       <div>

@@ -182,6 +182,7 @@ export const de: Strings = {
     cell: 'Standby-Zelle',
     auto: 'automatisch: beste verfügbare Zelle',
     allowQuorumLoss: 'Andere Region erlauben, auch wenn ein Regionsausfall das Quorum kostet',
+    byDefault: 'Voreinstellung',
     lag: 'Replikationsverzug',
     since: 'Nicht bereit seit',
     timeline: 'Timeline',
@@ -303,6 +304,24 @@ export const de: Strings = {
     pauseMax: 'Max. Schreibpause',
   },
 
+  machine: {
+    faultTolerance: 'Ausfalltoleranz',
+    all: 'Maschinen',
+    title: 'Maschine',
+    region: 'Region',
+    version: 'Version',
+    canBeLost: 'Darf ausfallen',
+    yes: 'ja',
+    no: 'nein',
+    voter: 'mit Stimmrecht',
+    witness: 'Witness',
+    drained: 'geleert',
+    healths: { up: 'läuft', down: 'ausgefallen', stopping: 'wird beendet', joining: 'tritt bei' },
+    lost: (name) => `Wenn Maschine ${name} ausfällt:`,
+    regionLost: (name) => `Wenn Region ${name} ausfällt:`,
+    settingsError: (name) => `Maschine ${name} kann die Einstellungen des Clusters nicht verwenden:`,
+  },
+
   control: {
     title: 'Control Plane',
     peers: 'Knoten',
@@ -312,6 +331,7 @@ export const de: Strings = {
     leader: 'Leader',
     follower: 'Follower',
     noVote: 'ohne Stimmrecht',
+    automaticVoters: 'Der Cluster gibt einer, drei oder fünf Maschinen Stimmrecht. Die übrigen folgen ohne Stimme.',
     health: 'Zustand',
     healths: {
       well: 'fehlerfrei',

@@ -174,6 +174,7 @@ export const en = {
     cell: 'Standby cell',
     auto: 'automatic: best available cell',
     allowQuorumLoss: 'Allow another region even if a region loss would lose the quorum',
+    byDefault: 'by default',
     lag: 'Replication lag',
     since: 'Not ready since',
     timeline: 'Timeline',
@@ -296,6 +297,24 @@ export const en = {
     pauseMax: 'Max write pause',
   },
 
+  machine: {
+    faultTolerance: 'Fault tolerance',
+    all: 'Machines',
+    title: 'Machine',
+    region: 'Region',
+    version: 'Version',
+    canBeLost: 'Can be lost',
+    yes: 'yes',
+    no: 'no',
+    voter: 'voter',
+    witness: 'witness',
+    drained: 'drained',
+    healths: { up: 'up', down: 'down', stopping: 'stopping', joining: 'joining' },
+    lost: (name: string) => `If machine ${name} is lost:`,
+    regionLost: (name: string) => `If region ${name} is lost:`,
+    settingsError: (name: string) => `Machine ${name} cannot use the cluster’s settings:`,
+  },
+
   control: {
     title: 'Control plane',
     peers: 'Nodes',
@@ -305,6 +324,7 @@ export const en = {
     leader: 'leader',
     follower: 'follower',
     noVote: 'non-voter',
+    automaticVoters: 'The cluster chooses one, three or five voters. The other machines follow without a vote.',
     health: 'Health',
     healths: {
       well: 'healthy',

@@ -1,0 +1,56 @@
+import type { ListNodesResponse, Node } from '../../web/src/console/api/types'
+
+const machine = (name: string, n: number, more: Node): Node => ({
+  name,
+  region: name.split('-')[0],
+  address: `10.0.0.${n}:8410`,
+  hostname: `chat-${n}`,
+  health: 'up',
+  build: '1.4.0',
+  ...more,
+})
+
+const noQuorum = 'the cluster would lose its quorum, so 4 workspaces, including team-1 would not fail over'
+
+/** The mock control plane's machines and fault tolerance, by scenario. */
+export const machineLists = {
+  none: {
+    faultTolerance: {
+      summary: 'Only region us can be lost without an outage.',
+      regions: [
+        { name: 'eu', reasons: [noQuorum] },
+        { name: 'us', canBeLost: true },
+      ],
+    },
+  },
+  two: {
+    nodes: [machine('eu-1', 1, { standbys: 4 }), machine('eu-2', 2, { voter: true, leader: true, workspaces: 4 })],
+    faultTolerance: {
+      summary:
+        'Only machine eu-1 can be lost without an outage. With two machines, failover is manual: if eu-2 is lost, run `parley node recover` on the other one.',
+      machines: [
+        { name: 'eu-1', canBeLost: true },
+        { name: 'eu-2', reasons: [noQuorum] },
+      ],
+      regions: [{ name: 'eu', reasons: ['users could connect nowhere else'] }],
+    },
+  },
+  mixed: {
+    nodes: [
+      machine('eu-1', 1, { voter: true, workspaces: 3, standbys: 1 }),
+      machine('eu-2', 2, { voter: true, leader: true, workspaces: 1, standbys: 3 }),
+      machine('eu-3', 3, { health: 'down', drained: true }),
+      machine('us-1', 4, { settingsError: 'backup_to: cannot write /backups' }),
+      machine('us-2', 5, { voter: true, witness: true }),
+    ],
+    faultTolerance: {
+      summary:
+        'Not running: eu-3. Any one machine can be lost without an outage. Only region us can be lost without an outage.',
+      machines: ['eu-1', 'eu-2', 'us-1', 'us-2'].map((name) => ({ name, canBeLost: true })),
+      regions: [
+        { name: 'eu', reasons: ['there is no ready standby elsewhere for 4 workspaces, including team-1'] },
+        { name: 'us', canBeLost: true },
+      ],
+    },
+  },
+} satisfies Record<string, ListNodesResponse>
