@@ -96,11 +96,9 @@ func (n *Node) setVoters(ctx context.Context, want []string) error {
 			}
 		}
 	}
-	for _, m := range n.members().voters().without(n.cfg.ID) {
-		if !slices.Contains(want, m.ID) && n.machineOf(m.ID).Name != "" {
-			if err := n.demote(ctx, m.ID); err != nil {
-				return err
-			}
+	for _, m := range n.unwantedVoters(ctx, want) {
+		if err := n.demote(ctx, m.ID); err != nil {
+			return err
 		}
 	}
 	if slices.Contains(want, n.cfg.ID) || n.machineOf(n.cfg.ID).Name == "" {
@@ -110,6 +108,20 @@ func (n *Node) setVoters(ctx context.Context, want []string) error {
 		return err
 	}
 	return problem.New(problem.Unavailable, "node %s was the leader and has handed over; try again", n.cfg.ID)
+}
+
+// unwantedVoters returns the other machines that must stop voting. Those that are down come first, because
+// the quorum needs the others until then.
+func (n *Node) unwantedVoters(ctx context.Context, want []string) (out memberList) {
+	all := slices.DeleteFunc(n.members().voters().without(n.cfg.ID), func(m member) bool { return slices.Contains(want, m.ID) || n.machineOf(m.ID).Name == "" })
+	for i, s := range n.memberStatuses(ctx, all) {
+		if n.canVote(s) {
+			out = append(out, all[i])
+		} else {
+			out = slices.Insert(out, 0, all[i])
+		}
+	}
+	return out
 }
 
 func (n *Node) demote(ctx context.Context, id string) error {
