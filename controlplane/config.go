@@ -84,7 +84,7 @@ type Config struct {
 	// s.
 	GatherEvery time.Duration
 	// FailoverAfter is how long a primary cell must fail before its workspaces fail over; at least 1 s,
-	// default 10 s.
+	// default 10 s. On a machine the default is adaptive; see failover.Config.
 	FailoverAfter time.Duration
 	// ManualFailover turns automatic failover off while this node is the leader.
 	ManualFailover bool

@@ -18,7 +18,7 @@ func (l *leader) runStandbys(ctx context.Context) {
 	cells, closeCells := l.newCellOrders()
 	defer closeCells()
 	d := failover.NewDriver(&standbyEnv{leader: l, MoveOrders: cells}, failover.Config{
-		After: l.n.cfg.FailoverAfter, Manual: l.n.cfg.ManualFailover,
+		After: l.n.cfg.FailoverAfter, Manual: l.n.cfg.ManualFailover, Adaptive: l.n.cfg.Machine != nil && l.n.cfg.FailoverAfter == 0,
 		FailedOver: func(workspaces int) { l.n.countFailovers(failoverAutomatic, workspaces) },
 	}, l.n.log)
 	l.standbys.Store(d)

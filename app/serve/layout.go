@@ -199,6 +199,7 @@ func (s *server) control() roles.Control {
 	r.Machine = &controlplane.MachineConfig{Build: s.Build, CADir: s.caDir(), Recover: func() { s.stop(errRecover) }}
 	if s.Advertise != "" {
 		r.Site, r.Election, r.Machine.LocalAddr = id.Region, memberElection, a.Control
+		r.FailoverAfter = 0 // selects the adaptive timeout
 	}
 	return r
 }

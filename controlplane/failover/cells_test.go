@@ -21,6 +21,11 @@ type cell struct {
 	copies  map[string]*replica
 	failing map[string]time.Time // by partner: since when heartbeats have failed
 	batches int                  // requests with assignments
+
+	silent      bool          // polls get no response
+	pollLatency time.Duration // of the others
+	lag         time.Duration // that it reports for its partners
+	unwritable  string
 }
 
 // replica is one workspace's row and data in a cell.
@@ -210,7 +215,7 @@ func (r *replica) runPass(from *replica) {
 }
 
 func (c *cell) report() cellapi.ReplicationReport {
-	var out cellapi.ReplicationReport
+	out := cellapi.ReplicationReport{Unwritable: c.unwritable}
 	partners := map[topology.CellID]bool{}
 	for _, r := range c.copies {
 		if r.row.IsStandby() {
@@ -223,7 +228,7 @@ func (c *cell) report() cellapi.ReplicationReport {
 		}
 	}
 	for id := range partners {
-		lag := cellapi.PartnerLag{Cell: id}
+		lag := cellapi.PartnerLag{Cell: id, LagUS: c.lag.Microseconds()}
 		if since := c.failing[string(id)]; !since.IsZero() {
 			lag.FailingUS = max(1, time.Since(since).Microseconds())
 		}

@@ -222,6 +222,15 @@ func (k *cluster) Assign(ctx context.Context, id string, orders []cellapi.Assign
 
 func (k *cluster) Report(ctx context.Context, id string) (cellapi.ReplicationReport, error) {
 	var out cellapi.ReplicationReport
+	var latency time.Duration
+	k.with(func() {
+		if latency = k.cells[id].pollLatency; k.cells[id].silent {
+			latency = time.Hour
+		}
+	})
+	if latency > 0 && sleep.For(ctx, latency) != nil {
+		return out, ctx.Err()
+	}
 	if err := k.send(ctx, id, func() error {
 		out = k.cells[id].report()
 		return nil

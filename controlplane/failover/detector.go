@@ -37,7 +37,9 @@ type Health struct {
 
 	quarantined bool
 	rolledBack  bool
-	wasUp       bool // at least once under this leader
+	wasUp       bool      // at least once under this leader
+	silentSince time.Time // zero unless the latest poll got no response
+	slowestPoll peakLatency
 }
 
 // Up reports whether the cell passed its latest write probe.
@@ -62,6 +64,19 @@ func (d *Driver) Health() map[string]Health {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	return maps.Clone(d.health)
+}
+
+// healthWithPending is like Health, but includes the cells whose first poll has not ended.
+func (d *Driver) healthWithPending() map[string]Health {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	all := maps.Clone(d.health)
+	for cell, since := range d.watchedSince {
+		if _, polled := all[cell]; !polled {
+			all[cell] = Health{silentSince: since, Error: "it has not responded to the new leader"}
+		}
+	}
+	return all
 }
 
 // watchedCells returns the primaries and standbys of workspaces with a standby, the targets of
@@ -119,6 +134,9 @@ func (d *Driver) runDetector(ctx context.Context) {
 
 func (d *Driver) startWatching(ctx context.Context, cell string) (stop func()) {
 	ctx, cancel := context.WithCancel(ctx)
+	d.mu.Lock()
+	d.watchedSince[cell] = time.Now()
+	d.mu.Unlock()
 	var task sync.WaitGroup
 	task.Go(func() {
 		for ctx.Err() == nil {
@@ -132,6 +150,7 @@ func (d *Driver) startWatching(ctx context.Context, cell string) (stop func()) {
 		d.mu.Lock()
 		defer d.mu.Unlock()
 		delete(d.health, cell)
+		delete(d.watchedSince, cell)
 	}
 }
 
@@ -160,6 +179,7 @@ func (d *Driver) poll(ctx context.Context, cell string) Health {
 	if ctx.Err() != nil {
 		return h
 	}
+	h = h.timeRequest(began, time.Now(), err == nil)
 	if h.quarantined, h.rolledBack = quarantine != "", rollback.ID != 0; err == nil {
 		h.Report, h.At, h.Error = report, time.Now(), cmp.Or(quarantine, report.Unwritable)
 	} else {
@@ -245,8 +265,9 @@ func (d *Driver) failOverTo(ctx context.Context, standby string, h Health) {
 	if d.cfg.Manual {
 		return
 	}
-	for cell, primary := range d.Health() {
-		if link, _ := h.Partner(cell); !hasFailed(primary, link, d.cfg.After, time.Now()) {
+	for cell, primary := range d.healthWithPending() {
+		link, _ := h.Partner(cell)
+		if timedOut := d.cfg.Adaptive && hasTimedOut(primary, link, time.Now()); !timedOut && !hasFailed(primary, link, d.cfg.After, time.Now()) {
 			continue
 		}
 		body := state.FailoverBody{From: cell, To: standby, Automatic: true}

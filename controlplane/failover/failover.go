@@ -47,6 +47,9 @@ const defaultPolicyReplaceAfter = time.Minute
 type Config struct {
 	// After is how long a primary cell must fail before its workspaces fail over.
 	After time.Duration
+	// Adaptive shortens After for a primary that does not respond at all. The timeout is then 2.5 s plus a
+	// multiple of the cell's recent latency, so it grows with distance, load and packet loss.
+	Adaptive bool
 	// Manual turns automatic failover off.
 	Manual bool
 	// ReplaceAfter is how long a standby's cell must fail before an automatic standby is replaced.
@@ -66,6 +69,8 @@ type Driver struct {
 	known  map[string]Known // by workspace; only those with work to do
 	busy   map[lane]bool
 	health map[string]Health // by cell
+	// watchedSince holds the start of each cell's first poll.
+	watchedSince map[string]time.Time
 }
 
 // NewDriver returns a Driver that operates on w.
@@ -73,7 +78,7 @@ func NewDriver(w World, cfg Config, log *slog.Logger) *Driver {
 	cfg.After, cfg.ReplaceAfter = cmp.Or(cfg.After, DefaultAfter), cmp.Or(cfg.ReplaceAfter, DefaultReplaceAfter)
 	return &Driver{
 		world: w, cfg: cfg, log: log, wake: make(chan struct{}, 1),
-		known: map[string]Known{}, busy: map[lane]bool{}, health: map[string]Health{},
+		known: map[string]Known{}, busy: map[lane]bool{}, health: map[string]Health{}, watchedSince: map[string]time.Time{},
 	}
 }
 
