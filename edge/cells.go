@@ -205,7 +205,7 @@ func (c *cellClient) sendOnce(ctx context.Context, g regions.Gateway, e topology
 	prober := c.proberOf(g, path)
 	attemptCtx, body := newAttempt(ctx, req.deadline)
 	if req.idempotent { // any other request may still succeed, and cannot be repeated
-		body.watcher = prober.watch(attemptCtx, body.cancel)
+		body.watcher = prober.watch(attemptCtx, body.cancel, topology.Route{Workspace: req.workspace, Epoch: e})
 	}
 	res, err := c.roundTrip(attemptCtx, g, path, e, req) //nolint:bodyclose // the caller closes it through attemptBody
 	if err != nil {

@@ -13,6 +13,7 @@ import (
 	"parley/internal/freeport"
 	"parley/internal/network"
 	"parley/internal/pki"
+	"parley/internal/testutil"
 	"parley/internal/topology"
 	"parley/internal/wire/frame"
 	"parley/regions"
@@ -38,6 +39,27 @@ func TestFailover_SessionsFollowTheRoute(t *testing.T) {
 	promoted.onC1(frame.GroupOpen{Group: 1, Workspace: "W1", Channel: "C1", Rev: 11}, frame.Join{Group: 1, Rev: 11, Sessions: []topology.SessionID{second.Session}}, groupFrame(12))
 	s.message(12)
 	s.quiet()
+}
+
+// Sessions and requests that wait for a connection to a failed cell must reach the new one.
+func TestFailover_RouteChangesDuringADial(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t)
+	w.gateway(t, "gw-2", "eu-2").answer(func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(http.StatusNoContent) })
+	dead, err := network.Network{}.UDP(&net.UDPAddr{IP: net.IPv4(127, 0, 0, 1)})
+	testutil.Must(t, err)
+	defer func() { _ = dead.Close() }()
+	w.list(regions.Gateway{ID: "gw-1", Cell: "eu-1", LinkAddr: dead.LocalAddr().String(), APIAddr: dead.LocalAddr().String()})
+	e := w.edge(t)
+	s := w.connect(t, e, "U1", "")
+	_, _, err = dead.ReadFrom(make([]byte, 2048)) // the edge is dialing
+	testutil.Must(t, err)
+	defer time.AfterFunc(100*time.Millisecond, func() { w.table.Prefer(topology.Route{Workspace: "W1", Cell: "eu-2", Epoch: 2}) }).Stop()
+
+	if r := w.request(t, e, http.MethodGet, "/api/v1/channels", "", "Authorization", "Bearer "+w.token(t, "U1")); r.code != http.StatusNoContent {
+		t.Errorf("the request returned %d %s", r.code, r.body)
+	}
+	s.read()
 }
 
 // severable is a UDP socket whose outgoing packets are lost while cut is set.

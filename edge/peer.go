@@ -3,6 +3,8 @@ package edge
 import (
 	"context"
 	"errors"
+	"log/slog"
+	"math"
 	"math/rand/v2"
 	"slices"
 	"sync"
@@ -41,6 +43,8 @@ const (
 	// minBackoff and maxBackoff bound the exponential backoff after a gateway failure.
 	minBackoff = 100 * time.Millisecond
 	maxBackoff = 5 * time.Second
+	// maxFailureWarnings limits the warnings about a gateway that stays down.
+	maxFailureWarnings = 5
 	// stableLinkAge is how long a link must stay up for the backoff to reset.
 	stableLinkAge = 5 * time.Second
 	// probeInterval is how often a failed gateway is checked. It gets sessions again once it
@@ -195,31 +199,39 @@ func (q *peer) disconnect() {
 // openNextBatch opens one batch of queued sessions and reports whether more remain.
 func (q *peer) openNextBatch(ctx context.Context) (more bool) {
 	q.mu.Lock()
-	n := min(len(q.waiting), openBatch)
-	batch := q.waiting[:n:n]
-	q.waiting = q.waiting[n:]
-	more = len(q.waiting) > 0
-	w, wantLink := q.link, q.wantLink
+	w, wantLink, queued := q.link, q.wantLink, len(q.waiting)
 	q.wantLink = false
 	q.mu.Unlock()
-	if n == 0 {
+	if queued == 0 {
 		if wantLink && w == nil && !q.inBackoff(time.Now()) {
 			q.connect(ctx)
 		}
 		return false
 	}
-	if w == nil {
+	if w == nil { // the sessions stay queued during the dial, so that a new route can take them
 		if w = q.connect(ctx); w == nil {
-			q.mu.Lock()
-			batch = append(batch, q.waiting...)
-			q.waiting = nil
-			q.mu.Unlock()
-			q.pool.assign(batch...)
+			q.reassignWaiting()
 			return false
 		}
 	}
+	batch, more := q.dequeue(openBatch)
 	w.openAll(batch)
 	return more
+}
+
+// dequeue removes up to limit sessions from the queue, and reports whether more remain.
+func (q *peer) dequeue(limit int) (batch []*session, more bool) {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	n := min(len(q.waiting), limit)
+	batch, q.waiting = q.waiting[:n:n], q.waiting[n:]
+	return batch, len(q.waiting) > 0
+}
+
+// reassignWaiting assigns the queued sessions according to the current routes.
+func (q *peer) reassignWaiting() {
+	all, _ := q.dequeue(math.MaxInt)
+	q.pool.assign(all...)
 }
 
 // validForCell reports whether a certificate identity may act for cell. A certificate that names no
@@ -253,10 +265,14 @@ func (q *peer) connect(ctx context.Context) *gatewayLink {
 	q.mu.Lock()
 	if err != nil {
 		q.recordFailure()
+		level := slog.LevelWarn
+		if q.failures > maxFailureWarnings {
+			level = slog.LevelDebug
+		}
 		q.mu.Unlock()
 		p.paths.failed(w.gateway, path)
 		if ctx.Err() == nil || errors.Is(ctx.Err(), context.DeadlineExceeded) {
-			p.log.Warn("failed to connect to gateway", "gateway", string(w.gateway.ID), "addr", w.gateway.LinkAddr, "err", err)
+			p.log.Log(ctx, level, "failed to connect to gateway", "gateway", string(w.gateway.ID), "addr", w.gateway.LinkAddr, "err", err)
 		}
 		return nil
 	}

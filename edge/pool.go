@@ -93,11 +93,11 @@ func (p *pool) routesChanged() {
 	peers := slices.Collect(maps.Values(p.peers))
 	p.mu.Unlock()
 	for _, q := range peers {
-		if w := q.currentLink(); w != nil {
-			if as := w.stranded(); len(as) > 0 {
-				p.reattach(as, false)
-				w.closeLater(as)
-			}
+		if w := q.currentLink(); w == nil {
+			q.reassignWaiting()
+		} else if as := w.stranded(); len(as) > 0 {
+			p.reattach(as, false)
+			w.closeLater(as)
 		}
 	}
 	p.retryUnassigned()

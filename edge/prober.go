@@ -11,6 +11,7 @@ import (
 
 	"parley/internal/link"
 	"parley/internal/pathmtu"
+	"parley/internal/topology"
 	"parley/internal/wire/cellapi"
 	"parley/regions"
 )
@@ -20,6 +21,8 @@ const (
 	probeAfter = 250 * time.Millisecond
 	// probeTimeout makes a request fail over 2 s after it was sent to a gateway that hangs.
 	probeTimeout = 2*time.Second - probeAfter
+	// movedTimeout is how long a gateway may send no response once a request's workspace has left its cell.
+	movedTimeout = time.Second
 )
 
 var errGatewayDown = errors.New("the gateway does not respond to health checks")
@@ -61,17 +64,17 @@ func (p *prober) silence() time.Duration {
 
 // watch cancels an attempt if the gateway is down. An attempt that stops the returned timer within
 // probeAfter costs no goroutine.
-func (p *prober) watch(ctx context.Context, cancel context.CancelCauseFunc) *time.Timer {
+func (p *prober) watch(ctx context.Context, cancel context.CancelCauseFunc, route topology.Route) *time.Timer {
 	conn := p.cells.pool.linkTo(p.gateway)
 	return time.AfterFunc(probeAfter, func() {
-		if p.awaitFailure(ctx, conn) {
+		if p.awaitFailure(ctx, conn, route) {
 			cancel(errGatewayDown)
 		}
 	})
 }
 
 // awaitFailure returns true when the gateway is down, and false when ctx is done. conn may be nil.
-func (p *prober) awaitFailure(ctx context.Context, conn *link.Conn) bool {
+func (p *prober) awaitFailure(ctx context.Context, conn *link.Conn, route topology.Route) bool {
 	var linkClosed <-chan struct{}
 	if conn != nil {
 		linkClosed = conn.Done()
@@ -84,9 +87,15 @@ func (p *prober) awaitFailure(ctx context.Context, conn *link.Conn) bool {
 		} else {
 			probed = p.probes.DoChan("", func() (any, error) { return nil, p.probe(context.WithoutCancel(ctx)) })
 		}
+		routesChanged := p.cells.routes.Changed()
 		select {
 		case <-ctx.Done():
 		case <-due:
+		case <-routesChanged:
+		case <-p.afterMove(route):
+			if p.silence() >= movedTimeout {
+				return true
+			}
 		case result := <-probed:
 			if result.Err != nil {
 				return true
@@ -99,6 +108,15 @@ func (p *prober) awaitFailure(ctx context.Context, conn *link.Conn) bool {
 		}
 	}
 	return false
+}
+
+// afterMove returns a channel that receives when movedTimeout may have passed, or nil while the route is
+// current. A request then follows a failover without waiting for its probe.
+func (p *prober) afterMove(route topology.Route) <-chan time.Time {
+	if now, ok := p.cells.routes.Route(route.Workspace); !ok || now.Epoch <= route.Epoch || now.Cell == p.gateway.Cell {
+		return nil
+	}
+	return time.After(movedTimeout - p.silence())
 }
 
 // probe returns an error unless the gateway sends some response within probeTimeout.

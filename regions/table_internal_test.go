@@ -240,6 +240,10 @@ func TestTable_GatewaysOfOtherRegions(t *testing.T) {
 	if got := table.Gateways("us-1"); len(got) != 1 || got[0] != gw {
 		t.Errorf("another region's cell has gateways %v", got)
 	}
+	put(Cell{ID: "us-1", Region: "us", State: CellRemoved})
+	if got := table.Gateways("us-1"); len(got) != 0 {
+		t.Errorf("a removed cell has gateways %v", got)
+	}
 	put(Cell{ID: "eu-1", Region: "eu", Gateways: []Gateway{{ID: "eu-1-gw-1", Cell: "eu-1"}}})
 	if got := table.Gateways("eu-1"); len(got) != 0 {
 		t.Errorf("this region's cell has gateways %v without their registration", got)

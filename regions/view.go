@@ -68,11 +68,12 @@ func (t *Table) rebuild() {
 }
 
 // retainGateways keeps a cell's previous gateways if its new record lists none. The control plane
-// may simply be unable to observe that region.
+// may simply be unable to observe that region. Those of a removed cell are dropped, so that edges stop
+// dialing them.
 func retainGateways(old, updated any) any {
 	prev, _ := old.(Cell)
 	cell, ok := updated.(Cell)
-	if ok && len(cell.Gateways) == 0 {
+	if ok && len(cell.Gateways) == 0 && cell.State != CellRemoved {
 		cell.Gateways = prev.Gateways
 		return cell
 	}
