@@ -131,6 +131,9 @@ func (n *Node) Run(ctx context.Context, ready func()) (err error) {
 	ready()
 	select {
 	case <-ctx.Done():
+		if n.cfg.Machine != nil { // the API takes a second to stop, in which the other machines would have no working leader
+			n.stepDown()
+		}
 		return nil
 	case <-n.fsm.halt:
 		return n.fsm.err()
@@ -175,7 +178,11 @@ func (n *Node) startRaft() (stop func() error, elected <-chan bool, err error) {
 	notify := make(chan bool, notifyBufferSize)
 	conf := n.raftConfig(notify)
 	conf.Logger = logger
-	if n.raft, err = raft.NewRaft(conf, n.fsm, watched, log, snaps, transport); err != nil {
+	var via raft.Transport = transport
+	if n.cfg.Machine != nil {
+		via = retryingTransport{transport, n}
+	}
+	if n.raft, err = raft.NewRaft(conf, n.fsm, watched, log, snaps, via); err != nil {
 		return nil, nil, errors.Join(problem.Wrap(err, problem.Internal, "cannot start Raft"), transport.Close(), log.Close())
 	}
 	watching, unwatch := context.WithCancel(context.Background())
@@ -184,11 +191,7 @@ func (n *Node) startRaft() (stop func() error, elected <-chan bool, err error) {
 	return func() error {
 		unwatch()
 		<-watcher
-		if n.raft.State() == raft.Leader && len(n.members().voters()) > 1 {
-			if err := n.await(n.raft.LeadershipTransfer()); err != nil {
-				n.log.Info("failed to transfer leadership", "err", err)
-			}
-		}
+		n.stepDown()
 		err := shutdownRaft(n.raft, full)
 		transport.CloseStreams() // Close leaves outgoing connections open
 		if err != nil {
@@ -196,6 +199,15 @@ func (n *Node) startRaft() (stop func() error, elected <-chan bool, err error) {
 		}
 		return errors.Join(err, transport.Close(), log.Close())
 	}, notify, nil
+}
+
+// stepDown transfers leadership to another voter if this node is the leader.
+func (n *Node) stepDown() {
+	if n.raft.State() == raft.Leader && len(n.members().voters()) > 1 {
+		if err := n.await(n.raft.LeadershipTransfer()); err != nil {
+			n.log.Info("failed to transfer leadership", "err", err)
+		}
+	}
 }
 
 func (n *Node) raftConfig(notify chan bool) *raft.Config {

@@ -51,6 +51,7 @@ type Etcd struct {
 	failed   chan error
 	broken   atomic.Bool // etcd hit a fatal error and may still hold locks
 	close    sync.Once
+	closing  chan struct{} // closed by Close
 
 	statusMu sync.RWMutex // read-locked during Status requests
 	stopped  bool         // guarded by statusMu
@@ -91,6 +92,7 @@ func (e *Etcd) Close() {
 		// Stop the store first. A graceful stop waits for client watches, and meanwhile leases
 		// would expire because renewals are no longer accepted.
 		e.server.Server.HardStop()
+		close(e.closing)
 		e.server.Close()
 		<-e.server.Server.StopNotify()
 	})
@@ -110,6 +112,36 @@ func (e *Etcd) guardStatus(ctx context.Context, req any, call *grpc.UnaryServerI
 	return handle(ctx, req)
 }
 
+// endStreamOnClose ends a watch when the server stops, which would otherwise wait several seconds for a
+// client on another machine.
+func (e *Etcd) endStreamOnClose(server any, stream grpc.ServerStream, _ *grpc.StreamServerInfo, handle grpc.StreamHandler) error {
+	ctx, cancel := context.WithCancel(stream.Context())
+	defer cancel()
+	go func() {
+		select {
+		case <-e.closing:
+			cancel()
+		case <-ctx.Done():
+		}
+	}()
+	err := handle(server, streamWithContext{stream, ctx})
+	select {
+	case <-e.closing:
+		return rpctypes.ErrGRPCStopped // makes the client reconnect
+	default:
+		return err
+	}
+}
+
+type streamWithContext struct {
+	grpc.ServerStream
+
+	ctx context.Context //nolint:containedctx // see grpc.ServerStream
+}
+
+// Context implements grpc.ServerStream.
+func (s streamWithContext) Context() context.Context { return s.ctx }
+
 // StartEtcd starts an embedded etcd and waits until it is ready.
 func StartEtcd(ctx context.Context, cfg EtcdConfig) (*Etcd, error) {
 	if cfg.Log == nil {
@@ -118,7 +150,7 @@ func StartEtcd(ctx context.Context, cfg EtcdConfig) (*Etcd, error) {
 	if cfg.free == nil {
 		cfg.free = disk.Free
 	}
-	e := &Etcd{log: cfg.Log.With("dir", cfg.Dir), failed: make(chan error, 1)}
+	e := &Etcd{log: cfg.Log.With("dir", cfg.Dir), failed: make(chan error, 1), closing: make(chan struct{})}
 	conf, err := embedConfig(cfg, func(err error) {
 		e.broken.Store(true)
 		e.fail(problem.Wrap(err, problem.Unavailable, "the embedded etcd in %s failed: %v", cfg.Dir, err))
@@ -126,7 +158,7 @@ func StartEtcd(ctx context.Context, cfg EtcdConfig) (*Etcd, error) {
 	if err != nil {
 		return nil, err
 	}
-	conf.GRPCAdditionalServerOptions = append(conf.GRPCAdditionalServerOptions, grpc.ChainUnaryInterceptor(e.guardStatus))
+	conf.GRPCAdditionalServerOptions = append(conf.GRPCAdditionalServerOptions, grpc.ChainUnaryInterceptor(e.guardStatus), grpc.ChainStreamInterceptor(e.endStreamOnClose))
 	server, err := e.start(conf)
 	if err != nil {
 		return nil, problem.Wrap(err, problem.Unavailable, "the embedded etcd in %s cannot start on %s: %v", cfg.Dir, cfg.ClientAddr, err)

@@ -49,7 +49,8 @@ type standbyCopy struct {
 	asOf     int64
 	diverged bool
 	ahead    bool
-	err      error // of the latest pass
+	err      error     // of the latest pass
+	warnAt   time.Time // when failing passes are logged; zero once they have been
 }
 
 // maxPassRequests limits the tokens that a standby remembers. Forgetting one costs an extra pass.

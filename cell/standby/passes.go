@@ -100,6 +100,10 @@ func (m *Manager) runPass(ctx context.Context, c *standbyCopy) error {
 	return err
 }
 
+// passWarningDelay is how long passes must fail before that is logged. After a restart of either cell, they
+// fail until the two have reconnected and compared their checkpoints.
+const passWarningDelay = 5 * time.Second
+
 // endPass records the result of a pass, and reports whether another one must run.
 func (m *Manager) endPass(ctx context.Context, c *standbyCopy, err error) (more bool) {
 	c.mu.Lock()
@@ -111,7 +115,11 @@ func (m *Manager) endPass(ctx context.Context, c *standbyCopy, err error) (more 
 		m.metrics.passes.WithLabelValues("ok").Inc()
 	case ctx.Err() == nil:
 		m.metrics.passes.WithLabelValues("failed").Inc()
-		if c.err == nil && !c.primary.isUnreachable() { // heartbeats report that once for all workspaces
+		if c.err == nil {
+			c.warnAt = time.Now().Add(passWarningDelay)
+		}
+		if !c.warnAt.IsZero() && time.Now().After(c.warnAt) && !c.primary.isUnreachable() { // heartbeats report that once for all workspaces
+			c.warnAt = time.Time{}
 			m.deps.Log.Warn("standby copy pass failed; will retry", "workspace", c.row.ID, "primary", c.primary.cell, "err", err)
 		}
 	}
