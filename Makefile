@@ -148,9 +148,9 @@ e2e-short: drill-binaries ## Run every drill with short waits, checking invarian
 	bin/parley-drill chaos run --short $(if $(MAILPIT),--mailpit "$(MAILPIT)") $(DRILLS)
 
 # One drill per kind of fault: process crash, hang, lost event, control plane outage, network
-# partition, overload, clock step, full disk, live migration and failover, and one for notifications and files.
+# partition, overload, clock step, full disk, live migration, failover and the loss of a machine, and one for notifications and files.
 .PHONY: e2e-smoke
-e2e-smoke: DRILLS = cell-kill server-pause lost-publish all-gone one-way-cut slow-readers clock-steps disk-full move notify-files primary-wipe
+e2e-smoke: DRILLS = cell-kill server-pause lost-publish all-gone one-way-cut slow-readers clock-steps disk-full move notify-files primary-wipe machine-loss
 e2e-smoke: e2e-short ## Run one short drill per kind of fault
 
 .PHONY: e2e-upgrade

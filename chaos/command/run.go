@@ -49,6 +49,7 @@ func chaosRun() *cobra.Command {
 
   # Combine random faults, moves and failovers
   parley chaos run --random --seed 1 --for 30m
+  parley chaos run --random --machines
 
   # Upgrade a cluster from an earlier release to this build
   parley chaos run upgrade --old-binary ./parley-old`,
@@ -59,9 +60,10 @@ func chaosRun() *cobra.Command {
 	f.BoolVar(&r.dryRun, "dry-run", false, "list a drill file's targets and the real workspaces that could be affected; with --random, print the drill")
 	f.BoolVar(&r.yes, "yes", false, "run a drill file without asking for confirmation")
 	f.BoolVar(&r.throwaway, "throwaway", false, "run a drill file on a throwaway cluster with the regions eu, us and ap")
+	f.BoolVar(&r.Machines, "machines", false, "with --throwaway or --random, use three machines that run parley serve instead of separate roles")
 	f.BoolVar(&r.random, "random", false, "generate a drill from --seed")
 	f.Uint64Var(&r.seed, "seed", 1, "seed of a random drill")
-	f.DurationVar(&r.length, "for", 5*time.Minute, "length of a random drill")
+	f.DurationVar(&r.length, "for", 5*time.Minute, "length of a random drill, or of the drill "+drill.SaturationDrill+" (default there: 1m)")
 	f.BoolVar(&r.Short, "short", false, "shorten the waits of built-in drills and skip their latency budgets; with --engines, run only those that affect storage")
 	f.StringVar(&r.Etcd, "etcd", "", "path to an etcd binary for the throwaway cluster (default: the etcd in this program)")
 	f.StringVar(&r.OldBinary, "old-binary", "", "path to the parley binary of an earlier release, for the upgrade drill")
@@ -91,7 +93,10 @@ func (f *runFlags) run(cmd *cobra.Command, args []string) (err error) {
 		}
 		return f.runRandom(cmd)
 	case !hasFile:
-		if err := reject(cmd, "built-in drills, which run on a throwaway cluster", "dry-run", "seed", "for"); err != nil {
+		if err := reject(cmd, "built-in drills, which run on a throwaway cluster", "dry-run", "seed", "machines"); err != nil {
+			return err
+		}
+		if err := f.setSaturation(cmd, args); err != nil {
 			return err
 		}
 		return f.runBuiltin(cmd, args)
@@ -101,6 +106,20 @@ func (f *runFlags) run(cmd *cobra.Command, args []string) (err error) {
 		}
 		return f.runFile(cmd, args[0])
 	}
+}
+
+// setSaturation applies --for to the one built-in drill that has a length.
+func (f *runFlags) setSaturation(cmd *cobra.Command, names []string) error {
+	switch {
+	case !cmd.Flags().Changed("for"):
+	case !slices.Contains(names, drill.SaturationDrill):
+		return reject(cmd, "built-in drills other than "+drill.SaturationDrill, "for")
+	case f.length < time.Second || f.length > scenario.MaxRandom:
+		return problem.Field("--for", "must be between 1s and %s", scenario.MaxRandom)
+	default:
+		f.Saturation = f.length
+	}
+	return nil
 }
 
 // isFile tells a path from the name of a built-in drill, which has neither a dot nor a slash.
@@ -118,6 +137,8 @@ func (f *runFlags) runFile(cmd *cobra.Command, file string) error {
 	switch {
 	case err != nil:
 		return err
+	case !f.throwaway && f.Machines:
+		return problem.New(problem.Invalid, "--machines needs --throwaway; a drill file finds the machines of an existing cluster by itself")
 	case !f.throwaway:
 		return f.runOnCluster(cmd, d)
 	case f.dryRun:

@@ -27,6 +27,9 @@ func startCluster(ctx context.Context, cfg Config, name string, sites *siteOptio
 		Binary: cfg.firstBinary(), Dir: dir, Etcd: etcd, Drain: drainTimeout, Grace: drainTimeout + 5*time.Second,
 		OwnSessions: cfg.Engines != "", // to compete for the CPU with the engine nodes and Postgres connections, which have one each
 	}
+	if sites != nil && sites.machines != nil {
+		launcher.Grace = machineStopTimeout
+	}
 	l := &layout{}
 	if l.Cluster, err = testcluster.New(launcher); err != nil {
 		return nil, err
@@ -43,9 +46,12 @@ func startCluster(ctx context.Context, cfg Config, name string, sites *siteOptio
 
 // boot lays out the cluster, and starts its proxies and processes.
 func (w *cluster) boot(ctx context.Context, sites *siteOptions) (err error) {
-	if sites == nil {
+	switch {
+	case sites == nil:
 		err = w.layOutShared(ctx, w.cfg)
-	} else {
+	case sites.machines != nil:
+		return w.bootMachines(ctx, *sites.machines)
+	default:
 		err = w.layOutSites(ctx, w.cfg, *sites)
 	}
 	if err != nil {
@@ -133,7 +139,7 @@ func (w *cluster) createWorkspaces(ctx context.Context) error {
 // stop kills all processes and closes the proxies. The cluster's data is disposable, so no graceful
 // shutdown is needed.
 func (w *cluster) stop() error {
-	errs := []error{w.mail.close(), w.Kill()}
+	errs := []error{w.mail.close(), w.Kill(), w.machines.close()}
 	for _, r := range w.relays {
 		errs = append(errs, r.Close())
 	}

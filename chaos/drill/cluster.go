@@ -11,6 +11,7 @@ import (
 
 	"parley/chaos/check"
 	"parley/chaos/fault"
+	"parley/chaos/report"
 	"parley/internal/gen/parley/control/v1/controlv1connect"
 	"parley/internal/sleep"
 	"parley/internal/testcluster"
@@ -25,6 +26,9 @@ type cluster struct {
 	relays  map[topology.GatewayID]*fault.Relay
 	proxies map[string]*fault.Wire // by node name, such as cassandra-1
 	api     controlv1connect.ControlServiceClient
+	// machines is nil if the roles run as separate processes. Otherwise the layout has no regions.
+	machines *machineCluster
+	steps    []report.Fault // see step
 
 	mu         sync.Mutex
 	swarm      *workload      // the current drill's workload
@@ -203,6 +207,9 @@ func (w *cluster) restartPart(ctx context.Context, part, action string, after ti
 
 // cli runs a parley command with operator credentials and returns its standard output.
 func (w *cluster) cli(ctx context.Context, args ...string) ([]byte, error) {
+	if w.machines != nil {
+		return w.machines.live()[0].LocalCLI().Output(ctx, args...)
+	}
 	return w.CLI().Output(ctx, args...)
 }
 

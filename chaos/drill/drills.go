@@ -40,6 +40,8 @@ type Drill struct {
 	// postsOnly turns off edits, reactions and direct messages, whose events could absorb a fault that
 	// hits only once.
 	postsOnly bool
+	// noFailedPosts forbids posts that are rejected or have an unknown outcome.
+	noFailedPosts bool
 	// lenient replaces the latency limits of File with hangThreshold.
 	lenient bool
 	// sites, if set, gives the drill a cluster of its own with three sites.
@@ -60,7 +62,7 @@ func Drills() []Drill {
 	for i := range engines {
 		engines[i].Engines = true
 	}
-	return slices.Concat(coreDrills(), engines, siteDrills())
+	return slices.Concat(coreDrills(), engines, siteDrills(), machineDrills())
 }
 
 // currentName returns the name of the drill that an alias refers to, or name if it is no alias.
@@ -165,7 +167,7 @@ func coreDrills() []Drill { //nolint:funlen // table of drills
 		},
 		{
 			Name: UpgradeDrill, Embedded: true, Title: "a cluster on an earlier release is upgraded one process at a time, with rollbacks and moves between old and new cells",
-			P99: 15 * time.Second, Max: 30 * time.Second, Do: upgradeCluster, postsOnly: true,
+			P99: 15 * time.Second, Max: 30 * time.Second, Do: upgradeCluster, postsOnly: true, noFailedPosts: true,
 		},
 		{ // must be last in this list, because it starts two more cells
 			Name: "move-faults", Failpoints: true, Title: "a busy workspace and 50 small ones (4 on engines) move among four cells (two on engines); in every second round a cell, the Raft leader or an edge is killed, suspended or partitioned", P99: 20 * time.Second, Max: 40 * time.Second, Control: 40 * time.Second,

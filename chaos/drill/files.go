@@ -79,6 +79,9 @@ func (w *cluster) adjusted(d Drill) *scenario.Drill {
 func (w *cluster) runFile(ctx context.Context, d Drill, name string) (*report.Result, error) {
 	var plan *runner.Plan
 	target := runner.Target{Cluster: canary.Cluster{API: w.api}, Host: host{w}, Throwaway: true, AppendLogs: w.appendLogs(name)}
+	if w.machines != nil { // they all register the same URL
+		target.Edges = w.machines.edges(0)
+	}
 	ready, cancel := context.WithTimeout(ctx, startTimeout)
 	defer cancel()
 	if err := canary.Retry(ready, canary.Recoverable, func() error { return w.checkRegistered(ready) }); err != nil {
@@ -116,7 +119,7 @@ func (w *cluster) runFile(ctx context.Context, d Drill, name string) (*report.Re
 // protectFromRollback gives the cluster's own workspaces standbys if a drill has a rollback, which would
 // otherwise refuse their cells.
 func (w *cluster) protectFromRollback(ctx context.Context, d *scenario.Drill) error {
-	if !slices.ContainsFunc(d.Faults, func(f scenario.Fault) bool { return f.Do == scenario.Rollback }) {
+	if w.machines != nil || !slices.ContainsFunc(d.Faults, func(f scenario.Fault) bool { return f.Do == scenario.Rollback }) {
 		return nil
 	}
 	return errors.Join(w.protect(ctx, swarmWorkspace, w.standbyCell().id), w.protect(ctx, controlWorkspace, w.standbyCell().id))
@@ -138,6 +141,9 @@ type host struct{ *cluster }
 
 // Find implements inject.Host.
 func (h host) Find(n inject.Node) (out []inject.Process, _ error) {
+	if h.machines != nil {
+		return h.findMachine(n)
+	}
 	names := []string{n.Name}
 	for _, c := range h.cells() {
 		if n.Role == scenario.RoleCell && string(c.id) == n.Name {
@@ -155,6 +161,15 @@ func (h host) Find(n inject.Node) (out []inject.Process, _ error) {
 		out = append(out, inject.Process{Name: name, Config: h.ConfigFile(name)})
 	}
 	return out, nil
+}
+
+func (h host) findMachine(n inject.Node) ([]inject.Process, error) {
+	for _, m := range h.machines.all {
+		if p := (inject.Process{Name: m.Name, Config: m.Path(m.Name + ".yaml"), Args: m.Command}); p.Runs(n) {
+			return []inject.Process{p}, m.Alive()
+		}
+	}
+	return nil, fmt.Errorf("no machine runs %s", n)
 }
 
 // Signal implements inject.Host.

@@ -122,7 +122,7 @@ func (r Result) clientImpact() string {
 	if len(r.Notes) > 0 {
 		s += "; " + strings.Join(r.Notes, "; ")
 	}
-	if r.Drill.Name == UpgradeDrill { // it has no control group
+	if r.Drill.Name == UpgradeDrill || r.Drill.sites != nil && r.Drill.sites.machines != nil { // they have no control group
 		return s
 	}
 	return s + "; control group: " + report.Duration(time.Duration(r.Control.MaxUS)*time.Microsecond) + " max"

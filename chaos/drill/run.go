@@ -47,14 +47,17 @@ type Config struct {
 	Only    []string
 	// File, if set, is the only drill to run. It gets a cluster with three sites.
 	File *scenario.Drill
+	// Machines gives File three machines that run `parley serve` instead, one per site.
+	Machines bool
 	// Watchdog, if set, guards the journal in a directory while a drill file with commands runs.
-	Watchdog func(dir string) (dismiss func(), err error)
-	Progress func(text string) // of a drill file; optional
-	Script   swarm.Script
-	Speed    float64
-	Away     time.Duration // duration of engine outages; 0 = each drill's default
-	Out      io.Writer     // human-readable progress output
-	Log      *slog.Logger
+	Watchdog   func(dir string) (dismiss func(), err error)
+	Progress   func(text string) // of a drill file; optional
+	Script     swarm.Script
+	Speed      float64
+	Away       time.Duration // duration of engine outages; 0 = each drill's default
+	Saturation time.Duration // length of SaturationDrill; 0 = 1 min
+	Out        io.Writer     // human-readable progress output
+	Log        *slog.Logger
 }
 
 // firstBinary returns the binary that the cluster starts on.
@@ -232,7 +235,9 @@ func (c Config) selected() ([]Drill, error) {
 	switch {
 	case c.File != nil:
 		d := fromFile(c.File)
-		d.sites = &siteOptions{}
+		if d.sites = (&siteOptions{}); c.Machines {
+			d.sites.machines = &machineOptions{regions: []string{"eu", "us", "ap"}, onHost: true}
+		}
 		return []Drill{d}, nil
 	case c.OldBinary == "" && slices.Contains(c.Only, UpgradeDrill):
 		return nil, errors.New("the upgrade drill needs --old-binary; `make e2e-upgrade` builds one")
@@ -269,6 +274,8 @@ func (w *cluster) run(ctx context.Context, d Drill, name string) Result {
 	run := w.runCode
 	if d.File != nil {
 		run = w.runFile
+	} else if w.machines != nil {
+		run = w.runOnMachines
 	}
 	outcome, err := run(ctx, d, name)
 	r := Result{Drill: d, Err: err, API: w.apiLatency, Storm: w.storm, Notes: w.notes, Took: time.Since(began), Stood: longestStall()}
@@ -313,13 +320,18 @@ func (w *cluster) runCode(ctx context.Context, d Drill, name string) (_ *report.
 	}
 	e.Run(ctx, out)
 	addFailovers(out)
+	return w.conclude(d, out), nil
+}
+
+// conclude adds the drill's own checks and measurements to its result, and decides the verdict.
+func (w *cluster) conclude(d Drill, out *report.Result) *report.Result {
 	w.checkBudgets(d)
 	for _, v := range w.violations {
 		out.Add("the drill's own check", v)
 	}
 	out.Notes = w.notes
 	out.Decide()
-	return out, nil
+	return out
 }
 
 // settings returns the steady state and the budgets of a drill that is written in Go.
@@ -328,7 +340,7 @@ func (d Drill) settings() *scenario.Drill {
 		Name: d.Name, Description: d.Title, SteadyState: scenario.SteadyState{For: steadyDuration, MaxLatency: hangThreshold},
 		Budgets: scenario.Budgets{PauseP99: d.P99, PauseMax: d.Max, ControlGroup: d.Control},
 	}
-	if d.Name == UpgradeDrill {
+	if d.noFailedPosts {
 		s.Budgets.FailedPosts = new(0)
 	}
 	return s
@@ -376,18 +388,21 @@ func (w *cluster) waitForReady(ctx context.Context, name string) error {
 	}
 }
 
-// appendFile returns the path of a cell process's append log, which only test builds write.
-func (w *cluster) appendFile(name string) string { return filepath.Join(w.Dir, name, "append.jsonl") }
+// appendLogName is the file in which a build with failpoints records a cell's commits.
+const appendLogName = "append.jsonl"
 
-// appendOffsets returns the current size of each cell process's append log, or 0 for a process that
-// has never run.
+// appendFile returns the path of a cell process's append log.
+func (w *cluster) appendFile(name string) string { return filepath.Join(w.Dir, name, appendLogName) }
+
+// appendOffsets returns the current size of each cell process's append log by its path, or 0 for a
+// process that has never run.
 func (w *cluster) appendOffsets() map[string]int64 {
 	out := map[string]int64{}
 	for _, c := range w.cells() {
 		for _, name := range c.names() {
-			out[name] = 0
+			out[w.appendFile(name)] = 0
 			if info, err := os.Stat(w.appendFile(name)); err == nil {
-				out[name] = info.Size()
+				out[w.appendFile(name)] = info.Size()
 			}
 		}
 	}
@@ -404,8 +419,13 @@ func (w *cluster) copyAppends(name string, from map[string]int64) (file string, 
 	}
 	defer func() { err = errors.Join(err, out.Close()) }()
 	buffered := bufio.NewWriter(out)
-	for process, at := range from {
-		if err := copyFrom(buffered, w.appendFile(process), at); err != nil && !errors.Is(err, fs.ErrNotExist) {
+	if w.machines != nil { // they belong to one drill, which may have added some
+		for _, m := range w.machines.all {
+			from[m.appendLog] = 0
+		}
+	}
+	for path, at := range from {
+		if err := copyFrom(buffered, path, at); err != nil && !errors.Is(err, fs.ErrNotExist) {
 			return "", err
 		}
 	}

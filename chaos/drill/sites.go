@@ -21,6 +21,8 @@ type siteOptions struct {
 	backup    bool // eu-1 runs continuous backup
 	overload  bool // the swarm's workspace starts in us-1, us-2 can be started, and no cell has a rate limit
 	losesEdge bool // the drill kills the target edge, whose sockets therefore close
+	// machines, if set, replaces the sites with machines that run `parley serve`.
+	machines *machineOptions
 }
 
 const siteCount = 3

@@ -59,6 +59,9 @@ func (c cellConfig) usesEngines() bool {
 
 // dataDir returns the data directory of a cell on embedded stores, which has only one process.
 func (p Process) dataDir() (string, error) {
+	if p.isMachine() {
+		return p.machineCellDir()
+	}
 	var config cellConfig
 	b, err := textfile.Read(p.Config)
 	if err != nil {

@@ -135,7 +135,7 @@ func (j *injection) claim(ctx context.Context) (err error) {
 		return nil
 	}
 	for _, n := range j.nodes {
-		if slices.ContainsFunc(j.busy, n.is) {
+		if slices.ContainsFunc(j.busy, n.sharesProcess) {
 			return fmt.Errorf("%s is still the target of another fault", n)
 		}
 	}
@@ -221,7 +221,10 @@ func (s Step) Processes(h Host, n Node) ([]Process, error) {
 // signal sends the fault's signal to all processes of its targets at once.
 func (j *injection) signal(ctx context.Context) error {
 	var all []Process
-	for _, n := range j.nodes {
+	for i, n := range j.nodes {
+		if slices.ContainsFunc(j.nodes[:i], n.sharesProcess) {
+			continue
+		}
 		found, err := j.Processes(j.Host, n)
 		if err != nil {
 			return err

@@ -18,9 +18,9 @@ import (
 	"parley/internal/testutil"
 )
 
-// TestMain lets the test binary stand in for an edge or a cell. It exits when its standard input closes.
+// TestMain lets the test binary stand in for an edge, a cell or a machine. It exits when its standard input closes.
 func TestMain(m *testing.M) {
-	if len(os.Args) > 1 && (os.Args[1] == scenario.RoleEdge || os.Args[1] == scenario.RoleCell) {
+	if len(os.Args) > 1 && (os.Args[1] == scenario.RoleEdge || os.Args[1] == scenario.RoleCell || os.Args[1] == "serve") {
 		_, _ = io.Copy(io.Discard, os.Stdin)
 		return
 	}
@@ -48,6 +48,33 @@ func prepareRole(t *testing.T, dir, role, config string) *exec.Cmd {
 	testutil.Must(t, err)
 	t.Cleanup(func() { _ = cmd.Wait() })
 	return cmd
+}
+
+func TestLocal_FindsTheMachineOfEachNode(t *testing.T) {
+	for name, args := range map[string][]string{"config file": nil, "flags": {"--data", "d"}} {
+		t.Run(name, func(t *testing.T) {
+			dir := t.TempDir()
+			cmd := prepareRole(t, dir, "serve", "data: d\n")
+			if args != nil {
+				cmd.Args = append(cmd.Args[:2], args...)
+			}
+			testutil.Must(t, os.Mkdir(filepath.Join(dir, "d"), 0o700))
+			testutil.Must(t, os.WriteFile(filepath.Join(dir, "d", "machine.json"), []byte(`{"name": "main-1", "control_id": "control-1", "edge_id": "main-edge-1"}`), 0o600))
+			testutil.Must(t, cmd.Start())
+			host := inject.Local{ConfigDir: dir}
+			for role, name := range map[string]string{scenario.RoleCell: "main-1", scenario.RoleEtcd: "main-1", scenario.RoleControl: "control-1", scenario.RoleEdge: "main-edge-1"} {
+				if found, err := host.Find(inject.Node{Role: role, Name: name}); err != nil || len(found) != 1 || found[0].PID != cmd.Process.Pid {
+					t.Errorf("%s %s: found %v, %v", role, name, found, err)
+				}
+			}
+			if _, err := host.Find(inject.Node{Role: scenario.RoleCell, Name: "main-2"}); !problem.Is(err, problem.NotFound) {
+				t.Errorf("another machine's cell: %v", err)
+			}
+			if _, err := (inject.Local{ConfigDir: t.TempDir()}).Find(inject.Node{Role: scenario.RoleCell, Name: "main-1"}); !problem.Is(err, problem.NotFound) {
+				t.Errorf("outside config_dir: %v", err)
+			}
+		})
+	}
 }
 
 func TestLocal_SignalsOnlyItsOwnCluster(t *testing.T) {

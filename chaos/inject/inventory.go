@@ -7,6 +7,7 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"connectrpc.com/connect"
@@ -27,6 +28,7 @@ type Node struct {
 	URL    string `json:"-"`      // of an edge
 
 	leader, healthy bool
+	machine         string // the `parley serve` that runs it, if any
 }
 
 // String returns the role and the name.
@@ -34,6 +36,11 @@ func (n Node) String() string { return n.Role + " " + n.Name }
 
 func (n Node) is(other Node) bool {
 	return n.Role == other.Role && n.Name == other.Name && (n.Role != scenario.RoleEtcd || n.Region == other.Region)
+}
+
+// sharesProcess reports whether a signal to one node also hits the other.
+func (n Node) sharesProcess(other Node) bool {
+	return n.is(other) || n.machine != "" && n.machine == other.machine
 }
 
 // placeholders returns the values for scenario.Command.Expand.
@@ -65,7 +72,7 @@ func Survey(ctx context.Context, api API) (Inventory, error) {
 	}
 	inv := Inventory{ClusterID: peers.Msg.GetClusterId()}
 	for _, p := range peers.Msg.GetPeers() {
-		n := Node{Role: scenario.RoleControl, Name: p.GetId(), Region: p.GetSite(), leader: p.GetLeader(), healthy: p.GetHealth() == "well"}
+		n := Node{Role: scenario.RoleControl, Name: p.GetId(), Region: p.GetSite(), leader: p.GetLeader(), healthy: p.GetHealth() == "well", machine: p.GetMachine()}
 		if inv.Nodes = append(inv.Nodes, n); !n.healthy {
 			inv.Problems = append(inv.Problems, fmt.Sprintf("control node %s is not healthy (%s)", n.Name, p.GetHealth()))
 		}
@@ -97,6 +104,14 @@ func (inv *Inventory) add(h *controlv1.GetHealthResponse) {
 	for _, etcd := range h.GetEtcd() {
 		for _, m := range etcd.GetMembers() {
 			inv.Nodes = append(inv.Nodes, Node{Role: scenario.RoleEtcd, Name: m.GetName(), Region: etcd.GetRegion(), leader: m.GetLeader(), healthy: m.GetHealthy()})
+		}
+	}
+	for _, m := range h.GetNodes() {
+		id := machineIdentity{Name: m.GetName(), Control: m.GetControlId(), Edge: m.GetRegion() + "-edge" + strings.TrimPrefix(m.GetName(), m.GetRegion())}
+		for i, n := range inv.Nodes {
+			if id.nameOf(n.Role) == n.Name {
+				inv.Nodes[i].machine = id.Name
+			}
 		}
 	}
 	slices.SortFunc(inv.Nodes, func(a, b Node) int { return cmp.Or(cmp.Compare(a.Role, b.Role), cmp.Compare(a.Name, b.Name)) })

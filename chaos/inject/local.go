@@ -94,7 +94,7 @@ func (l Local) Find(n Node) (out []Process, _ error) {
 		return nil, problem.New(problem.Conflict, "%d processes under %s are named %s; narrow config_dir", len(out), l.ConfigDir, n)
 	}
 	if len(out) == 0 {
-		return nil, problem.New(problem.NotFound, "no process on this machine runs %s with a readable config file under %s; for other machines, use a command", n, l.ConfigDir)
+		return nil, problem.New(problem.NotFound, "no process on this machine runs %s with a readable config file, or the data directory of `parley serve`, under %s; for other machines, use a command", n, l.ConfigDir)
 	}
 	return out, nil
 }
@@ -131,6 +131,9 @@ func configured(accept func(file string) bool) (out []Process) {
 		}
 		p := Process{PID: pid, Args: procList(pid, "cmdline")}
 		file := flagValue(p.Args, "--config", "--config-file")
+		if file == "" && p.isMachine() && p.dataSetting() != "" { // it needs no config file
+			file = filepath.Join(p.dataSetting(), identityFile)
+		}
 		if file == "" {
 			continue
 		}
@@ -163,6 +166,9 @@ func flagValue(args []string, names ...string) string {
 // runs reports whether the process has the node's role and name. A flag overrides the environment, which
 // overrides the config file.
 func (p Process) runs(n Node) bool {
+	if p.isMachine() {
+		return p.Runs(n)
+	}
 	var config struct{ ID, Name string }
 	if b, err := textfile.Read(p.Config); err != nil || yaml.Unmarshal(b, &config) != nil || len(p.Args) < 2 {
 		return false

@@ -68,10 +68,12 @@ func (a *activity) act(runCtx context.Context) {
 		a.react(ctx, m.channel)
 	case n <= 4 && m.deletable():
 		a.own = slices.Delete(a.own, i, i+1)
-		a.amend(ctx, m, history.DoDelete, "", func(c *client.Client) (chat.Amended, error) { return c.DeleteMessage(ctx, m.channel, m.id) })
+		a.amend(ctx, m, history.DoDelete, "", func(ctx context.Context, c *client.Client) (chat.Amended, error) {
+			return c.DeleteMessage(ctx, m.channel, m.id)
+		})
 	default:
 		text := p.s.cfg.Seal.Seal("edited", history.Origin{Workspace: p.Workspace, Channel: m.channel, ClientMsgID: p.s.newClientMsgID(p.Name)})
-		a.amend(ctx, m, history.DoEdit, text, func(c *client.Client) (chat.Amended, error) {
+		a.amend(ctx, m, history.DoEdit, text, func(ctx context.Context, c *client.Client) (chat.Amended, error) {
 			return c.Edit(ctx, m.channel, m.id, chat.EditRequest{Text: text})
 		})
 	}
@@ -86,30 +88,20 @@ func (a *activity) react(ctx context.Context, ch topology.ChannelID) {
 	}
 	name := []string{"+1", "tada"}[a.rnd.IntN(2)]
 	for _, do := range []string{history.DoReact, history.DoUnreact}[:1+a.rnd.IntN(2)] {
-		a.amend(ctx, m, do, name, func(c *client.Client) (chat.Amended, error) {
+		a.amend(ctx, m, do, name, func(ctx context.Context, c *client.Client) (chat.Amended, error) {
 			return c.SetReaction(ctx, ch, m.id, name, do == history.DoReact)
 		})
 	}
 }
 
-func (a *activity) amend(ctx context.Context, m postedMessage, do, text string, send func(*client.Client) (chat.Amended, error)) {
+func (a *activity) amend(ctx context.Context, m postedMessage, do, text string, send request[chat.Amended]) {
 	rec := a.invoke(history.Record{Do: do, Channel: m.channel, MessageID: m.id, Text: text})
-	done, retried, err := withFailover(ctx, a.user.https, send)
+	done, retried, err := withFailover(ctx, &a.user.edges, send)
 	// A retry has a new idempotency key. Without a rev, the checker lets the earlier attempt apply too.
 	if done.Changed && !retried {
 		rec.Rev = done.Rev
 	}
 	a.complete(rec, err)
-}
-
-// withFailover retries transient failures on each edge in turn until ctx ends, so that a request has
-// as long to succeed as a post. The client backs off within each call.
-func withFailover[T any](ctx context.Context, edges []*client.Client, send func(*client.Client) (T, error)) (out T, retried bool, err error) {
-	for try := 0; ; try++ {
-		if out, err = send(edges[try%len(edges)]); err == nil || ctx.Err() != nil || !isTransient(err) {
-			return out, try > 0, err
-		}
-	}
 }
 
 // sendDirect posts to one neighbor or to the group of both. Opening the conversation and posting have
@@ -123,7 +115,7 @@ func (a *activity) sendDirect(ctx context.Context) {
 	rec := a.invoke(history.Record{Do: history.DoOpenDM, Members: members})
 	openCtx, cancel := context.WithTimeout(ctx, p.s.cfg.OpMax)
 	defer cancel()
-	ch, _, err := withFailover(openCtx, p.https, func(c *client.Client) (chat.Channel, error) { return c.OpenDM(openCtx, others...) })
+	ch, _, err := withFailover(openCtx, &p.edges, func(ctx context.Context, c *client.Client) (chat.Channel, error) { return c.OpenDM(ctx, others...) })
 	rec.Channel = ch.ID
 	if a.complete(rec, err); err != nil {
 		return

@@ -17,7 +17,9 @@ import (
 // positions of every user.
 func (s *Swarm) Conclude(ctx context.Context) error {
 	seen := map[topology.ChannelID]bool{}
-	for _, p := range s.cfg.People {
+	for _, u := range s.users {
+		p, last := u.Person, u.edges.lastOpened()
+		p.Edges = slices.Concat(p.Edges[last:], p.Edges[:last]) // the preferred edge may not respond
 		c, heads, err := s.connect(ctx, p)
 		if err == nil {
 			err = s.recordFinalState(ctx, c, p, heads, seen)

@@ -20,7 +20,7 @@ type simUser struct {
 	Person
 	s         *Swarm
 	stream    *client.Stream
-	https     []*client.Client
+	edges     edgeSelector
 	queue     chan task
 	activity  *activity
 	useSocket bool // post over the socket instead of HTTP
@@ -43,15 +43,16 @@ const maxQueuedPosts = 64
 
 func newSimUser(s *Swarm, p Person, index int) (*simUser, error) {
 	out := &simUser{Person: p, s: s, queue: make(chan task, maxQueuedPosts), last: map[topology.ChannelID]topology.MessageID{}, gained: map[topology.ChannelID]bool{}, useSocket: index%4 != 3}
+	out.edges.urls, out.edges.pending = p.Edges, map[*context.CancelFunc]int{}
 	for _, u := range p.Edges {
 		c, err := client.New(client.Config{URL: u, Token: p.Token, TLS: s.cfg.TLS, Dial: s.cfg.Dial})
 		if err != nil {
 			return nil, err
 		}
-		out.https = append(out.https, c)
+		out.edges.clients = append(out.edges.clients, c)
 	}
 	var err error
-	out.stream, err = client.NewStream(out.https, nil, slog.New(slog.DiscardHandler))
+	out.stream, err = client.NewStream(out.edges.clients, nil, slog.New(slog.DiscardHandler))
 	if err != nil {
 		return nil, err
 	}
@@ -157,16 +158,12 @@ func (p *simUser) send(ctx context.Context, ch topology.ChannelID, req chat.Post
 		return p.stream.Post(ctx, ch, req)
 	}
 	unknown := false
-	for try := 0; ; try++ {
-		if posted, err = p.https[try%len(p.https)].Post(ctx, ch, req); err == nil {
-			return posted, nil
-		}
-		unknown = unknown || !isRejected(err)
-		if ctx.Err() != nil || !isTransient(err) {
-			break
-		}
-	}
-	if unknown && !problem.Is(err, problem.Conflict) {
+	posted, _, err = withFailover(ctx, &p.edges, func(ctx context.Context, c *client.Client) (chat.Posted, error) {
+		posted, err := c.Post(ctx, ch, req)
+		unknown = unknown || err != nil && !isRejected(err)
+		return posted, err
+	})
+	if err != nil && unknown && !problem.Is(err, problem.Conflict) {
 		err = problem.Wrap(err, problem.Unknown, "the post's outcome is unknown")
 	}
 	return posted, err
@@ -245,7 +242,7 @@ func (p *simUser) markRead(ctx context.Context, ch topology.ChannelID, id topolo
 	p.record(begin)
 	ctx, cancel := context.WithTimeout(ctx, p.s.cfg.OpMax)
 	defer cancel()
-	state, err := p.https[0].MarkRead(ctx, ch, id)
+	state, err := sendOnce(ctx, &p.edges, 0, func(ctx context.Context, c *client.Client) (chat.ReadState, error) { return c.MarkRead(ctx, ch, id) })
 	switch {
 	case err == nil:
 		rec.Kind = history.OK
@@ -261,7 +258,7 @@ func (p *simUser) markRead(ctx context.Context, ch topology.ChannelID, id topolo
 }
 
 func (p *simUser) close() {
-	for _, c := range p.https {
+	for _, c := range p.edges.clients {
 		c.Close()
 	}
 }
@@ -271,6 +268,7 @@ type observer struct{ p *simUser }
 
 func (o observer) Opened(n uint64, edge string, resume bool) {
 	o.p.s.open.Add(1)
+	o.p.edges.opened(edge)
 	o.p.record(history.Record{Kind: history.Open, Socket: n, Edge: edge, Resumed: resume})
 }
 
@@ -285,10 +283,12 @@ func (o observer) Came(n uint64, raw []byte) {
 
 func (o observer) Closed(n uint64, why error) {
 	o.p.s.open.Add(-1)
+	o.p.edges.closed()
 	o.p.record(history.Record{Kind: history.Close, Socket: n, Why: errorText(why)})
 }
 
 func (o observer) Failed(edge string, why error) {
+	o.p.edges.leave(o.p.edges.index(edge))
 	o.p.record(history.Record{Kind: history.Down, Edge: edge, Why: errorText(why)})
 }
 

@@ -25,6 +25,8 @@ type Config struct {
 	URLs  []string // https://host:port of each control node
 	Token string
 	TLS   *tls.Config // nil trusts the system's CAs
+	// Dial opens connections; nil uses a net.Dialer.
+	Dial func(ctx context.Context, network, addr string) (net.Conn, error)
 }
 
 // Timeouts for a unary RPC and for connecting to one node.
@@ -56,11 +58,14 @@ func NewService[T any](c Config, newClient Constructor[T], o ...connect.ClientOp
 	if c.Token == "" {
 		return none, problem.Field("token", "no operator token is configured")
 	}
+	if c.Dial == nil {
+		c.Dial = (&net.Dialer{Timeout: dialTimeout}).DialContext
+	}
 	web := &http.Client{Transport: &failover{
 		urls: c.URLs, next: &http.Transport{
 			TLSClientConfig: c.TLS, ForceAttemptHTTP2: true,
 			// An unreachable node must not use up the time needed to try the next one.
-			DialContext: (&net.Dialer{Timeout: dialTimeout}).DialContext, TLSHandshakeTimeout: dialTimeout,
+			DialContext: c.Dial, TLSHandshakeTimeout: dialTimeout,
 		},
 	}}
 	return newClient(web, "https://control.invalid", append(o, connect.WithInterceptors(authInterceptor{c.Token}))...), nil

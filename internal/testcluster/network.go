@@ -8,6 +8,7 @@ import (
 	"os/exec"
 	"slices"
 	"strings"
+	"sync"
 
 	"golang.org/x/sys/unix"
 
@@ -22,6 +23,9 @@ type Network struct {
 	bridge   *Machine
 	machines []*Machine
 	ipv6     bool
+
+	tunnels    []*os.File // see AddLatency
+	forwarders sync.WaitGroup
 }
 
 const (
@@ -126,8 +130,11 @@ func (n *Network) AddMachine(ctx context.Context, mtu int) (*Machine, error) {
 		set blocked { type %[2]s; }
 		set blocked_udp { type %[2]s; }
 		set former { type %[2]s; }
+		chain loss {
+		}
 		chain input {
 			type filter hook input priority 0
+			jump loss
 			%[1]s saddr @blocked drop
 			%[1]s saddr @blocked_udp meta l4proto udp drop
 			iifname eth0 %[1]s daddr @former meta l4proto { tcp, udp } th dport >= %[3]d drop
@@ -202,6 +209,10 @@ func (n *Network) Heal(ctx context.Context) (errs error) {
 
 // Close releases the namespaces. Stop the processes on its machines first.
 func (n *Network) Close() (errs error) {
+	for _, tunnel := range n.tunnels {
+		errs = errors.Join(errs, tunnel.Close())
+	}
+	n.forwarders.Wait()
 	for _, m := range append(slices.Clone(n.machines), n.bridge) {
 		m.web.CloseIdleConnections()
 		errs = errors.Join(errs, m.namespace.Close())

@@ -111,6 +111,31 @@ func TestNetwork_MTU(t *testing.T) {
 	}
 }
 
+func TestNetwork_LatencyAndLoss(t *testing.T) {
+	const roundTrip, sent = 400 * time.Millisecond, 200
+	network, addMachine := newNetwork(t)
+	a, b := addMachine(1500), addMachine(1500)
+	receiver := startReceiver(t, b)
+	err := network.AddLatency(t.Context(), a, b, roundTrip)
+	if problem.Is(err, problem.Unsupported) {
+		t.Skip(err)
+	}
+	testutil.Must(t, err)
+	began := time.Now()
+	if deliver(t, a, receiver, "delayed", 1500); time.Since(began) < roundTrip/2 {
+		t.Errorf("a packet arrived after %s", time.Since(began))
+	}
+
+	testutil.Must(t, network.SetLoss(t.Context(), 50))
+	for range sent {
+		send(t, a, receiver, "lossy", 100)
+	}
+	deliver(t, a, receiver, "last", 100)
+	if n := strings.Count(receiver.Output(), "<lossy>"); n == 0 || n > sent*3/4 {
+		t.Errorf("%d of %d packets arrived at a loss of 50 %%", n, sent)
+	}
+}
+
 func TestNetwork_ChangeSourceAddress(t *testing.T) {
 	t.Parallel()
 	network, addMachine := newNetwork(t)
