@@ -80,7 +80,7 @@ func (w *cluster) runFile(ctx context.Context, d Drill, name string) (*report.Re
 	var plan *runner.Plan
 	target := runner.Target{Cluster: canary.Cluster{API: w.api}, Host: host{w}, Throwaway: true, AppendLogs: w.appendLogs(name)}
 	if w.machines != nil { // they all register the same URL
-		target.Edges = w.machines.edges(0)
+		target.EdgeURL = host{w}.machineURL
 	}
 	ready, cancel := context.WithTimeout(ctx, startTimeout)
 	defer cancel()
@@ -170,6 +170,15 @@ func (h host) findMachine(n inject.Node) ([]inject.Process, error) {
 		}
 	}
 	return nil, fmt.Errorf("no machine runs %s", n)
+}
+
+// machineURL returns the URL of an edge's own machine.
+func (h host) machineURL(edge inject.Node) string {
+	found, err := h.findMachine(edge)
+	if err != nil {
+		return edge.URL
+	}
+	return h.Node(found[0].Name).URL()
 }
 
 // Signal implements inject.Host.

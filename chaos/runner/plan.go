@@ -34,6 +34,8 @@ type Target struct {
 	Host inject.Host
 	// Throwaway means that the cluster ends with this process.
 	Throwaway bool
+	// EdgeURL, if set, replaces the URL that an edge has registered.
+	EdgeURL func(edge inject.Node) string
 	// AppendLogs is passed to the Experiment.
 	AppendLogs func() (string, error)
 }
@@ -60,6 +62,7 @@ func Prepare(ctx context.Context, d *scenario.Drill, t Target) (_ *Plan, err err
 	if p.before, err = inject.Survey(ctx, t.API); err != nil {
 		return nil, err
 	}
+	p.replaceEdgeURLs()
 	if err := refuseUnhealthy(p.before.Problems); err != nil {
 		return nil, err
 	}
@@ -85,6 +88,14 @@ func Prepare(ctx context.Context, d *scenario.Drill, t Target) (_ *Plan, err err
 		}
 	}
 	return p, p.checkPrograms(slices.Concat(d.SteadyState.Commands, d.Abort.Commands)...)
+}
+
+func (p *Plan) replaceEdgeURLs() {
+	for i, n := range p.before.Nodes {
+		if n.Role == scenario.RoleEdge && p.target.EdgeURL != nil {
+			p.before.Nodes[i].URL = p.target.EdgeURL(n)
+		}
+	}
 }
 
 // Recheck refuses a cluster that has become unhealthy since Prepare.
