@@ -25,6 +25,8 @@ type controlClient struct {
 	cells      listCache[*controlv1.Cell]
 	workspaces listCache[*controlv1.Workspace]
 	tokens     listCache[*controlv1.OperatorToken]
+	joinTokens listCache[*controlv1.JoinToken]
+	nodes      listCache[*controlv1.ListNodesResponse] // one element
 }
 
 func newControlClient(cfg operator.Config) (*controlClient, error) {
@@ -64,6 +66,30 @@ func (c *controlClient) listTokens(ctx context.Context) ([]*controlv1.OperatorTo
 			return r.Msg.GetTokens(), r.Msg.GetNextPageToken(), nil
 		})
 	})
+}
+
+func (c *controlClient) listJoinTokens(ctx context.Context) ([]*controlv1.JoinToken, error) {
+	return c.joinTokens.get(ctx, c, func() ([]*controlv1.JoinToken, error) {
+		r, err := c.ListJoinTokens(ctx, connect.NewRequest(&controlv1.ListJoinTokensRequest{}))
+		if err != nil {
+			return nil, err
+		}
+		return r.Msg.GetJoinTokens(), nil
+	})
+}
+
+func (c *controlClient) listNodes(ctx context.Context) (*controlv1.ListNodesResponse, error) {
+	rows, err := c.nodes.get(ctx, c, func() ([]*controlv1.ListNodesResponse, error) {
+		r, err := c.ListNodes(ctx, connect.NewRequest(&controlv1.ListNodesRequest{}))
+		if err != nil {
+			return nil, err
+		}
+		return []*controlv1.ListNodesResponse{r.Msg}, nil
+	})
+	if err != nil {
+		return nil, err
+	}
+	return rows[0], nil
 }
 
 // listCacheTTL is the maximum age of a cached list.

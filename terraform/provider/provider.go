@@ -48,7 +48,7 @@ func (parley) Schema(_ context.Context, _ provider.SchemaRequest, r *provider.Sc
 			},
 			"token": schema.StringAttribute{
 				Optional: true, Sensitive: true,
-				MarkdownDescription: "Operator token with the scopes `read`, `place` and `move`. Managing operator tokens requires `all`. Use `@FILE` to read the token from a file. Default: `PARLEY_TOKEN`.",
+				MarkdownDescription: "Operator token with the scopes `read`, `place` and `move`. Managing operator tokens or join tokens requires `all`. Use `@FILE` to read the token from a file. Default: `PARLEY_TOKEN`.",
 			},
 			"ca_file": schema.StringAttribute{
 				Optional:            true,
@@ -95,6 +95,7 @@ func (parley) Resources(context.Context) []func() resource.Resource {
 		func() resource.Resource { return &workspace{} },
 		func() resource.Resource { return &policy{} },
 		func() resource.Resource { return &operatorToken{} },
+		func() resource.Resource { return &joinToken{} },
 	}
 }
 
@@ -111,5 +112,6 @@ func (parley) DataSources(context.Context) []func() datasource.DataSource {
 		func() datasource.DataSource { return &workspaces{} },
 		func() datasource.DataSource { return &rebalancePlan{} },
 		func() datasource.DataSource { return &health{} },
+		func() datasource.DataSource { return &nodes{} },
 	}
 }

@@ -45,6 +45,7 @@ type workspaceModel struct {
 	Timeouts     timeouts.Value `tfsdk:"timeouts"`
 
 	Standby         types.String `tfsdk:"standby"`
+	StandbyDefault  types.Bool   `tfsdk:"standby_default"`
 	AllowQuorumLoss types.Bool   `tfsdk:"allow_quorum_loss"`
 	Region          types.String `tfsdk:"region"`
 	StandbyCell     types.String `tfsdk:"standby_cell"`
@@ -176,7 +177,7 @@ func (s *workspace) Update(ctx context.Context, q resource.UpdateRequest, r *res
 		return
 	}
 	planned := plan
-	if plan.hasStandby() && (!plan.Standby.Equal(prior.Standby) || plan.Cell.IsUnknown()) { // other changes must not wait for a cell that is down
+	if awaitsStandby(prior, plan) {
 		current = s.awaitStandby(ctx, &r.Diagnostics, current)
 	}
 	s.updateModel(ctx, &r.Diagnostics, &plan, current)
@@ -237,7 +238,7 @@ func workspaceFromModel(ctx context.Context, d *diag.Diagnostics, m workspaceMod
 	return &controlv1.Workspace{
 		Id: m.ID.ValueString(), Slug: m.Slug.ValueString(), Name: m.Name.ValueString(), HomeRegion: m.HomeRegion.ValueString(),
 		Residency: toStrings(ctx, d, m.Residency), Pin: m.Pin.ValueString(), AntiAffinity: m.AntiAffinity.ValueString(), Protected: m.Protected.ValueBool(),
-		StandbyPolicy: m.Standby.ValueString(), AllowQuorumLoss: m.AllowQuorumLoss.ValueBool(),
+		StandbyPolicy: m.Standby.ValueString(), StandbyDefault: m.StandbyDefault.ValueBool(), AllowQuorumLoss: m.AllowQuorumLoss.ValueBool(),
 		Weight: m.Weight.ValueInt32(), MaxPostsPerS: m.MaxPostsPerS.ValueFloat64(), MaxRequestsPerS: m.MaxRequestsPerS.ValueFloat64(),
 	}
 }

@@ -57,7 +57,11 @@ func (*workspace) Schema(ctx context.Context, _ resource.SchemaRequest, r *resou
 			},
 			"standby": schema.StringAttribute{
 				Optional: true, Computed: true, PlanModifiers: kept,
-				MarkdownDescription: "Where to keep a synchronous standby: `auto`, a cell ID, or `none`. The apply waits until a new standby is ready, and warns if that exceeds the timeout. If omitted, Terraform leaves the standby as it is; a new workspace has none.",
+				MarkdownDescription: "Where to keep a synchronous standby: `auto`, a cell ID, or `none`. The apply waits until a new standby is ready, and warns if that exceeds the timeout. If omitted, Terraform leaves the standby as it is. A new workspace then gets one only on a `parley serve` cluster with several machines, and the apply does not wait for it.",
+			},
+			"standby_default": schema.BoolAttribute{
+				Computed: true, PlanModifiers: []planmodifier.Bool{boolplanmodifier.UseStateForUnknown()},
+				MarkdownDescription: "Whether `standby` is the cluster's default, which follows the number of machines, rather than an operator's choice.",
 			},
 			"allow_quorum_loss": schema.BoolAttribute{
 				Optional: true, Computed: true, PlanModifiers: []planmodifier.Bool{boolplanmodifier.UseStateForUnknown()},
@@ -103,6 +107,7 @@ func (s *workspace) ModifyPlan(ctx context.Context, q resource.ModifyPlanRequest
 	default:
 		s.previewUpdate(ctx, prior, plan, r)
 		previewStandby(ctx, q, prior, plan, &r.Diagnostics)
+		s.planExplicitStandby(ctx, q, prior, r)
 	}
 }
 
@@ -134,9 +139,14 @@ func (s *workspace) previewUpdate(ctx context.Context, prior, plan workspaceMode
 		r.Diagnostics.Append(r.Plan.SetAttribute(ctx, path.Root("state"), types.StringUnknown())...)
 	}
 	if to != "" || prior.State.ValueString() == creating { // the framework marks these only if the configuration has changed
-		for _, name := range []string{"region", "standby_cell", "standby_status"} {
-			r.Diagnostics.Append(r.Plan.SetAttribute(ctx, path.Root(name), types.StringUnknown())...)
-		}
-		r.Diagnostics.Append(r.Plan.SetAttribute(ctx, path.Root("timeline"), types.Int64Unknown())...)
+		markStandbyUnknown(ctx, r)
 	}
+}
+
+// markStandbyUnknown marks the attributes that a move or a failover can change during the apply.
+func markStandbyUnknown(ctx context.Context, r *resource.ModifyPlanResponse) {
+	for _, name := range []string{"region", "standby_cell", "standby_status"} {
+		r.Diagnostics.Append(r.Plan.SetAttribute(ctx, path.Root(name), types.StringUnknown())...)
+	}
+	r.Diagnostics.Append(r.Plan.SetAttribute(ctx, path.Root("timeline"), types.Int64Unknown())...)
 }

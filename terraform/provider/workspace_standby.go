@@ -61,7 +61,8 @@ func (m *workspaceModel) setStandbyFields(w *controlv1.Workspace) {
 	if promoted := replicated && m.Standby.ValueString() == w.GetCell(); !promoted {
 		m.Standby = types.StringValue(standbyPolicy(w))
 	}
-	if replicated || m.AllowQuorumLoss.IsNull() || m.AllowQuorumLoss.IsUnknown() { // the control plane stores it only with a standby
+	m.StandbyDefault = types.BoolValue(w.GetStandbyDefault())
+	if replicated && !w.GetStandbyDefault() || m.AllowQuorumLoss.IsNull() || m.AllowQuorumLoss.IsUnknown() { // it applies only to an explicit standby
 		m.AllowQuorumLoss = types.BoolValue(w.GetAllowQuorumLoss())
 	}
 	m.Region, m.Timeline = types.StringValue(w.GetHomeRegion()), types.Int64Value(toInt64(w.GetTimeline()))
@@ -77,6 +78,9 @@ func (m *workspaceModel) keepPlanned(plan workspaceModel) {
 	}
 	if !plan.Standby.IsUnknown() {
 		m.Standby = plan.Standby
+	}
+	if !plan.StandbyDefault.IsUnknown() {
+		m.StandbyDefault = plan.StandbyDefault
 	}
 	if !plan.AllowQuorumLoss.IsUnknown() {
 		m.AllowQuorumLoss = plan.AllowQuorumLoss
@@ -109,9 +113,54 @@ func previewStandby(ctx context.Context, q resource.ModifyPlanRequest, prior, pl
 	}
 }
 
+// planExplicitStandby plans to record a configured standby as an operator's choice. On a cluster of
+// machines it does so even if the value equals the default, which changes with the number of machines.
+func (s *workspace) planExplicitStandby(ctx context.Context, q resource.ModifyPlanRequest, prior workspaceModel, r *resource.ModifyPlanResponse) {
+	var configured types.String
+	r.Diagnostics.Append(q.Config.GetAttribute(ctx, path.Root("standby"), &configured)...)
+	if configured.IsNull() || !prior.StandbyDefault.ValueBool() {
+		return
+	}
+	explicit := types.BoolValue(false)
+	switch {
+	case configured.IsUnknown():
+		explicit = types.BoolUnknown()
+	case configured.Equal(prior.Standby) && !prior.hasStandby() && !s.hasMachines(ctx, &r.Diagnostics):
+		return
+	}
+	r.Diagnostics.Append(r.Plan.SetAttribute(ctx, path.Root("standby_default"), explicit)...)
+	markStandbyUnknown(ctx, r)
+}
+
+// hasMachines reports whether machines can join the cluster.
+func (s *workspace) hasMachines(ctx context.Context, d *diag.Diagnostics) bool {
+	if s.control == nil {
+		return false
+	}
+	list, err := s.control.listNodes(ctx)
+	if err != nil && connect.CodeOf(err) != connect.CodeUnimplemented {
+		addError(d, "Cannot list machines", err)
+	}
+	return len(list.GetNodes()) > 0
+}
+
+// sameStandbyPolicy reports whether a workspace has the wanted policy, and has it explicitly if that is
+// wanted.
+func sameStandbyPolicy(current, want *controlv1.Workspace) bool {
+	return standbyPolicy(current) == standbyPolicy(want) && (want.GetStandbyDefault() || !current.GetStandbyDefault())
+}
+
 // sameStandbySettings reports whether a workspace has the wanted standby settings.
 func sameStandbySettings(current, want *controlv1.Workspace) bool {
-	return standbyPolicy(current) == standbyPolicy(want) && (standbyPolicy(want) == standbyNone || current.GetAllowQuorumLoss() == want.GetAllowQuorumLoss())
+	explicitStandby := standbyPolicy(want) != standbyNone && !want.GetStandbyDefault()
+	return sameStandbyPolicy(current, want) && (!explicitStandby || current.GetAllowQuorumLoss() == want.GetAllowQuorumLoss())
+}
+
+// awaitsStandby reports whether an update waits for the standby. Other changes must not wait for a cell
+// that is down, and none waits for a default standby, which may have no cell to go to.
+func awaitsStandby(prior, plan workspaceModel) bool {
+	changed := !plan.Standby.Equal(prior.Standby) || prior.StandbyDefault.ValueBool() || plan.Cell.IsUnknown()
+	return plan.hasStandby() && !plan.StandbyDefault.ValueBool() && changed
 }
 
 // awaitStandby waits until the workspace's standby is ready, and returns the last version of the

@@ -133,7 +133,7 @@ func (s *workspace) updateSettings(ctx context.Context, before, want *controlv1.
 
 func setStandbyChange(change *controlv1.UpdateWorkspaceRequest, before, want *controlv1.Workspace) {
 	change.AllowQuorumLoss = new(want.GetAllowQuorumLoss())
-	if standbyPolicy(before) != standbyPolicy(want) {
+	if !sameStandbyPolicy(before, want) {
 		change.StandbyPolicy = new(standbyPolicy(want))
 	}
 }

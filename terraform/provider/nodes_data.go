@@ -1,0 +1,94 @@
+package provider
+
+import (
+	"context"
+
+	"connectrpc.com/connect"
+	"github.com/hashicorp/terraform-plugin-framework/datasource"
+	"github.com/hashicorp/terraform-plugin-framework/datasource/schema"
+	"github.com/hashicorp/terraform-plugin-framework/types"
+
+	controlv1 "parley/internal/gen/parley/control/v1"
+	"parley/internal/problem"
+)
+
+// nodes is the data source parley_nodes.
+type nodes struct{ baseDataSource }
+
+type nodesModel struct {
+	Nodes          []machineRow    `tfsdk:"nodes"`
+	FaultTolerance string          `tfsdk:"fault_tolerance"`
+	Regions        map[string]bool `tfsdk:"region_can_be_lost"`
+}
+
+type machineRow struct {
+	Name      string `tfsdk:"name"`
+	Region    string `tfsdk:"region"`
+	Address   string `tfsdk:"address"`
+	Witness   bool   `tfsdk:"witness"`
+	Voter     bool   `tfsdk:"voter"`
+	Health    string `tfsdk:"health"`
+	Build     string `tfsdk:"build"`
+	CanBeLost bool   `tfsdk:"can_be_lost"`
+}
+
+// Metadata implements datasource.DataSource.
+func (*nodes) Metadata(_ context.Context, _ datasource.MetadataRequest, r *datasource.MetadataResponse) {
+	r.TypeName = "parley_nodes"
+}
+
+// Schema implements datasource.DataSource.
+func (*nodes) Schema(_ context.Context, _ datasource.SchemaRequest, r *datasource.SchemaResponse) {
+	r.Schema = schema.Schema{
+		MarkdownDescription: "Lists the machines of a `parley serve` cluster, and which of them can be lost without an outage. Intended for `check` blocks.",
+		Attributes: map[string]schema.Attribute{
+			"fault_tolerance":    schema.StringAttribute{Computed: true, MarkdownDescription: "The summary that `parley node list` prints."},
+			"region_can_be_lost": schema.MapAttribute{Computed: true, ElementType: types.BoolType, MarkdownDescription: "Whether each region can be lost now without an outage."},
+			"nodes": listAttribute("Machines, sorted by name. Empty unless the cluster was started with `advertise`.", map[string]schema.Attribute{
+				"name":        schema.StringAttribute{Computed: true, MarkdownDescription: "Name of the machine, which is also the ID of its cell."},
+				"region":      schema.StringAttribute{Computed: true, MarkdownDescription: "Region of the machine."},
+				"address":     schema.StringAttribute{Computed: true, MarkdownDescription: "Advertised IP address and first cluster port, as `host:port`."},
+				"witness":     schema.BoolAttribute{Computed: true, MarkdownDescription: "Whether the machine runs only a control node."},
+				"voter":       schema.BoolAttribute{Computed: true, MarkdownDescription: "Whether the machine votes in leader elections."},
+				"health":      schema.StringAttribute{Computed: true, MarkdownDescription: "`up`, `down`, `stopping` or `joining`."},
+				"build":       schema.StringAttribute{Computed: true, MarkdownDescription: "Parley version that the machine last reported."},
+				"can_be_lost": schema.BoolAttribute{Computed: true, MarkdownDescription: "Whether the machine is up, and can be lost now without an outage."},
+			}),
+		},
+	}
+}
+
+// Read implements datasource.DataSource.
+func (s *nodes) Read(ctx context.Context, _ datasource.ReadRequest, r *datasource.ReadResponse) {
+	if !configured(s.control, &r.Diagnostics) {
+		return
+	}
+	list, err := s.control.listNodes(ctx)
+	if err != nil {
+		addError(&r.Diagnostics, "Cannot list machines", explainNoMachines(err))
+		return
+	}
+	tolerance := list.GetFaultTolerance()
+	out := nodesModel{Nodes: []machineRow{}, FaultTolerance: tolerance.GetSummary(), Regions: canBeLost(tolerance.GetRegions())}
+	safe := canBeLost(tolerance.GetMachines())
+	for _, n := range list.GetNodes() {
+		out.Nodes = append(out.Nodes, machineRow{n.GetName(), n.GetRegion(), n.GetAddress(), n.GetWitness(), n.GetVoter(), n.GetHealth(), n.GetBuild(), safe[n.GetName()]})
+	}
+	r.Diagnostics.Append(r.State.Set(ctx, out)...)
+}
+
+func canBeLost(domains []*controlv1.FailureDomain) map[string]bool {
+	out := map[string]bool{}
+	for _, d := range domains {
+		out[d.GetName()] = d.GetCanBeLost()
+	}
+	return out
+}
+
+// explainNoMachines replaces the error of a control plane that predates machines.
+func explainNoMachines(err error) error {
+	if connect.CodeOf(err) == connect.CodeUnimplemented {
+		return problem.New(problem.Unsupported, "the control plane does not support joining machines; upgrade it and apply again")
+	}
+	return err
+}
