@@ -19,3 +19,7 @@ scrape_configs:
     file_sd_configs: [{files: [targets/cell*.yml]}]
   - job_name: parley-edge
     file_sd_configs: [{files: [targets/edge*.yml]}]
+  - job_name: parley-serve
+    # One process has all roles. The leader's metrics name other cells and regions than the target's.
+    honor_labels: true
+    file_sd_configs: [{files: [targets/serve*.yml]}]

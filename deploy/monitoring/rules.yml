@@ -21,10 +21,12 @@ groups:
     rules:
       - alert: ParleyCannotConnect
         # Edges close connections that have had no gateway for a minute. max_over_time bridges the
-        # dip in the gauge until the clients reconnect.
+        # dip in the gauge until the clients reconnect. Any machine of a `parley serve` cluster serves all
+        # regions, except a witness, which has no cell label.
         expr: |
           sum by (region) (max_over_time(parley_edge_homeless_sockets[45s])) > 0.001 * sum by (region) (parley_edge_sockets)
           or sum by (region) (up{job="parley-edge"}) == 0
+          or (sum by (region) (up{job="parley-serve", cell!=""}) and on () sum(up{job="parley-serve", cell!=""}) == 0)
         for: 1m
         labels: {severity: page}
         annotations:
@@ -182,6 +184,14 @@ groups:
 
   - name: parley-protection
     rules:
+      - alert: ParleyMachineDown
+        # The delay allows for a reboot.
+        expr: max by (machine) (parley_control_machine_up) == 0
+        for: 5m
+        labels: {severity: ticket}
+        annotations:
+          summary: "Machine {{ $labels.machine }} does not respond. Another failure may cause an outage."
+          runbook_url: docs/runbooks/machine-down.md
       - alert: ParleyStandbyNotReady
         expr: max(parley_control_standby_not_ready_seconds) > 900
         for: 1m

@@ -404,3 +404,40 @@ tests:
             exp_annotations:
               summary: "Cell throttling keeps throttling or refusing requests because it is overloaded."
               runbook_url: docs/runbooks/cell-overloaded.md
+
+  - name: one machine restarts, one is lost and removed, and the leader changes
+    interval: 1m
+    input_series:
+      - {series: 'parley_control_machine_up{instance="a", machine="main-2"}', values: '1 1 0 0 0 1 1 1 stale'}
+      - {series: 'parley_control_machine_up{instance="a", machine="us-1"}', values: '1 1 1 1 1 0 0 0 stale'}
+      - {series: 'parley_control_machine_up{instance="b", machine="main-2"}', values: '_x8 1x12'}
+      - {series: 'parley_control_machine_up{instance="b", machine="us-1"}', values: '_x8 0x6 stale'}
+      - {series: 'up{job="parley-serve", instance="a", region="main", cell="main-1"}', values: '1x20'}
+      - {series: 'up{job="parley-serve", instance="c", region="us", cell="us-1"}', values: '1x4 0x15'}
+    alert_rule_test:
+      - {eval_time: 9m, alertname: ParleyMachineDown}
+      - eval_time: 11m
+        alertname: ParleyMachineDown
+        exp_alerts:
+          - exp_labels: {severity: ticket, machine: us-1}
+            exp_annotations:
+              summary: "Machine us-1 does not respond. Another failure may cause an outage."
+              runbook_url: docs/runbooks/machine-down.md
+      - {eval_time: 11m, alertname: ParleyCannotConnect} # the users of region us connect to another machine
+      - {eval_time: 16m, alertname: ParleyMachineDown}
+
+  - name: only the witness is running
+    interval: 1m
+    input_series:
+      - {series: 'up{job="parley-serve", instance="a", region="main", cell="main-1"}', values: '0x10'}
+      - {series: 'up{job="parley-serve", instance="b", region="main", cell="main-2"}', values: '1x4 0x5'}
+      - {series: 'up{job="parley-serve", instance="c", region="main"}', values: '1x10'}
+    alert_rule_test:
+      - {eval_time: 4m, alertname: ParleyCannotConnect}
+      - eval_time: 7m
+        alertname: ParleyCannotConnect
+        exp_alerts:
+          - exp_labels: {severity: page, region: main}
+            exp_annotations:
+              summary: "Users in region main cannot connect or are not receiving messages."
+              runbook_url: docs/runbooks/cannot-connect.md

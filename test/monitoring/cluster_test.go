@@ -44,15 +44,21 @@ func start(t *testing.T) cluster {
 	return cluster{info, clustertest.NewCommands(t, func() testcluster.CLI { return dev.CLI }), dev.InfoFile()}
 }
 
-// startWithBackups runs parley serve with continuous backups, which a dev cluster lacks, and returns the
-// URL of its metrics server.
-func startWithBackups(t *testing.T) string {
+// startMachines runs a cluster of two machines with continuous backups. A dev cluster has neither.
+func startMachines(t *testing.T) []*testcluster.Node {
 	t.Helper()
 	commands := clustertest.NewCommands(t, func() testcluster.CLI { return testcluster.CLI{Binary: os.Args[0]} })
 	key := regexp.MustCompile(`age1\w{58}`).FindString(commands.Parley("backup", "keygen", filepath.Join(t.TempDir(), "key")).Output())
-	url, metrics := "http://"+testutil.FreeAddr(t), testutil.FreeAddr(t)
-	commands.Background("serve", "--data", t.TempDir(), "--url", url, "--metrics-listen", metrics, "--backup-to", t.TempDir(), "--backup-key", key).AwaitOutput("Parley is up")
-	return "http://" + metrics
+	subnet, err := testcluster.LoopbackSubnet(t.Context())
+	testutil.Must(t, err)
+	backups := t.TempDir() // before the cluster, so that it is deleted after the processes have ended
+	c := clustertest.New(t, testcluster.Config{Binary: os.Args[0]})
+	first := c.AddServe("main-1", testcluster.LoopbackMachine(subnet+".1"), "main")
+	second := c.AddServe("main-2", testcluster.LoopbackMachine(subnet+".2"), "main")
+	first.Config["url"], first.Config["backup_to"], first.Config["backup_key"] = first.URL(), backups, []string{key}
+	testutil.Must(t, first.Start(t.Context()))
+	testutil.Must(t, second.Join(t.Context(), first))
+	return c.Nodes()
 }
 
 // move moves the first workspace to the other cell. It retries because a move can abort on a

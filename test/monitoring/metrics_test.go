@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"parley/app/devcluster"
+	"parley/internal/testcluster"
 	"parley/internal/testutil"
 )
 
@@ -32,7 +33,10 @@ func TestMetrics_RulesAndDashboardsUseExportedMetrics(t *testing.T) {
 	c.awaitSample(t, 1, `parley_control_standby_workspaces{status="ready"} 1`)
 	c.awaitSample(t, 1, `parley_control_replication_lag_seconds{cell="eu-1",partner="eu-2"}`)
 
-	c.Admin = append(c.Admin, devcluster.AdminInfo{URL: startWithBackups(t)})
+	for _, n := range startMachines(t) {
+		c.Admin = append(c.Admin, devcluster.AdminInfo{URL: "http://" + n.Addr(testcluster.AdminPort)})
+	}
+	c.awaitSample(t, 1, `parley_control_machine_up{machine="main-2"} 1`)
 	has := c.metrics(t)
 	for _, r := range rules(t) {
 		if r.Record != "" {
