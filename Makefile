@@ -50,6 +50,13 @@ check-package: ## Install the package on a clean Debian and run every role (need
 	bash deploy/check-sysctl.sh
 	bash deploy/check.sh
 
+# test/packaged expects these two versions.
+.PHONY: test-package
+test-package: ## Grow, replace and upgrade three machines that run the package under systemd, while users post (needs root and terraform; RUN=pattern)
+	bash deploy/debian-root.sh
+	for version in 1.0.0 1.0.1; do VERSION=$$version bash deploy/package.sh --for-test || exit; done
+	$(TEST) -v -tags e2e -timeout 30m $(if $(RUN),-run '$(RUN)') ./test/packaged
+
 ##@ Test (docs/contributing/testing.md)
 
 # The simulation uses one core and the other tests often wait, so they run together. The build comes

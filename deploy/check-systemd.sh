@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # Boots systemd in the chroot that check.sh has prepared, and checks which failures restart a role.
 # systemd runs as in a container: it has its own namespaces and cgroup, and sees /sys and /proc/sys
-# read-only, so it cannot change the host.
+# read-only, so it cannot change the host. test/packaged boots its machines with the argument `boot` too.
 set -euo pipefail
 root=$1
 

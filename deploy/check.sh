@@ -9,15 +9,7 @@ cd "$(dirname "$0")/.."
 root=$PWD/bin/debian
 
 if [ "${1:-}" != inside ]; then
-  if [ "$(id -u)" != 0 ]; then
-    echo "run this script as root; debootstrap and chroot require it" >&2
-    exit 2
-  fi
-  if [ ! -e "$root/installed" ] || [ ! -e "$root/bin/systemctl" ]; then
-    rm -rf "$root"
-    debootstrap --variant=minbase --include=systemd,curl bookworm "$root"
-    touch "$root/installed"
-  fi
+  bash deploy/debian-root.sh
   exec unshare --mount --mount-proc --net --pid --fork --kill-child "$0" inside
 fi
 mount -t proc proc "$root/proc"
@@ -51,6 +43,7 @@ cp bin/package/parley_*.deb "$root/tmp/parley.deb"
 in_root dpkg --install /tmp/parley.deb
 in_root parley version
 for file in usr/share/man/man1/parley-cell-drain.1.gz usr/share/bash-completion/completions/parley usr/lib/sysctl.d/50-parley.conf \
+  etc/needrestart/conf.d/parley.conf usr/share/parley/terraform/examples/cloud-init/{main.tf,cloud-init.yaml.tftpl} \
   usr/share/doc/parley/{operations/{serve,install,membership,etcd,lost-cell,kubernetes}.md,runbooks/no-leader.md} \
   usr/share/parley/helm/parley/{Chart,values}.yaml \
   usr/share/parley/terraform/modules/cell/local/main.tf usr/share/terraform/plugins/parley.internal/parley/parley/*/linux_*/terraform-provider-parley_v*; do

@@ -1,12 +1,15 @@
 #!/usr/bin/env bash
 # Builds a Debian package and a tar archive with the same contents into bin/package.
 # VERSION overrides the version from git, and GOARCH overrides the host architecture.
+# --for-test builds only an uncompressed Debian package, into bin/test-package/VERSION.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
 go=${GO:-go}
 arch=${GOARCH:-$($go env GOARCH)}
 out=$PWD/bin/package
+compression=xz
+if [ "${1:-}" = --for-test ]; then out=$PWD/bin/test-package/$VERSION compression=none; fi
 files=$out/files
 if [ -z "${VERSION:-}" ] && [ ! -d .git ]; then
   echo "cannot determine the version outside a git clone; set VERSION=1.2.3" >&2
@@ -30,6 +33,7 @@ provider=$files/usr/share/terraform/plugins/parley.internal/parley/parley/$relea
 GOOS=linux GOARCH=$arch CGO_ENABLED=0 $go build -C terraform -ldflags "-s -w" -o "$provider/terraform-provider-parley_v$release" .
 install -d "$files/usr/share/parley/terraform"
 cp -r terraform/{modules,docs} "$files/usr/share/parley/terraform"
+install -D -m 0644 -t "$files/usr/share/parley/terraform/examples/cloud-init" terraform/examples/cloud-init/{main.tf,*.tftpl}
 cp -r deploy/helm "$files/usr/share/parley"
 
 share=$files/usr/share
@@ -39,6 +43,7 @@ gzip -9n "$share"/man/man1/*
 install -D -m 0644 -t "$files/usr/lib/sysctl.d" deploy/sysctl/*
 install -D -m 0644 -t "$files/usr/lib/systemd/system" deploy/systemd/*.service
 install -D -m 0644 -t "$files/usr/lib/systemd/system/parley-.service.d" deploy/systemd/parley-.service.d/*
+install -D -m 0644 -t "$files/etc/needrestart/conf.d" deploy/needrestart/*
 install -D -m 0644 -t "$doc/examples" deploy/examples/*
 cp -r docs/. "$doc"
 sed 's#](docs/#](#g' CHANGELOG.md >"$doc/CHANGELOG.md" # installed next to the pages that it links to
@@ -58,13 +63,16 @@ chmod -R u=rwX,go=rX "$files"
 
 # The archive has one top-level directory, which mirrors the layout under /.
 name=parley-$version-linux-$arch
-tar -C "$out" --owner=0 --group=0 --numeric-owner --sort=name --transform "s,^files,$name," -czf "$out/$name.tar.gz" files
+if [ "$compression" != none ]; then
+  tar -C "$out" --owner=0 --group=0 --numeric-owner --sort=name --transform "s,^files,$name," -czf "$out/$name.tar.gz" files
+fi
 
 # Convert 1.2.0-rc.1 to 1.2.0~rc.1, which Debian sorts before 1.2.0.
 install -D -m 0755 -t "$files/DEBIAN" deploy/debian/{postinst,prerm,postrm}
+install -m 0644 -t "$files/DEBIAN" deploy/debian/conffiles
 sed -e "s/@VERSION@/$(sed 's/-/~/; s/-/./g' <<<"$version")/" -e "s/@ARCH@/$arch/" \
   -e "s/@SIZE@/$(du -sk --exclude=DEBIAN "$files" | cut -f1)/" deploy/debian/control >"$files/DEBIAN/control"
-dpkg-deb --root-owner-group -Zxz --build "$files" "$out" >/dev/null
+dpkg-deb --root-owner-group -Z"$compression" --build "$files" "$out" >/dev/null
 
 rm -r "$files" "$out/man"
 ls -sh "$out"
