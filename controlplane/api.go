@@ -76,10 +76,14 @@ func (n *Node) newAPI() *api {
 
 // newPeerTransport returns the transport for requests to other nodes.
 func (n *Node) newPeerTransport() *http.Transport {
+	ping := pingAfter
+	if n.cfg.Machine != nil { // commands are often run just after a machine has failed
+		ping = machinePingAfter
+	}
 	return &http.Transport{
 		TLSClientConfig: n.deps.Identity.Client(pki.RoleControl), ForceAttemptHTTP2: true,
 		DialContext: n.dial, TLSHandshakeTimeout: headerTimeout, IdleConnTimeout: idleTimeout,
-		HTTP2: &http.HTTP2Config{SendPingTimeout: pingAfter, PingTimeout: pingAfter}, // detects a leader whose host has failed
+		HTTP2: &http.HTTP2Config{SendPingTimeout: ping, PingTimeout: ping}, // detects a leader whose host has failed
 	}
 }
 

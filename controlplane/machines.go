@@ -25,6 +25,7 @@ const (
 
 const (
 	machinePollInterval = 2 * time.Second
+	machinePingAfter    = 3 * time.Second
 	// voterGrace is how long a voter may be down before another machine takes its vote.
 	voterGrace = time.Minute
 

@@ -178,7 +178,7 @@ func (m machineAPI) checkJoiner(ctx context.Context, joiner state.Machine, skew 
 		if skew < 0 {
 			direction = "behind"
 		}
-		return problem.New(problem.Invalid, "this machine's clock is %s %s the cluster's, and the limit is %s; synchronize the clocks, for example with NTP",
+		return problem.New(problem.Conflict, "this machine's clock is %s %s the cluster's, and the limit is %s; synchronize the clocks, for example with NTP",
 			skew.Abs().Round(time.Second), direction, maxClockSkew)
 	}
 	own, err := netip.ParseAddrPort(joiner.Address)

@@ -153,7 +153,7 @@ func (s *State) checkJoin(m Machine, name string) error {
 func (s *State) checkAddresses(m Machine, name string) error {
 	for _, o := range s.SortedMachines() {
 		if o.Name != name && !o.Joining() && sharesAddress(o, m) {
-			return problem.Field("advertise", "machine %s has the address %s. If it is lost, first run `parley node remove %[1]s` on another machine. "+
+			return problem.New(problem.Conflict, "advertise: machine %s has the address %s. If it is lost, first run `parley node remove %[1]s` on another machine. "+
 				"Otherwise choose another address, or a cluster_port that differs by at least 10", o.Name, o.Address)
 		}
 	}
