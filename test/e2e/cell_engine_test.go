@@ -12,6 +12,7 @@ import (
 
 	"parley/client"
 	"parley/internal/testcluster"
+	"parley/internal/testcluster/clustertest"
 	"parley/internal/testutil"
 	"parley/internal/wire/chat"
 )
