@@ -199,11 +199,13 @@ func TestStream_LeavesADeadMachine(t *testing.T) {
 	for _, path := range []string{dropsSYN, accepts, balanced} {
 		t.Run(path, func(t *testing.T) {
 			onTwoMachines(t, path, func(t *testing.T, c *client.Client, first, _ *machine) {
+				t.Helper()
 				s := connected(t, c)
 				first.dead.Store(true)
 				within(t, 3*time.Second, "a post", postOn(t, s))
 			})
 			onTwoMachines(t, path, func(t *testing.T, c *client.Client, first, _ *machine) {
+				t.Helper()
 				s := connected(t, c)
 				first.dead.Store(true)
 				within(t, 5*time.Second, "a reader's failover", func() error { return awaitHello(s) })
@@ -217,6 +219,7 @@ func TestClient_LeavesADeadMachine(t *testing.T) {
 	for path, limit := range map[string]time.Duration{dropsSYN: 5 * time.Second, accepts: 5 * time.Second, balanced: 9 * time.Second} {
 		t.Run(path, func(t *testing.T) {
 			onTwoMachines(t, path, func(t *testing.T, c *client.Client, first, _ *machine) {
+				t.Helper()
 				me := func() error { _, err := c.Me(t.Context()); return err }
 				testutil.Must(t, me())
 				first.dead.Store(true)
@@ -228,6 +231,7 @@ func TestClient_LeavesADeadMachine(t *testing.T) {
 
 func TestClient_StartsWithADeadAddress(t *testing.T) {
 	onTwoMachines(t, dropsSYN, func(t *testing.T, c *client.Client, first, _ *machine) {
+		t.Helper()
 		first.dead.Store(true)
 		within(t, 500*time.Millisecond, "the first request", func() error { _, err := c.Me(t.Context()); return err })
 		within(t, 100*time.Millisecond, "the next connection", func() error { return awaitHello(run(t, nil, c)) })
@@ -236,6 +240,7 @@ func TestClient_StartsWithADeadAddress(t *testing.T) {
 
 func TestStream_UsesAnotherAddressAfterAGoaway(t *testing.T) {
 	onTwoMachines(t, accepts, func(t *testing.T, c *client.Client, first, second *machine) {
+		t.Helper()
 		s := connected(t, c)
 		testutil.Must(t, s.Send(chat.ClientFrame{Type: chat.TypeTypingStart})) // the mock responds with a goaway
 		within(t, time.Second, "the reconnect", func() error { return awaitHello(s) })
@@ -247,6 +252,7 @@ func TestStream_UsesAnotherAddressAfterAGoaway(t *testing.T) {
 
 func TestStream_KeepsItsSocketOnASlowNetwork(t *testing.T) {
 	onTwoMachines(t, accepts, func(t *testing.T, c *client.Client, first, second *machine) {
+		t.Helper()
 		s := connected(t, c)
 		first.latency.Store(int64(1500 * time.Millisecond))
 		second.latency.Store(first.latency.Load())
@@ -267,6 +273,7 @@ func TestStream_KeepsItsSocketOnASlowNetwork(t *testing.T) {
 
 func TestStream_SendsNoExtraPingsWhileItsUserIsIdle(t *testing.T) {
 	onTwoMachines(t, accepts, func(t *testing.T, c *client.Client, first, _ *machine) {
+		t.Helper()
 		connected(t, c).SetActive(false)
 		<-time.After(10 * time.Minute)
 		if n := first.pings.Load(); n > 1 {

@@ -64,7 +64,7 @@ func (d *dialer) avoid(addr string) {
 func (d *dialer) addresses(ctx context.Context, addr string) (all []string, _ error) {
 	host, port, err := net.SplitHostPort(addr)
 	if err != nil || d.lookup == nil || net.ParseIP(host) != nil {
-		return []string{addr}, nil //nolint:nilerr // connect reports a malformed address
+		return []string{addr}, nil // connect reports a malformed address
 	}
 	ips, err := d.lookup(ctx, host)
 	if len(ips) == 0 {

@@ -43,14 +43,7 @@ func (l *leader) runPublishers(ctx context.Context) {
 	}()
 	for {
 		stateChanged := l.n.fsm.nextChange()
-		rs := map[string]state.Registry{}
-		var cluster string
-		l.n.fsm.read(func(s *state.State) {
-			for _, r := range s.Registries() {
-				rs[r.Key] = r
-			}
-			cluster = s.ClusterID()
-		})
+		rs, cluster := l.registriesByKey()
 		for id, p := range running {
 			r, ok := rs[id]
 			if slices.Equal(r.Etcd, p.etcd) && cluster == p.cluster {
@@ -73,6 +66,17 @@ func (l *leader) runPublishers(ctx context.Context) {
 			return
 		}
 	}
+}
+
+func (l *leader) registriesByKey() (rs map[string]state.Registry, cluster string) {
+	rs = map[string]state.Registry{}
+	l.n.fsm.read(func(s *state.State) {
+		for _, r := range s.Registries() {
+			rs[r.Key] = r
+		}
+		cluster = s.ClusterID()
+	})
+	return rs, cluster
 }
 
 func (l *leader) startPublisher(ctx context.Context, r state.Registry, cluster string) publishTask {

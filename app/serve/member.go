@@ -172,7 +172,7 @@ func (s *server) runMember(ctx context.Context, ready func()) error {
 			s.log.Debug("failed to synchronize with the cluster; retrying", "err", err)
 		}
 		if sleep.For(ctx, delay) != nil {
-			return nil //nolint:nilerr // stopped
+			return nil // stopped
 		}
 	}
 }

@@ -131,7 +131,7 @@ func (f *closedLoop) add(ctx context.Context, p swarm.Person, cfg client.Config)
 	}
 	f.tasks.Go(func() { _ = stream.Run(ctx) }) // a refused token shows as a lack of posts
 	f.tasks.Go(func() {
-		for range stream.Events() { //nolint:revive // the events are only drained
+		for range stream.Events() { // the events are only drained
 		}
 	})
 	for i := range postsInFlight {

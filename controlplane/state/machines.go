@@ -16,8 +16,8 @@ const (
 	AnnounceMachine Type = "node.announce"
 	StopMachine     Type = "node.stop"
 	RemoveMachine   Type = "node.remove"
-	CreateJoinToken Type = "join_token.create"
-	RevokeJoinToken Type = "join_token.revoke"
+	CreateJoinToken Type = "join_token.create" //nolint:gosec // not a credential
+	RevokeJoinToken Type = "join_token.revoke" //nolint:gosec // not a credential
 	PutShared       Type = "shared.put"
 	DefaultStandby  Type = "standby.default"
 )

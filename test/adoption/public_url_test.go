@@ -392,7 +392,7 @@ func TestPublicURL_ClientsLeaveASilentMachine(t *testing.T) {
 	stream := valueOf(client.NewStream([]*client.Client{reader}, nil, nil))
 	go func() { _ = stream.Run(ctx) }() // a failure makes the posts time out
 	go func() {
-		for range stream.Events() { //nolint:revive // discards the events
+		for range stream.Events() { // discards the events
 		}
 	}()
 	post := func(ch topology.ChannelID, text string) time.Duration {

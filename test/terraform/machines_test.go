@@ -150,7 +150,7 @@ func checkCloudConfigSchema(t *testing.T, userData string) {
 
 // TestMachines grows a cluster with the cloud-init example. Neither the state of the join tokens nor the
 // default standbys may cause a change in the plan.
-func TestMachines(t *testing.T) {
+func TestMachines(t *testing.T) { //nolint:tparallel // the subtest is one of the steps
 	t.Parallel()
 	m := startMachines(t)
 	m.write(t, "workspaces", machineWorkspaces)

@@ -28,7 +28,7 @@ func Unpack(tb testing.TB, archive, dir string) {
 			return
 		}
 		testutil.Must(tb, err)
-		to := filepath.Join(dir, h.Name)
+		to := filepath.Join(dir, h.Name) //nolint:gosec // the archives are our own test data
 		if h.Typeflag == tar.TypeDir {
 			testutil.Must(tb, os.MkdirAll(to, 0o700))
 			continue
