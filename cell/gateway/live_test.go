@@ -202,8 +202,11 @@ func TestGateway_G2_LeavingDuringCatchUp(t *testing.T) {
 	})
 	s := e.open(us[1], map[topology.ChannelID]topology.Rev{"C1": 1, chat.UserCursor: 1})
 	<-reading
+	member := e.open(us[0], nil)
+	member.live("C1")
 	left := c.leave(ref, us[1])
 	c.say(ref, us[0], "secret")
+	member.reach("C1", left+1) // otherwise the session could join its group before the gateway sees the leave
 	close(goOn)
 	s.see("the channel list update arrives", func() bool { return slices.ContainsFunc(s.events, lostC1) })
 	s.see("the leave event arrives", func() bool { return slices.Contains(s.revs["C1"], left) })
