@@ -133,13 +133,17 @@ func TestPublicURL_MachinesShareTheACMECertificate(t *testing.T) {
 	a.Kill()
 	b.Kill()
 	b.follow()
-	workload.Until(t, "the machine listens", func() bool {
-		c, err := net.Dial("tcp", b.listen)
-		return err == nil && c.Close() == nil
+	workload.Until(t, "the machine serves its certificate", func() bool {
+		c, err := tls.Dial("tcp", b.listen, trust)
+		if errors.Is(err, syscall.ECONNREFUSED) || errors.Is(err, syscall.ECONNRESET) || errors.Is(err, syscall.EPIPE) || errors.Is(err, io.EOF) {
+			return false // it listens briefly at its start, to check that the port is free
+		}
+		if err != nil {
+			t.Fatalf("without a quorum, the machine accepts connections before it serves its certificate: %v", err)
+		}
+		defer func() { _ = c.Close() }()
+		return first.Equal(c.ConnectionState().PeerCertificates[0])
 	})
-	if !first.Equal(servedCert(b.listen, trust)) {
-		t.Error("without a quorum, the machine accepts connections before it serves its certificate")
-	}
 	if testing.Short() { // the rest of the start waits for several timeouts
 		return
 	}
