@@ -84,6 +84,7 @@ describe('a deletion', () => {
   it('is not undone by a tab whose stream lags', async () => {
     const m = server.post('C1', 'U2', 'hunter2')
     const lagging = first(await browser.open())
+    lagging.stream.setActive(false) // an active user's silent socket is replaced within seconds
     for (const s of server.sockets) s.dead = true
     network().responseMs = 3_000
     const room = await settled(lagging.open('C1'))
