@@ -1,4 +1,21 @@
 import { AtSign, Bookmark, MessagesSquare, type IconNode } from 'lucide'
+import type { Component } from 'svelte'
+import type { Workspace } from './model/types'
 import type { View } from './route'
 
-export const viewIcons: Record<View, IconNode> = { threads: MessagesSquare, mentions: AtSign, saved: Bookmark }
+interface ViewInfo {
+  readonly icon: IconNode
+  /** Loads the content below the page's header. */
+  load(): Promise<{ default: Component<{ workspace: Workspace }> }>
+  /** Returns the number of unread entries. A view that has them gets a whole row of the sidebar, and others half a row. */
+  unread?(workspace: Workspace): number
+  /** Reports whether the sidebar lists the view. By default, it does. */
+  listed?(workspace: Workspace): boolean
+}
+
+/** Describes each view. A new view also needs its name in route.ts and its title in `t.views`. */
+export const viewInfo: Record<View, ViewInfo> = {
+  threads: { icon: MessagesSquare, load: () => import('./feeds/Threads.svelte'), unread: (ws) => ws.unreadThreads },
+  mentions: { icon: AtSign, load: () => import('./feeds/Mentions.svelte'), unread: (ws) => ws.unreadMentions },
+  saved: { icon: Bookmark, load: () => import('./feeds/Saved.svelte') },
+}

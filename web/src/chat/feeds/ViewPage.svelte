@@ -1,82 +1,36 @@
 <script lang="ts">
-  import { ArrowLeft, BellOff, BookmarkX, CheckCheck } from 'lucide'
+  import { ArrowLeft, CheckCheck } from 'lucide'
   import Button from '../../ui/Button.svelte'
+  import Empty from '../../ui/Empty.svelte'
   import Icon from '../../ui/Icon.svelte'
-  import { toastOnError } from '../../ui/toasts.svelte'
+  import Progress from '../../ui/Progress.svelte'
   import { markAllRead } from '../channels'
   import type { Workspace } from '../model/types'
   import { getNavigation } from '../navigation.svelte'
   import type { View } from '../route'
   import Status from '../Status.svelte'
   import { t } from '../t'
-  import { viewIcons } from '../views'
-  import FeedList from './FeedList.svelte'
-  import Result from './Result.svelte'
+  import { viewInfo } from '../views'
 
   let { workspace, view }: { workspace: Workspace; view: View } = $props()
   const nav = getNavigation()
-  const icon = $derived(viewIcons[view])
+  const info = $derived(viewInfo[view])
 </script>
 
 <header>
   {#if nav.phone}<Button kind="plain" icon={ArrowLeft} label={t.toChannels} onclick={() => nav.back()} />{/if}
   <!-- The heading takes focus, so that Tab continues in the list. -->
-  <h1 tabindex="-1" {@attach (heading) => heading.focus()}><Icon {icon} />{t.views[view]}</h1>
-  {#if view !== 'saved'}<Button
-      kind="plain"
-      icon={CheckCheck}
-      label={t.markAllRead}
-      onclick={() => markAllRead(nav)}
-    />{/if}
+  <h1 tabindex="-1" {@attach (heading) => heading.focus()}><Icon icon={info.icon} />{t.views[view]}</h1>
+  {#if info.unread}<Button kind="plain" icon={CheckCheck} label={t.markAllRead} onclick={() => markAllRead(nav)} />{/if}
 </header>
 <Status {workspace} />
-{#if view === 'threads'}
-  <FeedList
-    key={(entry) => entry.message.id}
-    feed={workspace.threadList}
-    {icon}
-    empty={t.noThreads}
-    hint={t.noThreadsHint}
-  >
-    {#snippet row(entry)}
-      <Result {entry} thread={entry.latest} unread={entry.message.newReplies > 0}>
-        {#if entry.message.following}
-          <Button
-            kind="plain"
-            small
-            icon={BellOff}
-            label={t.unfollow}
-            onclick={() => toastOnError(entry.message.follow(false))}
-          />
-        {/if}
-      </Result>
-    {/snippet}
-  </FeedList>
-{:else if view === 'mentions'}
-  <FeedList
-    key={(entry) => entry.message.id}
-    feed={workspace.mentionList}
-    {icon}
-    empty={t.noMentions}
-    hint={t.noMentionsHint}
-  >
-    {#snippet row(entry)}<Result {entry} unread={entry.unread} />{/snippet}
-  </FeedList>
-{:else}
-  <FeedList key={(entry) => entry.message.id} feed={workspace.savedList} {icon} empty={t.noSaved} hint={t.noSavedHint}>
-    {#snippet row(entry)}
-      <Result {entry}>
-        <Button
-          kind="plain"
-          small
-          icon={BookmarkX}
-          label={t.unsave}
-          onclick={() => toastOnError(entry.message.save(false))}
-        />
-      </Result>
-    {/snippet}
-  </FeedList>
-{/if}
+{#await info.load()}
+  <Progress label={t.loading} />
+{:then { default: Content }}
+  <Content {workspace} />
+{:catch}
+  <Empty title={t.pageNotLoaded}><Button onclick={() => location.reload()}>{t.reload}</Button></Empty>
+{/await}
 
 <style>
   header {

@@ -9,14 +9,13 @@
   import { getNavigation } from '../navigation.svelte'
   import type { Workspace } from '../model/types'
   import { unsubscribe } from '../push'
-  import { views } from '../route'
   import Status from '../Status.svelte'
   import { t } from '../t'
-  import { viewIcons } from '../views'
   import AccountMenu from './AccountMenu.svelte'
   import Row from './Row.svelte'
   import Section from './Section.svelte'
   import UnreadBelow from './UnreadBelow.svelte'
+  import Views from './Views.svelte'
 
   let { workspace }: { workspace: Workspace } = $props()
   const nav = getNavigation()
@@ -25,7 +24,6 @@
 
   let list = $state<HTMLElement>()
   const unreadDirect = $derived(workspace.directs.findLast(isUnread))
-  const counts = $derived({ threads: workspace.unreadThreads, mentions: workspace.unreadMentions, saved: 0 })
 
   const { admin, guest } = $derived(workspace.me)
   const browse = $derived({ label: t.browseChannels, onselect: () => (nav.dialog = 'browse') })
@@ -78,20 +76,7 @@
   {#if nav.phone}<Status {workspace} />{/if}
 
   <div class="lists" bind:this={list}>
-    <nav aria-label={t.activity}>
-      {#each views as view (view)}
-        {const count = $derived(counts[view])}
-        <Row
-          label={count > 0 ? `${t.views[view]}, ${t.unreadCount(count)}` : t.views[view]}
-          current={nav.route.view === view}
-          unread={count > 0}
-          {count}
-          onclick={() => nav.openView(view)}
-        >
-          <Icon icon={viewIcons[view]} size={16} />{t.views[view]}
-        </Row>
-      {/each}
-    </nav>
+    <Views {workspace} />
     <Section name="channels" title={t.channels} channels={workspace.channels}>
       {#if !guest}<Menu
           icon={Plus}

@@ -1,0 +1,19 @@
+<script lang="ts">
+  import { AtSign } from 'lucide'
+  import type { Workspace } from '../model/types'
+  import { t } from '../t'
+  import FeedList from './FeedList.svelte'
+  import Result from './Result.svelte'
+
+  let { workspace }: { workspace: Workspace } = $props()
+</script>
+
+<FeedList
+  key={(entry) => entry.message.id}
+  feed={workspace.mentionList}
+  icon={AtSign}
+  empty={t.noMentions}
+  hint={t.noMentionsHint}
+>
+  {#snippet row(entry)}<Result {entry} unread={entry.unread} />{/snippet}
+</FeedList>

@@ -1,0 +1,33 @@
+<script lang="ts">
+  import { BellOff, MessagesSquare } from 'lucide'
+  import Button from '../../ui/Button.svelte'
+  import { toastOnError } from '../../ui/toasts.svelte'
+  import type { Workspace } from '../model/types'
+  import { t } from '../t'
+  import FeedList from './FeedList.svelte'
+  import Result from './Result.svelte'
+
+  let { workspace }: { workspace: Workspace } = $props()
+</script>
+
+<FeedList
+  key={(entry) => entry.message.id}
+  feed={workspace.threadList}
+  icon={MessagesSquare}
+  empty={t.noThreads}
+  hint={t.noThreadsHint}
+>
+  {#snippet row(entry)}
+    <Result {entry} thread={entry.latest} unread={entry.message.newReplies > 0}>
+      {#if entry.message.following}
+        <Button
+          kind="plain"
+          small
+          icon={BellOff}
+          label={t.unfollow}
+          onclick={() => toastOnError(entry.message.follow(false))}
+        />
+      {/if}
+    </Result>
+  {/snippet}
+</FeedList>
