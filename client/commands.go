@@ -4,16 +4,26 @@ import (
 	"context"
 	"crypto/rand"
 	"net/http"
+	"net/url"
 	"strings"
 
 	"parley/internal/topology"
 	"parley/internal/wire/chat"
 )
 
-// Commands returns the workspace's slash commands.
+// Commands returns the slash commands of the workspace's bots.
 func (c *Client) Commands(ctx context.Context) ([]chat.Command, error) {
+	return c.listCommands(ctx, nil)
+}
+
+// AllCommands returns the slash commands that the caller can run, including the built-in ones.
+func (c *Client) AllCommands(ctx context.Context) ([]chat.Command, error) {
+	return c.listCommands(ctx, url.Values{"builtin": {"true"}})
+}
+
+func (c *Client) listCommands(ctx context.Context, query url.Values) ([]chat.Command, error) {
 	var out chat.CommandList
-	err := c.do(ctx, call{method: http.MethodGet, path: "/api/v1/commands", idempotent: true}, &out)
+	err := c.do(ctx, call{method: http.MethodGet, path: "/api/v1/commands", query: query, idempotent: true}, &out)
 	return out.Commands, err
 }
 
@@ -32,8 +42,9 @@ func commandPath(name string) string {
 	return "/api/v1/admin/commands/" + strings.TrimPrefix(name, "/")
 }
 
-// RunCommand runs a slash command in a channel, and returns when the bot has acknowledged it. The
-// bot's responses arrive as events. If the bot is offline or too slow, the error is a conflict.
+// RunCommand runs a slash command in a channel. A built-in command returns its result. A bot's command
+// returns when the bot has acknowledged it, and the responses arrive as events. If the bot is offline
+// or too slow, the error is a conflict.
 func (c *Client) RunCommand(ctx context.Context, ch topology.ChannelID, r chat.RunCommandRequest) (out chat.CommandRun, err error) {
 	if r.ClientMsgID == "" {
 		r.ClientMsgID = rand.Text()

@@ -25,6 +25,7 @@ type (
 	AuthResult                  = chat.AuthResult
 	Bot                         = chat.Bot
 	BotTokens                   = chat.BotTokens
+	CallSettings                = chat.CallSettings
 	Channel                     = chat.Channel
 	ChannelEvent                = chat.ChannelEvent
 	ChannelID                   = topology.ChannelID
@@ -35,6 +36,7 @@ type (
 	ClientFrame                 = chat.ClientFrame
 	Command                     = chat.Command
 	CommandEvent                = chat.CommandEvent
+	CommandResult               = chat.CommandResult
 	CommandRun                  = chat.CommandRun
 	CreateBotRequest            = chat.CreateBotRequest
 	CreateChannelRequest        = chat.CreateChannelRequest

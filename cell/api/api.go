@@ -21,6 +21,7 @@ import (
 	"parley/cell/inbox"
 	"parley/cell/internal/addressapi"
 	"parley/cell/internal/botsapi"
+	"parley/cell/internal/command"
 	"parley/cell/internal/importapi"
 	"parley/cell/internal/notifyapi"
 	"parley/cell/internal/route"
@@ -127,6 +128,7 @@ type API struct {
 	accounts  *accounts.Service
 	sso       *sso.Service
 	botEvents *botevents.Service
+	builtins  *command.Set
 	exports   *export.Service
 	marks     readstate.Store
 	search    Search
@@ -172,6 +174,7 @@ func Handler(d Deps) http.Handler {
 	a.registerAccounts(r, root)
 	a.registerSSO(r)
 	a.registerBotEvents(r)
+	registerBuiltins(a, d)
 	a.registerExport(r)
 	uploadsapi.Register(r, d.Files)
 	botsapi.Register(r, d.Bots)

@@ -9,12 +9,17 @@ import (
 
 	"parley/cell/botevents"
 	"parley/cell/directory"
+	"parley/cell/internal/command"
 	"parley/cell/internal/route"
 	"parley/internal/problem"
 	"parley/internal/topology"
 	"parley/internal/wire/cellapi"
 	"parley/internal/wire/chat"
 )
+
+type commandsIn struct {
+	Builtin bool `query:"builtin" doc:"include the built-in commands"`
+}
 
 type commandIn struct {
 	Name string `path:"name" doc:"the command's name, without the slash"`
@@ -43,11 +48,11 @@ func (a *API) registerBotEvents(r *route.Router) {
 	if s == nil {
 		return
 	}
-	const command, channel = "/api/v1/admin/commands/{name}", "/api/v1/channels/{channel_id}"
-	route.Add(r, route.Members, http.MethodGet, "/api/v1/commands", "list-commands", "List the workspace's slash commands", http.StatusOK, 0, a.listCommands)
-	route.Add(r, route.Admins, http.MethodPut, command, "admin-put-command", "Register a bot's slash command", http.StatusOK, chat.BodyBytesMax, a.putCommand)
-	route.Add(r, route.Admins, http.MethodDelete, command, "admin-delete-command", "Remove a slash command", http.StatusNoContent, 0, a.deleteCommand)
-	route.Add(r, route.Members, http.MethodPost, channel+"/commands", "run-command", "Run a slash command", http.StatusOK, chat.BodyBytesMax, a.runCommand)
+	const named, channel = "/api/v1/admin/commands/{name}", "/api/v1/channels/{channel_id}"
+	route.Add(r, route.Guests, http.MethodGet, "/api/v1/commands", "list-commands", "List the workspace's slash commands", http.StatusOK, 0, a.listCommands)
+	route.Add(r, route.Admins, http.MethodPut, named, "admin-put-command", "Register a bot's slash command", http.StatusOK, chat.BodyBytesMax, a.putCommand)
+	route.Add(r, route.Admins, http.MethodDelete, named, "admin-delete-command", "Remove a slash command", http.StatusNoContent, 0, a.deleteCommand)
+	route.Add(r, route.Guests, http.MethodPost, channel+"/commands", "run-command", "Run a slash command", http.StatusOK, chat.BodyBytesMax, a.runCommand)
 	route.Add(r, route.Members, http.MethodPost, channel+"/ephemeral", "post-ephemeral", "Show a bot's message to one member without storing it",
 		http.StatusOK, chat.BodyBytesMax, a.postEphemeral)
 
@@ -77,8 +82,16 @@ func emptyResponse[I any](do func(context.Context, topology.Place, I) error) fun
 	return func(ctx context.Context, p topology.Place, in I) (struct{}, error) { return struct{}{}, do(ctx, p, in) }
 }
 
-func (a *API) listCommands(ctx context.Context, _ *struct{}) (*route.Body[chat.CommandList], error) {
-	commands, err := a.botEvents.Directory.Commands(ctx, route.CallerOf(ctx).Place)
+func (a *API) listCommands(ctx context.Context, in *commandsIn) (*route.Body[chat.CommandList], error) {
+	var commands []chat.Command
+	var err error
+	c := route.CallerOf(ctx)
+	if !c.Guest {
+		commands, err = a.botEvents.Directory.Commands(ctx, c.Place)
+	}
+	if in.Builtin {
+		commands = a.builtins.List(c, commands)
+	}
 	return route.Respond(chat.CommandList{Commands: append([]chat.Command{}, commands...)}), err
 }
 
@@ -87,8 +100,8 @@ func (a *API) putCommand(ctx context.Context, in *putCommandIn) (*route.Body[cha
 	if err != nil {
 		return nil, err
 	}
-	command := chat.Command{Name: name, BotUserID: in.Body.BotUserID, Description: in.Body.Description, UsageHint: in.Body.UsageHint}
-	return route.Respond(command), a.botEvents.Register(ctx, route.CallerOf(ctx).Place, command)
+	c := chat.Command{Name: name, BotUserID: in.Body.BotUserID, Description: in.Body.Description, UsageHint: in.Body.UsageHint}
+	return route.Respond(c), a.botEvents.Register(ctx, route.CallerOf(ctx).Place, c)
 }
 
 func (a *API) deleteCommand(ctx context.Context, in *commandIn) (*struct{}, error) {
@@ -123,13 +136,23 @@ func (a *API) runCommand(ctx context.Context, in *runCommandIn) (*route.Body[cha
 	if e.Command, err = botevents.CommandName("command", in.Body.Command); err != nil {
 		return nil, err
 	}
+	key := cmp.Or(in.Body.ClientMsgID, in.Key, in.RequestID, rand.Text())
+	builtin, ok, err := a.builtins.Find(ctx, c, e.Command, in.Body.Builtin)
+	if err != nil {
+		return nil, err
+	}
+	if ok {
+		return respondOrFail(a.builtins.Run(ctx, builtin, command.Invocation{
+			Caller: c, User: user, Channel: row, ThreadRoot: root, Broadcast: in.Body.Broadcast, Text: in.Body.Text, Key: key,
+		}))
+	}
 	switch e.Direct = row.ToWire(true, 0).Kind == chat.KindDM; {
 	case e.Direct:
 		e.ChannelName = "directmessage"
 	case row.Private:
 		e.ChannelName = "privategroup"
 	}
-	run, err := a.botEvents.Run(ctx, c.Place, cmp.Or(in.Body.ClientMsgID, in.Key, in.RequestID, rand.Text()), e)
+	run, err := a.botEvents.Run(ctx, c.Place, key, e)
 	return route.Respond(run), err
 }
 

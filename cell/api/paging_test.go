@@ -22,7 +22,7 @@ var boundedLists = map[string]string{
 	"/api/v1/channels/{channel_id}":                       "one channel, with up to chat.PostersMax posters",
 	"/api/v1/channels/{channel_id}/looks":                 "the newest 100 records",
 	"/api/v1/channels/{channel_id}/messages/{message_id}": "one message",
-	"/api/v1/commands":                                    "chat.CommandsMax",
+	"/api/v1/commands":                                    "chat.CommandsMax and the built-in commands",
 	"/api/v1/devices":                                     "chat.DevicesMax",
 	"/api/v1/edges":                                       "the cluster's edges",
 	"/api/v1/inbox":                                       "chat.InboxThreadsMax, chat.MutedMax, chat.SavedMax and chat.PreferencesMax",

@@ -1,6 +1,7 @@
 package botevents
 
 import (
+	"cmp"
 	"context"
 	"crypto/sha256"
 	"encoding/hex"
@@ -57,8 +58,7 @@ func (s *Service) Register(ctx context.Context, p topology.Place, c chat.Command
 // Run sends a command to its bot and waits for the acknowledgement. Calls by one user with the same key
 // are one run. If the bot is offline or slow, the error is a Conflict, which clients do not retry.
 func (s *Service) Run(ctx context.Context, p topology.Place, key string, e chat.CommandEvent) (chat.CommandRun, error) {
-	sum := sha256.Sum256(chat.Encode([]string{string(e.UserID), string(e.ChannelID), e.Command, e.Text, key}))
-	e.Type, e.CommandID = chat.TypeCommand, hex.EncodeToString(sum[:16])
+	e.Type, e.CommandID = chat.TypeCommand, RunID(string(e.UserID), string(e.ChannelID), e.Command, e.Text, key)
 	_, err := s.Directory.CommandRun(ctx, p, e.CommandID)
 	if problem.Is(err, problem.NotFound) {
 		err = s.start(ctx, p, e)
@@ -67,6 +67,36 @@ func (s *Service) Run(ctx context.Context, p topology.Place, key string, e chat.
 		err = s.awaitAck(ctx, p, e)
 	}
 	return chat.CommandRun{CommandID: e.CommandID}, err
+}
+
+// RunID returns the ID of the run that the given parts of a request identify.
+func RunID(parts ...string) string {
+	sum := sha256.Sum256(chat.Encode(parts))
+	return hex.EncodeToString(sum[:16])
+}
+
+// Remember stores a non-empty value for a run of a built-in command, unless an earlier attempt has
+// stored one. It returns the stored value.
+func (s *Service) Remember(ctx context.Context, p topology.Place, run directory.CommandRun, value string) (string, error) {
+	run.Started = s.Now().UnixMicro()
+	if err := s.Directory.StartCommandRun(ctx, p, run, cellapi.CommandResponseTTL); err != nil {
+		return "", err
+	}
+	run, err := s.Directory.UpdateCommandRun(ctx, p, run.ID, func(r *directory.CommandRun) error {
+		r.State, r.Responses = directory.CommandAcknowledged, cmp.Or(r.Responses, value)
+		return nil
+	})
+	return run.Responses, err
+}
+
+// CheckServing returns Moved during and after a cutover, so that the edge repeats the request in the
+// workspace's next cell.
+func (s *Service) CheckServing(ctx context.Context, p topology.Place) error {
+	w, err := s.Directory.Serving(ctx, p.Workspace)
+	if err == nil && (w.State != directory.StateOpen || w.Place() != p) {
+		return problem.New(problem.Moved, "this cell does not serve the workspace")
+	}
+	return err
 }
 
 func (s *Service) start(ctx context.Context, p topology.Place, e chat.CommandEvent) error {
@@ -114,13 +144,10 @@ func (s *Service) poll(ctx context.Context, p topology.Place, id string) (direct
 	if err != nil {
 		return r, err
 	}
-	w, err := s.Directory.Serving(ctx, p.Workspace)
-	switch {
-	case err != nil:
+	if err := s.CheckServing(ctx, p); err != nil {
 		return r, err
-	case w.State != directory.StateOpen || w.Place() != p:
-		return r, problem.New(problem.Moved, "this cell does not serve the workspace")
-	case r.State != directory.CommandPending || s.Now().Sub(time.UnixMicro(r.Started)) <= claimTimeout:
+	}
+	if r.State != directory.CommandPending || s.Now().Sub(time.UnixMicro(r.Started)) <= claimTimeout {
 		return r, nil
 	}
 	return s.Directory.UpdateCommandRun(ctx, p, id, func(r *directory.CommandRun) error {

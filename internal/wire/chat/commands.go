@@ -16,12 +16,13 @@ const (
 	TypeCommand   = "command"
 )
 
-// Command is a slash command that a bot handles.
+// Command is a slash command that a bot or Parley itself handles.
 type Command struct {
 	Name        string          `json:"name" doc:"lower-case name without the slash, unique in the workspace"`
-	BotUserID   topology.UserID `json:"bot_user_id" doc:"the user of the bot that handles the command"`
+	BotUserID   topology.UserID `json:"bot_user_id" doc:"the user of the bot that handles the command; empty for a built-in command"`
 	Description string          `json:"description,omitempty"`
 	UsageHint   string          `json:"usage_hint,omitempty" doc:"the command's arguments, such as [service] [version]"`
+	Builtin     bool            `json:"builtin,omitempty" doc:"Parley handles the command itself"`
 }
 
 // CommandList is the response to GET /api/v1/commands. It omits the commands of revoked bots.
@@ -43,11 +44,22 @@ type RunCommandRequest struct {
 	Text        string              `json:"text,omitempty" maxLength:"4000" doc:"the arguments"`
 	ThreadRoot  *topology.MessageID `json:"thread_root,omitempty" nullable:"true" doc:"the thread in which to show the responses"`
 	ClientMsgID string              `json:"client_msg_id,omitempty" maxLength:"128" doc:"idempotency key; a retry within 30 minutes does not run the command again"`
+	Broadcast   bool                `json:"broadcast,omitempty" doc:"also send the reply that a built-in command posts to the channel"`
+	Builtin     bool                `json:"builtin,omitempty" doc:"run the built-in command even if a bot has registered its name"`
 }
 
-// CommandRun is the response to a command that its bot has acknowledged.
+// CommandRun is the response to a built-in command, or to a command that its bot has acknowledged.
 type CommandRun struct {
-	CommandID string `json:"command_id" doc:"identifies the ephemeral events that respond to the command"`
+	CommandID string         `json:"command_id" doc:"identifies the ephemeral events that respond to the command"`
+	Result    *CommandResult `json:"result,omitempty" doc:"the outcome of a built-in command"`
+}
+
+// CommandResult is the outcome of a built-in command. Only the user who ran the command receives it.
+type CommandResult struct {
+	Text          string             `json:"text,omitempty" doc:"an English confirmation in the format of message text; empty if the command posted in this channel"`
+	Code          string             `json:"code,omitempty" doc:"identifies the confirmation, so that a client can translate it"`
+	Args          []string           `json:"args,omitempty" doc:"the variable parts of the confirmation; a time has the RFC 3339 format"`
+	OpenChannelID topology.ChannelID `json:"open_channel_id,omitempty" doc:"a channel or conversation that the client should open"`
 }
 
 // CommandEvent tells a bot's sessions that a user has run one of its commands.

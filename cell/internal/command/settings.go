@@ -1,0 +1,125 @@
+package command
+
+import (
+	"context"
+	"regexp"
+	"strconv"
+	"strings"
+	"time"
+	"unicode/utf8"
+
+	"parley/internal/problem"
+	"parley/internal/wire/chat"
+	"parley/internal/wire/emoji"
+)
+
+// statusRunesMax is the limit of status_text in chat.ProfileRequest.
+const statusRunesMax = 100
+
+// toggle returns the opposite of the value that a setting had before the request's first attempt.
+func toggle(ctx context.Context, in Invocation, current bool) (bool, error) {
+	if in.Text != "" {
+		return false, in.UsageError()
+	}
+	before, err := in.Remember(ctx, strconv.FormatBool(current))
+	return before == "false", err
+}
+
+func (s standard) mute(ctx context.Context, in Invocation) (chat.CommandResult, error) {
+	muted, err := s.settings.Muted(ctx, in.Channel.ID)
+	if err == nil {
+		muted, err = toggle(ctx, in, muted)
+	}
+	if err != nil {
+		return chat.CommandResult{}, err
+	}
+	result := confirmation("unmuted", "Unmuted this conversation.")
+	if muted {
+		result = confirmation("muted", "Muted this conversation. Use `/mute` again to unmute it.")
+	}
+	return result, s.settings.SetMuted(ctx, in.Channel.ID, muted)
+}
+
+func (s standard) away(ctx context.Context, in Invocation) (chat.CommandResult, error) {
+	away, err := toggle(ctx, in, in.User.Profile.Away)
+	if err != nil {
+		return chat.CommandResult{}, err
+	}
+	if !away {
+		return s.active(ctx, in)
+	}
+	return confirmation("away", "You are now shown as away. Use `/away` again when you are back."), s.settings.SetAway(ctx, true)
+}
+
+func (s standard) active(ctx context.Context, in Invocation) (chat.CommandResult, error) {
+	if in.Text != "" {
+		return chat.CommandResult{}, in.UsageError()
+	}
+	return confirmation("active", "You are no longer shown as away."), s.settings.SetAway(ctx, false)
+}
+
+func (s standard) status(ctx context.Context, in Invocation) (chat.CommandResult, error) {
+	switch {
+	case in.Text == "":
+		return chat.CommandResult{}, in.UsageError()
+	case strings.EqualFold(in.Text, "clear"):
+		return confirmation("status_cleared", "Cleared your status."), s.settings.SetStatus(ctx, "", "")
+	}
+	name, text := cutEmoji(in.Text)
+	if n := utf8.RuneCountInString(text); n > statusRunesMax {
+		return chat.CommandResult{}, problem.Field("text", "a status can have at most %d characters, and this one has %d", statusRunesMax, n)
+	}
+	return confirmation("status_set", "Changed your status."), s.settings.SetStatus(ctx, name, text)
+}
+
+// cutEmoji returns the name of the shortcode or emoji character that text starts with, if any.
+func cutEmoji(text string) (name, rest string) {
+	word, rest := cutWord(text)
+	if len(word) > 2 && word[0] == ':' && word[len(word)-1] == ':' {
+		return word[1 : len(word)-1], rest
+	}
+	// Canonical also accepts a name without colons, but a word such as "coffee" belongs to the text.
+	if name, ok := emoji.Canonical(word); ok && utf8.RuneCountInString(word) < len(word) {
+		return name, rest
+	}
+	return "", text
+}
+
+func (s standard) dnd(ctx context.Context, in Invocation) (chat.CommandResult, error) {
+	if strings.EqualFold(in.Text, "off") {
+		return confirmation("dnd_off", "Ended the pause of your notifications."), s.settings.Snooze(ctx, nil)
+	}
+	d, ok := parseDuration(in.Text)
+	if !ok {
+		return chat.CommandResult{}, in.UsageError()
+	}
+	stored, err := in.Remember(ctx, s.router.Now().Add(d).UTC().Format(time.RFC3339))
+	if err != nil {
+		return chat.CommandResult{}, err
+	}
+	until, err := time.Parse(time.RFC3339, stored)
+	if err != nil {
+		return chat.CommandResult{}, err
+	}
+	if zone, err := time.LoadLocation(in.User.Profile.TimeZone); err == nil {
+		until = until.In(zone)
+	}
+	result := confirmation("dnd_on", "Paused your notifications until %s.", until.Format("Mon, Jan 2, 15:04 MST"))
+	result.Args = []string{stored}
+	return result, s.settings.Snooze(ctx, new(chat.Timestamp(until.UnixMicro())))
+}
+
+var durationPattern = regexp.MustCompile(`^(?:for )?(?:(\d{1,3}) ?(?:d|days?) ?)?(?:(\d{1,4}) ?(?:h|hrs?|hours?) ?)?(?:(\d{1,5}) ?(?:m|mins?|minutes?)?)?$`)
+
+// parseDuration parses text such as "for 2 hours" or "1h30m". A number without a unit is in minutes.
+func parseDuration(text string) (d time.Duration, ok bool) {
+	m := durationPattern.FindStringSubmatch(strings.ToLower(strings.Join(strings.Fields(text), " ")))
+	if m == nil {
+		return 0, false
+	}
+	for i, unit := range []time.Duration{24 * time.Hour, time.Hour, time.Minute} {
+		n, _ := strconv.Atoi(m[i+1]) // 0 if the unit is absent
+		d += time.Duration(n) * unit
+	}
+	return d, d > 0
+}

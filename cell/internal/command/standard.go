@@ -1,0 +1,74 @@
+package command
+
+import (
+	"context"
+	"fmt"
+
+	"parley/cell/channel"
+	"parley/cell/directory"
+	"parley/cell/internal/route"
+	"parley/internal/topology"
+	"parley/internal/wire/chat"
+)
+
+// Poster commits a post after checking that its author may post in the channel.
+type Poster interface {
+	Post(ctx context.Context, p channel.Post) error
+}
+
+// Channels changes channels on behalf of the request's caller. Each method checks the caller's permissions,
+// except that it does not refuse a guest.
+type Channels interface {
+	Poster
+	OpenDM(ctx context.Context, u topology.UserID) (topology.ChannelID, error)
+	Join(ctx context.Context, ch topology.ChannelID) error
+	// Leave leaves a channel or closes a direct conversation.
+	Leave(ctx context.Context, ch directory.Channel) error
+	AddMembers(ctx context.Context, ch topology.ChannelID, us []topology.UserID) error
+	SetTopic(ctx context.Context, ch topology.ChannelID, topic string) error
+}
+
+// Settings changes the personal settings of the request's caller.
+type Settings interface {
+	SetStatus(ctx context.Context, emoji, text string) error
+	SetAway(ctx context.Context, away bool) error
+	// Snooze pauses notifications, or resumes them if until is nil. It keeps the weekly schedule.
+	Snooze(ctx context.Context, until *chat.Timestamp) error
+	Muted(ctx context.Context, ch topology.ChannelID) (bool, error)
+	SetMuted(ctx context.Context, ch topology.ChannelID, muted bool) error
+}
+
+type standard struct {
+	router   *route.Router
+	channels Channels
+	settings Settings
+}
+
+// Standard returns the commands that are shortcuts for other operations of the API.
+func Standard(r *route.Router, channels Channels, settings Settings) []Builtin {
+	s := standard{r, channels, settings}
+	return []Builtin{
+		{Name: "msg", Description: "Send a message to a user or another channel", Usage: "@user or #channel [message]", Guests: true, Run: s.msg},
+		{Name: "dm", Description: "Send a direct message", Usage: "@user [message]", Guests: true, Run: s.msg},
+		{Name: "me", Description: "Post an action in italics", Usage: "text", Guests: true, Run: s.me},
+		{Name: "shrug", Description: "Append " + shrug + " to a message", Usage: "[message]", Guests: true, Run: s.shrug},
+		{Name: "invite", Description: "Add users to a channel", Usage: "@user … [#channel]", Run: s.invite},
+		{Name: "join", Description: "Join and open a channel", Usage: "#channel", Run: s.join},
+		{Name: "leave", Description: "Leave this channel or close this conversation", Guests: true, ChannelOnly: true, Run: s.leave},
+		{Name: "topic", Description: "Set this channel's topic", Usage: "text", ChannelOnly: true, Run: s.topic},
+		{Name: "mute", Description: "Mute or unmute this channel", Guests: true, ChannelOnly: true, Run: s.mute},
+		{Name: "away", Description: "Switch between away and active", Guests: true, Run: s.away},
+		{Name: "active", Description: "Stop showing as away", Guests: true, Run: s.active},
+		{Name: "dnd", Description: "Pause or resume notifications", Usage: "30 minutes, 2 hours or off", Guests: true, Run: s.dnd},
+		{Name: "status", Description: "Set or clear your status", Usage: "[:emoji:] text, or clear", Guests: true, Run: s.status},
+	}
+}
+
+// confirmation returns a result whose text is format with the arguments filled in.
+func confirmation(code, format string, args ...string) chat.CommandResult {
+	values := make([]any, len(args))
+	for i, arg := range args {
+		values[i] = arg
+	}
+	return chat.CommandResult{Code: code, Text: fmt.Sprintf(format, values...), Args: args}
+}
