@@ -231,12 +231,13 @@ type SearchQuery struct {
 	Relevant bool
 	Limit    int    // 0 uses the server's default
 	Cursor   string // NextCursor from the previous page
+	Language string // "de" matches German word forms as well as English ones
 }
 
 // Search finds messages in the channels that the user may read.
 func (c *Client) Search(ctx context.Context, s SearchQuery) (chat.SearchPage, error) {
 	q := url.Values{"q": {s.Text}}
-	for name, v := range map[string]string{"channel_id": string(s.Channel), "before": s.Before, "cursor": s.Cursor, "tz": s.TimeZone} {
+	for name, v := range map[string]string{"channel_id": string(s.Channel), "before": s.Before, "cursor": s.Cursor, "tz": s.TimeZone, "lang": s.Language} {
 		if v != "" {
 			q.Set(name, v)
 		}

@@ -27,13 +27,14 @@ type Rebuild interface {
 }
 
 type searchIn struct {
-	Q       string             `query:"q" doc:"search query: words (all must match), \"phrases\", -word, from:name, in:channel, before:2026-03-01, after:2026-03, on:today, in:@name, has:link, has:file, has:image, has:pin, has:reaction, has::tada:, is:thread, is:dm"`
-	Zone    string             `query:"tz" maxLength:"64" doc:"IANA time zone of the dates in q and before; defaults to UTC"`
-	Channel topology.ChannelID `query:"channel_id" doc:"search only this channel"`
-	Before  string             `query:"before" doc:"return only messages older than this message ID, date or time"`
-	Sort    string             `query:"sort" enum:"newest,relevant" default:"newest"`
-	Limit   int                `query:"limit" minimum:"1" maximum:"100" default:"20"`
-	Cursor  string             `query:"cursor" doc:"pagination cursor: the next_cursor field of the previous page"`
+	Q        string             `query:"q" doc:"search query: words (all must match, in any form), prefix*, \"phrases\", -word, from:name, in:channel, before:2026-03-01, after:2026-03, on:today, in:@name, has:link, has:file, has:image, has:pin, has:reaction, has::tada:, is:thread, is:dm"`
+	Zone     string             `query:"tz" maxLength:"64" doc:"IANA time zone of the dates in q and before; defaults to UTC"`
+	Language string             `query:"lang" maxLength:"35" doc:"de also matches German word forms; English forms always match"`
+	Channel  topology.ChannelID `query:"channel_id" doc:"search only this channel"`
+	Before   string             `query:"before" doc:"return only messages older than this message ID, date or time"`
+	Sort     string             `query:"sort" enum:"newest,relevant" default:"newest"`
+	Limit    int                `query:"limit" minimum:"1" maximum:"100" default:"20"`
+	Cursor   string             `query:"cursor" doc:"pagination cursor: the next_cursor field of the previous page"`
 }
 
 type rebuildIn struct {
@@ -57,7 +58,7 @@ func (a *API) searchMessages(ctx context.Context, in *searchIn) (*route.Body[cha
 	if err != nil || in.Zone == "Local" {
 		return nil, problem.Field("tz", "must be an IANA time zone, such as Europe/Berlin")
 	}
-	r := finder.Request{Zone: zone, Text: in.Q, Channel: in.Channel, Before: in.Before, Limit: in.Limit, Cursor: in.Cursor}
+	r := finder.Request{Zone: zone, Language: in.Language, Text: in.Q, Channel: in.Channel, Before: in.Before, Limit: in.Limit, Cursor: in.Cursor}
 	if in.Sort == "relevant" {
 		r.Order = search.Relevant
 	}

@@ -114,3 +114,47 @@ func TestSearch_TimeZone(t *testing.T) {
 		c.as("Ubob", "GET", "/api/v1/search?q=x&tz="+url.QueryEscape(zone), nil).fails(400, problem.Invalid, "tz")
 	}
 }
+
+func TestSearch_MatchesFormsAndPrefixes(t *testing.T) {
+	t.Parallel()
+	c := newCell(t)
+	ch := c.channel("general", false).ID
+	const checkouts, deploy, deployed, houses = "checkouts are slow", "deploy now", "Deployed to staging", "zwei Häuser"
+	for _, text := range []string{checkouts, deploy, deployed, houses} {
+		c.post(ch, text)
+	}
+	c.inEverySearchMode(func() {
+		c.expectSearches("Uann", map[string][]string{
+			"checkout": {checkouts}, "deploys": {deployed, deploy}, "deplo*": {deployed, deploy}, "deplo* -stag*": {deploy},
+			`"deploy"`: {deploy}, `"checkout"`: nil, "deplo": nil, "de*": nil, "deploy -staged": {deploy}, "haus": nil,
+		})
+		c.findsAt(patience, func() (p chat.SearchPage) {
+			c.as("Uann", "GET", "/api/v1/search?q=Haus&lang=de", nil).into(200, &p)
+			return p
+		}, "a search in German", []string{houses})
+	})
+	if got := c.search("Uann", "check*").Messages[0].Highlights; len(got) != 1 || got[0] != (chat.Highlight{End: len("checkouts")}) {
+		t.Errorf("highlights = %v; want the whole word", got)
+	}
+}
+
+func TestSearch_AcceptsDisplayNames(t *testing.T) {
+	t.Parallel()
+	c := newCell(t)
+	ch := c.channel("general", false).ID
+	c.post(ch, "by ann")
+	c.as("Ubob", "POST", "/api/v1/channels/"+string(ch)+"/join", nil).into(200, &map[string]any{})
+	c.as("Ubob", "POST", "/api/v1/channels/"+string(ch)+"/messages", chat.PostRequest{Text: "by bob"}).into(201, &chat.Posted{})
+	rename := func(user, name string) {
+		t.Helper()
+		c.as(user, "PATCH", "/api/v1/users/me", map[string]string{"display_name": name}).into(200, &chat.User{})
+	}
+	rename("Uann", "Zoë Lee")
+	rename("Ubob", "Bobby")
+	c.expectSearches("Uann", map[string][]string{
+		`from:"zoë lee"`: {"by ann"}, `from:@"Zoë Lee"`: {"by ann"}, "from:@bobby": {"by bob"}, `in:@"Bobby"`: nil,
+	})
+	c.as("Uann", "GET", "/api/v1/search?q=from:Lee", nil).fails(400, problem.Invalid, "q")
+	rename("Ubob", "Zoë Lee")
+	c.expectSearches("Uann", map[string][]string{`from:"Zoë Lee"`: {"by bob", "by ann"}, `from:"Zoë Lee (bob)"`: {"by bob"}})
+}

@@ -92,9 +92,11 @@ type Request struct {
 	Channel topology.ChannelID // empty means all channels
 	Before  string             // a message ID, date or time; empty means now
 	Zone    *time.Location     // time zone of the dates in Text and Before; nil means UTC
-	Order   search.Order
-	Limit   int
-	Cursor  string // Page.Next of the previous page; empty for the first page
+	// Language is "de" to match German word forms as well as English ones.
+	Language string
+	Order    search.Order
+	Limit    int
+	Cursor   string // Page.Next of the previous page; empty for the first page
 }
 
 // Found is a search result: a message and the matching spans of its text.

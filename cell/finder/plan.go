@@ -37,7 +37,7 @@ type plan struct {
 
 func (f *Finder) buildPlan(ctx context.Context, a Caller, r Request) (*plan, error) {
 	now := f.Now().In(cmp.Or(r.Zone, time.UTC))
-	parsed, err := query.ParseAt(r.Text, now)
+	parsed, err := query.ParseIn(r.Text, now, r.Language)
 	if err != nil {
 		return nil, err
 	}
@@ -136,7 +136,8 @@ func hasLink(s string) bool {
 	return false
 }
 
-// resolveUsers resolves the values of a filter to user IDs.
+// resolveUsers resolves the values of a filter to user IDs. A name or an ID takes precedence over a
+// display name, which can belong to several users.
 func (f *Finder) resolveUsers(ctx context.Context, a Caller, filter string, names []string) ([]topology.UserID, error) {
 	if len(names) == 0 {
 		return nil, nil
@@ -154,10 +155,18 @@ func (f *Finder) resolveUsers(ctx context.Context, a Caller, filter string, name
 		if n == "me" && a.User != "" {
 			u, ok = a.User, true
 		}
-		if !ok {
-			return nil, problem.Field("q", "no user in this workspace matches %s%s", filter, n)
+		if ok {
+			out = append(out, u)
+			continue
 		}
-		out = append(out, u)
+		named, err := f.usersByDisplayName(ctx, a, n)
+		if err != nil {
+			return nil, err
+		}
+		if len(named) == 0 {
+			return nil, problem.Field("q", "no user in this workspace matches %s%s; put a name with spaces in quotes", filter, n)
+		}
+		out = append(out, named...)
 	}
 	return out, nil
 }

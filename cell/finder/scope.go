@@ -11,6 +11,7 @@ import (
 	"parley/cell/search/query"
 	"parley/internal/problem"
 	"parley/internal/topology"
+	"parley/internal/wire/markup"
 )
 
 // channelPage is the page size for listing a workspace's channels.
@@ -158,4 +159,33 @@ func (f *Finder) usersByName(ctx context.Context, a Caller, names []string) (map
 	visible, err := dir.VisibleUsers(ctx, a.Place, a.User, slices.Collect(maps.Values(found)))
 	maps.DeleteFunc(found, func(_ string, u topology.UserID) bool { return !visible[u] })
 	return found, err
+}
+
+// userSearch is the part of the directory that finds users by the words of their names.
+type userSearch interface {
+	FindUsersAs(ctx context.Context, p topology.Place, guest topology.UserID, query string, limit int) ([]directory.User, error)
+}
+
+// candidatesMax limits the users whose display names are compared with a filter's value.
+const candidatesMax = 1_000
+
+// usersByDisplayName returns the visible users with a display name. It also accepts "Alex (alex.kim)",
+// as clients show a name that several users share.
+func (f *Finder) usersByDisplayName(ctx context.Context, a Caller, name string) (out []topology.UserID, err error) {
+	dir, ok := f.Directory.(userSearch)
+	if !ok {
+		return nil, nil
+	}
+	var guest topology.UserID
+	if a.Guest {
+		guest = a.User
+	}
+	users, err := dir.FindUsersAs(ctx, a.Place, guest, name, candidatesMax)
+	name = markup.Fold(strings.TrimSpace(name))
+	for i := range users {
+		if u := &users[i]; name == markup.Fold(u.DisplayName) || name == markup.Fold(u.DisplayName+" ("+u.Name+")") {
+			out = append(out, u.ID)
+		}
+	}
+	return out, err
 }

@@ -13,6 +13,11 @@ import (
 type Phrase struct {
 	Words []string // must be consecutive in text.Text.Words
 	Any   []string // alternatives, matched against text.Text.Extras
+	// Forms lists other forms of a single word in ascending order. Each matches a word or an extra
+	// term, and ranks below the word itself.
+	Forms []string
+	// Prefix makes a single word also match the words that start with it.
+	Prefix bool
 }
 
 // Span is a half-open byte range in a text.
@@ -45,14 +50,22 @@ func (p Phrase) In(t text.Text) (found []Span) {
 		}
 	}
 	for _, e := range t.Extras {
-		if slices.Contains(p.Any, e.Term) {
+		if slices.Contains(p.Any, e.Term) || p.hasForm(e.Term) {
 			found = append(found, Span{e.Start, e.End})
 		}
 	}
 	return found
 }
 
+func (p Phrase) hasForm(term string) bool {
+	_, ok := slices.BinarySearch(p.Forms, term)
+	return ok
+}
+
 func (p Phrase) matchesWords(words []text.Token) bool {
+	if first := words[0].Term; len(words) == 1 && (p.hasForm(first) || p.Prefix && strings.HasPrefix(first, p.Words[0])) {
+		return true
+	}
 	for i, w := range words {
 		if w.Term != p.Words[i] {
 			return false

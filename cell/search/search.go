@@ -7,6 +7,7 @@ package search
 import (
 	"context"
 	"errors"
+	"slices"
 	"strings"
 	"time"
 
@@ -143,15 +144,16 @@ func (o Order) Less(a, b Point) bool {
 }
 
 // MayMatch is a prefilter for Match that is a few hundred times faster and has no false negatives.
-// For ASCII text, it checks that each required word occurs as a substring.
+// For ASCII text, it checks that each required word, or a form of it, occurs as a substring.
 func (q *Query) MayMatch(s string) bool {
 	if !text.Plain(s) {
 		return true
 	}
 	s = strings.ToLower(s)
+	occurs := func(w string) bool { return strings.Contains(s, w) }
 	for _, p := range q.All {
 		for _, w := range p.Words {
-			if !strings.Contains(s, w) {
+			if !occurs(w) && !slices.ContainsFunc(p.Forms, occurs) {
 				return false
 			}
 		}

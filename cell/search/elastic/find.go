@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
+	"slices"
 	"strings"
 	"time"
 
@@ -163,6 +164,13 @@ func phrase(p search.Phrase) object {
 	}
 	for _, t := range p.Any {
 		either = append(either, term("extras", t))
+	}
+	if len(p.Forms) > 0 { // these have a constant score, to which the word itself adds its own
+		forms := slices.Concat(p.Words, p.Forms)
+		either = append(either, object{"terms": object{"words": forms}}, object{"terms": object{"extras": p.Forms}})
+	}
+	if p.Prefix && len(p.Words) == 1 {
+		either = append(either, object{"prefix": object{"words": p.Words[0]}})
 	}
 	if len(either) == 1 {
 		return either[0]

@@ -146,17 +146,46 @@ func (f *file) termByIndex(i uint32) (key []byte, t term) {
 }
 
 // lookup returns a term's entry, which is empty if the file does not contain the term.
-func (f *file) lookup(kind byte, s string) term {
+func (f *file) lookup(kind byte, s string) term { return f.lookupIn(0, f.Terms, kind, s) }
+
+// lookupIn is like lookup, but searches only the entries from start to before end.
+func (f *file) lookupIn(start, end uint32, kind byte, s string) term {
 	key := append(append(make([]byte, 0, 64), kind), s...)
-	i := sort.Search(int(f.Terms), func(i int) bool {
-		k, _ := f.termByIndex(uint32(i)) //nolint:gosec // i < Terms
-		return bytes.Compare(k, key) >= 0
-	})
-	if i == int(f.Terms) {
-		return term{}
-	}
-	if k, t := f.termByIndex(uint32(i)); bytes.Equal(k, key) { //nolint:gosec // i < Terms
-		return t
+	if i := f.seek(start, end, key); i < end {
+		if k, t := f.termByIndex(i); bytes.Equal(k, key) {
+			return t
+		}
 	}
 	return term{}
+}
+
+// lookupAll returns the entries of those of the sorted terms that the file contains.
+func (f *file) lookupAll(kind byte, sorted []string) (out []term) {
+	if len(sorted) == 0 {
+		return nil
+	}
+	start := f.seek(0, f.Terms, append([]byte{kind}, sorted[0]...))
+	_, end := f.termRange(kind, sorted[len(sorted)-1])
+	for _, s := range sorted {
+		if t := f.lookupIn(start, end, kind, s); t.docs > 0 {
+			out = append(out, t)
+		}
+	}
+	return out
+}
+
+// termRange returns the half-open range of the entries that start with prefix.
+func (f *file) termRange(kind byte, prefix string) (start, end uint32) {
+	key := append([]byte{kind}, prefix...)
+	start = f.seek(0, f.Terms, key)
+	return start, f.seek(start, f.Terms, append(key, 0xff)) // UTF-8 never contains this byte
+}
+
+// seek returns the first entry from start whose key is at least key, or end if there is none.
+func (f *file) seek(start, end uint32, key []byte) uint32 {
+	n := sort.Search(int(end-start), func(i int) bool {
+		k, _ := f.termByIndex(start + uint32(i)) //nolint:gosec // i < Terms
+		return bytes.Compare(k, key) >= 0
+	})
+	return start + uint32(n) //nolint:gosec // n <= Terms
 }

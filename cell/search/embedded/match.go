@@ -144,7 +144,37 @@ func matchPhrase(s *segment, p search.Phrase, weight float64) (out []match) {
 	for _, t := range p.Any {
 		out = union(out, matchTerm(s, keyExtra, t, weight))
 	}
+	if others := otherTerms(s, p); len(others) > 0 {
+		out = union(out, matchTerms(others, weight*otherTermWeight))
+	}
 	return out
+}
+
+// otherTermWeight ranks a form or a completion of a word below the word itself.
+const otherTermWeight = 0.5
+
+// otherTerms returns the segment's terms that match p as a form or by their prefix.
+func otherTerms(s *segment, p search.Phrase) []term {
+	out := append(s.lookupAll(keyWord, p.Forms), s.lookupAll(keyExtra, p.Forms)...)
+	if p.Prefix && len(p.Words) == 1 {
+		for i, end := s.termRange(keyWord, p.Words[0]); i < end; i++ {
+			_, t := s.termByIndex(i)
+			out = append(out, t)
+		}
+	}
+	return out
+}
+
+// matchTerms returns the documents that contain at least one of the terms. A prefix can have
+// thousands of terms, for which repeated unions would take quadratic time.
+func matchTerms(terms []term, weight float64) (out []match) {
+	for _, t := range terms {
+		for c := (cursor{rest: t.list}); c.next(); {
+			out = append(out, match{c.doc, weight * tfWeight(c.count())})
+		}
+	}
+	slices.SortFunc(out, func(a, b match) int { return cmp.Or(cmp.Compare(a.doc, b.doc), cmp.Compare(b.score, a.score)) })
+	return slices.CompactFunc(out, func(a, b match) bool { return a.doc == b.doc })
 }
 
 // matchAdjacent returns the documents that contain the words consecutively.

@@ -1,6 +1,7 @@
 // Package query parses the search syntax that users type.
 //
-//	deploy failed            both words, in any order
+//	deploy failed            both words, in any order and form
+//	deplo*                   a word that starts with deplo
 //	"deploy failed"          the exact phrase
 //	-staging -"dry run"      exclude a word or phrase
 //	from:ann in:#ops         by a user, in a channel; repeat to match any of several
@@ -20,6 +21,7 @@ import (
 	"unicode/utf8"
 
 	"parley/cell/search"
+	"parley/cell/search/internal/wordform"
 	"parley/cell/search/text"
 	"parley/internal/problem"
 	"parley/internal/wire/emoji"
@@ -50,7 +52,11 @@ func Parse(s string) (Query, error) { return ParseAt(s, time.Now().UTC()) }
 
 // ParseAt parses a query, with dates in the time zone of now. Its errors have kind Invalid and
 // describe the mistake.
-func ParseAt(s string, now time.Time) (Query, error) {
+func ParseAt(s string, now time.Time) (Query, error) { return ParseIn(s, now, "") }
+
+// ParseIn is like ParseAt. If language is "de", words match their German forms as well as their
+// English ones.
+func ParseIn(s string, now time.Time, language string) (Query, error) {
 	if n := utf8.RuneCountInString(s); n > RunesMax {
 		return Query{}, problem.Field("q", "the query has %d characters; the limit is %d", n, RunesMax)
 	}
@@ -66,7 +72,7 @@ func ParseAt(s string, now time.Time) (Query, error) {
 		if !more {
 			break
 		}
-		if err := q.add(t, now); err != nil {
+		if err := q.add(t, now, language); err != nil {
 			return Query{}, err
 		}
 	}
@@ -99,6 +105,7 @@ func (q *Query) check() error {
 // term is one part of a query.
 type term struct {
 	negated bool
+	quoted  bool
 	op      string // the filter's name, such as "from"; empty for a word or phrase
 	value   string
 	raw     string // original text, for error messages
@@ -123,7 +130,14 @@ func (p *parser) next() (t term, more bool, err error) {
 			break
 		}
 	}
-	t.value, err = p.value()
+	if rest, ok := strings.CutPrefix(p.rest, "@"); ok && (t.op == "from" || t.op == "in") {
+		if _, quoted := openQuote(rest); quoted { // as in in:@"Ann Lee"
+			p.rest, t.value = rest, "@"
+		}
+	}
+	_, t.quoted = openQuote(p.rest)
+	value, err := p.value()
+	t.value += value
 	t.raw = begin[:len(begin)-len(p.rest)]
 	return t, true, err
 }
@@ -171,7 +185,7 @@ func shorten(s string) string {
 	return s
 }
 
-func (q *Query) add(t term, now time.Time) error {
+func (q *Query) add(t term, now time.Time, language string) error {
 	if (t.op == "on" || t.op == "has" || t.op == "is") && t.value == "" { // prose, as in "the error is: timeout"
 		t.op, t.value = "", t.op
 	}
@@ -195,7 +209,7 @@ func (q *Query) add(t term, now time.Time) error {
 	case "has", "is":
 		return q.addAttribute(t)
 	default:
-		q.addPhrase(t)
+		return q.addPhrase(t, language)
 	}
 	return nil
 }
@@ -231,13 +245,38 @@ func (q *Query) addAttribute(t term) error {
 
 // addPhrase adds a word or quoted phrase. It ignores one without a searchable term, such as a lone
 // dash.
-func (q *Query) addPhrase(t term) {
+func (q *Query) addPhrase(t term, language string) error {
 	p, ok := search.PhraseOf(t.value)
-	switch {
-	case !ok:
-	case t.negated:
-		q.None = append(q.None, p)
-	default:
-		q.All = append(q.All, p)
+	if !ok {
+		return nil
 	}
+	phrases := []search.Phrase{p}
+	switch last := len(p.Words) - 1; {
+	case t.quoted || last < 0:
+	case isPrefix(t.value, p.Words[last]):
+		if last > 0 && t.negated {
+			return problem.Field("q", "cannot exclude %s: an excluded prefix must be a single word", shorten(t.raw))
+		}
+		// Elasticsearch expands the last word of a phrase to only 50 terms, so the prefix is separate.
+		phrases = []search.Phrase{{Words: p.Words[last:], Any: p.Words[last:], Prefix: true}}
+		if last > 0 {
+			phrases = append(phrases, search.Phrase{Words: p.Words[:last]})
+		}
+	case last == 0:
+		phrases[0].Forms = wordform.Of(p.Words[0], language)
+	}
+	if t.negated {
+		q.None = append(q.None, phrases...)
+	} else {
+		q.All = append(q.All, phrases...)
+	}
+	return nil
+}
+
+// prefixRunesMin is the length of the shortest prefix. A shorter one would match much of the index.
+const prefixRunesMin = 3
+
+// isPrefix reports whether the text asks for its last word to be completed. *Bold* text does not.
+func isPrefix(typed, lastWord string) bool {
+	return strings.HasSuffix(typed, "*") && typed[0] != '*' && utf8.RuneCountInString(lastWord) >= prefixRunesMin
 }

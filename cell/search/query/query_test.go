@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/google/go-cmp/cmp"
+	"github.com/google/go-cmp/cmp/cmpopts"
 
 	"parley/cell/search"
 	"parley/cell/search/query"
@@ -17,6 +18,12 @@ func word(ws ...string) search.Phrase {
 	if len(ws) == 1 {
 		p.Any = ws
 	}
+	return p
+}
+
+func prefix(w string) search.Phrase {
+	p := word(w)
+	p.Prefix = true
 	return p
 }
 
@@ -44,10 +51,13 @@ func TestParse(t *testing.T) {
 		"in:@ann":                       {With: []string{"ann"}},
 		"error is: x":                   {All: []search.Phrase{word("error"), word("is"), word("x")}},
 		"note:x":                        {All: []search.Phrase{word("note", "x")}},
+		"Deplo* -stag*":                 {All: []search.Phrase{prefix("deplo")}, None: []search.Phrase{prefix("stag")}},
+		"dry_run_stag*":                 {All: []search.Phrase{prefix("stag"), {Words: []string{"dry", "run"}}}},
+		`de* *bold* "deplo*"`:           {All: []search.Phrase{word("de"), word("bold"), word("deplo")}},
 		"x --flag":                      {All: []search.Phrase{word("x"), word("flag")}},
 	} {
 		got, err := query.Parse(in)
-		if d := cmp.Diff(want, got); err != nil || d != "" {
+		if d := cmp.Diff(want, got, cmpopts.IgnoreFields(search.Phrase{}, "Forms")); err != nil || d != "" {
 			t.Errorf("%q: %v %s", in, err, d)
 		}
 	}
@@ -60,6 +70,7 @@ func TestParse_RejectsBadQueries(t *testing.T) {
 		"-x":                                  "contains only exclusions",
 		"has:star":                            "has:star is not supported",
 		"has::partyparrot:":                   "is not supported",
+		"x -dry_run*":                         "must be a single word",
 		"is::tada:":                           "is not supported",
 		"x on:soon":                           "is not a valid date",
 		`x "open`:                             "not closed",
@@ -101,7 +112,7 @@ func TestParseAt_UsesTheTimeZone(t *testing.T) {
 }
 
 func FuzzParse(f *testing.F) {
-	for _, s := range []string{`a "b c" -d from:e in:#f before:2026 after:2025-01-02`, `“x”`, `--`, `-"`, "in:", "has::+1: is:dm on:today in:@a", ":tada: 日本語 @x"} {
+	for _, s := range []string{`a "b c" -d from:e in:#f before:2026 after:2025-01-02`, `“x”`, `--`, `deplo* a_bcd* *`, `-"`, "in:", "has::+1: is:dm on:today in:@a", ":tada: 日本語 @x"} {
 		f.Add(s)
 	}
 	f.Fuzz(func(t *testing.T, s string) {

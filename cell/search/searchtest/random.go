@@ -9,6 +9,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"parley/cell/search"
+	"parley/cell/search/query"
 	"parley/cell/search/text"
 	"parley/internal/topology"
 )
@@ -117,7 +118,7 @@ func testRandom(w *fixture) {
 
 // vocabulary contains words that are hard to tokenize or that share substrings.
 var vocabulary = []string{ //nolint:gochecknoglobals // a constant table
-	"deploy", "Deploy", "failed", "failing", "the", "the", "naïve", "NAIVE", "Straße", "strasse", "École", "日本", "日本語", "本日", "東京都", "한국어", "กขค",
+	"deploy", "Deploy", "deploys", "redeployed", "failed", "failing", "testFails", "the", "the", "naïve", "NAIVE", "Straße", "strasse", "École", "日本", "日本語", "本日", "東京都", "한국어", "กขค",
 	"foo_bar.baz()", "fooBar", "FooBarBaz", "foo", "bar", "err-42", "42", "10.0.0.1", "10.0.0", "/usr/lib", "https://a.b/c?d=e", ":tada:", "🎉", "@ann", "<@U1>", "#ops", "don't", "don",
 }
 
@@ -144,14 +145,24 @@ func randomDoc(r *rand.Rand) search.Doc {
 	return d
 }
 
+// randomPhrase returns an exact phrase, a word with its forms, or a prefix.
+func randomPhrase(r *rand.Rand) search.Phrase {
+	if r.IntN(2) == 0 {
+		return phrase(randomText(r, 1+r.IntN(2)))
+	}
+	typed := []string{"deploy", "deploying", "fail", "bars", "dep*", "deploys*", "fail*", "foo*", "naï*", "stra*", "zzz*"}
+	q, _ := query.Parse(typed[r.IntN(len(typed))]) // each is valid
+	return q.All[0]
+}
+
 func randomQuery(r *rand.Rand) search.Query {
 	q := search.Query{Place: place("W1"), Everything: r.IntN(4) == 0}
 	oneIn := func(odds int) bool { return r.IntN(odds) == 0 }
 	for range r.IntN(3) {
-		q.All = append(q.All, phrase(randomText(r, 1+r.IntN(2))))
+		q.All = append(q.All, randomPhrase(r))
 	}
 	for range r.IntN(2) {
-		q.None = append(q.None, phrase(randomText(r, 1+r.IntN(2))))
+		q.None = append(q.None, randomPhrase(r))
 	}
 	if oneIn(3) {
 		q.Authors = []topology.UserID{topology.UserID(fmt.Sprintf("U%d", r.IntN(4)))}

@@ -1,3 +1,4 @@
+import { language } from '../../ui/language.svelte'
 import { browserTimeZone } from './account.svelte'
 import { parseBody } from './body'
 import type { Channels } from './channels.svelte'
@@ -15,7 +16,8 @@ interface Deps extends Pick<Workspace, 'api'> {
 
 /** Searches messages. The results follow later edits and deletions. */
 export async function search(ws: Deps, q: string, options: SearchOptions): Promise<SearchPage> {
-  const query = { q, cursor: options.cursor, sort: options.sort, channel_id: options.channelId, limit: 20 }
+  const lang = language.current
+  const query = { q, cursor: options.cursor, sort: options.sort, channel_id: options.channelId, limit: 20, lang }
   const request = () =>
     ws.api.get<WireSearch>('/api/v1/search', { ...query, tz: browserTimeZone() }).catch((err) => {
       // Fall back to UTC if the server does not know the browser's time zone.

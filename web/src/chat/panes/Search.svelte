@@ -12,6 +12,7 @@
   import { t } from '../t'
   import { formatShort } from '../time'
   import Pane from './Pane.svelte'
+  import SearchField from './SearchField.svelte'
   import SearchFilters from './SearchFilters.svelte'
 
   let { workspace, query }: { workspace: Workspace; query: string } = $props()
@@ -60,7 +61,16 @@
     field?.focus()
   }
 
-  const examples = ['from:ann', 'in:#general', 'in:@bob', 'on:yesterday', 'has:link', 'has::tada:', 'is:thread']
+  const examples = [
+    'deplo*',
+    'from:ann',
+    'in:#general',
+    'in:@bob',
+    'on:yesterday',
+    'has:link',
+    'has::tada:',
+    'is:thread',
+  ]
   const visible = $derived(hits.filter((hit) => isVisible(hit, workspace)))
 </script>
 
@@ -74,17 +84,7 @@
     }}
   >
     <div class="field">
-      <input
-        bind:this={field}
-        bind:value={typed}
-        type="search"
-        dir="auto"
-        placeholder={t.searchMessages}
-        aria-label={t.searchMessages}
-        {@attach (input) => {
-          if (!query) input.focus()
-        }}
-      />
+      <SearchField {workspace} bind:field bind:value={typed} focus={!query} />
       <Button type="submit" kind="primary" icon={Glass} label={t.search} />
     </div>
     <SearchFilters query={typed} onadd={add} />
@@ -138,18 +138,9 @@
   }
 
   .field {
+    position: relative;
     display: flex;
     gap: var(--s2);
-  }
-
-  input {
-    flex: 1;
-    min-width: 0;
-    min-height: var(--control);
-    padding: 0 var(--s3);
-    border: 1px solid var(--edge);
-    border-radius: var(--round);
-    background: var(--page);
   }
 
   .results {
