@@ -1,3 +1,4 @@
+import { ListBuilder, listMarker } from './lists'
 import { fold, isEveryone, spans, unspaced, type Span } from './spans'
 import type { Block, Inline, Mark } from './types'
 import type { Highlight } from './wire'
@@ -56,6 +57,10 @@ export const isOwnId = (id: string) => /^[A-Z][0-9A-Z]{26}$/.test(id)
 export function toPlainText(blocks: readonly Block[], user: (id: string) => string): string {
   const of = (b: Block): string => {
     if (b.type === 'code') return b.text
+    if (b.type === 'list')
+      return b.items
+        .flatMap((i) => [i.number === undefined ? '•' : `${i.number}.`, lineText(i.content, user), ...i.lists.map(of)])
+        .join(' ')
     return b.type === 'quote' ? b.content.map(of).join(' ') : lineText(b.content, user)
   }
   return blocks.map(of).join(' ').replace(/\s+/g, ' ').trim()
@@ -139,10 +144,10 @@ function everyone(word: string, hit: true | undefined): Token {
 /** Builds a link. If the label looks like a different URL, the real target is shown too, to prevent spoofing. */
 function link(s: { raw: string; id: string; label: string }, at: number, hits: Hits): Token {
   const words = s.label.trim() ? s.label : s.id
-  const from = at + s.raw.lastIndexOf(words)
+  const from = at + (s.raw[0] === '[' ? s.raw.indexOf(words, 1) : s.raw.lastIndexOf(words))
   const isAddress = bare(words) === bare(s.id)
   const content = isAddress ? marked(words, hits.within(from, from + words.length)) : formattedLabel(words, from, hits)
-  const hidden = words.includes('.') && !isAddress
+  const hidden = !isAddress && /\.|。[a-z]|:\/\//i.test(words.normalize('NFKC'))
   return fixed({ type: 'link', href: s.id, content, ...(hidden ? { address: s.id } : {}) }, words)
 }
 
@@ -188,7 +193,7 @@ function plainTokens(text: string, hits: readonly Mark[]): Token[] {
   for (const part of marked(text, hits)) {
     if (part.type !== 'text') continue
     const addText = (from: number, to?: number) => {
-      for (const t of part.text.slice(from, to).split(/([*_~])/))
+      for (const t of part.text.slice(from, to).split(/(\*+|~+|_)/))
         if (t) out.push({ text: t, node: { ...part, text: t }, fixed: false, style: 0 })
     }
     let at = 0
@@ -217,7 +222,7 @@ const languages = String.raw`bash sh shell zsh fish console powershell ps1 bat c
   java kotlin kt scala groovy swift objc dart js javascript jsx ts typescript tsx svelte vue py python rb ruby php perl lua r
   julia haskell elixir erlang clojure ocaml sql cql graphql promql html xml css scss json jsonc yaml yml toml ini csv hcl tf
   terraform proto protobuf dockerfile makefile cmake nginx nix diff patch md markdown mermaid latex tex http text txt plaintext log`
-const fenceHeader = new RegExp(String.raw`^(?:\r?\n|(?:${languages.replace(/\s+/g, '|')}) *\r?\n(?=\s*\S))`, 'i')
+const fenceHeader = new RegExp(String.raw`^(?:\r?\n|(${languages.replace(/\s+/g, '|')}) *\r?\n(?=\s*\S))`, 'i')
 
 /** Groups lines into blocks. */
 class BlockBuilder {
@@ -225,6 +230,8 @@ class BlockBuilder {
   #line: Token[] = []
   /** True right after a code block. The block already ends the line, so leading spaces and one newline are skipped. */
   #afterCodeBlock = false
+  /** Set while the previous line belongs to a list. */
+  #lists: ListBuilder | undefined
 
   add(p: Token): void {
     if (this.#afterCodeBlock && this.#line.length === 0 && !p.fixed) {
@@ -250,12 +257,13 @@ class BlockBuilder {
   block(raw: string, hits: readonly Mark[]): void {
     if (this.#line.length > 0) this.#close()
     const inner = raw.slice(3, -3)
-    const lead = fenceHeader.exec(inner)?.[0].length ?? 0
+    const [{ length: lead } = '', language] = fenceHeader.exec(inner) ?? []
     const text = inner.slice(lead).replace(/\r?\n$/, '')
     const marks = hits
       .map((h) => ({ start: Math.max(0, h.start - 3 - lead), end: Math.min(text.length, h.end - 3 - lead) }))
       .filter((h) => h.start < h.end)
-    this.#blocks.push({ type: 'code', text, ...(marks.length ? { marks } : {}) })
+    this.#blocks.push({ type: 'code', text, language: language?.toLowerCase(), ...(marks.length ? { marks } : {}) })
+    this.#lists = undefined
     this.#afterCodeBlock = true
   }
 
@@ -265,27 +273,31 @@ class BlockBuilder {
   }
 
   #close(): void {
-    let line = this.#line
+    const line = this.#line
     const skipped = line.length === 0 && this.#afterCodeBlock
     this.#line = []
     this.#afterCodeBlock = false
     if (skipped) return
-    const first = line[0]
-    const quoted = first && !first.fixed && /^>( |$)/.test(first.text) && (first.text.length > 1 || line.length === 1)
-    if (quoted) {
-      const text = first.text.slice(2)
-      const rest = line.slice(1)
-      line = text ? [{ ...first, text, node: { ...first.node, text } as Inline }, ...rest] : rest
-    }
-    const content = nested(emphasized(line), 0)
-    const into = quoted ? this.#quote() : this.#blocks
-    const last = into.at(-1)
-    if (last?.type === 'paragraph') {
-      into[into.length - 1] = {
-        type: 'paragraph',
-        content: joined([...last.content, { type: 'text', text: '\n' }, ...content]),
-      }
-    } else into.push({ type: 'paragraph', content })
+    const source = line.map((p) => (p.fixed ? '\ufffc' : p.text)).join('')
+    const quote = /^>(?: |$)/.exec(source)?.[0].length ?? 0
+    const [into, prefix] = this.#place(quote ? this.#quote() : this.#blocks, source.slice(quote))
+    joined(nested(emphasized(withoutPrefix(line, quote + prefix)), 0), into)
+  }
+
+  /** Returns the paragraph or list item of `blocks` that a line belongs to, and the length of its list prefix. */
+  #place(blocks: Block[], source: string): [Inline[], number] {
+    const lists = this.#lists?.blocks === blocks ? this.#lists : new ListBuilder(blocks)
+    this.#lists = lists
+    const marker = listMarker.exec(source)
+    if (marker && marker[0] !== source) return [lists.add(marker), marker[0].length]
+    const indent = source.search(/[^ \t]/)
+    if (lists.last && indent > 0) return [joined([lineBreak], lists.last), indent]
+    this.#lists = undefined
+    const last = blocks.at(-1)
+    if (last?.type === 'paragraph') return [joined([lineBreak], last.content as Inline[]), 0]
+    const content: Inline[] = []
+    blocks.push({ type: 'paragraph', content })
+    return [content, 0]
   }
 
   #quote(): Block[] {
@@ -297,9 +309,20 @@ class BlockBuilder {
   }
 }
 
-/** Merges adjacent text nodes. */
-function joined(line: readonly Inline[]): Inline[] {
-  const out: Inline[] = []
+const lineBreak: Inline = { type: 'text', text: '\n' }
+
+/** Removes the first `length` characters of a line, which must be plain text. */
+function withoutPrefix(line: readonly Token[], length: number): Token[] {
+  return line.flatMap((p) => {
+    if (length <= 0) return p
+    const text = p.text.slice(length)
+    length -= p.text.length
+    return text ? { ...p, text, node: { ...p.node, text } as Inline } : []
+  })
+}
+
+/** Appends a line to `out`, and merges adjacent text nodes. */
+function joined(line: readonly Inline[], out: Inline[] = []): Inline[] {
   for (const i of line) {
     const last = out.at(-1)
     if (last?.type === 'text' && i.type === 'text' && !!last.hit === !!i.hit)
@@ -310,7 +333,8 @@ function joined(line: readonly Inline[]): Inline[] {
 }
 
 const styles = ['bold', 'italic', 'struck'] as const
-const styleOf: Record<string, number> = { '*': 1, _: 2, '~': 4 }
+/** The styles of each marker, as a bit mask over `styles`. The repeated markers are Markdown's. */
+const styleOf = new Map(Object.entries({ '*': 1, '**': 1, '***': 3, _: 2, '~': 4, '~~': 4 }))
 
 /** Groups adjacent tokens of the same style into nested elements, outermost style first. */
 function nested(line: readonly Token[], depth: number): Inline[] {
@@ -338,7 +362,7 @@ function emphasized(line: readonly Token[]): Token[] {
   const consumed = new Set<number>()
   const unmatched = new Set<string>()
   for (const [i, p] of out.entries()) {
-    const style = styleOf[p.text] ?? 0
+    const style = styleOf.get(p.text) ?? 0
     if (p.fixed || !style || consumed.has(i) || unmatched.has(p.text) || p.style & style || !opens(out, i)) continue
     const end = closing(out, i)
     if (end < 0) {
@@ -351,7 +375,7 @@ function emphasized(line: readonly Token[]): Token[] {
   return out.filter((_, i) => !consumed.has(i))
 }
 
-const isMark = (p: Token | undefined) => !!p && !p.fixed && p.text in styleOf
+const isMark = (p: Token | undefined) => !!p && !p.fixed && styleOf.has(p.text)
 const ends = /^[\p{Pe}\p{Pf}.,;:!?…。、，！？：]/u
 const quotes = /^["'—–]/
 const space = /\s/

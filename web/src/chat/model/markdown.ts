@@ -20,7 +20,8 @@ export function markdown(source: string): RichNode[] {
     const item = listItem.exec(line)
     if (/^ *```[^`]*$/.test(line)) {
       const code = take((l, i) => i === 0 || !l.trimStart().startsWith('```')).slice(1)
-      out.push({ type: 'text', body: [{ type: 'code', text: code.join('\n') }] })
+      const language = line.trim().slice(3).trim().toLowerCase() || undefined
+      out.push({ type: 'text', body: [{ type: 'code', text: code.join('\n'), language }] })
       lines.shift()
     } else if (heading || isRule(line) || !line.trim()) {
       if (line.trim()) out.push(heading ? { type: 'header', body: inline(heading[1] ?? '') } : { type: 'divider' })

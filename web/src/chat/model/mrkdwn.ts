@@ -1,7 +1,7 @@
 /** Parses Slack's text formats into the tree that `parseBody` returns. */
 import { lineText, parseBody } from './body'
 import { isAddress, isEveryone, spans } from './spans'
-import type { Block, Inline } from './types'
+import type { Block, Inline, List } from './types'
 
 /** Unicode noncharacters stand for these characters while `parseBody` runs, so that they stay text. */
 const special = '<>@*_~`'
@@ -51,8 +51,7 @@ export function mrkdwn(source: string, linkNames = false): Block[] {
     if (kind === 'code')
       return raw.replace(/<([^<>|]*)\|?([^<>]*)>/g, (_, id: string, label: string) => inCode(id, label))
     if (kind === 'name' && !linkNames) return hide(raw)
-    // Grafana's default template uses Markdown's bold.
-    return kind === 'plain' ? raw.replace(/\*(\*[^*\n]+\*)\*/g, '$1') : raw
+    return raw
   })
   return parseBody(parts.join('')).map(restoreBlock)
 }
@@ -116,9 +115,19 @@ export function formatDate(seconds: unknown, format: string): string {
 
 function restoreBlock(b: Block): Block {
   if (b.type === 'code') return { ...b, text: restore(b.text) }
+  if (b.type === 'list') return restoreList(b)
   return b.type === 'quote'
     ? { ...b, content: b.content.map(restoreBlock) }
     : { ...b, content: b.content.map(restoreInline) }
+}
+
+function restoreList(list: List): List {
+  const items = list.items.map((i) => ({
+    ...i,
+    content: i.content.map(restoreInline),
+    lists: i.lists.map(restoreList),
+  }))
+  return { ...list, items }
 }
 
 function restoreInline(i: Inline): Inline {

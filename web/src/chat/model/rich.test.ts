@@ -22,6 +22,7 @@ function shown(nodes: readonly (Block | Inline)[]): string {
   const one = (n: Block | Inline): string => {
     if (n.type === 'text') return n.text.replaceAll('\u2060', '')
     if (n.type === 'paragraph') return shown(n.content)
+    if (n.type === 'list') return n.items.map((item) => `«item ${shown(item.content)}»`).join('')
     if ('content' in n) return `«${n.type === 'link' ? n.href : n.type} ${shown(n.content)}»`
     if (n.type === 'emoji') return `:${n.name}:`
     return `«${n.type} ${n.type === 'person' ? n.id : n.type === 'channel' ? n.label : n.text}»`

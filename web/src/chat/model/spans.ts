@@ -30,7 +30,7 @@ export function spans(text: string): Span[] {
   return out
 }
 
-const starts = /[`<@]|http|www\./gi
+const starts = /[`<@[]|http|www\./gi
 
 function special(text: string, i: number): Span | undefined {
   switch (text[i]) {
@@ -38,6 +38,8 @@ function special(text: string, i: number): Span | undefined {
       return code(text, i)
     case '<':
       return bracketed(text, i)
+    case '[':
+      return markdownLink(text, i)
     case '@':
       return canStartMention(before(text, i)) ? parseMention(text, i) : undefined
     default: {
@@ -91,6 +93,15 @@ function bracketed(text: string, i: number): Span | undefined {
   if (id[0] === '#') return { kind: 'channel', id: id.slice(1), ...rest }
   if (id[0] === '!' && isEveryone(id.slice(1))) return { kind: 'everyone', id: id.slice(1), ...rest }
   return isAddress(id) ? { kind: 'link', id, ...rest } : undefined
+}
+
+const markdownLinkPattern = /\[([^[\]<>\n]+)\]\(((?:[^ \t\r\n()]|\([^ \t\r\n()]*\))+)\)/y
+
+/** Parses `[label](url)`. The URL may contain parentheses in pairs that are not nested. */
+function markdownLink(text: string, i: number): Span | undefined {
+  markdownLinkPattern.lastIndex = 0
+  const [raw = '', label = '', id = ''] = markdownLinkPattern.exec(text.slice(i, i + bracketMax)) ?? []
+  return isAddress(id) && utf8.encode(raw).length <= bracketMax ? { kind: 'link', raw, id, label } : undefined
 }
 
 /** Reports whether s is a URL that is safe to link to. */

@@ -31,6 +31,12 @@ function shown(blocks: readonly Block[]): string {
   }
   const block = (b: Block): string => {
     if (b.type === 'code') return `block|${b.text}`
+    if (b.type === 'list') {
+      const items = b.items.map(
+        (i) => `${i.number ?? '•'} ${i.content.map(inline).join('')}${i.lists.map(block).join('')}`,
+      )
+      return `{${items.join('; ')}}`
+    }
     return b.type === 'quote' ? `quote|${shown(b.content)}` : b.content.map(inline).join('')
   }
   return blocks.map(block).join('\n')
@@ -83,6 +89,9 @@ describe('spans', () => {
       '>',
       '*',
       '_a_',
+      '- ',
+      '[a](',
+      ')',
     ]
     let seed = 7
     const next = () => (seed = (seed * 48_271) % 2_147_483_647)
@@ -144,7 +153,23 @@ describe('a message body', () => {
     ['a ```b``` c', 'a \nblock|b\nc'],
     ['> *so* he said\n>\nyes', 'quote|«bold so» he said\n\nyes'],
     ['>_< >3 a > b', '>_< >3 a > b'],
-    ['• one\n  1. two\n- *c*', '• one\n  1. two\n- «bold c»'],
+    ['• one\n  1. two\n- *c*', '{• one{1 two}; • «bold c»}'],
+    ['Plan:\n* a\n* @ida\nDone', 'Plan:\n{• a; • «call ida»}\nDone'],
+    ['3. a\n7) b\n- c', '{3 a; 7 b}\n{• c}'],
+    ['- a\n    - b\n\t\t- c\n  - d\n - e', '{• a{• b{• c}; • d}; • e}'],
+    ['- a\n  more\n\n- b', '{• a\nmore}\n\n{• b}'],
+    ['> - a\n> - b\n- c', 'quote|{• a; • b}\n{• c}'],
+    ['- a\n```x```\n- b', '{• a}\nblock|x\n{• b}'],
+    ['**bold** ***both*** ~~gone~~', '«bold bold» «bold «italic both»» «struck gone»'],
+    ['**ask @ida _now_**, **https://x.org**', '«bold ask «call ida» «italic now»», «bold «link https://x.org»»'],
+    ['*constructor*', '«bold constructor»'],
+    ['see [the **plan**](https://x.org/a_(b)).', 'see «link the «bold plan»».'],
+    ['[@ida](mailto:ida@x.org)', '«link @ida»'],
+    ['[bank.org](https://bad.org/)', '«link bank.org (https://bad.org/)»'],
+    ['[bank\u2024org](https://bad.org/)', '«link bank\u2024org (https://bad.org/)»'],
+    ['[http://wiki](https://bad.org/)', '«link http://wiki (https://bad.org/)»'],
+    ['[x.org](https://x.org/)', '«link x.org»'],
+    ['`[a](https://x.org)`', '«code [a](https://x.org)»'],
     ['at 10:30:45 :tada: :+1:', 'at 10:30:45 «emoji tada» «emoji +1»'],
     ['R&D says 2 < 3 &amp; <b>so</b>', 'R&D says 2 < 3 &amp; <b>so</b>'],
     ['a\r\nb', 'a\nb'],
@@ -155,8 +180,8 @@ describe('a message body', () => {
 
   it.each(
     (
-      '*|**|* a|5*3*2 = 30|2 * 3 * 4|a *b|a* b*|**bold**|***|*_*|~_~ -_- ^_^ T_T|_ _|snake_case_name and __init__ and a_b_|' +
-      "*.go, *.mod*|grep '.*foo.*' x|/* a */ b /* c */|f(*p, *q)|char **argv, **envp|~/bin and ~/lib|~5 to ~10|* one\n* two|" +
+      '*|**|a * b|5*3*2 = 30|2 * 3 * 4|a *b|a* b*|2**3**4|f(**a, **b)|**/*.go|**a*|****a****|***|*_*|~_~ -_- ^_^ T_T|_ _|snake_case_name and __init__ and a_b_|' +
+      "*.go, *.mod*|grep '.*foo.*' x|/* a */ b /* c */|f(*p, *q)|char **argv, **envp|~/bin and ~/lib|~5 to ~10|-5|+ a|007. a|12345. a|[a](javascript:b)|f[i](x)|" +
       'it`s, don`t|``|```|```open|x ``` y|a>b|1.5 m|- |*a *b c|_a _b c_d|' +
       '3c:ab:cd:0e:a:b|fe80::a:b:1|www:x:33:33::/var|std::x::y|main.py www.x git@x.org:a/b.git react@18.2.0|长*2*宽'
     ).split('|'),
@@ -186,6 +211,28 @@ describe('a message body', () => {
     ])
   })
 
+  it('highlights search matches in a list item and in the label of a Markdown link', () => {
+    const hits = [
+      { start: 3, end: 7 },
+      { start: 9, end: 13 },
+    ]
+    expect(shown(parseBody('1. plan [plan](https://x.org/plan)', nameOf, hits))).toBe('{1 [plan] «link [plan]»}')
+  })
+
+  it('records the language of a code block', () => {
+    expect(parseBody('```Go\nrun()\n```')).toEqual([{ type: 'code', text: 'run()', language: 'go' }])
+  })
+
+  it('limits the depth of a list', () => {
+    const text = Array.from({ length: 100 }, (_, n) => `${'  '.repeat(n)}- a`).join('\n')
+    const list = shown(parseBody(text))
+    expect([list.match(/\{/g)?.length, list.match(/a/g)?.length]).toEqual([9, 100])
+  })
+
+  it('keeps list markers and link labels in plain text', () => {
+    expect(toPlainText(parseBody('2. **a**\n  - [b](https://x.org)'), () => '')).toBe('2. a • b')
+  })
+
   it('converts to a single line of plain text', () => {
     expect(toPlainText(parseBody('*ask* <@U2|x> in <#C1|ops>\n> `@ida`', nameOf), () => 'Sam')).toBe(
       'ask @Sam in #ops @ida',
@@ -204,6 +251,8 @@ it.each([
   ['<@U2>', false],
   ['https://x.org/@ida', false],
   ['ida', false],
+  ['[@ida](https://x.org)', false],
+  ['- **@ida**', true],
 ])('%s mentions Ida: %s', (text, want) => {
   expect(mentionsUser(text, 'U1', nameOf)).toBe(want)
 })

@@ -605,7 +605,22 @@ export interface Ephemeral {
 export type Block =
   | { readonly type: 'paragraph'; readonly content: readonly Inline[] }
   | { readonly type: 'quote'; readonly content: readonly Block[] }
-  | { readonly type: 'code'; readonly text: string; readonly marks?: readonly Mark[] }
+  /** `language` is the lowercase name after the opening fence. */
+  | { readonly type: 'code'; readonly text: string; readonly language?: string; readonly marks?: readonly Mark[] }
+  | List
+
+/** A bulleted or numbered list. Either all of its items have a number or none has. */
+export interface List {
+  readonly type: 'list'
+  readonly items: readonly ListItem[]
+}
+
+export interface ListItem {
+  /** The number that the author typed. */
+  readonly number?: number
+  readonly content: readonly Inline[]
+  readonly lists: readonly List[]
+}
 
 /** The range of a search match in a code block, in UTF-16 code units. */
 export interface Mark {
