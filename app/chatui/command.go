@@ -29,10 +29,11 @@ const (
 /search WORDS finds messages ("phrases", -word, from:name, in:channel, before:2026-03-01)
 /upload PATH… posts files; /upload PATH… -- MESSAGE adds a message
 /files lists the channel's files; /download [NAME or ID] [DIRECTORY] saves one, or the latest
+/msg, /me, /status, /call and your workspace's other commands work as in the web client
 /help shows this help; type // to start a message with /`
 	helpKeys = `/join, /channel, Ctrl-N and Ctrl-P switch channels
 /leave leaves the current channel; /leave NAME leaves another
-/dm NAME… opens a direct conversation; /leave closes it
+/dm NAME… opens a direct conversation; /leave closes it; /dm @NAME MESSAGE sends a message
 /edit, /delete, /react EMOJI and /unreact EMOJI change the selected or latest message
 /download saves the files of the selected message; /cancel stops uploads and downloads
 /thread opens the thread of the selected or latest message
@@ -42,31 +43,34 @@ PgUp PgDn scroll; Esc goes back, then jumps to the latest messages
 /quit or Ctrl-C quits`
 )
 
-// commandPattern matches single-line input that looks like a command. Other input that starts with
-// a slash is treated as code, a path or ASCII art.
-var commandPattern = regexp.MustCompile(`^/+\pL.*$`)
+var (
+	// commandPattern matches a command's name and the character that ends it. Other input that starts
+	// with a slash is treated as a path, code or ASCII art.
+	commandPattern = regexp.MustCompile(`^(/[\pL\pM\p{Nd}_-]+)(?:[\s\pZ,:@#]|$)`)
+	// escapedPattern matches input whose first slash only marks it as a message.
+	escapedPattern = regexp.MustCompile(`^//+\pL.*$`)
+)
 
 // parseInput returns either a command and its argument, or the message to post.
 func parseInput(typed string) (name, arg, post string) {
-	if !commandPattern.MatchString(typed) {
-		return "", "", typed
+	if m := commandPattern.FindStringSubmatch(typed); m != nil {
+		return strings.ToLower(m[1]), strings.TrimSpace(strings.TrimLeft(typed[len(m[1]):], ",:")), ""
 	}
-	if strings.HasPrefix(typed, "//") {
+	if escapedPattern.MatchString(typed) || strings.HasPrefix(typed, "/") && commandPattern.MatchString(typed[1:]) {
 		return "", "", typed[1:]
 	}
-	name, arg, _ = strings.Cut(typed, " ")
-	return name, strings.TrimSpace(arg), ""
+	return "", "", typed
 }
 
 // escapeInput returns the input that parseInput turns into the message post.
 func escapeInput(post string) string {
-	if commandPattern.MatchString(post) {
+	if _, _, parsed := parseInput(post); parsed != post {
 		return "/" + post
 	}
 	return post
 }
 
-// commands maps each full-screen command to whether it takes an argument.
+// commands maps each command that the client runs itself to whether it takes an argument.
 func commands() map[string]bool {
 	return map[string]bool{
 		"/channel": true, "/channels": false, "/help": false, "/join": true,
@@ -76,15 +80,9 @@ func commands() map[string]bool {
 	}
 }
 
-// validateCommand rejects unknown commands and unexpected arguments.
+// validateCommand rejects unexpected arguments of the client's own commands.
 func validateCommand(name, arg string) error {
-	takesArg, ok := commands()[name]
-	switch {
-	case !ok && isDroppedFile(name+" "+arg):
-		return problem.New(problem.Invalid, "Start with // to send as a message, or put /upload before the path to send the file")
-	case !ok:
-		return problem.New(problem.Invalid, "Start with // to send as a message: unknown command %s (see /help)", typeset.Printable(name))
-	case !takesArg && arg != "":
+	if takesArg, ok := commands()[name]; ok && !takesArg && arg != "" {
 		return problem.New(problem.Invalid, "Start with // to send as a message: %s takes no arguments", name)
 	}
 	return nil

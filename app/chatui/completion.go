@@ -62,7 +62,7 @@ func (m *screen) completions() completion {
 	var words []string
 	switch mark := strings.LastIndexAny(word, "@#"); {
 	case from == 0 && strings.HasPrefix(word, "/"):
-		words = matchPrefix(word, slices.Collect(maps.Keys(commands())))
+		words = slices.Compact(matchPrefix(word, slices.AppendSeq(slices.Clone(m.serverCommands), maps.Keys(commands()))))
 	case mark >= 0 && word[mark] == '@':
 		from += mark
 		words = m.s.names.People(word[mark+1:])

@@ -105,6 +105,7 @@ func newEdge(t *testing.T) *edge {
 	}))
 	e.files = map[topology.FileID]storedFile{}
 	e.handleFiles(mux)
+	e.serveCommands(mux)
 	mux.HandleFunc("GET /connect", e.connect)
 	s := httptest.NewServer(mux)
 	e.url = s.URL

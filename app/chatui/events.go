@@ -37,6 +37,8 @@ func (m *screen) handleEvent(e client.Event) tea.Cmd {
 		if json.Unmarshal(e.Raw, &v) == nil {
 			m.handleAmendment(v)
 		}
+	case chat.TypeEphemeral:
+		m.showEphemeral(e.Raw)
 	case chat.TypeMessagesExpired:
 		return m.handleExpired(e.Raw)
 	case chat.TypeReadState:

@@ -53,6 +53,8 @@ func TestScreen_Input(t *testing.T) {
 		"up a row":          {func(s *terminal) { paste("abc\n\nd")(s); s.press(up, up); s.types("-") }, "a-bc\n\nd"},
 		"Chinese, Hebrew":   {func(s *terminal) { s.types("今天下午 שלום"); s.press(home); s.types("我") }, "我今天下午 שלום"},
 		"a slash":           {func(s *terminal) { s.types("//etc/hosts is broken") }, "/etc/hosts is broken"},
+		"a path":            {func(s *terminal) { s.types("/usr/bin/env") }, "/usr/bin/env"},
+		"a leading space":   {func(s *terminal) { s.types(" /tmp is full") }, "/tmp is full"},
 		"slashes and words": {func(s *terminal) { s.types("// is a comment") }, "// is a comment"},
 		"the most":          {paste(strings.Repeat("界", chat.TextRunesMax)), strings.Repeat("界", chat.TextRunesMax)},
 	} {
@@ -84,11 +86,11 @@ func TestScreen_InvalidCommandIsNotPosted(t *testing.T) {
 	e := newEdge(t)
 	s := sit(t, 80, 24, e)
 	for typed, why := range map[string]string{
-		"/etc/nginx.conf is broken": "Start with // to send as a message",
-		"/quit smoking":             "/quit takes no arguments",
-		"/join nowhere":             `channel "nowhere" does not exist`,
-		"/leave nowhere":            `not a member of channel "nowhere"`,
-		"/search":                   "requires a query",
+		"/mgs @bob a secret": "Start with // to send as a message",
+		"/quit smoking":      "/quit takes no arguments",
+		"/join nowhere":      `channel "nowhere" does not exist`,
+		"/leave nowhere":     `not a member of channel "nowhere"`,
+		"/search":            "requires a query",
 	} {
 		s.enters(typed)
 		s.sees(why, "> "+typed)

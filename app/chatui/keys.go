@@ -155,6 +155,9 @@ func (m *screen) handleEnter() tea.Cmd {
 		return m.saveEdit(typed)
 	}
 	name, arg, post := parseInput(typed)
+	if name != "" && strings.HasPrefix(m.input.value(), " ") { // as in the web client, a leading space sends a message
+		name, post = "", typed
+	}
 	if name != "" {
 		if err := validateCommand(name, arg); err != nil {
 			m.showError(err)
@@ -204,6 +207,9 @@ func (m *screen) openSelected() tea.Cmd {
 }
 
 func (m *screen) runCommand(name, arg string) tea.Cmd {
+	if m.s.runsOnServer(name, arg) {
+		return m.runOnServer(name, arg)
+	}
 	switch name {
 	case "/quit":
 		return m.quit()

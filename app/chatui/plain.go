@@ -141,6 +141,11 @@ func (p *plain) formatEvent(ctx context.Context, e client.Event) (line, bool) {
 		}
 		p.resolveUsers(ctx, c.UserIDs...)
 		return line{Text: p.describeEvent(c)}, true
+	case chat.TypeEphemeral:
+		var v chat.EphemeralEvent
+		if json.Unmarshal(e.Raw, &v) == nil && v.Text != "" {
+			return line{Text: p.ephemeralPrefix(v) + p.names.Plain(v.Text)}, true
+		}
 	case chat.TypeMessagesExpired:
 		return p.describeExpiry()
 	case chat.TypeReset:
@@ -204,6 +209,9 @@ func (p *plain) handleLine(ctx context.Context, typed string) error {
 		defer cancel()
 		_, err := p.stream.Post(postCtx, p.channel.ID, chat.PostRequest{Text: post})
 		return err
+	}
+	if p.runsOnServer(name, arg) {
+		return p.printServerCommand(ctx, name, arg)
 	}
 	output, err := p.runCommand(ctx, p.channel.ID, name, arg)
 	if problem.Is(err, problem.Invalid) || problem.Is(err, problem.NotFound) {

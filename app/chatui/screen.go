@@ -63,21 +63,22 @@ type screen struct {
 
 	width, height int
 
-	list        *channelList
-	current     location
-	inputSeq    int               // number of key presses and pastes so far
-	drafts      map[target]string // unsent input per channel or thread
-	cache       viewCache
-	editing     *chat.Message         // the message whose text is in the input
-	amendments  []chat.AmendmentEvent // the most recent ones
-	tab         completion
-	out         outbox
-	typing      typingUsers
-	lastTyping  time.Time // when the last typing indicator was sent
-	lastBell    time.Time // when the bell last rang
-	offline     bool
-	status      string // last error message
-	quitPending bool   // the user has been warned about quitting with unsent messages
+	list           *channelList
+	current        location
+	inputSeq       int               // number of key presses and pastes so far
+	drafts         map[target]string // unsent input per channel or thread
+	cache          viewCache
+	editing        *chat.Message         // the message whose text is in the input
+	amendments     []chat.AmendmentEvent // the most recent ones
+	tab            completion
+	serverCommands []string // the names to complete, with their slash
+	out            outbox
+	typing         typingUsers
+	lastTyping     time.Time // when the last typing indicator was sent
+	lastBell       time.Time // when the bell last rang
+	offline        bool
+	status         string // last error message
+	quitPending    bool   // the user has been warned about quitting with unsent messages
 
 	transfers []*transfer
 
@@ -144,8 +145,8 @@ func (m *screen) pump(send func(tea.Msg)) {
 	}
 }
 
-// Init opens the channel.
-func (m *screen) Init() tea.Cmd { return m.goTo(m.current.channel) }
+// Init opens the channel and loads the names of the server's commands.
+func (m *screen) Init() tea.Cmd { return tea.Batch(m.goTo(m.current.channel), m.loadServerCommands) }
 
 // Update handles input, resizes, stream events and command results.
 //
@@ -174,6 +175,8 @@ func (m *screen) Update(msg tea.Msg) (tea.Model, tea.Cmd) {
 		cmd = m.tickTransfer(msg.transfer)
 	case transferDoneMsg:
 		m.handleTransferDone(msg)
+	case serverCommandsMsg:
+		m.serverCommands = msg
 	case expiryRefreshMsg:
 		m.refreshPending, cmd = false, m.fetchUnread()
 	default:

@@ -108,8 +108,8 @@ func (k *talk) checkPaste(t *testing.T) {
 	k.gus.types(t, "\x1b[200~if open {\r\tclose()\r}\x1b[201~", enterKey)
 	code := regexp.MustCompile(`gus if open \{ *\n.* {4}close\(\) *\n.* \} *\n`)
 	k.fay.until(t, "three lines of code", code.MatchString)
-	k.gus.enters(t, "/etc/hosts is empty")
-	k.gus.sees(t, "Start with // to send as a message", "> /etc/hosts is empty")
+	k.gus.enters(t, "/hosts is empty")
+	k.gus.sees(t, "Start with // to send as a message", "> /hosts is empty")
 	k.gus.types(t, ctrlU)
 	k.says(t, k.fay, "is it green now?")
 }
