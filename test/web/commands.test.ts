@@ -64,7 +64,7 @@ test(
     })
     await notes.filter({ hasText: 'starting v2' }).first().waitFor()
 
-    for (const text of ['/etc/hosts is wrong', '/tmp is full']) {
+    for (const text of ['/etc/hosts is wrong', '/tmp/ is full']) {
       await ann.post(text)
       await ann.sees(text)
     }
@@ -81,7 +81,7 @@ test(
 
     await notes.last().getByRole('button', { name: 'Dismiss' }).click()
     await notes.getByRole('link').waitFor({ state: 'detached' })
-    expect(await ann.texts(/^\//)).toEqual(['/etc/hosts is wrong', '/tmp is full'])
+    expect(await ann.texts(/^\//)).toEqual(['/etc/hosts is wrong', '/tmp/ is full'])
   },
   8 * timeout,
 )

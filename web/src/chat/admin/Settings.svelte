@@ -6,6 +6,7 @@
   import { formatSize } from '../files/format'
   import type { Problem, Workspace } from '../model/types'
   import { t } from '../t'
+  import Calls from './Calls.svelte'
   import Loaded from './Loaded.svelte'
   import { loaded } from './resource.svelte'
   import Section from './Section.svelte'
@@ -34,6 +35,7 @@
     />
   </Loaded>
 </Section>
+<Calls {workspace} />
 <Section title={t.storage}>
   <Loaded resource={usage}>
     {#snippet children({ used, quota })}

@@ -3,6 +3,7 @@
   import Button from '../../ui/Button.svelte'
   import Icon from '../../ui/Icon.svelte'
   import Tag from '../../ui/Tag.svelte'
+  import CallButton from '../calls/CallButton.svelte'
   import ChannelIcon from '../ChannelIcon.svelte'
   import type { Channel } from '../model/types'
   import { getNavigation } from '../navigation.svelte'
@@ -46,6 +47,7 @@
       {channel.memberCount}
     </Button>
   {/if}
+  {#if channel?.canPost}<CallButton channelId={channel.id} />{/if}
   <Button
     kind="plain"
     icon={Pin}

@@ -9,11 +9,10 @@
   import DropTarget from '../files/DropTarget.svelte'
   import Uploads from '../files/Uploads.svelte'
   import { filesPerMessage } from '../model/file-types'
-  import { toApiError } from '../model/problem'
-  import type { Commands, Timeline, Workspace } from '../model/types'
+  import type { Timeline, Workspace } from '../model/types'
   import { getNavigation } from '../navigation.svelte'
   import { t } from '../t'
-  import { parseCommand } from './command'
+  import { parseCommand, type TypedCommand } from './command'
   import { commandText } from './command-strings'
   import { maxLength, toMessageText } from './edit.svelte'
   import Editor from './Editor.svelte'
@@ -41,11 +40,12 @@
 
   let editor = $state<Editor>()
   let broadcast = $state(false)
-  /** The name of the command that awaits its bot's acknowledgement. */
+  /** The name of the command that awaits its response. */
   let running = $state('')
   /** Why the last command failed. Typing or sending clears it. */
   let failure = $state('')
   const { attachments } = $derived(timeline)
+  const command = $derived(parseCommand(timeline.draft))
   const blocked = $derived(attachments.items.some(({ state }) => state === 'failed' || state === 'interrupted'))
   const empty = $derived(timeline.draft.trim() === '' && attachments.items.length === 0)
   const sendable = $derived(!empty && !blocked && !attachments.waiting && timeline.draft.length <= maxLength)
@@ -65,43 +65,42 @@
 
   function submit() {
     if (!sendable) return
-    const command = parseCommand(timeline.draft)
     failure = ''
-    if (!command || !workspace.commands) return confirmAndPost()
-    runOrPost(workspace.commands, command.name, command.text).catch((err: unknown) => {
-      const { message } = toApiError(err)
-      if (editor) failure = message
-      else toast(message, { bad: true })
-    })
+    if (!command) confirmMention(post)
+    else if (attachments.items.length > 0) failure = commandText.noFiles
+    else if (/^(me|shrug)$/.test(command.name)) confirmMention(run.bind(null, command))
+    else void run(command)
   }
 
-  /** Runs the draft as a command, or posts it if the workspace has no such command. */
-  async function runOrPost(commands: Commands, name: string, text: string) {
+  /** Runs the draft as a command. If that fails for any reason, the draft returns to the input. */
+  async function run(typed: TypedCommand) {
     const [target, draft] = [timeline, timeline.draft]
-    const exists = await commands.exists(name).catch(() => Promise.reject(new Error(commandText.cannotCheck(name))))
-    // The user may have left, kept typing or submitted twice in the meantime.
-    if (!editor || target !== timeline || target.draft !== draft) return
-    if (!exists) return confirmAndPost()
+    const context = { nav, workspace, channelId, timeline, broadcast: broadcast && !!broadcastLabel }
     target.draft = ''
-    running = name
+    running = typed.name
     onpost()
     focus()
-    try {
-      await commands.run(target, name, text)
-    } catch (err) {
-      target.draft ||= draft
-      throw err
-    } finally {
-      running = ''
+    const error = await import('../commands/run').then(
+      ({ runCommand }) => runCommand(context, typed),
+      () => commandText.offline(typed.name),
+    )
+    running = ''
+    if (!error) {
+      broadcast = false
+      return
     }
+    target.draft = `${draft}\n${target.draft}`.trimEnd()
+    if (editor) failure = error
+    else toast(error, { bad: true })
   }
 
-  function confirmAndPost() {
+  /** Calls `send`, after a confirmation if the draft notifies many members. */
+  function confirmMention(send: () => unknown) {
     const channel = workspace.channel(channelId)
     const mention = everyoneMention(timeline.draft)
-    if (!mention || !channel || channel.direct || channel.memberCount <= manyRecipients) return post()
+    if (!mention || !channel || channel.direct || channel.memberCount <= manyRecipients) return void send()
     const text = t.confirmEveryone(mention, channel.memberCount - 1, channelLabel(channel))
-    nav.confirm({ title: t.notifyEveryone, text, action: t.send, run: async () => post() })
+    nav.confirm({ title: t.notifyEveryone, text, action: t.send, run: async () => void send() })
   }
 
   function post() {
@@ -168,7 +167,13 @@
       onclick={submit}
     />
   </Editor>
-  <p class="typing cut" aria-live="off">{note}</p>
+  <p class="typing cut" aria-live="off">
+    {#if command}
+      {#await import('../commands/Usage.svelte') then { default: Usage }}
+        <Usage {workspace} name={command.name} />
+      {:catch}{note}{/await}
+    {:else}{note}{/if}
+  </p>
   <DropTarget ondrop={attach} />
 </div>
 

@@ -3,6 +3,7 @@
   import Button from '../../ui/Button.svelte'
   import Icon from '../../ui/Icon.svelte'
   import Avatar from '../Avatar.svelte'
+  import Logo from '../Logo.svelte'
   import type { Ephemeral } from '../model/types'
   import { getNavigation } from '../navigation.svelte'
   import { t } from '../t'
@@ -10,23 +11,23 @@
   import { commandText } from './command-strings'
   import Content from './Content.svelte'
 
-  /** A bot's message that only this user sees. */
+  /** A message that only this user sees. */
   let { message, ondismiss }: { message: Ephemeral; ondismiss: () => void } = $props()
   const nav = getNavigation()
 
-  const name = $derived(message.rich?.username || message.author.label)
+  const name = $derived(message.rich?.username || (message.author?.label ?? 'Parley'))
   const icon = $derived(message.rich?.icon_emoji ? nav.app.emoji.symbol(message.rich.icon_emoji) : '')
 </script>
 
 <div class="ephemeral" role="note" aria-label={t.messageBy(name, formatFull(message.time))}>
   <p class="private"><Icon icon={Eye} size={14} />{commandText.onlyYou}</p>
   <div class="face" aria-hidden="true">
-    {#if icon}{icon}{:else}<Avatar user={message.author} />{/if}
+    {#if icon}{icon}{:else if message.author}<Avatar user={message.author} />{:else}<Logo size={36} />{/if}
   </div>
   <div>
     <div class="header">
       <bdi class="name cut">{name}</bdi>
-      <span class="app">{t.appBadge}</span>
+      {#if message.author}<span class="app">{t.appBadge}</span>{/if}
       <time datetime={new Date(message.time).toISOString()}>{clock(message.time)}</time>
     </div>
     <Content body={message.body} rich={message.rich} />

@@ -288,7 +288,8 @@
   const announcement = $derived.by(() => {
     const last = items.at(-1)
     const ephemeral = ephemeralsBetween(last, undefined).at(-1)
-    if (ephemeral) return `${commandText.onlyYou}. ${t.saidBy(ephemeral.author.label, ephemeral.text.slice(0, 300))}`
+    if (ephemeral)
+      return `${commandText.onlyYou}. ${t.saidBy(ephemeral.author?.label ?? 'Parley', ephemeral.text.slice(0, 300))}`
     return placed && complete && last && !last.mine && !last.deleted
       ? t.saidBy(last.author.label, plain(last, nav.workspace).slice(0, 300))
       : ''

@@ -22,7 +22,15 @@
   }
 </script>
 
-<div class="choices" {@attach place} role="listbox" id="{id}-choices" aria-label={t.suggestions}>
+<div
+  class="choices"
+  {@attach place}
+  role="listbox"
+  tabindex="0"
+  id="{id}-choices"
+  aria-label={t.suggestions}
+  onpointerdown={(event) => event.preventDefault()}
+>
   {#each suggestions as choice, i (choice.id)}
     <!-- Focus stays in the input, which handles keyboard selection. -->
     <!-- svelte-ignore a11y_click_events_have_key_events -->
@@ -31,7 +39,7 @@
       tabindex="-1"
       id="{id}-{i}"
       aria-selected={i === chosen}
-      onpointerdown={(event) => event.preventDefault()}
+      {@attach (option) => void (i === chosen && option.scrollIntoView({ block: 'nearest' }))}
       onclick={() => onpick(choice)}
     >
       {#if choice.userId}<Avatar user={workspace.user(choice.userId)} size={22} presence />{/if}
@@ -47,6 +55,8 @@
     position: absolute;
     z-index: 2;
     inset: auto 0 calc(100% + var(--s1));
+    max-height: min(20rem, 45dvh);
+    overflow-y: auto;
     padding: var(--s1);
     border-radius: var(--round-large);
     background: var(--raised);

@@ -3,15 +3,20 @@ import { bundledStrings } from '../../ui/language.svelte'
 const en = {
   onlyYou: 'Only visible to you',
   running: (name: string) => `Running /${name}…`,
-  cannotCheck: (name: string) =>
-    `Parley can’t check whether /${name} is a command. Try again, or start with a space to send it as a message.`,
+  offline: (name: string) =>
+    `Parley needs a connection to run /${name}. Try again, or start with a space to send it as a message.`,
+  noFiles: 'A command can’t have files. Remove them, or start with a space to send it as a message.',
+  startCall: 'Start a call',
 }
 
 const de: typeof en = {
   onlyYou: 'Nur für dich sichtbar',
   running: (name) => `/${name} wird ausgeführt …`,
-  cannotCheck: (name) =>
-    `Parley kann nicht prüfen, ob /${name} ein Befehl ist. Versuche es erneut, oder beginne mit einem Leerzeichen, um den Text als Nachricht zu senden.`,
+  offline: (name) =>
+    `Für /${name} braucht Parley eine Verbindung. Versuche es erneut, oder beginne mit einem Leerzeichen, um den Text als Nachricht zu senden.`,
+  noFiles:
+    'Ein Befehl kann keine Dateien enthalten. Entferne sie, oder beginne mit einem Leerzeichen, um den Text als Nachricht zu senden.',
+  startCall: 'Anruf starten',
 }
 
 export const commandText = bundledStrings(en, de)

@@ -3,7 +3,11 @@ import { parseCommand } from './command'
 
 it.each([
   ['/deploy', { name: 'deploy', text: '' }],
-  ['/Größe  a\n b ', { name: 'Größe', text: 'a\n b' }],
+  ['/Größe  a\n b ', { name: 'größe', text: 'a\n b' }],
+  ['/msg@emi secret', { name: 'msg', text: '@emi secret' }],
+  ['/msg: @emi secret', { name: 'msg', text: '@emi secret' }],
+  ['/msg\n@emi secret', { name: 'msg', text: '@emi secret' }],
+  ['/usr/bin/env', undefined],
   ['/etc/hosts is wrong', undefined],
   ['/index.html', undefined],
   [' /deploy', undefined],

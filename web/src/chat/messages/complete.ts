@@ -46,13 +46,8 @@ export async function findSuggestions(
   cachedOnly = false,
 ): Promise<Suggestion[]> {
   if (kind === '/') {
-    const commands = (await ws.commands?.find(word, cachedOnly)) ?? []
-    return commands.slice(0, maxSuggestions).map(({ name, description, usage_hint }) => ({
-      id: name,
-      insert: `/${name} `,
-      label: `/${name} ${usage_hint ?? ''}`.trim(),
-      about: description,
-    }))
+    const loaded = await import('../commands/describe').catch(() => undefined)
+    return loaded?.suggestCommands(ws, word, cachedOnly) ?? []
   }
   if (kind === ':') {
     return app.emoji

@@ -1,7 +1,4 @@
-import { idempotencyKey } from './api'
 import { parseBody } from './body'
-import { channelPath } from './paths'
-import { toApiError } from './problem'
 import { TimelineModel } from './timeline.svelte'
 import type { Command, Commands, Ephemeral, Timeline, Workspace } from './types'
 import type { UserCache } from './users.svelte'
@@ -29,41 +26,22 @@ export class CommandsModel implements Commands {
     return this.#list?.filter(({ name }) => name.startsWith(prefix.toLowerCase())) ?? []
   }
 
-  async exists(name: string): Promise<boolean> {
-    const known = () => !!this.#list?.some((c) => c.name === name.toLowerCase())
-    if (known()) return true
-    // Ask again, so that the arguments of a new command are not posted to the channel.
-    await this.#load().catch((err: unknown) => {
-      if (!this.#list) throw err
-    })
-    return known()
-  }
-
   #load(): Promise<void> {
     this.#loading ??= this.#fetch().finally(() => (this.#loading = undefined))
     return this.#loading
   }
 
   async #fetch(): Promise<void> {
-    try {
-      this.#list = (await this.ws.api.get<{ commands: Command[] }>('/api/v1/commands')).commands
-    } catch (err) {
-      // Guests cannot use commands, and a server of an earlier release has none.
-      if (!['denied', 'not_found'].includes(toApiError(err).kind)) throw err
-      this.#list = []
-    }
+    this.#list = (await this.ws.api.get<{ commands: Command[] }>('/api/v1/commands', { builtin: true })).commands
     this.#loadedAt = Date.now()
   }
 
-  async run(timeline: Timeline, command: string, text: string): Promise<void> {
+  showResult(timeline: Timeline, id: string, text: string): void {
     if (!(timeline instanceof TimelineModel)) return
-    const body = { command, text, thread_root: timeline.rootId || undefined }
-    try {
-      await this.ws.api.post(`${channelPath(timeline.channel.id)}/commands`, body, { headers: idempotencyKey() })
-    } catch (err) {
-      if (toApiError(err).kind === 'not_found') void this.#load().catch(() => undefined)
-      throw err
-    }
+    // The result belongs after the newest message, even if this device's clock is behind.
+    const ts = new Date(Math.max(Date.now(), timeline.items.at(-1)?.time ?? 0)).toISOString()
+    const place = { channel_id: timeline.channel.id, thread_root: timeline.rootId }
+    this.onEphemeral({ type: 'ephemeral', ephemeral_id: id, user_id: '', ts, text, ...place })
   }
 
   ephemerals(timeline: Timeline): readonly Ephemeral[] {
@@ -85,7 +63,7 @@ export class CommandsModel implements Commands {
       text,
       rich,
       time: Date.parse(event.ts),
-      author: users.get(event.user_id),
+      author: event.user_id ? users.get(event.user_id) : undefined,
       get body() {
         // Parse again once more usernames are known, because they decide what is a mention.
         void users.namesVersion

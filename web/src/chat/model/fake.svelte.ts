@@ -42,6 +42,11 @@ const sentences = [
 
 const noServer = () => Promise.reject(new ApiError('offline', 'the demo has no server'))
 
+const demoGet = <R>(path: string): Promise<R> =>
+  path === '/api/v1/admin/calls'
+    ? Promise.resolve({ link_template: 'https://meet.example.com/{room}' } as R)
+    : noServer()
+
 class FakeTimeline implements T.ChannelTimeline, T.Thread {
   loading = false
   atBottom = true
@@ -167,7 +172,7 @@ class FakeWorkspace implements T.Workspace {
   me: FakeUser
   account: FakeAccount
   session = 'S1'
-  api = { get: noServer, post: noServer, call: noServer }
+  api = { get: demoGet, post: noServer, call: noServer }
   upload = noServer
   notifications = new FakeNotifications()
   retention = new FakeRetention()

@@ -572,10 +572,8 @@ export interface FileEntry {
 export interface Commands {
   /** Returns the commands whose names start with `prefix`. With `cachedOnly`, it does not wait for the server. */
   find(prefix: string, cachedOnly: boolean): Promise<readonly Command[]>
-  /** Reports whether a command exists. It rejects if the server cannot be asked and never has been. */
-  exists(name: string): Promise<boolean>
-  /** Runs a command and resolves when its bot has acknowledged it. */
-  run(timeline: Timeline, name: string, text: string): Promise<void>
+  /** Shows the result of a built-in command as an ephemeral message. */
+  showResult(timeline: Timeline, id: string, text: string): void
   /** Returns a timeline's ephemeral messages, oldest first. */
   ephemerals(timeline: Timeline): readonly Ephemeral[]
   dismiss(id: string): void
@@ -586,13 +584,15 @@ export interface Command {
   readonly name: string
   readonly description?: string
   readonly usage_hint?: string
+  readonly builtin?: boolean
 }
 
-/** A bot's message that only this user sees. It is lost when the page reloads. */
+/** A message that only this user sees. It is lost when the page reloads. */
 export interface Ephemeral {
   readonly id: string
   readonly time: number
-  readonly author: User
+  /** A bot, or undefined for the result of a built-in command. */
+  readonly author?: User
   readonly text: string
   readonly body: readonly Block[]
   readonly rich?: Rich

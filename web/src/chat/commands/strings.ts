@@ -1,0 +1,71 @@
+import { bundledStrings } from '../../ui/language.svelte'
+import { formatDeadline } from '../time'
+
+/** The usage and description of each built-in command. */
+type Descriptions = Record<string, readonly [usage: string, description: string] | undefined>
+/** The confirmation for each code of a command's result. */
+type Results = Record<string, ((...args: string[]) => string) | undefined>
+
+interface Strings {
+  unknown(name: string): string
+  usage(syntax: string): string
+  /** Without an entry, the server's English text is shown. */
+  commands: Descriptions
+  results: Results
+}
+
+const en: Strings = {
+  unknown: (name) =>
+    `/${name} isn’t a command, so nothing was sent. Type / to see the commands, or start with a space to send it as a message.`,
+  usage: (syntax) => `Usage: ${syntax}`,
+  commands: {},
+  results: { dnd_on: (until) => `Paused your notifications until ${formatDeadline(Date.parse(until))}.` },
+}
+
+const de: Strings = {
+  unknown: (name) =>
+    `/${name} ist kein Befehl, deshalb wurde nichts gesendet. Tippe /, um die Befehle zu sehen, oder beginne mit einem Leerzeichen, um den Text als Nachricht zu senden.`,
+  usage: (syntax) => `Verwendung: ${syntax}`,
+  commands: {
+    active: ['', 'Nicht mehr als abwesend erscheinen'],
+    away: ['', 'Zwischen abwesend und aktiv wechseln'],
+    call: ['', 'Link zu einem neuen Anruf senden'],
+    dm: ['@Person [Nachricht]', 'Direktnachricht senden'],
+    dnd: ['30 min, 2 h oder off', 'Benachrichtigungen pausieren oder fortsetzen'],
+    invite: ['@Person … [#Kanal]', 'Personen zu einem Kanal hinzufügen'],
+    join: ['#Kanal', 'Einem Kanal beitreten und ihn öffnen'],
+    leave: ['', 'Diesen Kanal verlassen oder diese Unterhaltung schließen'],
+    me: ['Text', 'Eine Handlung kursiv senden'],
+    msg: ['@Person oder #Kanal [Nachricht]', 'Nachricht an eine Person oder einen anderen Kanal senden'],
+    mute: ['', 'Stummschaltung dieses Kanals ein- oder ausschalten'],
+    remind: [
+      'me oder #Kanal, was und wann (auf Englisch); oder list',
+      'Erinnerung festlegen oder deine Erinnerungen anzeigen',
+    ],
+    shrug: ['[Nachricht]', String.raw`¯\_(ツ)_/¯ an eine Nachricht anhängen`],
+    status: ['[:emoji:] Text oder clear', 'Deinen Status festlegen oder löschen'],
+    topic: ['Text', 'Das Thema dieses Kanals festlegen'],
+  },
+  results: {
+    active: () => 'Du erscheinst nicht mehr als abwesend.',
+    away: () => 'Du erscheinst jetzt als abwesend. Verwende `/away` erneut, wenn du zurück bist.',
+    closed: () => 'Die Unterhaltung wurde geschlossen.',
+    dnd_off: () => 'Die Pause deiner Benachrichtigungen ist beendet.',
+    dnd_on: (until) => `Deine Benachrichtigungen sind bis ${formatDeadline(Date.parse(until))} pausiert.`,
+    invited: (users, channel) => `Du hast ${users} zu ${channel} hinzugefügt.`,
+    left: (channel) => `Du hast #${channel} verlassen.`,
+    muted: () => 'Diese Unterhaltung ist stummgeschaltet. Verwende `/mute` erneut, um das aufzuheben.',
+    no_reminders: () => 'Du hast keine Erinnerungen.',
+    reminder_set: (text, at, _zone, repeat, channel) =>
+      `${repeat ? 'Wiederkehrende Erinnerung ab' : 'Erinnerung für'} ${formatDeadline(Date.parse(at))}${channel && ` in ${channel}`}: ${text}`,
+    reminders: (list) =>
+      `Deine Erinnerungen:\n${list}Unter „Geplant“ in der Seitenleiste kannst du sie ändern oder löschen.`,
+    sent: (recipient) => `Deine Nachricht wurde an ${recipient} gesendet.`,
+    status_cleared: () => 'Dein Status wurde gelöscht.',
+    status_set: () => 'Dein Status wurde geändert.',
+    topic_set: () => 'Das Thema wurde geändert.',
+    unmuted: () => 'Diese Unterhaltung ist nicht mehr stummgeschaltet.',
+  },
+}
+
+export const s = bundledStrings(en, de)
