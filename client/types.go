@@ -23,12 +23,16 @@ type (
 	AuditPage                   = chat.AuditPage
 	AuthInfo                    = chat.AuthInfo
 	AuthResult                  = chat.AuthResult
+	Bookmark                    = chat.Bookmark
+	BookmarkRequest             = chat.BookmarkRequest
 	Bot                         = chat.Bot
 	BotTokens                   = chat.BotTokens
 	CallSettings                = chat.CallSettings
 	Channel                     = chat.Channel
 	ChannelEvent                = chat.ChannelEvent
 	ChannelID                   = topology.ChannelID
+	ChannelNotice               = chat.ChannelNotice
+	ChannelNoticePage           = chat.ChannelNoticePage
 	ChannelNotifications        = chat.ChannelNotifications
 	ChannelNotificationsRequest = chat.ChannelNotificationsRequest
 	ChannelPage                 = chat.ChannelPage
@@ -163,6 +167,7 @@ type (
 	Webhook                     = chat.Webhook
 	WorkspaceID                 = topology.WorkspaceID
 	WorkspaceLock               = chat.WorkspaceLock
+	WorkspaceName               = chat.WorkspaceName
 )
 
 // The values of Event.Type and ClientFrame.Type.

@@ -152,7 +152,7 @@ func (im *Importer) countEmails() map[emailKey]int {
 }
 
 func (im *Importer) newUser(u *slack.User, emails map[emailKey]int) chat.NewUser {
-	n := chat.NewUser{Name: u.Name, DisplayName: cmp.Or(u.RealName, u.DisplayName), Title: u.Title, TimeZone: u.TimeZone, Origin: im.userOrigin(u), Email: u.Email}
+	n := chat.NewUser{Name: u.Name, DisplayName: cmp.Or(u.RealName, u.DisplayName), Title: u.Title, Pronouns: u.Pronouns, Phone: u.Phone, TimeZone: u.TimeZone, Origin: im.userOrigin(u), Email: u.Email}
 	n.Bot, n.Guest, n.Inactive = u.Bot, u.Guest && !u.Bot, u.Left              // these apply only to a new user
 	if u.Bot || !strings.Contains(u.Email, "@") || emails[emailKeyOf(u)] > 1 { // bots have their creator's address; some users have "none"
 		n.Email = ""

@@ -130,7 +130,7 @@ func (s *Service) FindWorkspaces(ctx context.Context, slug string) ([]topology.W
 
 func (s *Service) workspace(ctx context.Context, p topology.Place) (chat.SessionWorkspace, error) {
 	w, err := s.dir.Workspace(ctx, p.Workspace)
-	return chat.SessionWorkspace{ID: w.ID, Slug: w.Slug, Name: w.Name}, err
+	return s.dir.DescribeWorkspace(ctx, w), err
 }
 
 // url returns the URL for a token, or "" if the public URL is not configured.

@@ -55,7 +55,7 @@ func (a *API) putUsers(ctx context.Context, in *putUsersIn) (*route.Body[chat.Pu
 	}
 	users := make([]directory.Person, len(in.Body.Users))
 	for i, u := range in.Body.Users {
-		if err := errors.Join(u.Check(), u.CheckOrigin(), normalizeLine("title", &u.Title)); err != nil {
+		if err := errors.Join(u.Check(), u.CheckOrigin(), normalizeLine("title", &u.Title), normalizeLine("pronouns", &u.Pronouns), normalizeLine("phone", &u.Phone)); err != nil {
 			return nil, prefixField(fmt.Sprintf("users[%d]", i), err)
 		}
 		if err := cmp.Or(a.checkMayPut(ctx, c, u), a.checkRoleEnforced(chat.RoleOf(u.Owner, u.Admin, u.Guest))); err != nil {
@@ -65,7 +65,7 @@ func (a *API) putUsers(ctx context.Context, in *putUsersIn) (*route.Body[chat.Pu
 			User:   directory.User{ID: topology.UserID(ids.New(ids.User)), Name: u.Name, DisplayName: u.DisplayName, Admin: u.Admin, Owner: u.Owner, Guest: u.Guest, Bot: u.Bot, Inactive: u.Inactive},
 			Origin: u.Origin, Email: u.Email, Is: u.UserID, EmailConfirmed: u.EmailConfirmed,
 		}
-		users[i].Profile.Title = u.Title
+		users[i].Profile = directory.Profile{Title: u.Title, Pronouns: u.Pronouns, Phone: u.Phone}
 		if _, err := a.dnd.Zone(u.TimeZone); err == nil { // the caller's time zone database may be newer
 			users[i].Profile.TimeZone = u.TimeZone
 		}

@@ -21,11 +21,13 @@ import (
 	"parley/cell/inbox"
 	"parley/cell/internal/addressapi"
 	"parley/cell/internal/botsapi"
+	"parley/cell/internal/channelapi"
 	"parley/cell/internal/command"
 	"parley/cell/internal/importapi"
 	"parley/cell/internal/notifyapi"
 	"parley/cell/internal/route"
 	"parley/cell/internal/uploadsapi"
+	"parley/cell/internal/workspaceapi"
 	"parley/cell/notify"
 	"parley/cell/presence"
 	"parley/cell/readstate"
@@ -181,6 +183,8 @@ func Handler(d Deps) http.Handler {
 	notifyapi.Register(r, d.Notify)
 	importapi.Register(r, d.Roles, d.Accounts)
 	addressapi.Register(r, d.Accounts, d.Notify)
+	channelapi.Register(r, d.Roster)
+	workspaceapi.Register(r)
 	documentEdge(r)
 
 	document := sync.OnceValues(r.OpenAPI().MarshalJSON) // encoding takes about 60 ms

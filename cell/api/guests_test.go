@@ -27,15 +27,17 @@ func guestRules() map[string]int {
 			get-notification-settings set-notification-settings list-devices send-test-notification explain-notification
 			list-unread get-inbox list-threads list-mentions list-saved list-dms open-dm get-account begin-totp begin-sso-link get-retention get-storage
 			list-commands list-channels list-users resolve-slack-ids list-presence search get-file get-file-content get-file-thumbnail
+			list-bookmarks list-channel-notices list-user-directory list-channel-users
 			get-channel leave-channel list-members list-files list-pins get-channel-retention get-channel-notifications set-channel-notifications
 			list-messages get-message list-replies edit-message delete-message add-reaction remove-reaction pin-message unpin-message
 			mark-read mark-unread get-thread-state follow-thread unfollow-thread mark-thread-read`,
 		201: `post-message create-link`,
-		204: `mark-all-read mute-channel unmute-channel save-message unsave-message`,
+		204: `dismiss-channel-notices mark-all-read mute-channel unmute-channel save-message unsave-message`,
 		400: `run-command set-avatar add-device change-password confirm-totp approve-terminal`, // the requests are invalid for any user
 		404: `end-session remove-device confirm-email`,
 		409: `close-dm delete-file disable-totp replace-recovery-codes send-email-confirmation`,
-		403: `create-channel update-channel join-channel add-members remove-member list-looks create-session-key
+		403: `add-bookmark edit-bookmark remove-bookmark get-profile-email
+			create-channel update-channel join-channel add-members remove-member list-looks create-session-key
 			post-ephemeral`,
 		// The edge serves these. An upload belongs to its uploader, and a download of an export calls get-export.
 		edges: `download-export connect create-ticket upload-file create-upload get-upload append-upload delete-upload`,

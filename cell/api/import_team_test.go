@@ -22,7 +22,7 @@ func (c *cell) teamExport(general string) *slack.Export {
 	return c.openExport(map[string]string{
 		"users.json": `[
 			{"id":"U0IDA00001","team_id":"T1","name":"ida.roth","profile":{"real_name":"Ida Roth","email":"Ida@example.org"}},
-			{"id":"U0MAX00001","team_id":"T1","name":"max","tz":"Europe/Oslo","profile":{"real_name":"Max Holm","display_name":"maxi","title":"Cook","email":"max@example.org"}},
+			{"id":"U0MAX00001","team_id":"T1","name":"max","tz":"Europe/Oslo","profile":{"real_name":"Max Holm","display_name":"maxi","title":"Cook", "phone": "+47 555", "pronouns": "he/him","email":"max@example.org"}},
 			{"id":"U0EVA00001","team_id":"T1","name":"eva","tz":"Mars/Olympus","is_restricted":true,"profile":{"email":"eva@example.org"}},
 			{"id":"U0OLE00001","team_id":"T1","name":"ole","deleted":true,"profile":{"email":"ole@example.org"}}]`,
 		"channels.json": `[{"id":"C0ALL00001","name":"` + general + `","is_general":true,"topic":{"value":"news"},"members":["U0IDA00001","U0MAX00001","U0EVA00001"]}]`,
@@ -99,7 +99,7 @@ func TestImport_IntoANewWorkspace(t *testing.T) {
 	if same := c.adminUsers("q=ida@example.org"); len(same) != 1 {
 		t.Errorf("users with the owner's address: %+v", same)
 	}
-	if holm.DisplayName != "Max Holm" || holm.Title != "Cook" || holm.TimeZone != "Europe/Oslo" || eva.TimeZone != "" {
+	if holm.DisplayName != "Max Holm" || holm.Title != "Cook" || holm.Phone != "+47 555" || holm.Pronouns != "he/him" || holm.TimeZone != "Europe/Oslo" || eva.TimeZone != "" {
 		t.Errorf("profiles: %+v, %+v", holm, eva)
 	}
 

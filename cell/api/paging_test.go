@@ -20,6 +20,7 @@ var boundedLists = map[string]string{
 	"/api/v1/admin/channels":                              "one channel, with up to chat.PostersMax posters",
 	"/api/v1/admin/sso":                                   "100 domains",
 	"/api/v1/channels/{channel_id}":                       "one channel, with up to chat.PostersMax posters",
+	"/api/v1/channels/{channel_id}/bookmarks":             "chat.BookmarksMax",
 	"/api/v1/channels/{channel_id}/looks":                 "the newest 100 records",
 	"/api/v1/channels/{channel_id}/messages/{message_id}": "one message",
 	"/api/v1/commands":                                    "chat.CommandsMax and the built-in commands",

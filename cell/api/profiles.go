@@ -70,6 +70,8 @@ func (a *API) updateProfile(ctx context.Context, in *route.Body[chat.ProfileRequ
 	u, err := a.editOwnUser(ctx, func(u *directory.User) {
 		u.DisplayName = *cmp.Or(r.DisplayName, &u.DisplayName)
 		u.Profile.Title = *cmp.Or(r.Title, &u.Profile.Title)
+		u.Profile.Pronouns = *cmp.Or(r.Pronouns, &u.Profile.Pronouns)
+		u.Profile.Phone = *cmp.Or(r.Phone, &u.Profile.Phone)
 		u.Profile.TimeZone = *cmp.Or(r.TimeZone, &u.Profile.TimeZone)
 		if r.StatusText != nil || r.StatusEmoji != nil || r.StatusExpiresTS != nil {
 			old := u.Profile.Status.At(now)
@@ -96,7 +98,8 @@ func (a *API) normalizeProfile(r *chat.ProfileRequest) error {
 		}
 		r.StatusEmoji = &name
 	}
-	err := cmp.Or(normalizeLine("display_name", r.DisplayName), normalizeLine("title", r.Title), normalizeLine("status_text", r.StatusText))
+	err := cmp.Or(normalizeLine("display_name", r.DisplayName), normalizeLine("title", r.Title), normalizeLine("status_text", r.StatusText),
+		normalizeLine("pronouns", r.Pronouns), normalizeLine("phone", r.Phone))
 	if err == nil && r.DisplayName != nil {
 		err = chat.CheckVisible("display_name", *r.DisplayName)
 	}

@@ -55,6 +55,7 @@ func allRights() rights {
 	for _, area := range []rights{
 		messageRights(), readStateRights(), channelRights(), userRights(), fileRights(), notificationRights(), retentionRights(),
 		rolesRights(), accountsRights(), ssoRights(), botsRights(), botEventsRights(), exportRights(), lockRights(),
+		bookmarkAndNoticeRights(), workspaceRights(),
 	} {
 		maps.Copy(rows, area)
 	}

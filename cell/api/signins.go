@@ -186,7 +186,7 @@ func (a *API) describeSession(ctx context.Context, p topology.Place, row directo
 		return chat.Session{}, err
 	}
 	return chat.Session{
-		ID: row.ID, Workspace: chat.SessionWorkspace{ID: ws.ID, Slug: ws.Slug, Name: ws.Name},
+		ID: row.ID, Workspace: a.roles.DescribeWorkspace(ctx, ws),
 		User:   sessionUser(u),
 		Device: row.Device, CreatedTS: chat.Timestamp(row.Since), SeenTS: chat.Timestamp(row.Seen), ExpiresTS: chat.Timestamp(row.Until),
 	}, nil

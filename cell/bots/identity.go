@@ -26,7 +26,7 @@ func (s *Service) Identify(ctx context.Context, p topology.Place, c cellapi.BotC
 		return cellapi.BotIdentity{Refused: id.Refused}, err
 	}
 	ws, err := s.directory.Workspace(ctx, p.Workspace)
-	id.Workspace = chat.SessionWorkspace{ID: ws.ID, Slug: ws.Slug, Name: ws.Name}
+	id.Workspace = s.directory.DescribeWorkspace(ctx, ws)
 	return id, err
 }
 

@@ -17,11 +17,11 @@ import (
 )
 
 const channelColumns = `id, number, name, topic, private, importing, import_digest, origin, created_by, created_ts,
-	participants, archived, is_default, announcement, posters`
+	participants, archived, is_default, announcement, posters, bookmarks_version`
 
 func scanChannel(s scanner) (c Channel, err error) {
 	err = s.Scan(&c.ID, &c.Number, &c.Name, &c.Topic, &c.Private, &c.Importing, &c.ImportDigest, &c.Origin, &c.CreatedBy, &c.CreatedTS,
-		&c.Participants, &c.Archived, &c.Default, &c.Announcement, &c.Posters)
+		&c.Participants, &c.Archived, &c.Default, &c.Announcement, &c.Posters, &c.BookmarksVersion)
 	return c, err
 }
 
@@ -43,7 +43,7 @@ func (c Channel) ToWire(isMember bool, members int) chat.Channel {
 	out := chat.Channel{
 		ID: c.ID, Name: c.Name, Topic: c.Topic, Private: c.Private, CreatedBy: c.CreatedBy, CreatedTS: chat.Timestamp(c.CreatedTS),
 		IsMember: isMember, MemberCount: members, UserIDs: c.Participants.IDs(),
-		Archived: c.Archived, Default: c.Default, Announcement: c.Announcement, Posters: c.Posters.IDs(),
+		Archived: c.Archived, Default: c.Default, Announcement: c.Announcement, Posters: c.Posters.IDs(), BookmarksVersion: c.BookmarksVersion,
 	}
 	switch {
 	case len(out.UserIDs) > 2:
@@ -106,7 +106,7 @@ func insertChannel(ctx context.Context, tx *txn, p topology.Place, ch *Channel, 
 	values := placeholders(&args, []any{
 		p.Workspace, p.Generation, norm.NFC.String(ch.Name),
 		ch.ID, ch.Number, ch.Name, ch.Topic, boolToInt(ch.Private), boolToInt(ch.Importing), ch.ImportDigest, ch.Origin, ch.CreatedBy, ch.CreatedTS,
-		ch.Participants, boolToInt(ch.Archived), boolToInt(ch.Default), boolToInt(ch.Announcement), ch.Posters,
+		ch.Participants, boolToInt(ch.Archived), boolToInt(ch.Default), boolToInt(ch.Announcement), ch.Posters, ch.BookmarksVersion,
 	})
 	_, err = tx.ExecContext(ctx, `INSERT INTO channels (workspace, generation, normalized, `+channelColumns+`) VALUES (`+values+`)`, args...)
 	return err

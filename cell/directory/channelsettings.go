@@ -35,24 +35,53 @@ func (d *Directory) UpdateChannel(ctx context.Context, ref topology.ChannelRef, 
 		if err := checkAgainstWorkspace(ctx, tx, ref.Place, old, row); err != nil {
 			return err
 		}
-		e = Entry{
-			Place: ref.Place, Channel: ref.Channel, Kind: change.Updated, Author: by, At: d.now(), Settings: string(chat.Encode(row.settings())),
-			Blocks: row.Archived != old.Archived || row.Announcement != old.Announcement || row.Posters != old.Posters,
-		}
-		if err := insertOutbox(ctx, tx, &e); err != nil {
+		if e, err = storeSettings(ctx, tx, ref, by, old, row); err != nil {
 			return err
 		}
-		_, err = tx.ExecContext(ctx, `UPDATE channels SET name = $4, normalized = $5, topic = $6, archived = $7, is_default = $8, announcement = $9, posters = $10, entry = $11,
-			import_digest = $12, origin = $13, created_ts = $14
-			WHERE workspace = $1 AND generation = $2 AND id = $3`, ref.Workspace, ref.Generation, ref.Channel,
-			row.Name, norm.NFC.String(row.Name), row.Topic, boolToInt(row.Archived), boolToInt(row.Default), boolToInt(row.Announcement), row.Posters, e.ID,
-			row.ImportDigest, row.Origin, row.CreatedTS)
-		return err
+		return recordAccessChange(ctx, tx, e, old, row)
 	})
 	if err != nil {
 		return Channel{}, Entry{}, err
 	}
 	return row, e, nil
+}
+
+// storeSettings replaces the row of a locked channel and adds the change to the outbox.
+func storeSettings(ctx context.Context, tx *txn, ref topology.ChannelRef, by topology.UserID, old, row Channel) (Entry, error) {
+	e := Entry{
+		Place: ref.Place, Channel: ref.Channel, Kind: change.Updated, Author: by, At: tx.now(), Settings: string(chat.Encode(row.settings())),
+		Blocks: row.Archived != old.Archived || row.Announcement != old.Announcement || row.Posters != old.Posters,
+	}
+	if err := insertOutbox(ctx, tx, &e); err != nil {
+		return e, err
+	}
+	_, err := tx.ExecContext(ctx, `UPDATE channels SET name = $4, normalized = $5, topic = $6, archived = $7, is_default = $8, announcement = $9, posters = $10, entry = $11,
+		import_digest = $12, origin = $13, created_ts = $14, private = $15, bookmarks_version = $16
+		WHERE workspace = $1 AND generation = $2 AND id = $3`, ref.Workspace, ref.Generation, ref.Channel,
+		row.Name, norm.NFC.String(row.Name), row.Topic, boolToInt(row.Archived), boolToInt(row.Default), boolToInt(row.Announcement), row.Posters, e.ID,
+		row.ImportDigest, row.Origin, row.CreatedTS, boolToInt(row.Private), row.BookmarksVersion)
+	return e, err
+}
+
+// recordAccessChange audits an update that makes a channel private, archives it or unarchives it, and
+// stores what follows from that.
+func recordAccessChange(ctx context.Context, tx *txn, e Entry, old, row Channel) error {
+	var action string
+	var err error
+	switch {
+	case row.Private != old.Private:
+		action, err = "channel.make_private", replaceSetting(ctx, tx, e.Place, SettingKey{settingConverted, row.ID}, "1")
+	case row.Archived == old.Archived:
+		return nil
+	case row.Archived:
+		action, err = "channel.archive", addArchiveNotices(ctx, tx, e, row)
+	default:
+		action, err = "channel.unarchive", deleteArchiveNotices(ctx, tx, e)
+	}
+	if err != nil {
+		return err
+	}
+	return insertAudit(ctx, tx, e.Place, AuditEntry{Actor: e.Author, Action: action, Target: string(row.ID)})
 }
 
 // UpdateChannel changes a channel's settings.
@@ -65,7 +94,7 @@ func (c *Cache) UpdateChannel(ctx context.Context, ref topology.ChannelRef, by t
 func (c Channel) settings() chat.ChannelSettings {
 	return chat.ChannelSettings{
 		Name: c.Name, Topic: c.Topic, Archived: c.Archived, Default: c.Default, Announcement: c.Announcement,
-		Posters: append([]topology.UserID{}, c.Posters.IDs()...),
+		Posters: append([]topology.UserID{}, c.Posters.IDs()...), Private: c.Private, BookmarksVersion: c.BookmarksVersion,
 	}
 }
 
@@ -75,6 +104,10 @@ func checkSettings(old, row Channel) error {
 	switch {
 	case old.Archived && row.Archived && row != old:
 		return problem.New(problem.Conflict, "cannot change the settings of an archived channel; unarchive it first")
+	case old.Private && !row.Private:
+		return problem.New(problem.Conflict, "cannot make a private channel public")
+	case old.Default && row.Private:
+		return problem.New(problem.Conflict, "cannot make a default channel private; first remove it from the default channels")
 	case row.Default && row.Private:
 		return problem.Field("default", "cannot be set for a private channel")
 	case row.Default && row.Archived:

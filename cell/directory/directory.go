@@ -141,6 +141,8 @@ type Channel struct {
 	Announcement bool // only admins and Posters may post top-level messages
 	Posters      UserList
 	Blocked      bool // an outbox entry with Entry.Blocks is pending; set only by the Channel method
+
+	BookmarksVersion int64 // changes with the bookmarks; 0 if there are none
 }
 
 // Membership is a user in a channel.

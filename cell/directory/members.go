@@ -53,6 +53,9 @@ func addMembers(ctx context.Context, tx *txn, ref topology.ChannelRef, us []topo
 	if err := appendOutbox(ctx, tx, &e, Gained); err != nil {
 		return e, err
 	}
+	if err := replaceNotices(ctx, tx, e, row, chat.NoticeAdded, e.Subjects); err != nil {
+		return e, err
+	}
 	return e, insertMembers(ctx, tx, e)
 }
 
@@ -75,7 +78,8 @@ func (d *Directory) RemoveMember(ctx context.Context, p topology.Place, ch topol
 
 func removeMember(ctx context.Context, tx *txn, ref topology.ChannelRef, u, by topology.UserID, now time.Time) (Entry, error) {
 	e := Entry{Place: ref.Place, Channel: ref.Channel, Kind: change.Left, Author: by, Subjects: []topology.UserID{u}, At: now}
-	if _, err := lockChannel(ctx, tx, ref.Place, ref.Channel, "members"); err != nil || !storable(string(u)) {
+	row, err := lockChannel(ctx, tx, ref.Place, ref.Channel, "members")
+	if err != nil || !storable(string(u)) {
 		return e, err
 	}
 	done, err := tx.ExecContext(ctx, `DELETE FROM members WHERE workspace = $1 AND generation = $2 AND channel = $3 AND member = $4`,
@@ -87,6 +91,9 @@ func removeMember(ctx context.Context, tx *txn, ref topology.ChannelRef, u, by t
 		return e, err
 	}
 	if err := adjustMemberCount(ctx, tx, ref.Place, ref.Channel, -1); err != nil {
+		return e, err
+	}
+	if err := replaceNotices(ctx, tx, e, row, chat.NoticeRemoved, e.Subjects); err != nil {
 		return e, err
 	}
 	err = appendOutbox(ctx, tx, &e, Lost)

@@ -14,6 +14,8 @@ import (
 type Profile struct {
 	Version  int64 // incremented by every change, including one to the display name
 	Title    string
+	Pronouns string
+	Phone    string
 	TimeZone string // IANA name; empty if unknown
 	Status   CustomStatus
 	Away     bool            // the user appears away even while active
@@ -41,7 +43,7 @@ func (u User) Wire(ws topology.WorkspaceID, now time.Time) chat.User {
 	out := chat.User{
 		ID: u.ID, WorkspaceID: ws, Name: u.Name, DisplayName: u.DisplayName, Admin: u.Admin, Owner: u.Owner, Guest: u.Guest, Bot: u.Bot, Inactive: u.Inactive,
 		Title: u.Profile.Title, TimeZone: u.Profile.TimeZone, StatusText: status.Text, StatusEmoji: status.Emoji, ProfileVersion: u.Profile.Version,
-		AvatarFileID: u.Profile.Avatar,
+		AvatarFileID: u.Profile.Avatar, Pronouns: u.Profile.Pronouns, Phone: u.Profile.Phone,
 	}
 	if status.Expires != 0 {
 		out.StatusExpiresTS = new(chat.Timestamp(status.Expires))
@@ -49,7 +51,7 @@ func (u User) Wire(ws topology.WorkspaceID, now time.Time) chat.User {
 	return out
 }
 
-const profileColumns = `profile_version, title, time_zone, status_text, status_emoji, status_expires, away, snooze_until, dnd_days, dnd_start, dnd_end, avatar`
+const profileColumns = `profile_version, title, time_zone, status_text, status_emoji, status_expires, away, snooze_until, dnd_days, dnd_start, dnd_end, avatar, pronouns, phone`
 
 // UpdateProfile atomically applies edit to a user and returns the result. It stores only changes to
 // DisplayName and Profile; if there are none, the version stays the same. edit may be called more
@@ -81,7 +83,7 @@ func updateProfile(ctx context.Context, tx *txn, p topology.Place, id topology.U
 func storeProfile(ctx context.Context, tx *txn, p topology.Place, old, u User) error {
 	f := u.Profile
 	err := errors.Join(validateText("display_name", u.DisplayName), validateText("title", f.Title), validateText("time_zone", f.TimeZone),
-		validateText("status_text", f.Status.Text), validateText("status_emoji", f.Status.Emoji))
+		validateText("status_text", f.Status.Text), validateText("status_emoji", f.Status.Emoji), validateText("pronouns", f.Pronouns), validateText("phone", f.Phone))
 	if err != nil {
 		return err
 	}
@@ -100,7 +102,7 @@ func storeProfile(ctx context.Context, tx *txn, p topology.Place, old, u User) e
 	args := []any{p.Workspace, p.Generation, old.ID}
 	values := placeholders(&args, []any{
 		clampInt64(entry), u.DisplayName, f.Version, f.Title, f.TimeZone, f.Status.Text, f.Status.Emoji, f.Status.Expires,
-		boolToInt(f.Away), f.DND.SnoozeUntil, f.DND.Schedule.Days, f.DND.Schedule.Start, f.DND.Schedule.End, f.Avatar,
+		boolToInt(f.Away), f.DND.SnoozeUntil, f.DND.Schedule.Days, f.DND.Schedule.Start, f.DND.Schedule.End, f.Avatar, f.Pronouns, f.Phone,
 	})
 	_, err = tx.ExecContext(ctx, `UPDATE users SET (entry, display_name, `+profileColumns+`) = (`+values+`) WHERE workspace = $1 AND generation = $2 AND id = $3`, args...)
 	return err

@@ -99,7 +99,7 @@ func (d *Directory) PutPeople(ctx context.Context, p topology.Place, users []Per
 
 func (u *Person) check(field func(name string) string) error {
 	err := errors.Join(validateKey("id", string(u.ID)), validateKey("name", u.Name), validateText("display_name", u.DisplayName),
-		validateText("title", u.Profile.Title), validateText("time_zone", u.Profile.TimeZone),
+		validateText("title", u.Profile.Title), validateText("time_zone", u.Profile.TimeZone), validateText("pronouns", u.Profile.Pronouns), validateText("phone", u.Profile.Phone),
 		validateKey(field("origin"), u.Origin), validateKey(field("email"), u.Email), u.checkRole(field))
 	switch {
 	case err != nil:
@@ -400,7 +400,7 @@ func (c *userMatcher) store(ctx context.Context) error {
 	names := make([]userNames, len(c.added))
 	audit := make([]AuditEntry, 0, len(c.added))
 	for i, u := range c.added {
-		users[i] = []any{u.ID, u.Name, u.DisplayName, boolToInt(u.Admin), boolToInt(u.Owner), boolToInt(u.Guest), boolToInt(u.Bot), boolToInt(u.Inactive), markup.Fold(u.Name), c.p.Generation, u.Profile.Title, u.Profile.TimeZone}
+		users[i] = []any{u.ID, u.Name, u.DisplayName, boolToInt(u.Admin), boolToInt(u.Owner), boolToInt(u.Guest), boolToInt(u.Bot), boolToInt(u.Inactive), markup.Fold(u.Name), c.p.Generation, u.Profile.Title, u.Profile.TimeZone, u.Profile.Pronouns, u.Profile.Phone}
 		names[i] = userNames{u.Name, u.DisplayName}
 		role := u.Role()
 		if u.Bot {
@@ -411,7 +411,7 @@ func (c *userMatcher) store(ctx context.Context) error {
 	if err := insertPrefixes(ctx, c.tx, c.p, names); err != nil {
 		return err
 	}
-	if err := c.insert(ctx, `users (workspace, generation, id, name, display_name, admin, owner, guest, bot, inactive, folded, indexed_generation, title, time_zone)`, users, ``); err != nil {
+	if err := c.insert(ctx, `users (workspace, generation, id, name, display_name, admin, owner, guest, bot, inactive, folded, indexed_generation, title, time_zone, pronouns, phone)`, users, ``); err != nil {
 		return err
 	}
 	moves := ` ON CONFLICT (workspace, generation, origin) DO UPDATE SET person = excluded.person`

@@ -18,7 +18,7 @@ func scanUser(s scanner) (u User, err error) {
 	p := &u.Profile
 	err = s.Scan(&u.ID, &u.Name, &u.DisplayName, &u.Admin, &u.Owner, &u.Guest, &u.Bot, &u.RoleChanged, &u.Inactive, &u.SignedOut, &u.Ended,
 		&p.Version, &p.Title, &p.TimeZone, &p.Status.Text, &p.Status.Emoji, &p.Status.Expires,
-		&p.Away, &p.DND.SnoozeUntil, &p.DND.Schedule.Days, &p.DND.Schedule.Start, &p.DND.Schedule.End, &p.Avatar)
+		&p.Away, &p.DND.SnoozeUntil, &p.DND.Schedule.Days, &p.DND.Schedule.Start, &p.DND.Schedule.End, &p.Avatar, &p.Pronouns, &p.Phone)
 	return u, err
 }
 

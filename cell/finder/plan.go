@@ -33,6 +33,8 @@ type plan struct {
 	sum     uint32 // hash of the request, which ties a cursor to one search
 	asOf    int64  // with Relevant, newer messages are excluded from all pages
 	skip    int    // with Relevant, the number of hits consumed by earlier pages
+
+	readable []topology.ChannelID // if set, the index matches only these channels; see excludeConverted
 }
 
 func (f *Finder) buildPlan(ctx context.Context, a Caller, r Request) (*plan, error) {
@@ -95,6 +97,9 @@ func (p *plan) applyBefore(s string, now time.Time) error {
 // replies by their root, so both filters also work on documents that older releases indexed.
 func (p *plan) indexQuery() search.Query {
 	q := p.query
+	if p.readable != nil {
+		q.Channels = p.readable
+	}
 	q.All = slices.Clone(q.All)
 	for _, tag := range p.tags {
 		q.All = append(q.All, search.Phrase{Any: []string{tag}})

@@ -49,6 +49,9 @@ func (f *Finder) resolveScope(ctx context.Context, p *plan, q *query.Query, only
 		p.query.Channels, restricted = slices.Clone(p.query.Mine), true
 	}
 	p.empty = (restricted || q.Direct) && len(p.query.Channels) == 0
+	if err := f.excludeConverted(ctx, p); err != nil {
+		return err
+	}
 	return f.addAdminChannels(ctx, p)
 }
 

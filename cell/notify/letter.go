@@ -41,7 +41,7 @@ func (s *Service) render(ctx context.Context, l letter) (mail.Message, error) {
 	if err != nil {
 		zone = time.UTC
 	}
-	workspace := oneLine(cmp.Or(l.workspace.Name, l.workspace.Slug, "Parley"))
+	workspace := oneLine(cmp.Or(s.dir.DescribeWorkspace(ctx, l.workspace).Name, l.workspace.Slug, "Parley"))
 	subject := fmt.Sprintf("[%s] %s", workspace, l.messages[0].Title)
 	if len(l.messages) > 1 {
 		subject = fmt.Sprintf("[%s] %d unread messages", workspace, len(l.messages))

@@ -267,8 +267,8 @@ func (s *searchIndexer) readSpan(ctx context.Context, l lane, sp *span) spanResu
 }
 
 // channelInfo reports whether a channel is private, and whether it is still being imported and thus
-// hidden from users. The result is cached once the channel is visible, because neither property
-// changes after that. A deleted channel is treated as private, so that with no members it appears in no user's
+// hidden from users. The result is cached once the channel is visible, although it can still be made
+// private, which package finder handles. A deleted channel is treated as private, so that with no members it appears in no user's
 // results.
 func (s *searchIndexer) channelInfo(ctx context.Context, ch topology.ChannelRef) (private, importing bool, err error) {
 	s.mu.Lock()

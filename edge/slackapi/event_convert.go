@@ -49,6 +49,8 @@ func (c *converter) convert(ctx context.Context, e client.Event) ([]*queuedEvent
 	var events []object
 	var err error
 	switch e.Type {
+	case chat.TypeChannel: // the channel may have become private, which needs other scopes
+		delete(c.channels, e.ChannelID)
 	case chat.TypeMessage:
 		err = decodeEvent(e, func(m chat.MessageEvent) (err error) {
 			at, content = m.Message.TS, m.Message.MessageID

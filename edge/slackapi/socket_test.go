@@ -222,6 +222,20 @@ func TestSocketMode_ScopesFilterEvents(t *testing.T) {
 	in.wantEvent("type", "app_mention")
 }
 
+func TestSocketMode_ChannelThatBecomesPrivateNeedsItsOwnScope(t *testing.T) {
+	w := newWorkspace(t)
+	in := w.newBot("narrow", "app_mentions:read", "channels:history").inbox()
+	in.connect(0)
+	w.say(w.general, "public")
+	in.wantEvent("type", "message", "text", "public")
+	if err := w.admin.MakeChannelPrivate(t.Context(), w.general); err != nil {
+		t.Fatal(err)
+	}
+	w.say(w.general, "hidden")
+	w.say(w.general, "@narrow hello")
+	in.wantEvent("type", "app_mention")
+}
+
 // Bolt for Python does not acknowledge an event that it has no listener for.
 func TestSocketMode_AnotherEdgeResendsOnlyUnacknowledgedEvents(t *testing.T) {
 	w := newWorkspace(t)

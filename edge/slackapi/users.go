@@ -85,7 +85,7 @@ func slackUser(u chat.User, team string) object {
 	realName := cmp.Or(u.DisplayName, u.Name)
 	profile := object{
 		"real_name": realName, "real_name_normalized": realName, "display_name": u.Name, "display_name_normalized": u.Name,
-		"title": u.Title, "team": team, "status_text": mrkdwn.Escape(u.StatusText), "status_emoji": "", "status_expiration": 0,
+		"title": u.Title, "phone": u.Phone, "pronouns": u.Pronouns, "team": team, "status_text": mrkdwn.Escape(u.StatusText), "status_emoji": "", "status_expiration": 0,
 	}
 	if u.StatusEmoji != "" {
 		profile["status_emoji"] = ":" + u.StatusEmoji + ":"

@@ -15,6 +15,8 @@ type profileJSON struct {
 	Team        string `json:"team"`
 	BotID       string `json:"bot_id"`
 	Title       string `json:"title"`
+	Pronouns    string `json:"pronouns"`
+	Phone       string `json:"phone"`
 }
 
 type userJSON struct {

@@ -17,6 +17,8 @@ const (
 	exampleRunes        = 80
 	maxExtensionBytes   = 16
 	maxTitleRunes       = 100
+	maxPronounsRunes    = 40
+	maxPhoneRunes       = 40
 	maxTimeZoneRunes    = 64
 	maxIDBytes          = 64
 	macMetadataDir      = "__MACOSX"

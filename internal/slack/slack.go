@@ -34,6 +34,7 @@ import (
 type User struct {
 	ID, Team, Name, DisplayName, Email string // Name is valid in Parley but may not be unique
 	RealName, Title, TimeZone          string
+	Pronouns, Phone                    string
 	Bot, Guest, Left                   bool   // Left means deactivated in Slack
 	File                               string // File and Line locate the user's first appearance
 	Line                               int

@@ -75,6 +75,7 @@ func (p *userTable) addListed(u userJSON, at position) {
 	i := p.add(User{
 		ID: id, Team: cleanID(firstNonBlank(u.TeamID, u.Profile.Team)), Name: name, DisplayName: shown, Email: firstNonBlank(u.Profile.Email, u.Email),
 		RealName: cleanName(firstNonBlank(u.Profile.RealName, u.RealName)), Title: cleanLine(u.Profile.Title, maxTitleRunes), TimeZone: cleanLine(u.TimeZone, maxTimeZoneRunes),
+		Pronouns: cleanLine(u.Profile.Pronouns, maxPronounsRunes), Phone: cleanLine(u.Profile.Phone, maxPhoneRunes),
 		Bot: u.IsBot || id == slackbot, Guest: u.IsGuest || u.IsSingleChannelGuest, Left: u.Deleted, File: at.file, Line: at.line,
 	})
 	if got := p.all[i].Name; got != u.Name {

@@ -31,7 +31,7 @@ func wantFound(t testutil.TB, d *directory.Directory, p topology.Place, query st
 func profiles(t *testing.T, w *fixture) {
 	c := newTwoCells(t, w)
 	want := directory.Profile{
-		Title: "Engineer", TimeZone: "Asia/Tokyo", Status: directory.CustomStatus{Text: "Lunch", Emoji: "pizza", Expires: 1 << 51}, Away: true,
+		Title: "Engineer", Pronouns: "they/them", Phone: "+81 3 5550", TimeZone: "Asia/Tokyo", Status: directory.CustomStatus{Text: "Lunch", Emoji: "pizza", Expires: 1 << 51}, Away: true,
 		DND: dnd.Settings{SnoozeUntil: 1 << 52, Schedule: dnd.Schedule{Days: 3, Start: 4, End: 5}},
 	}
 	for _, step := range []struct {

@@ -29,6 +29,8 @@ type profileJSON struct {
 	RealName    string `json:"real_name"`
 	DisplayName string `json:"display_name"`
 	Title       string `json:"title,omitempty"`
+	Pronouns    string `json:"pronouns,omitempty"`
+	Phone       string `json:"phone,omitempty"`
 	Email       string `json:"email,omitempty"`
 }
 
@@ -73,7 +75,7 @@ func (w *writer) convertUser(u *chat.ExportUser) userJSON {
 	return userJSON{
 		ID: u.ID, TeamID: w.teamID(), Name: u.Name, RealName: shown, TimeZone: u.TimeZone,
 		Deleted: u.Inactive, Admin: u.Admin, Owner: u.Owner, Guest: u.Guest, Bot: u.Bot,
-		Profile: profileJSON{RealName: shown, DisplayName: shown, Title: u.Title, Email: u.Email},
+		Profile: profileJSON{RealName: shown, DisplayName: shown, Title: u.Title, Pronouns: u.Pronouns, Phone: u.Phone, Email: u.Email},
 	}
 }
 

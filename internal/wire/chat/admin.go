@@ -27,6 +27,8 @@ type NewUser struct {
 	Bot         bool   `json:"bot,omitempty" doc:"a bot cannot sign in or have another role than member"`
 	Inactive    bool   `json:"inactive,omitempty" doc:"create the user deactivated"`
 	Title       string `json:"title,omitempty" maxLength:"100"`
+	Pronouns    string `json:"pronouns,omitempty" maxLength:"40"`
+	Phone       string `json:"phone,omitempty" maxLength:"40"`
 	TimeZone    string `json:"time_zone,omitempty" maxLength:"64" doc:"IANA time zone name; an unknown name is ignored"`
 
 	// Origin is the user's ID in an external system. If it is set, users are not matched by name:

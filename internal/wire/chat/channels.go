@@ -20,6 +20,8 @@ type Channel struct {
 	Announcement bool              `json:"announcement,omitempty" doc:"only admins and the users in posters may post top-level messages"`
 	Posters      []topology.UserID `json:"posters,omitempty"`
 	Closed       bool              `json:"closed,omitempty" doc:"the direct conversation is closed for the caller"`
+
+	BookmarksVersion int64 `json:"bookmarks_version,omitempty" doc:"changes with the bookmarks; omitted if the channel has none"`
 }
 
 // Limits of direct conversations and channel settings.
@@ -38,6 +40,9 @@ type ChannelSettings struct {
 	Default      bool              `json:"default"`
 	Announcement bool              `json:"announcement"`
 	Posters      []topology.UserID `json:"posters"`
+
+	Private          bool  `json:"private,omitempty" doc:"a private channel never becomes public"`
+	BookmarksVersion int64 `json:"bookmarks_version,omitempty" doc:"changes with the bookmarks; omitted if the channel has none"`
 }
 
 // UpdateChannelRequest is the body of PATCH /api/v1/channels/{id}. Omitted fields keep their values.

@@ -15,6 +15,8 @@ type User struct {
 	Inactive    bool                 `json:"inactive,omitempty" doc:"true if an admin has deactivated the user, which blocks sign-in"`
 
 	Title           string          `json:"title,omitempty"`
+	Pronouns        string          `json:"pronouns,omitempty"`
+	Phone           string          `json:"phone,omitempty"`
 	TimeZone        string          `json:"time_zone,omitempty" doc:"IANA time zone name, such as Europe/Berlin"`
 	StatusText      string          `json:"status_text,omitempty"`
 	StatusEmoji     string          `json:"status_emoji,omitempty" doc:"emoji name without colons"`
@@ -28,6 +30,8 @@ type User struct {
 type ProfileRequest struct {
 	DisplayName     *string    `json:"display_name,omitempty" maxLength:"80"`
 	Title           *string    `json:"title,omitempty" maxLength:"100"`
+	Pronouns        *string    `json:"pronouns,omitempty" maxLength:"40"`
+	Phone           *string    `json:"phone,omitempty" maxLength:"40"`
 	TimeZone        *string    `json:"time_zone,omitempty" maxLength:"64" doc:"IANA time zone name, such as Europe/Berlin"`
 	StatusText      *string    `json:"status_text,omitempty" maxLength:"100"`
 	StatusEmoji     *string    `json:"status_emoji,omitempty" maxLength:"100" doc:"emoji name without colons"`
