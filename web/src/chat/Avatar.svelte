@@ -1,16 +1,13 @@
 <script lang="ts">
   import Picture from './files/Picture.svelte'
   import type { User } from './model/types'
+  import { initialsOf } from './people/initials'
   import { t } from './t'
 
   /** Shows a user's picture, or their initials on a color derived from the user ID. `presence` adds a status dot. */
   let { user, size = 36, presence = false }: { user: User; size?: number; presence?: boolean } = $props()
 
-  const initials = $derived.by(() => {
-    const words = user.label.split(/[\s._-]+/).filter((word) => /\p{L}|\p{N}/u.test(word))
-    const first = (word = '') => [...word].find((c) => /\p{L}|\p{N}/u.test(c)) ?? ''
-    return (first(words[0]) + (size > 24 ? first(words[1]) : '')).toLocaleUpperCase()
-  })
+  const initials = $derived(initialsOf(user, size > 24 ? 2 : 1))
 
   const hue = $derived([...user.id].reduce((sum, c) => (sum * 31 + (c.codePointAt(0) ?? 0)) % 997, 7) % 8)
 </script>

@@ -5,13 +5,14 @@ export type Pane =
   | { readonly kind: 'about' | 'pins' | 'files' }
 
 /** The lists that replace the channel in the main area. */
-export const views = ['threads', 'mentions', 'saved'] as const
+export const views = ['threads', 'mentions', 'saved', 'people'] as const
 export type View = (typeof views)[number]
 
 /** The admin pages, in menu order. Each name is the last part of the page's URL. */
 export const adminPages = [
   'members',
   'invitations',
+  'channels',
   'sign-in',
   'settings',
   'integrations',

@@ -1,5 +1,17 @@
 <script lang="ts">
-  import { ArrowLeft, Blocks, Download, KeyRound, Lock, MailPlus, ScrollText, Settings2, Upload, Users } from 'lucide'
+  import {
+    ArrowLeft,
+    Blocks,
+    Download,
+    Hash,
+    KeyRound,
+    Lock,
+    MailPlus,
+    ScrollText,
+    Settings2,
+    Upload,
+    Users,
+  } from 'lucide'
   import Button from '../../ui/Button.svelte'
   import Empty from '../../ui/Empty.svelte'
   import Icon from '../../ui/Icon.svelte'
@@ -8,6 +20,7 @@
   import { adminPages, emptyRoute, formatRoute, type AdminPage } from '../route'
   import Status from '../Status.svelte'
   import Audit from './audit/Audit.svelte'
+  import Channels from './channels/Channels.svelte'
   import Export from './Export.svelte'
   import Import from './import/Import.svelte'
   import Integrations from './integrations/Integrations.svelte'
@@ -31,6 +44,7 @@
   const pages = {
     members: { icon: Users, content: Members },
     invitations: { icon: MailPlus, content: Invitations },
+    channels: { icon: Hash, content: Channels },
     'sign-in': { icon: KeyRound, content: SignIn },
     settings: { icon: Settings2, content: Settings },
     integrations: { icon: Blocks, content: Integrations },

@@ -11,6 +11,7 @@
   import { loaded } from './resource.svelte'
   import Section from './Section.svelte'
   import { a } from './strings'
+  import WorkspaceName from './WorkspaceName.svelte'
 
   let { workspace }: { workspace: Workspace } = $props()
 
@@ -22,6 +23,7 @@
     workspace.notifications.setHideText(hide).catch((err: Problem) => toast(err.message, { bad: true }))
 </script>
 
+<WorkspaceName {workspace} />
 <Section title={t.retention} hint={a.retentionHint}>
   <Loaded resource={retention}><RetentionNote {workspace} channelId="" editable /></Loaded>
 </Section>

@@ -88,6 +88,9 @@
   </Empty>
 {:else}
   <Header {channel} onjump={(date) => toastOnError(jump({ date }))} />
+  {#if channel?.bookmarksVersion}
+    {#await import('./Bookmarks.svelte') then { default: Bookmarks }}<Bookmarks {workspace} {channel} />{/await}
+  {/if}
   <Status {workspace} />
   {#if threadMentions > 0}
     <div class="banner">

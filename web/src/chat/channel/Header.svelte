@@ -10,31 +10,34 @@
   import StatusEmoji from '../people/StatusEmoji.svelte'
   import { t } from '../t'
   import DateJump from './DateJump.svelte'
+  import Topic from './Topic.svelte'
 
   let { channel, onjump }: { channel: Channel | undefined; onjump: (date: string) => void } = $props()
   const nav = getNavigation()
 
   const partner = $derived(channel?.users.length === 1 ? channel.users[0] : undefined)
-  const subtitle = $derived(partner ? partner.title : channel?.topic)
 </script>
 
 <header>
   {#if nav.phone}<Button kind="plain" icon={ArrowLeft} label={t.toChannels} onclick={() => nav.back()} />{/if}
-  <button
-    class="about"
-    onclick={() => nav.togglePane('about')}
-    title={channel?.direct ? t.aboutConversation : t.aboutChannel}
-  >
-    <h1>
-      <ChannelIcon {channel} />
-      <bdi class="cut">{channel?.name || t.channel}</bdi>
-      {#if channel?.deactivated}<Tag text={t.deactivated} />{/if}
-      {#if channel?.muted}<Icon icon={BellOff} size={15} />{/if}
-    </h1>
+  <div class="about">
+    <button
+      class="bare"
+      onclick={() => nav.togglePane('about')}
+      title={channel?.direct ? t.aboutConversation : t.aboutChannel}
+    >
+      <h1>
+        <ChannelIcon {channel} />
+        <bdi class="cut">{channel?.name || t.channel}</bdi>
+        {#if channel?.deactivated}<Tag text={t.deactivated} />{/if}
+        {#if channel?.muted}<Icon icon={BellOff} size={15} />{/if}
+      </h1>
+    </button>
     {#if partner?.status}
       <span class="topic cut"><StatusEmoji status={partner.status} /> <bdi>{partner.status.text}</bdi></span>
-    {:else if subtitle}<span class="topic cut" dir="auto">{subtitle}</span>{/if}
-  </button>
+    {:else if partner?.title}<span class="topic cut" dir="auto">{partner.title}</span>
+    {:else if channel?.topic}<span class="topic cut" dir="auto"><Topic text={channel.topic} /></span>{/if}
+  </div>
   {#if channel && !nav.phone}
     <Button
       kind="plain"
@@ -87,27 +90,25 @@
     display: flex;
     flex: 1;
     align-items: center;
-    gap: var(--s3);
+    gap: var(--s2);
     min-width: 0;
-    padding: var(--s1);
-    border: 0;
-    border-radius: var(--round);
-    background: none;
-    text-align: start;
-    cursor: pointer;
   }
 
-  .about:hover {
+  .about > button {
+    min-width: 0;
+    padding: var(--s1);
+    border-radius: var(--round);
+  }
+
+  .about > button:hover {
     background: var(--hover);
   }
 
   h1 {
     display: flex;
-    flex: 0 1 auto;
     align-items: center;
     gap: var(--s2);
     min-width: 0;
-    max-width: 100%;
     font-size: var(--large);
   }
 
@@ -125,11 +126,12 @@
     .about {
       flex-direction: column;
       align-items: stretch;
-      gap: 2px;
+      gap: 0;
     }
 
     .topic {
       flex: none;
+      padding: 0 var(--s1) var(--s1);
     }
   }
 </style>

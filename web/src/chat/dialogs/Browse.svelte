@@ -5,6 +5,7 @@
   import Empty from '../../ui/Empty.svelte'
   import Field from '../../ui/Field.svelte'
   import Progress from '../../ui/Progress.svelte'
+  import Topic from '../channel/Topic.svelte'
   import ChannelIcon from '../ChannelIcon.svelte'
   import { getNavigation } from '../navigation.svelte'
   import type { ChannelInfo, Workspace } from '../model/types'
@@ -64,7 +65,9 @@
           <div class="words">
             <button class="cut" onclick={() => open(channel)}><bdi>{channel.name}</bdi></button>
             <p class="cut">
-              {t.memberCount(channel.memberCount)}{#if channel.topic}&ensp;·&ensp;<bdi>{channel.topic}</bdi>{/if}
+              {t.memberCount(channel.memberCount)}{#if channel.topic}&ensp;·&ensp;<bdi>
+                  <Topic text={channel.topic} />
+                </bdi>{/if}
             </p>
           </div>
           {#if channel.archived}

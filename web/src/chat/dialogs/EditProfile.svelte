@@ -11,8 +11,8 @@
 
   let { workspace, onclose }: { workspace: Workspace; onclose: () => void } = $props()
 
-  const { displayName, title, timeZone } = untrack(() => workspace.me)
-  const form = $state({ displayName, title, timeZone: timeZone || browserTimeZone() })
+  const { displayName, title, pronouns, phone, timeZone } = untrack(() => workspace.me)
+  const form = $state({ displayName, title, pronouns, phone, timeZone: timeZone || browserTimeZone() })
 
   // The browser's list omits aliases, and the saved zone may be one.
   const zones = [...new Set([form.timeZone, 'UTC', ...Intl.supportedValuesOf('timeZone')])]
@@ -21,7 +21,7 @@
 
   async function save() {
     const trimmed = { ...form, displayName: form.displayName.trim(), title: form.title.trim() }
-    const change = changedFields({ displayName, title, timeZone }, trimmed)
+    const change = changedFields({ displayName, title, pronouns, phone, timeZone }, trimmed)
     if (change) await workspace.account.updateProfile(change)
   }
 </script>
@@ -37,4 +37,7 @@
   />
   <Field label={t.jobTitle} maxlength={100} placeholder={t.jobTitleHint} bind:value={form.title} />
   <Select label={t.timeZone} hint={t.timeZoneHint} options={zones} bind:value={form.timeZone} />
+  {#await import('../people/ContactFields.svelte') then { default: ContactFields }}
+    <ContactFields {workspace} bind:pronouns={form.pronouns} bind:phone={form.phone} />
+  {/await}
 </FormDialog>

@@ -36,8 +36,8 @@ export class AccountModel implements T.Account {
     return this.ws.inbox.setPreferences(change)
   }
 
-  updateProfile({ displayName, title, timeZone }: Partial<T.Profile>): Promise<void> {
-    return this.#patch({ display_name: displayName, title, time_zone: timeZone })
+  updateProfile({ displayName, timeZone, ...others }: Partial<T.Profile>): Promise<void> {
+    return this.#patch({ display_name: displayName, time_zone: timeZone, ...others })
   }
 
   async setAvatar(picture: File | undefined): Promise<void> {

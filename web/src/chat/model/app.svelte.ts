@@ -88,8 +88,12 @@ export class AppModel implements T.App {
   /** Syncs the workspaces with the server's session list. Returns true if a new session's cell was unavailable. */
   async #reconcile(): Promise<boolean> {
     const { sessions } = await this.#publicApi.sessions()
-    const ids = new Set(sessions.map((s) => s.id))
-    for (const w of this.workspaces) if (!ids.has(w.sessionInfo.session)) w.sync.onSessionEnded()
+    for (const w of this.workspaces) {
+      const current = sessions.find((s) => s.id === w.session)
+      if (!current) w.sync.onSessionEnded()
+      else if (!current.away) w.name = w.sessionInfo.workspace.name = current.workspace.name
+    }
+    if (this.workspaces.length > 0) this.#saveSessions()
     const known = new Set(this.workspaces.map((w) => w.sessionInfo.session))
     await Promise.all(
       sessions.filter((s) => !known.has(s.id) && !s.away).map((s) => this.#openWorkspace(sessionInfoOf(s))),

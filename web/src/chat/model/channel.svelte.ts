@@ -78,6 +78,9 @@ export class ChannelModel implements Channel {
   get posters() {
     return this.info?.posters ?? []
   }
+  get bookmarksVersion() {
+    return this.info?.bookmarks_version
+  }
   get closed() {
     return this.info?.closed ?? false
   }

@@ -177,7 +177,7 @@ export class Channels {
     const c = this.getOrPlaceholder(e.channel_id)
     switch (e.event) {
       case 'updated':
-        return this.#patch(c, e.settings ?? {})
+        return this.#patch(c, e.settings ? { bookmarks_version: undefined, ...e.settings } : {})
       case 'gained':
         c.noAccess = false
         return this.#patch(c, { is_member: true, closed: false })

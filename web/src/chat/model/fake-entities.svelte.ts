@@ -7,6 +7,8 @@ export class FakeUser implements T.User {
   status = $state<T.UserStatus>()
   displayName = $state('')
   title = $state('')
+  pronouns = $state('')
+  phone = $state('')
   timeZone = $state('')
   avatar = $state('')
   admin = $state(false)

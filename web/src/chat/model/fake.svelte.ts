@@ -413,6 +413,9 @@ class FakeWorkspace implements T.Workspace {
     await simulateLatency()
     return { items: [...this.userCache.values()].filter((p) => p.name.includes(query)) }
   }
+  directory(query: string) {
+    return this.users({ query })
+  }
   async members() {
     await simulateLatency()
     return { items: [...this.userCache.values()] }

@@ -14,7 +14,7 @@ const linkNamesMax = 10
 /** The server's limit on IDs per request. */
 const idsMax = 200
 
-interface Deps extends Pick<T.Workspace, 'api' | 'channels' | 'user'> {
+interface Deps extends Pick<T.Workspace, 'api' | 'channels'> {
   readonly channelList: Pick<Channels, 'find' | 'page'>
   readonly userCache: Pick<UserCache, 'find' | 'update' | 'loadNames' | 'resolveUser' | 'getOrFetch'>
 }
@@ -79,18 +79,16 @@ export class Lookup {
     return { ...page, items: page.items.filter((c) => fold(c.name).includes(fold(query))) }
   }
 
-  async members(channelId: string, after?: string): Promise<T.Page<T.User>> {
-    const page = await this.#memberPage(channelId, { after, limit: 100 })
-    return { items: page.user_ids.map((id) => this.ws.user(id)), next: page.next }
+  /** Returns a page of a list of users that the server sorts by name. */
+  async sortedUsers(path: string, query: T.RequestOptions['query']): Promise<T.Page<T.User>> {
+    const page = await this.ws.api.get<{ users: WireUser[]; next?: string }>(path, query)
+    return { items: this.ws.userCache.update(page.users), next: page.next }
   }
 
   async #membersAmong(channelId: string, ids: readonly string[]): Promise<Set<string>> {
     if (ids.length === 0) return new Set()
-    return new Set((await this.#memberPage(channelId, { ids: ids.join(','), limit: idsMax })).user_ids)
-  }
-
-  #memberPage(channelId: string, query: { after?: string; ids?: string; limit: number }) {
-    return this.ws.api.get<{ user_ids: string[]; next?: string }>(`${channelPath(channelId)}/members`, query)
+    const query = { ids: ids.join(','), limit: idsMax }
+    return new Set((await this.ws.api.get<{ user_ids: string[] }>(`${channelPath(channelId)}/members`, query)).user_ids)
   }
 
   /** Returns the active users whom a text mentions but who are not in the channel. */

@@ -1,6 +1,7 @@
 import type { AccountModel } from './account.svelte'
 import type { Api } from './api'
 import type { MessageCache } from './cache'
+import type { ChannelNotices } from './channel-notices.svelte'
 import type { Channels } from './channels.svelte'
 import type { CommandsModel } from './commands.svelte'
 import type { Feeds } from './feeds.svelte'
@@ -36,6 +37,7 @@ interface Deps extends Pick<Workspace, 'me' | 'notifications' | 'retention'> {
   readonly account: Pick<AccountModel, 'apply'>
   readonly cache: Pick<MessageCache, 'revs' | 'drop' | 'erase' | 'recordChange'>
   readonly channelList: Pick<Channels, 'getOrPlaceholder' | 'load' | 'markDirty' | 'onEvent' | 'setMemberships'>
+  readonly channelNotices: Pick<ChannelNotices, 'invalidate'>
   readonly commands: Pick<CommandsModel, 'onEphemeral'>
   readonly feeds: Pick<Feeds, 'invalidate' | 'onEvent' | 'onMention'>
   readonly files: Pick<FilesModel, 'invalidate' | 'onEvent'>
@@ -148,6 +150,7 @@ export class Sync implements Listener {
     ws.presence.resend()
     ws.userCache.retry()
     void ws.userCache.refresh(ws.me.id)
+    ws.channelNotices.invalidate()
     ws.threads.invalidate()
     ws.feeds.invalidate()
     ws.files.invalidate()
@@ -224,6 +227,8 @@ export class Sync implements Listener {
   #channel(e: ChannelChange): void {
     const { ws } = this
     if (e.rev) ws.cache.recordChange(e.channel_id, e.rev)
+    const { direct, archived } = ws.channelList.getOrPlaceholder(e.channel_id)
+    if (e.settings ? e.settings.archived !== archived : e.urev && !direct) ws.channelNotices.invalidate()
     ws.channelList.onEvent(e)
     if (e.user_ids) ws.lookup.onMembersChanged(e.channel_id)
     if (e.event === 'lost' || e.event === 'gained') ws.cache.drop(e.channel_id)

@@ -6,6 +6,7 @@
  *
  * The model never marks messages as read on its own. The UI calls `markRead` when the user has seen them.
  */
+import type { ChannelNotices } from './channel-notices.svelte'
 import type { Attachments, FileVariant, StoredFile } from './file-types'
 import type { Notifications, Recovery, Retention } from './policy-types'
 
@@ -66,7 +67,8 @@ export interface Workspace {
   /** The session's HTTP API, for lazily loaded screens that keep no state in the model. */
   readonly api: HttpClient
   readonly slug: string
-  readonly name: string
+  /** Assigning it changes only this page's copy. */
+  name: string
   readonly me: User
   readonly status: Status
   /** While `reconnecting`, the server's reason why the workspace is unavailable. Empty if it gave none. */
@@ -94,6 +96,8 @@ export interface Workspace {
   readonly retention: Retention
   /** Missing in the demo, except in its `locked` state. */
   readonly recovery?: Recovery
+  /** Missing in the demo. */
+  readonly channelNotices?: ChannelNotices
 
   /** The followed threads, with the latest reply first. */
   readonly threadList: Feed<ThreadEntry>
@@ -122,6 +126,9 @@ export interface Workspace {
   /** Lists the channels that the user has joined or can join. */
   browse(options?: { query?: string; cursor?: string }): Promise<Page<ChannelInfo>>
   users(options?: { query?: string; cursor?: string }): Promise<Page<User>>
+  /** Lists the active users by name. Each word of the query must be part of a user's name or title. */
+  directory(query: string, cursor?: string): Promise<Page<User>>
+  /** Lists a channel's members by name. */
   members(channelId: string, cursor?: string): Promise<Page<User>>
 
   createChannel(channel: { name: string; topic?: string; private?: boolean }): Promise<Channel>
@@ -261,6 +268,8 @@ export interface Schedule {
 export interface Profile {
   readonly displayName: string
   readonly title: string
+  readonly pronouns: string
+  readonly phone: string
   /** An IANA name such as `Europe/Berlin`, or '' if it is not set. */
   readonly timeZone: string
 }
@@ -336,6 +345,8 @@ export interface Channel extends ChannelInfo {
   readonly canReply: boolean
   /** The settings that the user can change. */
   readonly editable: readonly (keyof ChannelSettings)[]
+  /** Changes with the channel's bookmarks. It is not set while there are none. */
+  readonly bookmarksVersion?: number
   /** Whether the channel has an unsent draft. */
   readonly hasDraft: boolean
   /** The time of the last message in Unix ms, or 0 if unknown. */

@@ -65,6 +65,12 @@ export class UserModel implements User {
   get title() {
     return this.state.profile?.title ?? ''
   }
+  get pronouns() {
+    return this.state.profile?.pronouns ?? ''
+  }
+  get phone() {
+    return this.state.profile?.phone ?? ''
+  }
   get timeZone() {
     return this.state.profile?.time_zone ?? ''
   }

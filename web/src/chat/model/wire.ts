@@ -75,6 +75,7 @@ export interface WireChannel extends Partial<ChannelSettings> {
   kind?: 'dm' | 'group_dm'
   user_ids?: string[]
   closed?: boolean
+  bookmarks_version?: number
 }
 
 export interface WireUser {
@@ -87,6 +88,8 @@ export interface WireUser {
   guest?: boolean
   bot?: boolean
   title?: string
+  pronouns?: string
+  phone?: string
   time_zone?: string
   status_text?: string
   status_emoji?: string

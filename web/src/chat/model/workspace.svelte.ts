@@ -3,6 +3,7 @@ import { AccountModel } from './account.svelte'
 import type { Api } from './api'
 import { MessageCache } from './cache'
 import type { ChannelModel } from './channel.svelte'
+import { ChannelNotices } from './channel-notices.svelte'
 import { Channels } from './channels.svelte'
 import { CommandsModel } from './commands.svelte'
 import { Drafts } from './drafts'
@@ -44,6 +45,7 @@ export interface SessionInfo {
 export class WorkspaceModel implements T.Workspace {
   readonly account: AccountModel = new AccountModel(this)
   readonly channelList: Channels = new Channels(this)
+  readonly channelNotices: ChannelNotices = new ChannelNotices(this)
   readonly commands: CommandsModel = new CommandsModel(this)
   readonly feeds: Feeds = new Feeds(this)
   readonly files: FilesModel = new FilesModel(this)
@@ -66,6 +68,7 @@ export class WorkspaceModel implements T.Workspace {
   readonly cache: MessageCache
   readonly outbox: Outbox
   readonly drafts: Drafts
+  name: string
 
   readonly threadList: T.Feed<T.ThreadEntry> = this.feeds.threads
   readonly mentionList: T.Feed<T.MentionEntry> = this.feeds.mentions
@@ -85,6 +88,7 @@ export class WorkspaceModel implements T.Workspace {
     readonly store: Store,
     readonly tabs: Tabs,
   ) {
+    this.name = $state(sessionInfo.workspace.name)
     this.userCache = new UserCache(api, store, this.presence.watch)
     this.me = this.userCache.update([sessionInfo.user], false)[0] as UserModel
     this.cache = new MessageCache(store, this.me.id)
@@ -101,9 +105,6 @@ export class WorkspaceModel implements T.Workspace {
   }
   get slug() {
     return this.sessionInfo.workspace.slug
-  }
-  get name() {
-    return this.sessionInfo.workspace.name
   }
   get status() {
     return this.sync.status
@@ -139,6 +140,7 @@ export class WorkspaceModel implements T.Workspace {
   async stop(): Promise<void> {
     this.sync.stop()
     this.presence.stop()
+    this.channelNotices.stop()
     this.readState.stop()
     this.drafts.close()
     this.uploads.stop()
@@ -242,8 +244,12 @@ export class WorkspaceModel implements T.Workspace {
     return this.lookup.browse(options)
   }
 
-  members(channelId: string, cursor?: string): Promise<T.Page<T.User>> {
-    return this.lookup.members(channelId, cursor)
+  directory(q: string, after?: string): Promise<T.Page<T.User>> {
+    return this.lookup.sortedUsers('/api/v1/users/directory', { q, after })
+  }
+
+  members(channelId: string, after?: string): Promise<T.Page<T.User>> {
+    return this.lookup.sortedUsers(`${channelPath(channelId)}/users`, { after, limit: 100 })
   }
 
   pins(channelId: string): T.Feed<T.Entry> {
@@ -256,7 +262,11 @@ export class WorkspaceModel implements T.Workspace {
   }
 
   async join(channelId: string): Promise<T.Channel> {
-    await this.api.post(`${channelPath(channelId)}/join`)
+    await this.api.post(`${channelPath(channelId)}/join`).catch((err) => {
+      // The channel may have become private. Non-members get no event for that.
+      void this.channelList.fetch(channelId).catch(() => undefined)
+      throw err
+    })
     return this.channelList.request('GET', channelPath(channelId))
   }
 

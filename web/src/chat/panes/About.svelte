@@ -6,6 +6,7 @@
   import { toastOnError, toast } from '../../ui/toasts.svelte'
   import Avatar from '../Avatar.svelte'
   import RetentionNote from '../channel/RetentionNote.svelte'
+  import Topic from '../channel/Topic.svelte'
   import { channelLabel } from '../channels'
   import { getNavigation } from '../navigation.svelte'
   import type { Channel, User, Workspace } from '../model/types'
@@ -75,7 +76,7 @@
 
 <Pane title={channel.direct ? t.aboutConversation : t.aboutChannel} about={channelLabel(channel)}>
   <div class="content">
-    {#if channel.topic}<p class="topic" dir="auto">{channel.topic}</p>{/if}
+    {#if channel.topic}<p class="topic" dir="auto"><Topic text={channel.topic} /></p>{/if}
     <p class="quiet">
       {channel.direct ? t.directAbout : channel.private ? t.privateAbout : t.publicAbout}
       {#if channel.default}{t.defaultChannelHint}{/if}

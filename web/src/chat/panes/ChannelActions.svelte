@@ -1,5 +1,5 @@
 <script lang="ts">
-  import { Archive, ArchiveRestore, Bell, BellOff, LogOut, Settings, X } from 'lucide'
+  import { Archive, ArchiveRestore, Bell, BellOff, Link, Lock, LogOut, Settings, X } from 'lucide'
   import Button from '../../ui/Button.svelte'
   import { toastOnError } from '../../ui/toasts.svelte'
   import type { Channel, Problem, Workspace } from '../model/types'
@@ -26,6 +26,14 @@
     const run = () => workspace.updateChannel(id, { archived: true })
     nav.confirm({ title: t.archiveChannel, text: t.confirmArchive(name), action: t.archive, run })
   }
+
+  async function makePrivate() {
+    const conversion = await import('../channel/make-private')
+    // An admin who is not a member loses access.
+    conversion.makePrivate(nav, workspace, channel, () => channel.isMember || nav.openAdmin('channels'))
+  }
+
+  let addingBookmark = $state(false)
 </script>
 
 <div>
@@ -39,6 +47,12 @@
   {/if}
   {#if !channel.archived && channel.editable.length > 0}
     <Button icon={Settings} onclick={() => (nav.dialog = 'settings')}>{t.settings}</Button>
+  {/if}
+  {#if channel.isMember && channel.editable.includes('topic')}
+    <Button icon={Link} onclick={() => (addingBookmark = true)}>{t.addBookmark}</Button>
+  {/if}
+  {#if channel.editable.includes('default') && !channel.default}
+    <Button icon={Lock} onclick={() => toastOnError(makePrivate())}>{t.makePrivate}</Button>
   {/if}
   {#if channel.editable.includes('archived')}
     {#if channel.archived}
@@ -58,6 +72,12 @@
     <Button icon={LogOut} onclick={() => leave(channel)}>{t.leave}</Button>
   {/if}
 </div>
+
+{#if addingBookmark}
+  {#await import('../channel/EditBookmark.svelte') then { default: EditBookmark }}
+    <EditBookmark {workspace} {channel} onclose={() => (addingBookmark = false)} />
+  {/await}
+{/if}
 
 <style>
   div {

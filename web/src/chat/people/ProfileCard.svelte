@@ -26,6 +26,7 @@
       <div>
         <h2><bdi>{user.label}</bdi></h2>
         <RoleTag {user} />
+        {#if user.pronouns}<p class="quiet"><bdi>{user.pronouns}</bdi></p>{/if}
         {#if user.title}<p><bdi>{user.title}</bdi></p>{/if}
         {#if user.known}
           <p class="quiet"><bdi>@{user.name}</bdi>{presence && ` · ${presence}`}</p>
@@ -44,6 +45,9 @@
       </p>
     {/if}
     {#if localTime}<p class="line" title={user.timeZone}><Icon icon={Clock} />{t.localTime(localTime)}</p>{/if}
+    {#if user.known && nav.workspace}
+      {#await import('./Contact.svelte') then { default: Contact }}<Contact workspace={nav.workspace} {user} />{/await}
+    {/if}
     {#if user.known}<div class="buttons">
         {#if !user.inactive}
           <Button kind="primary" icon={MessageSquare} onclick={() => toastOnError(nav.openDirect([user.id]))}>

@@ -3,6 +3,7 @@
   import type { Snippet } from 'svelte'
   import Button from '../../ui/Button.svelte'
   import Icon from '../../ui/Icon.svelte'
+  import Tag from '../../ui/Tag.svelte'
   import { toastOnError } from '../../ui/toasts.svelte'
   import ChannelIcon from '../ChannelIcon.svelte'
   import { isUnread } from '../channels'
@@ -37,9 +38,12 @@
   const partner = (channel: Channel) => (channel.users.length === 1 ? channel.users[0] : undefined)
   const isSelf = (channel: Channel) => channel.direct && partner(channel)?.id === nav.workspace?.me.id
 
+  const isNew = (channel: Channel) => !!nav.workspace?.channelNotices?.added(channel.id)
+
   function describe(channel: Channel) {
     const parts = [
       channel.name,
+      isNew(channel) && t.new,
       isSelf(channel) && t.you,
       !channel.direct && channel.mentions > 0 && t.mentions(channel.mentions), // first, to match the visible badge
       !channel.direct && channel.private && t.privateChannel,
@@ -68,12 +72,13 @@
         <Row
           label={describe(channel)}
           current={channel.id === nav.channelId}
-          unread={isUnread(channel)}
+          unread={isUnread(channel) || isNew(channel)}
           count={channel.muted ? 0 : channel.mentions}
           onclick={() => nav.openChannel(channel.id)}
         >
           <ChannelIcon {channel} size={16} />
           <bdi class="cut" title={channel.name}>{channel.name}</bdi>
+          {#if isNew(channel)}<Tag text={t.new} warn />{/if}
           {#if isSelf(channel)}<small>{t.you}</small>{/if}
           {#if channel.deactivated}<small>{t.deactivated}</small>{/if}
           {#if status}<StatusEmoji {status} />{/if}

@@ -180,6 +180,8 @@ export const chat: typeof en.chat = {
   archiveChannel: 'Kanal archivieren',
   confirmArchive: (name) =>
     `#${name} für alle archivieren? Die Nachrichten bleiben lesbar und durchsuchbar, und du kannst den Kanal später wiederherstellen.`,
+  makePrivate: 'Privat machen',
+  addBookmark: 'Neues Lesezeichen',
   unarchive: 'Wiederherstellen',
   archived: 'Archiviert',
   archivedNotice: 'Dieser Kanal ist archiviert und schreibgeschützt.',
@@ -225,7 +227,7 @@ export const chat: typeof en.chat = {
 
   // Threads, mentions, saved and pinned messages
   activity: 'Aktivität',
-  views: { threads: 'Threads', mentions: 'Erwähnungen', saved: 'Gespeichert' },
+  views: { threads: 'Threads', mentions: 'Erwähnungen', saved: 'Gespeichert', people: 'Personen' },
   unreadCount: (n) => `${n} ungelesen`,
   markAllRead: 'Alles als gelesen markieren',
   confirmMarkAllRead:

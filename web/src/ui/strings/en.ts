@@ -178,6 +178,8 @@ export const chat = {
   archiveChannel: 'Archive channel',
   confirmArchive: (name: string) =>
     `Archive #${name} for everyone? Its messages stay readable and searchable, and you can unarchive it later.`,
+  makePrivate: 'Make private',
+  addBookmark: 'Add bookmark',
   unarchive: 'Unarchive',
   archived: 'Archived',
   archivedNotice: 'This channel is archived and read-only.',
@@ -222,7 +224,7 @@ export const chat = {
 
   // Threads, mentions, saved and pinned messages
   activity: 'Activity',
-  views: { threads: 'Threads', mentions: 'Mentions', saved: 'Saved' },
+  views: { threads: 'Threads', mentions: 'Mentions', saved: 'Saved', people: 'People' },
   unreadCount: (n: number) => `${n} unread`,
   markAllRead: 'Mark all as read',
   confirmMarkAllRead: 'Mark all channels, direct messages, threads and mentions in this workspace as read?',

@@ -18,7 +18,7 @@ export const categories: typeof en.categories = {
   import: 'Importe',
   export: 'Exporte',
   service_token: 'Service-Tokens',
-  workspace: 'Failover und Wiederherstellungen',
+  workspace: 'Workspace, Failover und Wiederherstellungen',
 }
 
 export const auditActions: typeof en.auditActions = {
@@ -59,12 +59,16 @@ export const auditActions: typeof en.auditActions = {
   'channel.delete_message': (actor, target) => `${actor} hat in ${target} die Nachricht einer anderen Person gelöscht`,
   'channel.add_members': (actor, target) => `${actor} hat Mitglieder zu #${target} hinzugefügt`,
   'channel.remove_member': (actor, target) => `${actor} hat ein Mitglied aus #${target} entfernt`,
+  'channel.archive': (actor, target) => `${actor} hat #${target} archiviert`,
+  'channel.unarchive': (actor, target) => `${actor} hat #${target} wiederhergestellt`,
+  'channel.make_private': (actor, target) => `${actor} hat #${target} privat gemacht`,
   'channel.delete': (actor) => `${actor} hat einen Kanal gelöscht`,
   'retention.set': (actor, target) =>
     `${actor} hat die Aufbewahrungsfrist ${target ? `von #${target}` : 'des Workspace'} geändert`,
   'notifications.set_policy': (actor) => `${actor} hat die Vorgaben für Benachrichtigungen geändert`,
   'storage.set_quota': (actor) => `${actor} hat das Speicherkontingent geändert`,
   'storage.cancel_upload': (actor, target) => `${actor} hat einen Upload${target ? ` von ${target}` : ''} abgebrochen`,
+  'workspace.rename': (actor) => `${actor} hat den Workspace umbenannt`,
   'workspace.lock': () => 'Der Workspace wurde nach einem Failover oder einer Wiederherstellung gesperrt',
   'workspace.unlock': (actor) => `${actor} hat den Workspace entsperrt`,
   'bot.create': (actor) => `${actor} hat einen Bot erstellt`,

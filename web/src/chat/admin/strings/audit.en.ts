@@ -19,7 +19,7 @@ export const categories = {
   import: 'Imports',
   export: 'Exports',
   service_token: 'Service tokens',
-  workspace: 'Failovers and restores',
+  workspace: 'Workspace, failovers and restores',
 }
 
 const sentences = {
@@ -59,12 +59,16 @@ const sentences = {
   'channel.delete_message': (actor, target) => `${actor} deleted another user’s message in ${target}`,
   'channel.add_members': (actor, target) => `${actor} added members to #${target}`,
   'channel.remove_member': (actor, target) => `${actor} removed a member from #${target}`,
+  'channel.archive': (actor, target) => `${actor} archived #${target}`,
+  'channel.unarchive': (actor, target) => `${actor} unarchived #${target}`,
+  'channel.make_private': (actor, target) => `${actor} made #${target} private`,
   'channel.delete': (actor) => `${actor} deleted a channel`,
   'retention.set': (actor, target) =>
     `${actor} changed the retention period of ${target ? `#${target}` : 'the workspace'}`,
   'notifications.set_policy': (actor) => `${actor} changed the notification policy`,
   'storage.set_quota': (actor) => `${actor} changed the file storage quota`,
   'storage.cancel_upload': (actor, target) => `${actor} canceled an upload${target ? ` by ${target}` : ''}`,
+  'workspace.rename': (actor) => `${actor} renamed the workspace`,
   'workspace.lock': () => 'The workspace was locked after a failover or a restore',
   'workspace.unlock': (actor) => `${actor} unlocked the workspace`,
   'bot.create': (actor) => `${actor} created a bot`,

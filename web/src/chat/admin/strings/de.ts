@@ -8,6 +8,7 @@ export const de: typeof en = {
   pages: {
     members: 'Mitglieder',
     invitations: 'Einladungen',
+    channels: 'Kanäle',
     'sign-in': 'Anmeldung',
     settings: 'Einstellungen',
     integrations: 'Integrationen',
@@ -31,6 +32,16 @@ export const de: typeof en = {
   matchingChannels: 'Ausgewählte und passende Kanäle',
   expires: (time) => `Gültig bis: ${time}.`,
   retentionHint: 'Gilt für Direktnachrichten und Kanäle ohne eigene Frist. Diese legst du in den Kanaldetails fest.',
+
+  // Workspace and channels
+  workspace: 'Workspace',
+  workspaceName: 'Name des Workspace',
+  workspaceNameHint:
+    'Mitglieder sehen den neuen Namen, wenn sie die Seite neu laden. Die Adresse des Workspace bleibt gleich. Ein leerer Name stellt den vom Betreiber gesetzten wieder her.',
+  rename: 'Umbenennen',
+  renamed: 'Der Name des Workspace wurde gespeichert.',
+  channelsHint: 'Alle Kanäle, auch private. Ein Standardkanal lässt sich weder archivieren noch privat machen.',
+  channelCreated: (day) => `Erstellt: ${day}`,
 
   // Members
   membersHint: 'Ändere Rollen, hilf bei der Anmeldung und deaktiviere ehemalige Mitglieder.',

@@ -7,6 +7,7 @@ export const en = {
   pages: {
     members: 'Members',
     invitations: 'Invitations',
+    channels: 'Channels',
     'sign-in': 'Sign-in',
     settings: 'Settings',
     integrations: 'Integrations',
@@ -31,6 +32,16 @@ export const en = {
   expires: (time: string) => `Expires: ${time}.`,
   retentionHint:
     'Applies to direct messages and to channels without their own period. Set that in a channel’s details.',
+
+  // Workspace and channels
+  workspace: 'Workspace',
+  workspaceName: 'Workspace name',
+  workspaceNameHint:
+    'Members see the new name when they reload the page. The workspace’s address stays the same. An empty name restores the one that the operator set.',
+  rename: 'Rename',
+  renamed: 'The workspace’s name was saved.',
+  channelsHint: 'All channels, including private ones. A default channel can’t be archived or made private.',
+  channelCreated: (day: string) => `Created: ${day}`,
 
   // Members
   membersHint: 'Change roles, help people sign in, and deactivate those who have left.',

@@ -1,0 +1,54 @@
+import type { Workspace } from './types'
+
+/** Reports that another user added the user to a channel, removed them, or archived the channel. */
+export interface ChannelNotice {
+  readonly id: string
+  readonly kind: 'added' | 'removed' | 'archived'
+  readonly channel_id: string
+  readonly channel_name: string
+  /** A user ID. */
+  readonly by: string
+}
+
+const path = '/api/v1/channel_notices'
+/** A burst of changes shares one request. */
+const reloadDelayMs = 150
+
+/** Mirrors the newest page of the notices that the user has not dismissed. */
+export class ChannelNotices {
+  items = $state.raw<readonly ChannelNotice[]>([])
+  #timer?: ReturnType<typeof setTimeout>
+  /** Identifies the latest request or dismissal, so that an older response is ignored. */
+  #version = 0
+
+  constructor(readonly ws: Pick<Workspace, 'api'>) {}
+
+  /** Returns the notice that the user was added to a channel, until they have opened it. */
+  added(channelId: string): ChannelNotice | undefined {
+    return this.items.find((n) => n.kind === 'added' && n.channel_id === channelId)
+  }
+
+  /** Schedules a reload. If it fails, the next connection retries it. */
+  invalidate(): void {
+    this.stop()
+    this.#timer = setTimeout(() => void this.#load().catch(() => undefined), reloadDelayMs)
+  }
+
+  stop(): void {
+    clearTimeout(this.#timer)
+  }
+
+  async #load(): Promise<void> {
+    const version = ++this.#version
+    const { notices } = await this.ws.api.get<{ notices: ChannelNotice[] }>(path)
+    if (version === this.#version) this.items = notices
+  }
+
+  async dismiss(notices: readonly ChannelNotice[]): Promise<void> {
+    const ids = notices.map((n) => n.id)
+    this.#version++
+    this.items = this.items.filter((n) => !ids.includes(n.id))
+    await this.ws.api.post(`${path}/dismiss`, { ids })
+    this.invalidate()
+  }
+}
