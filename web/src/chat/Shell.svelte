@@ -11,7 +11,6 @@
   import ViewPage from './feeds/ViewPage.svelte'
   import { guardFileDrop } from './files/drag'
   import { maintainPush, watchNotifications } from './notifications'
-  import About from './panes/About.svelte'
   import Files from './panes/Files.svelte'
   import Pins from './panes/Pins.svelte'
   import Search from './panes/Search.svelte'
@@ -96,8 +95,14 @@
       {#key ws.id}<Search workspace={ws} query={pane.query} />{/key}
     {:else if pane && nav.channel}
       {#key `${ws.id} ${nav.channelId}`}
-        {const Current = $derived({ about: About, pins: Pins, files: Files }[pane.kind])}
-        <Current workspace={ws} channel={nav.channel} />
+        {#if pane.kind === 'about'}
+          {#await import('./panes/About.svelte') then { default: About }}
+            <About workspace={ws} channel={nav.channel} />
+          {/await}
+        {:else}
+          {const Current = $derived({ pins: Pins, files: Files }[pane.kind])}
+          <Current workspace={ws} channel={nav.channel} />
+        {/if}
       {/key}
     {/if}
   </div>

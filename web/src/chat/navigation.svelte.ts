@@ -10,6 +10,7 @@ import {
   type Route,
   type View,
 } from './route'
+import type { Bookmark } from './channel/bookmarks'
 import type { EditSession } from './messages/edit.svelte'
 import type { StoredFile } from './model/file-types'
 import type { RetentionPeriod } from './model/policy-types'
@@ -45,6 +46,7 @@ export type Overlay =
   | ({ readonly kind: 'confirm' } & Confirmation)
   | { readonly kind: 'reactions' | 'why'; readonly message: Message }
   | { readonly kind: 'viewer'; readonly fileId: string; readonly files: () => readonly StoredFile[] }
+  | { readonly kind: 'bookmark'; readonly channel: Channel; readonly bookmark?: Bookmark }
   | { readonly kind: 'retention'; readonly channelId: string; readonly period: RetentionPeriod }
   | { readonly kind: 'user'; readonly user: User; readonly anchor: Element }
 

@@ -8,7 +8,6 @@
   import { getNavigation } from '../navigation.svelte'
   import { t } from '../t'
   import { cachedBookmarks, loadBookmarks, removeBookmark, type Bookmark } from './bookmarks'
-  import EditBookmark from './EditBookmark.svelte'
   import { c } from './strings'
 
   /** The bar of links below a channel's header. */
@@ -17,7 +16,7 @@
 
   const list = new Resource(() => loadBookmarks(workspace, channel))
   const editable = $derived(channel.isMember && channel.editable.includes('topic'))
-  let editing = $state.raw<{ bookmark?: Bookmark }>()
+  const edit = (bookmark?: Bookmark) => (nav.overlay = { kind: 'bookmark', channel, bookmark })
 
   // Loading reads the version of the bookmarks, so this also runs when a member changes them.
   $effect(() => {
@@ -43,7 +42,7 @@
             icon={ChevronDown}
             label={c.actionsFor(bookmark.title)}
             items={[
-              { label: c.editBookmark, onselect: () => (editing = { bookmark }) },
+              { label: c.editBookmark, onselect: () => edit(bookmark) },
               { label: c.removeBookmark, danger: true, onselect: () => remove(bookmark) },
             ]}
           />
@@ -52,15 +51,8 @@
     {/each}
   </ul>
   {#if list.problem}<Button small kind="plain" title={list.problem} onclick={list.load}>{t.tryAgain}</Button>{/if}
-  {#if editable}<Button small kind="plain" icon={Plus} label={t.addBookmark} onclick={() => (editing = {})} />{/if}
+  {#if editable}<Button small kind="plain" icon={Plus} label={t.addBookmark} onclick={() => edit()} />{/if}
 </nav>
-
-{#if editing}<EditBookmark
-    {workspace}
-    {channel}
-    bookmark={editing.bookmark}
-    onclose={() => (editing = undefined)}
-  />{/if}
 
 <style>
   nav,

@@ -32,8 +32,6 @@
     // An admin who is not a member loses access.
     conversion.makePrivate(nav, workspace, channel, () => channel.isMember || nav.openAdmin('channels'))
   }
-
-  let addingBookmark = $state(false)
 </script>
 
 <div>
@@ -49,7 +47,7 @@
     <Button icon={Settings} onclick={() => (nav.dialog = 'settings')}>{t.settings}</Button>
   {/if}
   {#if channel.isMember && channel.editable.includes('topic')}
-    <Button icon={Link} onclick={() => (addingBookmark = true)}>{t.addBookmark}</Button>
+    <Button icon={Link} onclick={() => (nav.overlay = { kind: 'bookmark', channel })}>{t.addBookmark}</Button>
   {/if}
   {#if channel.editable.includes('default') && !channel.default}
     <Button icon={Lock} onclick={() => toastOnError(makePrivate())}>{t.makePrivate}</Button>
@@ -72,12 +70,6 @@
     <Button icon={LogOut} onclick={() => leave(channel)}>{t.leave}</Button>
   {/if}
 </div>
-
-{#if addingBookmark}
-  {#await import('../channel/EditBookmark.svelte') then { default: EditBookmark }}
-    <EditBookmark {workspace} {channel} onclose={() => (addingBookmark = false)} />
-  {/await}
-{/if}
 
 <style>
   div {

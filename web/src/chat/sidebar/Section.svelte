@@ -3,7 +3,6 @@
   import type { Snippet } from 'svelte'
   import Button from '../../ui/Button.svelte'
   import Icon from '../../ui/Icon.svelte'
-  import Tag from '../../ui/Tag.svelte'
   import { toastOnError } from '../../ui/toasts.svelte'
   import ChannelIcon from '../ChannelIcon.svelte'
   import { isUnread } from '../channels'
@@ -78,7 +77,7 @@
         >
           <ChannelIcon {channel} size={16} />
           <bdi class="cut" title={channel.name}>{channel.name}</bdi>
-          {#if isNew(channel)}<Tag text={t.new} warn />{/if}
+          {#if isNew(channel)}<small class="new">{t.new}</small>{/if}
           {#if isSelf(channel)}<small>{t.you}</small>{/if}
           {#if channel.deactivated}<small>{t.deactivated}</small>{/if}
           {#if status}<StatusEmoji {status} />{/if}
@@ -147,5 +146,10 @@
   li:has(:global(:focus-visible)) .close,
   .close:focus-within {
     display: flex;
+  }
+
+  small.new {
+    color: var(--accent);
+    font-weight: var(--strong);
   }
 </style>
