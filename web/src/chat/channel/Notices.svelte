@@ -3,7 +3,7 @@
   import Button from '../../ui/Button.svelte'
   import Notice from '../../ui/Notice.svelte'
   import { toast, toastOnError } from '../../ui/toasts.svelte'
-  import type { ChannelNotice, ChannelNotices } from '../model/channel-notices.svelte'
+  import type { ChannelNotice, ChannelNotices } from '../model/notice-types'
   import type { Workspace } from '../model/types'
   import { getNavigation } from '../navigation.svelte'
   import { t } from '../t'

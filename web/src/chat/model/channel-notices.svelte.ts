@@ -1,21 +1,12 @@
+import type { ChannelNotice, ChannelNotices } from './notice-types'
 import type { Workspace } from './types'
-
-/** Reports that another user added the user to a channel, removed them, or archived the channel. */
-export interface ChannelNotice {
-  readonly id: string
-  readonly kind: 'added' | 'removed' | 'archived'
-  readonly channel_id: string
-  readonly channel_name: string
-  /** A user ID. */
-  readonly by: string
-}
 
 const path = '/api/v1/channel_notices'
 /** A burst of changes shares one request. */
 const reloadDelayMs = 150
 
 /** Mirrors the newest page of the notices that the user has not dismissed. */
-export class ChannelNotices {
+export class ChannelNoticesModel implements ChannelNotices {
   items = $state.raw<readonly ChannelNotice[]>([])
   #timer?: ReturnType<typeof setTimeout>
   /** Identifies the latest request or dismissal, so that an older response is ignored. */
@@ -23,12 +14,10 @@ export class ChannelNotices {
 
   constructor(readonly ws: Pick<Workspace, 'api'>) {}
 
-  /** Returns the notice that the user was added to a channel, until they have opened it. */
   added(channelId: string): ChannelNotice | undefined {
     return this.items.find((n) => n.kind === 'added' && n.channel_id === channelId)
   }
 
-  /** Schedules a reload. If it fails, the next connection retries it. */
   invalidate(): void {
     this.stop()
     this.#timer = setTimeout(() => void this.#load().catch(() => undefined), reloadDelayMs)

@@ -6,8 +6,8 @@
  *
  * The model never marks messages as read on its own. The UI calls `markRead` when the user has seen them.
  */
-import type { ChannelNotices } from './channel-notices.svelte'
 import type { Attachments, FileVariant, StoredFile } from './file-types'
+import type { ChannelNotices } from './notice-types'
 import type { Notifications, Recovery, Retention } from './policy-types'
 
 export type { Problem } from './problem'

@@ -3,7 +3,7 @@ import { AccountModel } from './account.svelte'
 import type { Api } from './api'
 import { MessageCache } from './cache'
 import type { ChannelModel } from './channel.svelte'
-import { ChannelNotices } from './channel-notices.svelte'
+import { ChannelNoticesModel } from './channel-notices.svelte'
 import { Channels } from './channels.svelte'
 import { CommandsModel } from './commands.svelte'
 import { Drafts } from './drafts'
@@ -45,7 +45,7 @@ export interface SessionInfo {
 export class WorkspaceModel implements T.Workspace {
   readonly account: AccountModel = new AccountModel(this)
   readonly channelList: Channels = new Channels(this)
-  readonly channelNotices: ChannelNotices = new ChannelNotices(this)
+  readonly channelNotices: ChannelNoticesModel = new ChannelNoticesModel(this)
   readonly commands: CommandsModel = new CommandsModel(this)
   readonly feeds: Feeds = new Feeds(this)
   readonly files: FilesModel = new FilesModel(this)
