@@ -3,6 +3,7 @@ package directory
 import (
 	"context"
 	"encoding/json"
+	"math"
 	"slices"
 	"strings"
 
@@ -47,11 +48,15 @@ func (d *Directory) ChangedRows(ctx context.Context, p topology.Place, after Row
 	if err != nil {
 		return out, err
 	}
+	size := 0
 	for _, t := range copiedTables() {
 		for part := range slices.Chunk(keys[t.name], keysPerPage) {
 			var page TablePage
 			if err := d.call(ctx, func(ctx context.Context) (err error) { page, err = d.lookup(ctx, d.read, t, p, part); return err }); err != nil {
 				return out, err
+			}
+			if size += approximateSize(page.Rows); size > copyPageBytes && len(changed) > 1 {
+				return d.ChangedRows(ctx, p, after, upTo, len(changed)/2)
 			}
 			out.Pages = append(out.Pages, page)
 		}
@@ -102,7 +107,7 @@ func (d *Directory) lookup(ctx context.Context, db querier, t table, p topology.
 	for i, key := range keys {
 		lists[i] = placeholders(&args, key)
 	}
-	out, err := t.selectRows(ctx, db, d.engine.selectByKeys(t, lists), args)
+	out, err := t.selectRows(ctx, db, d.engine.selectByKeys(t, lists), args, math.MaxInt)
 	out.Keys = keys
 	return out, err
 }

@@ -28,6 +28,10 @@ type TablePage struct {
 // each cell has its own counter.
 const entryColumn = "entry"
 
+// copyPageBytes ends a result of Table or ChangedRows early, so that rows with long texts fit into a
+// response even if JSON escapes every character.
+const copyPageBytes = 4 << 20
+
 // Table returns a page of a workspace generation's rows in key order, starting after the given key.
 func (d *Directory) Table(ctx context.Context, p topology.Place, name string, after []any, limit int) (out TablePage, err error) {
 	t, err := journalTable(name)
@@ -38,7 +42,7 @@ func (d *Directory) Table(ctx context.Context, p topology.Place, name string, af
 		return TablePage{}, err
 	}
 	err = d.call(ctx, func(ctx context.Context) (err error) {
-		if out, err = t.page(ctx, d.read, p, after, nil, clampLimit(limit)); err != nil {
+		if out, err = t.page(ctx, d.read, p, after, nil, clampLimit(limit), copyPageBytes); err != nil {
 			return err
 		}
 		return d.keys.decryptPages(out)
@@ -62,7 +66,7 @@ func (t table) parseKey(key []any) ([]any, error) {
 }
 
 // page returns the rows with keys in (after, upTo]. Either bound may be nil.
-func (t table) page(ctx context.Context, db querier, p topology.Place, after, upTo []any, limit int) (TablePage, error) {
+func (t table) page(ctx context.Context, db querier, p topology.Place, after, upTo []any, limit, maxBytes int) (TablePage, error) {
 	args := []any{p.Workspace, p.Generation, limit}
 	where := `workspace = $1 AND generation = $2`
 	bound := func(op string, key []any) {
@@ -75,13 +79,14 @@ func (t table) page(ctx context.Context, db querier, p topology.Place, after, up
 	if t.name == "purges" {
 		where += ` AND channel <> ''`
 	}
-	out, err := t.selectRows(ctx, db, `SELECT * FROM `+t.name+` WHERE `+where+` ORDER BY `+t.key+` LIMIT $3`, args)
-	out.After, out.More = after, len(out.Rows) == limit
+	out, err := t.selectRows(ctx, db, `SELECT * FROM `+t.name+` WHERE `+where+` ORDER BY `+t.key+` LIMIT $3`, args, maxBytes)
+	out.After, out.More = after, out.More || len(out.Rows) == limit
 	return out, err
 }
 
-// selectRows runs a query for whole rows and returns the columns that a move copies.
-func (t table) selectRows(ctx context.Context, db querier, query string, args []any) (TablePage, error) {
+// selectRows runs a query for whole rows and returns the columns that a move copies. It stops
+// and sets More once the rows exceed maxBytes.
+func (t table) selectRows(ctx context.Context, db querier, query string, args []any, maxBytes int) (TablePage, error) {
 	out := TablePage{Table: t.name}
 	rows, err := db.QueryContext(ctx, query, args...)
 	if err != nil {
@@ -103,7 +108,7 @@ func (t table) selectRows(ctx context.Context, db querier, query string, args []
 	for i := range row {
 		into[i] = &row[i]
 	}
-	for rows.Next() {
+	for !out.More && rows.Next() {
 		if err := rows.Scan(into...); err != nil {
 			return out, err
 		}
@@ -114,7 +119,8 @@ func (t table) selectRows(ctx context.Context, db querier, query string, args []
 		if err := normalizeValues(kept); err != nil {
 			return out, err
 		}
-		out.Rows = append(out.Rows, kept)
+		maxBytes -= approximateSize([][]any{kept})
+		out.Rows, out.More = append(out.Rows, kept), maxBytes < 0
 	}
 	return out, rows.Err()
 }
@@ -289,5 +295,5 @@ func (d *Directory) coveredBy(ctx context.Context, tx *txn, t table, p topology.
 			return TablePage{}, err
 		}
 	}
-	return t.page(ctx, tx, p, after, upTo, math.MaxInt32)
+	return t.page(ctx, tx, p, after, upTo, math.MaxInt32, math.MaxInt)
 }
