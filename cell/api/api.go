@@ -112,6 +112,7 @@ type Deps struct {
 	Log       *slog.Logger
 	Tracer    *tracing.Tracer       // nil disables tracing
 	Admission *admission.Controller // nil admits every request
+	PublicURL string                // the web client's address, for links in reminders; may be empty
 }
 
 // API serves the chat API of a cell, except for the features that have their own package under

@@ -9,6 +9,7 @@ import (
 	"parley/cell/internal/callsapi"
 	"parley/cell/internal/command"
 	"parley/cell/internal/route"
+	"parley/cell/internal/scheduler"
 	"parley/internal/topology"
 	"parley/internal/wire/chat"
 )
@@ -19,6 +20,7 @@ func registerBuiltins(a *API, d Deps) {
 	a.builtins = command.NewSet(d.BotEvents)
 	a.builtins.Add(command.Standard(a.router, ops, ops)...)
 	a.builtins.Add(callsapi.Register(a.router, ops))
+	a.builtins.Add(scheduler.Register(a.router, NewScheduler(d)))
 }
 
 // commandOperations runs built-in commands through the handlers of the routes that they stand for, so

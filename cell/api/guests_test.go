@@ -46,6 +46,7 @@ func guestRules() map[string]int {
 			rules[op] = status
 		}
 	}
+	rules["create-scheduled"], rules["list-scheduled"], rules["update-scheduled"], rules["cancel-scheduled"] = 201, 200, 404, 404
 	return rules
 }
 

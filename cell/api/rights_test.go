@@ -53,6 +53,7 @@ func allRights() rights {
 		"POST /api/v1/tickets":                                      {nil, [5]int{edges, edges, edges, edges, edges}},
 	}
 	for _, area := range []rights{
+		scheduledRights(),
 		messageRights(), readStateRights(), channelRights(), userRights(), fileRights(), notificationRights(), retentionRights(),
 		rolesRights(), accountsRights(), ssoRights(), botsRights(), botEventsRights(), exportRights(), lockRights(),
 		bookmarkAndNoticeRights(), workspaceRights(),

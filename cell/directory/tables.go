@@ -100,6 +100,8 @@ func tables() []table {
 		{"bot_tickets", "hash", "", replicated, revokeByDelete, withWorkspace},
 
 		{mailTable, "id", "", replicated, revokeByDelete, withWorkspace | onExpiry}, // messages contain links
+		{"scheduled_items", "id", "", replicated, noCredentials, withWorkspace},
+		{"scheduled_queues", "name", "", replicated, noCredentials, withWorkspace},
 
 		{copiedOutbox, "id", "", local, noCredentials, withWorkspace},
 		{"row_changes", "name, row_key", "", local, noCredentials, withWorkspace},

@@ -102,12 +102,12 @@ func (s Schedule) period(date time.Time, loc *time.Location) (start, end time.Ti
 	if s.End <= s.Start {
 		end = end.AddDate(0, 0, 1)
 	}
-	return firstInstant(start, loc), firstInstant(end, loc)
+	return FirstInstant(start, loc), FirstInstant(end, loc)
 }
 
-// firstInstant returns when clocks in loc first reach or pass a wall time, given as UTC. time.Date
+// FirstInstant returns when clocks in loc first reach or pass a wall time, given as UTC. time.Date
 // leaves the result unspecified for a wall time that is skipped or repeated.
-func firstInstant(wall time.Time, loc *time.Location) time.Time {
+func FirstInstant(wall time.Time, loc *time.Location) time.Time {
 	from := wall.AddDate(0, 0, -1).In(loc)
 	for {
 		_, offset := from.Zone()

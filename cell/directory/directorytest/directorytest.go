@@ -112,6 +112,8 @@ func Run(t *testing.T, h Harness) {
 		{"BotTickets", botTickets},
 		{"BotCommands", botCommands},
 		{"CommandRuns", commandRuns},
+		{"ScheduledItems", scheduledItems},
+		{"C19_LongRowsAreCopiedInPages", longRowsAreCopiedInPages},
 		{"C22_Files", files},
 		{"C19_C22_FilesAreCopied", filesAreCopied},
 		{"C23_LastOwnerRemains", lastOwnerRemains},

@@ -1,0 +1,91 @@
+//nolint:thelper // these are test bodies, so failures should report their own lines
+package directorytest
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+
+	"parley/cell/directory"
+	"parley/internal/problem"
+	"parley/internal/testutil"
+)
+
+func scheduledItems(t *testing.T, w *fixture) {
+	at := func(seconds int) time.Time { return start.Add(time.Duration(seconds) * time.Second) }
+	for i, id := range []string{"sent", "recurs", "fails", "canceled", "canceled"} {
+		_, err := w.Directory().CreateScheduled(bg(), w.place, directory.Scheduled{ID: id, Author: "U1", Text: "äöü", Broadcast: true, Due: at(i + 1).UnixMicro()})
+		testutil.Must(t, err)
+	}
+	testutil.Must(t, w.Directory().CancelScheduled(bg(), w.place, "U1", "canceled"))
+	claim := func(seconds, runes int, want string) []directory.Scheduled {
+		t.Helper()
+		places, err := w.Directory().PlacesWithDueItems(bg(), at(seconds))
+		testutil.Must(t, err)
+		c := directory.ScheduledClaim{Now: at(seconds), Items: 10, Runes: runes, Delay: func(int) time.Duration { return time.Minute }}
+		items, more, err := w.Directory().ClaimScheduled(bg(), w.place, c)
+		got := fmt.Sprint(len(places), " ", more)
+		for _, s := range items {
+			got += fmt.Sprintf(" %s/%d@%.0f", s.ID, s.Attempts, time.UnixMicro(s.Claimed).Sub(start).Seconds())
+		}
+		if err != nil || got != want {
+			t.Fatalf("the claim at %d s returned %q, %v; want %q", seconds, got, err, want)
+		}
+		return items
+	}
+	claim(0, 100, "0 false")
+	claim(5, 6, "1 true sent/1@5 recurs/1@5")
+	first := claim(6, 1, "1 false fails/1@6")
+	claim(64, 100, "0 false")
+	if err := w.Directory().CancelScheduled(bg(), w.place, "U1", "sent"); !problem.Is(err, problem.Conflict) {
+		t.Errorf("canceling a claimed item: %v", err)
+	}
+	items := claim(66, 100, "1 false sent/2@5 recurs/2@5 fails/2@6")
+	testutil.Must(t, w.Directory().FinishScheduled(bg(), w.place, []directory.ScheduledResult{
+		{Item: items[0]}, {Item: items[1], Next: at(1000).UnixMicro()}, {Item: items[2], Failure: "current"},
+		{Item: items[1]}, {Item: first[0], Failure: "outdated"},
+	}))
+	claim(999, 100, "0 false")
+	if s, err := w.Directory().ScheduledItem(bg(), w.place, "U1", "fails"); err != nil || s.Failure != "current" || s.Text != "äöü" || !s.Broadcast {
+		t.Errorf("the failed item is %+v, %v", s, err)
+	}
+	_, err := w.Directory().UpdateScheduled(bg(), w.place, "U1", "fails", func(s *directory.Scheduled) error {
+		s.Failure, s.Due = "", at(500).UnixMicro()
+		return nil
+	})
+	testutil.Must(t, err)
+	claim(1000, 100, "1 false fails/1@1000 recurs/1@1000")
+	if all, err := w.Directory().ScheduledOf(bg(), w.place, "U1"); err != nil || len(all) != 2 {
+		t.Errorf("the user has %+v, %v", all, err)
+	}
+}
+
+func longRowsAreCopiedInPages(t *testing.T, w *fixture) {
+	const items = 30
+	c := newTwoCells(t, w)
+	c.move(c.d, order(directory.StepLend, 7))
+	before, err := c.d.Writes(bg(), c.src.Workspace)
+	testutil.Must(t, err)
+	for i := range items {
+		_, err := c.d.CreateScheduled(bg(), c.src, directory.Scheduled{ID: fmt.Sprint("item-", i), Author: "U1", Text: strings.Repeat("🙂", 40_000)})
+		testutil.Must(t, err)
+	}
+	page, err := c.d.Table(bg(), c.src, "scheduled_items", nil, 1000)
+	if err != nil || !page.More || len(page.Rows) == 0 || len(page.Rows) == items {
+		t.Errorf("a page has %d of %d rows, with More = %t; %v", len(page.Rows), items, page.More, err)
+	}
+	batches := 0
+	for next := (&directory.RowCursor{Writes: before + 1}); next != nil; batches++ {
+		changes, err := c.d.ChangedRows(bg(), c.src, *next, before+items, 1000)
+		testutil.Must(t, err)
+		for _, page := range changes.Pages {
+			_, err := c.other.PutTable(bg(), c.dst, c.claim, throughJSON(t, page))
+			testutil.Must(t, err)
+		}
+		next = changes.Next
+	}
+	if copied, err := c.other.ScheduledOf(bg(), c.dst, "U1"); err != nil || len(copied) != items || batches < 2 {
+		t.Errorf("%d batches copied %d of %d items; %v", batches, len(copied), items, err)
+	}
+}
