@@ -47,7 +47,7 @@ func Command() *cobra.Command {
 		openLoopCommand(e), fanoutCommand(e), typicalCommand(e), duringImportCommand(e), indexingCommand(e), idleCommand(e), idleClusterCommand(e),
 		idleMovesCommand(e), connectCommand(e), presenceCommand(e), autocompleteCommand(e), linkCommand(e), bytesCommand(e), routesCommand(e),
 		pushCommand(e), broadcastCommand(e), transferCommand(e), uploadMemoryCommand(e), signInCommand(e), standbyCommand(e),
-		workspacesCommand(e), channelsCommand(e), neighbourCommand(e), overloadCommand(e),
+		workspacesCommand(e), channelsCommand(e), neighbourCommand(e), overloadCommand(e), scheduledCommand(e),
 		reportCommand(e), enginesCommand(e), replayEnginesCommand(e), hubCommand(),
 	)
 	return cmd

@@ -26,3 +26,12 @@ func overloadCommand(e *workload.Env) *cobra.Command {
 	cmd.Flags().DurationVar(&w.Duration, "sustain", w.Duration, "duration of the overload")
 	return cmd
 }
+
+func scheduledCommand(e *workload.Env) *cobra.Command {
+	w := workload.ScheduledSize()
+	cmd := workloadCommand(e, "scheduled", "Measure live posts while many scheduled messages are due", func(ctx context.Context, e *workload.Env) ([]workload.Row, error) { return w.Run(ctx, e) })
+	cmd.Example = "  parley bench scheduled --messages 10000 --within 6s --runs 1"
+	cmd.Flags().IntVar(&w.Messages, "messages", w.Messages, "number of scheduled messages")
+	cmd.Flags().DurationVar(&w.Within, "within", w.Within, "period over which the messages are due")
+	return cmd
+}
