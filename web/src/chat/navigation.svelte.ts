@@ -15,6 +15,7 @@ import type { EditSession } from './messages/edit.svelte'
 import type { StoredFile } from './model/file-types'
 import type { RetentionPeriod } from './model/policy-types'
 import type { App, Channel, Message, User, Workspace } from './model/types'
+import type { When } from './scheduled/times'
 
 export type DialogName =
   | 'switcher'
@@ -48,6 +49,7 @@ export type Overlay =
   | { readonly kind: 'viewer'; readonly fileId: string; readonly files: () => readonly StoredFile[] }
   | { readonly kind: 'bookmark'; readonly channel: Channel; readonly bookmark?: Bookmark }
   | { readonly kind: 'retention'; readonly channelId: string; readonly period: RetentionPeriod }
+  | { readonly kind: 'time'; readonly reminder: boolean; readonly submit: (when: When) => Promise<void> }
   | { readonly kind: 'user'; readonly user: User; readonly anchor: Element }
 
 const lastWorkspace = 'parley.workspace'

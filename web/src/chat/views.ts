@@ -1,4 +1,4 @@
-import { AtSign, Bookmark, MessagesSquare, Users, type IconNode } from 'lucide'
+import { AtSign, Bookmark, Clock, MessagesSquare, Users, type IconNode } from 'lucide'
 import type { Component } from 'svelte'
 import type { Workspace } from './model/types'
 import type { View } from './route'
@@ -18,5 +18,6 @@ export const viewInfo: Record<View, ViewInfo> = {
   threads: { icon: MessagesSquare, load: () => import('./feeds/Threads.svelte'), unread: (ws) => ws.unreadThreads },
   mentions: { icon: AtSign, load: () => import('./feeds/Mentions.svelte'), unread: (ws) => ws.unreadMentions },
   saved: { icon: Bookmark, load: () => import('./feeds/Saved.svelte') },
+  scheduled: { icon: Clock, load: () => import('./scheduled/Scheduled.svelte') },
   people: { icon: Users, load: () => import('./people/Directory.svelte') },
 }

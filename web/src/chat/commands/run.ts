@@ -8,6 +8,7 @@ import { toApiError, type ApiError } from '../model/problem'
 import { TimelineModel } from '../model/timeline.svelte'
 import type { Timeline, Workspace } from '../model/types'
 import type { Navigation } from '../navigation.svelte'
+import { ensureTimeZone } from '../scheduled/api.svelte'
 import { t } from '../t'
 import { describe, findCommand } from './describe'
 import { s } from './strings'
@@ -44,6 +45,7 @@ export async function runCommand(context: Context, { name, text }: TypedCommand)
   const headers = unconfirmedKeys.get(timeline) ?? idempotencyKey()
   unconfirmedKeys.delete(timeline)
   try {
+    if (name === 'remind') await ensureTimeZone(workspace)
     showResult(context, await workspace.api.post<CommandRun>(`${channelPath(channelId)}/commands`, body, { headers }))
     return ''
   } catch (err) {

@@ -57,7 +57,7 @@ const de: Strings = {
     muted: () => 'Diese Unterhaltung ist stummgeschaltet. Verwende `/mute` erneut, um das aufzuheben.',
     no_reminders: () => 'Du hast keine Erinnerungen.',
     reminder_set: (text, at, _zone, repeat, channel) =>
-      `${repeat ? 'Wiederkehrende Erinnerung ab' : 'Erinnerung für'} ${formatDeadline(Date.parse(at))}${channel && ` in ${channel}`}: ${text}`,
+      `${repeat === 'never' ? 'Erinnerung für' : 'Wiederkehrende Erinnerung ab'} ${formatDeadline(Date.parse(at))}${channel && ` in ${channel}`}: ${text}`,
     reminders: (list) =>
       `Deine Erinnerungen:\n${list}Unter „Geplant“ in der Seitenleiste kannst du sie ändern oder löschen.`,
     sent: (recipient) => `Deine Nachricht wurde an ${recipient} gesendet.`,

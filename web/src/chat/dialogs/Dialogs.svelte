@@ -68,6 +68,10 @@
     {#await import('./Retention.svelte') then { default: Retention }}
       <Retention {workspace} channelId={overlay.channelId} period={overlay.period} onclose={closeOverlay} />
     {/await}
+  {:else if overlay?.kind === 'time'}
+    {#await import('../scheduled/ChooseTime.svelte') then { default: ChooseTime }}
+      <ChooseTime {workspace} reminder={overlay.reminder} submit={overlay.submit} onclose={closeOverlay} />
+    {/await}
   {:else if overlay?.kind === 'user'}
     <ProfileCard user={overlay.user} anchor={overlay.anchor} onclose={closeOverlay} />
   {/if}

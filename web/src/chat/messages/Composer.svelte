@@ -11,6 +11,7 @@
   import { filesPerMessage } from '../model/file-types'
   import type { Timeline, Workspace } from '../model/types'
   import { getNavigation } from '../navigation.svelte'
+  import SendLater from '../scheduled/SendLater.svelte'
   import { t } from '../t'
   import { parseCommand, type TypedCommand } from './command'
   import { commandText } from './command-strings'
@@ -117,6 +118,11 @@
     focus()
   }
 
+  function onscheduled() {
+    broadcast = false
+    focus()
+  }
+
   function onInput() {
     failure = ''
     attachments.stopWaiting()
@@ -166,6 +172,7 @@
       disabled={!sendable}
       onclick={submit}
     />
+    <SendLater {workspace} {channelId} {timeline} broadcast={broadcast && !!broadcastLabel} {onscheduled} />
   </Editor>
   <p class="typing cut" aria-live="off">
     {#if command}

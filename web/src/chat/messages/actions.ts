@@ -4,6 +4,7 @@ import {
   Bookmark,
   BookmarkX,
   CircleHelp,
+  Clock,
   Copy,
   Link,
   MessageSquareDot,
@@ -54,6 +55,11 @@ export function messageActions(nav: Navigation, message: Message, inThread: bool
         icon: saved ? BookmarkX : Bookmark,
         shortcut: 'A',
         onselect: () => toastOnError(message.save(!saved)),
+      },
+      !deleted && {
+        label: t.remindMe,
+        icon: Clock,
+        onselect: () => toastOnError(import('../scheduled/schedule').then(({ remindOf }) => remindOf(nav, message))),
       },
       canReact(nav, message) && {
         label: pinnedBy ? t.unpin : t.pin,

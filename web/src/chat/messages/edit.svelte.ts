@@ -11,7 +11,7 @@ export function toMessageText(input: string, workspace: Workspace): string {
 }
 
 /** Shows channel links as `#name` again, wherever saving is certain to restore the same link. */
-function toInput(text: string, workspace: Workspace): string {
+export function toInput(text: string, workspace: Workspace): string {
   const input = text.replace(/<#(\w+)(?:\|[^<>]*)?>/g, (link, id: string) => {
     const channel = workspace.channels.find((c) => c.id === id)
     return channel ? `#${channel.name}` : link

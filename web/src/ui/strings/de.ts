@@ -227,7 +227,16 @@ export const chat: typeof en.chat = {
 
   // Threads, mentions, saved and pinned messages
   activity: 'Aktivität',
-  views: { threads: 'Threads', mentions: 'Erwähnungen', saved: 'Gespeichert', people: 'Personen' },
+  views: {
+    threads: 'Threads',
+    mentions: 'Erwähnungen',
+    saved: 'Gespeichert',
+    scheduled: 'Geplant',
+    people: 'Personen',
+  },
+  sendLater: 'Nachricht planen',
+  sendLaterChoices: { tomorrow: 'Morgen um 9:00', monday: 'Montag um 9:00', custom: 'Anderer Zeitpunkt …' },
+  remindMe: 'Erinnern …',
   unreadCount: (n) => `${n} ungelesen`,
   markAllRead: 'Alles als gelesen markieren',
   confirmMarkAllRead:

@@ -224,7 +224,10 @@ export const chat = {
 
   // Threads, mentions, saved and pinned messages
   activity: 'Activity',
-  views: { threads: 'Threads', mentions: 'Mentions', saved: 'Saved', people: 'People' },
+  views: { threads: 'Threads', mentions: 'Mentions', saved: 'Saved', scheduled: 'Scheduled', people: 'People' },
+  sendLater: 'Schedule message',
+  sendLaterChoices: { tomorrow: 'Tomorrow at 9:00', monday: 'Monday at 9:00', custom: 'Custom time…' },
+  remindMe: 'Remind me…',
   unreadCount: (n: number) => `${n} unread`,
   markAllRead: 'Mark all as read',
   confirmMarkAllRead: 'Mark all channels, direct messages, threads and mentions in this workspace as read?',

@@ -1,0 +1,37 @@
+<script lang="ts">
+  import { untrack } from 'svelte'
+  import Field from '../../ui/Field.svelte'
+  import FormDialog from '../../ui/FormDialog.svelte'
+  import Select from '../../ui/Select.svelte'
+  import TextArea from '../../ui/TextArea.svelte'
+  import { toInput, toMessageText } from '../messages/edit.svelte'
+  import type { Workspace } from '../model/types'
+  import { t } from '../t'
+  import { repeats, update, type Item } from './api.svelte'
+  import { s } from './strings'
+  import { localTime } from './times'
+
+  let { workspace, item, onclose }: { workspace: Workspace; item: Item; onclose: () => void } = $props()
+
+  const initial = untrack(() => ({ text: toInput(item.text, workspace), time: item.local_time, repeat: item.repeat }))
+  const form = $state({ ...initial })
+
+  async function save() {
+    // An unchanged time is not sent, because the field has no seconds. A failed item needs a new time.
+    const newTime = form.time !== initial.time || item.state === 'failed'
+    if (newTime && form.time <= localTime(Date.now(), item.time_zone)) throw new Error(s.past)
+    await update(workspace, item.id, {
+      text: form.text === initial.text ? undefined : toMessageText(form.text, workspace),
+      local_time: newTime ? form.time : undefined,
+      repeat: form.repeat,
+    })
+  }
+</script>
+
+<FormDialog title={s.edit} action={t.save} onsubmit={save} {onclose}>
+  <TextArea label={s.text} rows={5} required={!item.link} bind:value={form.text} />
+  <Field label={s.time} hint={s.zone(item.time_zone)} type="datetime-local" required bind:value={form.time} />
+  {#if item.kind === 'reminder'}
+    <Select label={s.repeat} options={repeats.map((name) => [name, s.repeats[name]])} bind:value={form.repeat} />
+  {/if}
+</FormDialog>

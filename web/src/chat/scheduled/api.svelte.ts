@@ -1,0 +1,80 @@
+import { allPages } from '../model/pages'
+import { toApiError } from '../model/problem'
+import type { Workspace } from '../model/types'
+import { browserTimeZone } from '../time'
+import type { When } from './times'
+
+export const repeats = ['never', 'daily', 'weekdays', 'weekly', 'monthly'] as const
+export type Repeat = (typeof repeats)[number]
+
+/** A scheduled message or a reminder, as the server lists it. */
+export interface Item {
+  readonly id: string
+  readonly kind: 'message' | 'reminder'
+  /** Absent for a personal reminder. */
+  readonly channel_id?: string
+  readonly thread_root?: string
+  readonly text: string
+  readonly link?: string
+  readonly at: string
+  readonly local_time: string
+  readonly time_zone: string
+  readonly repeat: Repeat
+  readonly state: 'pending' | 'sending' | 'failed'
+  readonly reason?: string
+}
+
+interface NewItem extends Pick<Item, 'kind' | 'channel_id' | 'thread_root'> {
+  readonly text?: string
+  readonly broadcast?: boolean
+  readonly about?: { channel_id: string; message_id: string; origin: string }
+}
+
+const path = '/api/v1/scheduled'
+
+/** Counts this tab's changes, so that an open list reloads. */
+export const changes = $state({ count: 0 })
+
+/** The idempotency key of each request that is running or may have been applied. */
+const keys: Record<string, string> = {}
+
+/** Returns the zone in which the user enters times. */
+export function timeZoneOf(workspace: Workspace): string {
+  return workspace.me.timeZone || browserTimeZone()
+}
+
+/** Stores the browser's zone in a profile that has none, because the server reads times in the profile's zone. */
+export async function ensureTimeZone(workspace: Workspace): Promise<void> {
+  if (!workspace.me.timeZone) await workspace.account.updateProfile({ timeZone: browserTimeZone() })
+}
+
+export async function create(workspace: Workspace, item: NewItem & When): Promise<Item> {
+  const request = JSON.stringify([workspace.id, item])
+  const client_msg_id = (keys[request] ??= crypto.getRandomValues(new Uint32Array(4)).join('-'))
+  try {
+    await ensureTimeZone(workspace)
+    const created = await workspace.api.post<Item>(path, { ...item, client_msg_id })
+    delete keys[request]
+    changes.count++
+    return created
+  } catch (err) {
+    if (!toApiError(err).retryable) delete keys[request]
+    throw err
+  }
+}
+
+export async function list(workspace: Workspace): Promise<Item[]> {
+  return (await allPages<{ items: Item[] }>(workspace.api, path)).flatMap(({ items }) => items)
+}
+
+export async function update(
+  workspace: Workspace,
+  id: string,
+  body: { text?: string; local_time?: string; repeat?: Repeat },
+): Promise<void> {
+  await workspace.api.call('PATCH', `${path}/${id}`, { body }).finally(() => changes.count++)
+}
+
+export async function cancel(workspace: Workspace, id: string): Promise<void> {
+  await workspace.api.call('DELETE', `${path}/${id}`).finally(() => changes.count++)
+}
