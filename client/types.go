@@ -57,6 +57,10 @@ type (
 	EdgeID                      = topology.EdgeID
 	EditRequest                 = chat.EditRequest
 	EmailAddress                = chat.EmailAddress
+	Emoji                       = chat.Emoji
+	EmojiChangedEvent           = chat.EmojiChangedEvent
+	EmojiPage                   = chat.EmojiPage
+	EmojiRequest                = chat.EmojiRequest
 	Envelope                    = chat.Envelope
 	EphemeralEvent              = chat.EphemeralEvent
 	EphemeralRequest            = chat.EphemeralRequest
@@ -175,6 +179,7 @@ const (
 	TypeAck               = chat.TypeAck
 	TypeChannel           = chat.TypeChannel
 	TypeCommand           = chat.TypeCommand
+	TypeEmojiChanged      = chat.TypeEmojiChanged
 	TypeEphemeral         = chat.TypeEphemeral
 	TypeError             = chat.TypeError
 	TypeGoaway            = chat.TypeGoaway

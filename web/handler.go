@@ -166,7 +166,7 @@ func isNavigation(r *http.Request, name string) bool {
 // that injected HTML cannot load or run anything.
 func (s *site) setSecurityHeaders(h http.Header) {
 	h.Set("Content-Security-Policy", "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self' data: blob:; font-src 'self'; "+
-		"manifest-src 'self'; worker-src 'self'; connect-src "+strings.Join(append([]string{"'self'"}, s.allowedOrigins()...), " ")+
+		"media-src 'self' blob:; manifest-src 'self'; worker-src 'self'; connect-src "+strings.Join(append([]string{"'self'"}, s.allowedOrigins()...), " ")+
 		"; base-uri 'none'; form-action 'none'; frame-ancestors 'none'")
 	h.Set("X-Content-Type-Options", "nosniff")
 	h.Set("Referrer-Policy", "no-referrer")

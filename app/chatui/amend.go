@@ -95,7 +95,7 @@ func (s *session) amend(ctx context.Context, msg chat.Message, command, arg stri
 		case "/delete":
 			return c.DeleteMessage(ctx, msg.ChannelID, msg.MessageID)
 		}
-		name, ok := emoji.Canonical(cmp.Or(arg, "+1"))
+		name, ok := emoji.Name(cmp.Or(arg, "+1"))
 		if !ok {
 			return chat.Amended{}, problem.New(problem.Invalid, "unknown emoji %q; use a name such as tada, or the emoji itself", arg)
 		}

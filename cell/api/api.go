@@ -23,6 +23,7 @@ import (
 	"parley/cell/internal/botsapi"
 	"parley/cell/internal/channelapi"
 	"parley/cell/internal/command"
+	"parley/cell/internal/emojiapi"
 	"parley/cell/internal/importapi"
 	"parley/cell/internal/notifyapi"
 	"parley/cell/internal/route"
@@ -180,6 +181,7 @@ func Handler(d Deps) http.Handler {
 	registerBuiltins(a, d)
 	a.registerExport(r)
 	uploadsapi.Register(r, d.Files)
+	emojiapi.Register(r, d.Files)
 	botsapi.Register(r, d.Bots)
 	notifyapi.Register(r, d.Notify)
 	importapi.Register(r, d.Roles, d.Accounts)

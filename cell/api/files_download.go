@@ -6,6 +6,7 @@ import (
 	"io"
 	"maps"
 	"net/http"
+	"net/url"
 	"strings"
 	"time"
 	"unicode"
@@ -47,8 +48,12 @@ func (a *API) download(w http.ResponseWriter, r *http.Request, thumbnail bool) e
 	var content *files.Reader
 	mediaType, etag, caching := f.Type, string(f.ID), "private, no-cache" // revalidation rechecks access
 
-	// The original of a profile picture can contain a location.
-	if thumbnail || f.State == directory.FileAvatar && f.Owner != c.User {
+	if f.State == directory.FileEmoji { // a picker shows many, and they are not private
+		caching = "private, max-age=86400"
+	}
+
+	// The original of a profile picture, or of a photo that is used as an emoji, can contain a location.
+	if thumbnail || f.State == directory.FileAvatar && f.Owner != c.User || f.State == directory.FileEmoji && f.Type == media.JPEG {
 		if content, err = a.files.Thumbnail(ctx, c.Place, &f); err != nil {
 			return err
 		}
@@ -57,7 +62,7 @@ func (a *API) download(w http.ResponseWriter, r *http.Request, thumbnail bool) e
 		content = a.files.Content(ctx, c.Place, &f)
 	}
 	defer content.Close()
-	setContentHeaders(out.header, f.Name, mediaType, r.URL.Query().Get("download") == "1")
+	setContentHeaders(out.header, f.Name, mediaType, r.URL.Query())
 	out.header.Set("ETag", `"`+etag+`"`)
 	out.header.Set("Cache-Control", caching)
 	if strings.Contains(r.Header.Get("Range"), ",") { // RFC 9110 allows ignoring ranges, and an edge can resume only one
@@ -77,11 +82,14 @@ func (a *API) download(w http.ResponseWriter, r *http.Request, thumbnail bool) e
 }
 
 // setContentHeaders describes a file so that a browser never runs it. Only types that cannot contain
-// scripts are shown inline.
-func setContentHeaders(h http.Header, name, mediaType string, download bool) {
+// scripts are shown inline, and on request a PDF, which browsers open in an isolated viewer.
+func setContentHeaders(h http.Header, name, mediaType string, query url.Values) {
 	base, _, _ := strings.Cut(mediaType, ";")
-	disposition := "attachment"
+	disposition, download := "attachment", query.Get("download") == "1"
+	policy := "sandbox; default-src 'none'; img-src 'self'; media-src 'self'; style-src 'unsafe-inline'; frame-ancestors 'none'"
 	switch {
+	case base == "application/pdf" && query.Get("inline") == "1" && !download:
+		disposition, policy = "inline", policy+"; object-src 'self'"
 	case base == "text/plain":
 		mediaType = "text/plain; charset=utf-8"
 		fallthrough
@@ -95,7 +103,7 @@ func setContentHeaders(h http.Header, name, mediaType string, download bool) {
 	h.Set("Content-Type", mediaType)
 	h.Set("Content-Disposition", disposition+"; "+filenameParams(name))
 	h.Set("X-Content-Type-Options", "nosniff")
-	h.Set("Content-Security-Policy", "sandbox; default-src 'none'; img-src 'self'; media-src 'self'; style-src 'unsafe-inline'; frame-ancestors 'none'")
+	h.Set("Content-Security-Policy", policy)
 	h.Set("Referrer-Policy", "no-referrer")
 }
 

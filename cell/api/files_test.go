@@ -305,6 +305,17 @@ func TestDownload_NeverRunsContent(t *testing.T) {
 	}
 }
 
+func TestDownload_OpensOnlyAPDFInlineOnRequest(t *testing.T) {
+	t.Parallel()
+	c := newCell(t)
+	for content, want := range map[string]string{"%PDF-1.7": "inline", "<html><script>": "attachment"} {
+		h := c.as("Uann", "GET", "/api/v1/files/"+string(c.upload("Uann", "a.pdf", content).ID)+"/content?inline=1", nil).header
+		if !strings.HasPrefix(h.Get("Content-Disposition"), want) || !strings.HasPrefix(h.Get("Content-Security-Policy"), "sandbox;") {
+			t.Errorf("%q: %v", content, h)
+		}
+	}
+}
+
 func TestAvatar(t *testing.T) {
 	t.Parallel()
 	c := newCell(t)

@@ -30,6 +30,7 @@ func guestRules() map[string]int {
 			list-bookmarks list-channel-notices list-user-directory list-channel-users
 			get-channel leave-channel list-members list-files list-pins get-channel-retention get-channel-notifications set-channel-notifications
 			list-messages get-message list-replies edit-message delete-message add-reaction remove-reaction pin-message unpin-message
+			list-emoji
 			mark-read mark-unread get-thread-state follow-thread unfollow-thread mark-thread-read`,
 		201: `post-message create-link`,
 		204: `dismiss-channel-notices mark-all-read mute-channel unmute-channel save-message unsave-message`,
@@ -37,6 +38,7 @@ func guestRules() map[string]int {
 		404: `end-session remove-device confirm-email`,
 		409: `close-dm delete-file disable-totp replace-recovery-codes send-email-confirmation`,
 		403: `add-bookmark edit-bookmark remove-bookmark get-profile-email
+			add-emoji delete-emoji
 			create-channel update-channel join-channel add-members remove-member list-looks create-session-key
 			post-ephemeral`,
 		// The edge serves these. An upload belongs to its uploader, and a download of an export calls get-export.

@@ -129,7 +129,7 @@ func (c *cell) expectImported(ch topology.ChannelID, want ...string) []chat.Mess
 	return page.Messages
 }
 
-const importedRoot = "root 1 [{+1 2 [Uann Ubob]}] edited 1600009999"
+const importedRoot = "root 1 [{+1 2 [Uann Ubob]} {partyparrot 1 [Ubob]}] edited 1600009999"
 
 func TestImport_AmendmentsSurviveInterruptionsAndLaterExports(t *testing.T) {
 	t.Parallel()
@@ -138,10 +138,10 @@ func TestImport_AmendmentsSurviveInterruptionsAndLaterExports(t *testing.T) {
 	dry := importer.New(c.admin(func(*http.Request) {}), e, importer.Options{})
 	planned, err := dry.Plan(t.Context())
 	c.check(err)
-	if len(planned) != 4 || planned[0].Totals != (slack.Totals{Reactions: 3, Pins: 1, Edited: 1, Broadcasts: 1}) || !planned[1].Archived || !planned[2].Direct {
+	if len(planned) != 4 || planned[0].Totals != (slack.Totals{Reactions: 4, Pins: 1, Edited: 1, Broadcasts: 1}) || !planned[1].Archived || !planned[2].Direct {
 		t.Errorf("planned %+v", planned)
 	}
-	if !slices.ContainsFunc(dry.Notes(), func(n slack.Note) bool { return n.Kind == "custom-emoji" && n.Count == 1 && n.Left }) {
+	if slices.ContainsFunc(dry.Notes(), func(n slack.Note) bool { return n.Kind == "custom-emoji" }) {
 		t.Errorf("notes: %+v", dry.Notes())
 	}
 	for limit := range 12 {
@@ -219,7 +219,7 @@ func TestImport_CountsMessagesAndValidatesAmendments(t *testing.T) {
 	path := admin + "/channels/" + string(ch.ID) + "/import"
 	for extra, field := range map[string]string{
 		`"broadcast":true`: "broadcast", `"pinned_by":"Unone"`: "pinned_by", `"edited_ts":"2019-01-01T00:00:00Z"`: "edited_ts",
-		`"reactions":[{"name":"partyparrot","user_ids":["Uann"]}]`:                                "reactions[0].name",
+		`"reactions":[{"name":"party parrot","user_ids":["Uann"]}]`:                               "reactions[0].name",
 		`"reactions":[{"name":"+1","user_ids":["Uann"]},{"name":"thumbsup","user_ids":["Ubob"]}]`: "reactions[1].name",
 		`"reactions":[{"name":"+1","user_ids":["Uann","Uann"]}]`:                                  "reactions[0].user_ids",
 		`"reactions":[{"name":"+1","user_ids":["Unone"]}]`:                                        "reactions[0].user_ids",

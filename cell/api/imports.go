@@ -102,7 +102,7 @@ func toImported(m *chat.ImportMessage) channel.Imported {
 		out.EditedTS = int64(*m.EditedTS)
 	}
 	for _, r := range m.Reactions {
-		name, _ := emoji.Canonical(r.Name) // the channel server rejects an empty name
+		name, _ := emoji.Name(r.Name) // the channel server rejects an empty name
 		out.Reactions = append(out.Reactions, history.Reaction{Emoji: name, Users: r.UserIDs})
 	}
 	return out

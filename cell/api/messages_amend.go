@@ -9,6 +9,7 @@ import (
 	"parley/cell/change"
 	"parley/cell/channel"
 	"parley/cell/history"
+	"parley/cell/internal/emojiapi"
 	"parley/cell/internal/route"
 	"parley/internal/paging"
 	"parley/internal/problem"
@@ -63,6 +64,11 @@ func (a *API) amendHandler(kind change.Kind) func(context.Context, *amendIn) (*r
 
 func (a *API) reactionHandler(kind change.Kind) func(context.Context, *reactionIn) (*route.Body[chat.Amended], error) {
 	return func(ctx context.Context, in *reactionIn) (*route.Body[chat.Amended], error) {
+		if kind == change.Reacted { // a reaction can be removed after its emoji has been deleted
+			if _, err := emojiapi.Resolve(ctx, a.router, "name", in.Name); err != nil {
+				return nil, err
+			}
+		}
 		return a.amend(ctx, in.Channel, channel.Amendment{Kind: kind, Message: in.Message, Key: in.Key, Emoji: in.Name})
 	}
 }

@@ -10,10 +10,10 @@ import (
 
 	"parley/cell/directory"
 	"parley/cell/dnd"
+	"parley/cell/internal/emojiapi"
 	"parley/cell/internal/route"
 	"parley/internal/problem"
 	"parley/internal/wire/chat"
-	"parley/internal/wire/emoji"
 )
 
 func (a *API) registerProfiles(r *route.Router) {
@@ -60,7 +60,7 @@ func (a *API) respondOwnUser(c route.Caller, u directory.User) *route.Body[chat.
 
 func (a *API) updateProfile(ctx context.Context, in *route.Body[chat.ProfileRequest]) (*route.Body[chat.User], error) {
 	r, now := in.Body, a.now()
-	if err := a.normalizeProfile(&r); err != nil {
+	if err := a.normalizeProfile(ctx, &r); err != nil {
 		return nil, err
 	}
 	expires, err := parseExpiry("status_expires_ts", r.StatusExpiresTS, now)
@@ -85,16 +85,16 @@ func (a *API) updateProfile(ctx context.Context, in *route.Body[chat.ProfileRequ
 }
 
 // normalizeProfile validates r, trims its text and replaces an emoji alias with the canonical name.
-func (a *API) normalizeProfile(r *chat.ProfileRequest) error {
+func (a *API) normalizeProfile(ctx context.Context, r *chat.ProfileRequest) error {
 	if r.TimeZone != nil {
 		if _, err := a.dnd.Zone(*r.TimeZone); err != nil {
 			return err
 		}
 	}
 	if r.StatusEmoji != nil && *r.StatusEmoji != "" {
-		name, ok := emoji.Canonical(*r.StatusEmoji)
-		if !ok {
-			return problem.Field("status_emoji", "must be an emoji name such as palm_tree, not %q", *r.StatusEmoji)
+		name, err := emojiapi.Resolve(ctx, a.router, "status_emoji", *r.StatusEmoji)
+		if err != nil {
+			return err
 		}
 		r.StatusEmoji = &name
 	}

@@ -89,7 +89,7 @@ func (a *Amendment) normalize() error {
 		return cmp.Or(checkCaption("text", text), checkRich(rich)) // prepareTextChange rejects blank text for a message without files
 	case a.Kind == change.Reacted || a.Kind == change.Unreacted:
 		var ok bool
-		if a.Emoji, ok = emoji.Canonical(name); !ok {
+		if a.Emoji, ok = emoji.Name(name); !ok {
 			return problem.Field("name", "is not a known emoji; use a name such as thumbsup or tada")
 		}
 	}

@@ -79,8 +79,8 @@ func (m *Imported) checkFollowUps(field func(string) string, latest int64) error
 	}
 	var names []string
 	for i, r := range m.Reactions {
-		if name, ok := emoji.Canonical(r.Emoji); !ok || name != r.Emoji || slices.Contains(names, name) {
-			return problem.Field(field(fmt.Sprintf("reactions[%d].name", i)), "must be a standard emoji that the message lists only once")
+		if name, ok := emoji.Name(r.Emoji); !ok || name != r.Emoji || slices.Contains(names, name) {
+			return problem.Field(field(fmt.Sprintf("reactions[%d].name", i)), "must be an emoji name that the message lists only once")
 		}
 		names = append(names, r.Emoji)
 		if n := len(slices.Compact(slices.Sorted(slices.Values(r.Users)))); n == 0 || n != len(r.Users) {

@@ -17,6 +17,7 @@ const (
 	feedChannel
 	feedUser
 	feedOpened
+	feedEmoji
 )
 
 // feedQuery reads the change feed in one statement, so that all rows come from one snapshot. The partial
@@ -29,6 +30,8 @@ const feedQuery = `SELECT 0, '', 0, '', '', value FROM counters WHERE name = 'ou
 		(SELECT workspace, generation, channel, entry FROM purges WHERE entry > $1 LIMIT $2) AS p
 	UNION ALL SELECT 3, workspace, generation, id, '', entry FROM
 		(SELECT workspace, generation, id, entry FROM channels WHERE entry > $1 AND entry > 0 LIMIT $2) AS c
+	UNION ALL SELECT 6, id, generation, '', '', emoji_changed FROM
+		(SELECT id, generation, emoji_changed FROM workspaces WHERE emoji_changed > $1 LIMIT $2) AS e
 	UNION ALL SELECT 4, workspace, generation, '', id, entry FROM
 		(SELECT workspace, generation, id, entry FROM users WHERE entry > $1 AND entry > 0 LIMIT $2) AS u`
 
@@ -56,6 +59,8 @@ func parseFeed(rows []feedRow) (head uint64, inv Invalidation) {
 			inv.Members = append(inv.Members, MemberRef{ChannelRef: n.ref, User: n.user, Opened: n.kind == feedOpened})
 		case feedChannel:
 			inv.Channels = append(inv.Channels, n.ref)
+		case feedEmoji:
+			inv.Emoji = append(inv.Emoji, n.ref.Place)
 		case feedUser:
 			inv.Users = append(inv.Users, UserRef{n.ref.Place, n.user})
 		}

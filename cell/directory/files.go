@@ -19,6 +19,7 @@ const (
 	FileClaimed   FileState = "claimed" // part of a post whose outcome is not recorded yet
 	FilePosted    FileState = "posted"
 	FileAvatar    FileState = "avatar"
+	FileEmoji     FileState = "emoji"
 	FileDeleted   FileState = "deleted" // its blobs must be deleted
 	FileErased    FileState = "erased"  // its blobs are deleted; the row remains for retried posts
 )
@@ -55,6 +56,9 @@ func (f *File) Wire() chat.FileInfo {
 	out := chat.FileInfo{
 		File:   chat.File{ID: f.ID, Name: f.Name, Type: f.Type, Size: f.Size, Width: f.Width, Height: f.Height, Thumbnail: f.Thumbnail != ""},
 		UserID: f.Owner, TS: chat.Timestamp(f.TS),
+	}
+	if f.State == FileEmoji { // guests can read it, and must not discover other users
+		out.UserID = ""
 	}
 	if f.State == FilePosted {
 		out.ChannelID, out.MessageID, out.ThreadRoot = f.Channel, f.Message, f.ThreadRoot

@@ -22,6 +22,7 @@ type Invalidation struct {
 	Users      []UserRef
 	Channels   []topology.ChannelRef // updated or deleted
 	Members    []MemberRef
+	Emoji      []topology.Place // workspaces whose custom emoji have changed
 }
 
 // UserRef identifies a user in a workspace generation.

@@ -79,6 +79,7 @@ func tables() []table {
 		{"files", "id", "", replicated, noCredentials, withWorkspace}, // package files deletes those of a deleted channel, with their blobs
 		{"file_chunks", "file, start", "", replicated, noCredentials, withWorkspace},
 		{"file_usage", "name", "", replicated, noCredentials, withWorkspace},
+		{"emoji", "name", "", replicated, noCredentials, withWorkspace},
 		{"settings", "name, channel", "", replicated, noCredentials, withWorkspace | withChannel},
 		{"looks", "channel, since, person", "", replicated, noCredentials, withWorkspace | withChannel},
 		{"members", "channel, member", "", replicated, noCredentials, withWorkspace | withChannel},

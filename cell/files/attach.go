@@ -10,6 +10,7 @@ import (
 	"parley/cell/change"
 	"parley/cell/channel"
 	"parley/cell/directory"
+	"parley/cell/files/media"
 	"parley/internal/problem"
 	"parley/internal/topology"
 	"parley/internal/wire/chat"
@@ -275,22 +276,12 @@ func (s *Service) logUnsettled(ch topology.ChannelRef, err error) {
 // is empty. It deletes the previous picture.
 func (s *Service) SetAvatar(ctx context.Context, r Ref) (directory.User, error) {
 	return s.dir.SetAvatar(ctx, r.Place, r.User, r.ID, func(tx *directory.FileTx, previous topology.FileID) error {
-		old, err := tx.Get(ctx, previous)
-		if err == nil && old.ID != "" {
-			s.markDeleted(&old)
-			err = tx.Put(ctx, old)
-		}
-		if err != nil || r.ID == "" {
+		if err := s.DeleteImage(ctx, tx, previous); err != nil || r.ID == "" {
 			return err
 		}
-		f, err := tx.Get(ctx, r.ID)
-		switch {
-		case err != nil:
+		f, err := unpostedImage(ctx, tx, r, media.SourceBytesMax)
+		if err != nil {
 			return err
-		case r.checkOwn(&f) != nil || f.State != directory.FileReady:
-			return problem.Field("file_id", "must be a file that you have uploaded and not posted")
-		case f.Thumbnail == "":
-			return problem.Field("file_id", "must be a JPEG, PNG, GIF or WebP image of at most 48 MiB")
 		}
 		f.State, f.Due = directory.FileAvatar, 0
 		return tx.Put(ctx, f)

@@ -34,6 +34,8 @@ func (s *Service) Delete(ctx context.Context, r Ref) error {
 			return nil
 		case f.State == directory.FileAvatar:
 			return problem.New(problem.Conflict, "this file is your profile picture; remove the picture instead")
+		case f.State == directory.FileEmoji:
+			return problem.New(problem.Conflict, "this file is the image of a custom emoji; delete the emoji instead")
 		case f.State != directory.FileUploading && f.State != directory.FileReady:
 			return problem.New(problem.Conflict, "this file is attached to a message; delete the message instead")
 		}

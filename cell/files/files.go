@@ -2,7 +2,7 @@
 // and a sequence of immutable blobs, called chunks.
 //
 //	uploading → ready ⇄ claimed → posted → deleted → erased
-//	              ↘ avatar
+//	              ↘ avatar or emoji
 //
 // Invariants:
 //

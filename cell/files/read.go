@@ -18,8 +18,8 @@ import (
 	"parley/internal/wire/chat"
 )
 
-// Find returns a file that the caller may read: their own unposted file, a profile picture, or a
-// file in a channel for which checkChannel returns nil.
+// Find returns a file that the caller may read: their own unposted file, a profile picture, an
+// emoji, or a file in a channel for which checkChannel returns nil.
 func (s *Service) Find(ctx context.Context, r Ref, checkChannel func(topology.ChannelID) error) (directory.File, error) {
 	f, err := s.dir.File(ctx, r.Place, r.ID)
 	if err != nil {
@@ -36,7 +36,7 @@ func (s *Service) Find(ctx context.Context, r Ref, checkChannel func(topology.Ch
 		}
 	}
 	switch f.State {
-	case directory.FileAvatar:
+	case directory.FileAvatar, directory.FileEmoji:
 		return f, nil
 	case directory.FilePosted:
 		if err = checkChannel(f.Channel); err == nil {

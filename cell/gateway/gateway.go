@@ -176,6 +176,7 @@ type Gateway struct {
 	urevs     *urevChecker
 	accounts  *accountChecker
 	moves     *moveAnnouncer
+	emoji     *emojiAnnouncer
 	presence  *presenceService
 
 	receiver *receiver // handles router messages
@@ -224,6 +225,7 @@ func (g *Gateway) Run(ctx context.Context, ready func()) error {
 	g.topics.Follow(router.ArrivalsTopic)
 	g.gaps.beacons.start(g.deps.Now())
 	defer g.deps.Directory.OnStanding(g.accounts.onChange)()
+	defer g.emoji.watch(g.deps.Directory)()
 	g.tasks.Go(g.maintenanceLoop)
 	g.tasks.Go(g.presence.run)
 	g.tasks.Go(g.presence.watcher.run)
@@ -301,6 +303,7 @@ func (g *Gateway) maintenanceLoop(ctx context.Context) {
 		g.gaps.pollSilentShards(now)
 		g.followers.dropIdle(now)
 		g.users.runResyncs()
+		g.emoji.announce()
 		if now.Sub(lastCheck) >= g.cfg.URevEvery {
 			lastCheck = now
 			g.tasks.Go(g.urevs.compareAll)

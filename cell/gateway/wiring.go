@@ -40,6 +40,7 @@ func newGateway(cfg Config, deps Deps, m *metrics) *Gateway {
 	return &Gateway{
 		cfg: cfg, deps: deps, metrics: m, tasks: tasks, topics: topics, peers: peers, admission: admitted,
 		users: users, followers: followers, gaps: gaps, urevs: urevs, accounts: accounts, moves: moves, presence: presence,
+		emoji: &emojiAnnouncer{users: users, peers: peers},
 		receiver: &receiver{
 			log: log, lost: m.lost, tasks: tasks, peers: peers, users: users, followers: followers, gaps: gaps, urevs: urevs, moves: moves, presence: presence,
 			prewarmer: &prewarmer{log: log, dir: dir, topics: topics, users: users, followers: followers},

@@ -147,9 +147,9 @@ func (r *request) setReaction(ctx context.Context, on bool, unchanged error) err
 	if r.args["channel"] == "" || r.args["timestamp"] == "" {
 		return fail("no_item_specified", "pass channel and timestamp")
 	}
-	name, ok := emoji.Canonical(strings.Trim(r.args["name"], ":"))
+	name, ok := emoji.Name(strings.Trim(r.args["name"], ":"))
 	if !ok {
-		return fail("invalid_name", "%.80q is not a standard emoji name such as thumbsup", r.args["name"])
+		return fail("invalid_name", "%.80q is not an emoji name such as thumbsup", r.args["name"])
 	}
 	ch, m, err := r.target(ctx, "timestamp")
 	if err != nil {
@@ -158,6 +158,9 @@ func (r *request) setReaction(ctx context.Context, on bool, unchanged error) err
 	done, err := r.client.SetReaction(ctx, ch.ID, m.MessageID, name, on)
 	if err == nil && !done.Changed {
 		return unchanged
+	}
+	if problem.Is(err, problem.Invalid) && !emoji.IsStandard(name) {
+		return fail("invalid_name", "the workspace has no emoji named %q", name)
 	}
 	return rename(rename(err, problem.NotFound, "message_not_found"), problem.Conflict, "too_many_reactions")
 }

@@ -51,6 +51,7 @@ func (a *Adapter) methodTable() map[string]method {
 		"conversations.open":           {token, "", conversationsOpen},
 		"conversations.replies":        {token, "", conversationsReplies},
 		"conversations.setTopic":       {token, "", conversationsSetTopic},
+		"emoji.list":                   {token, "emoji:read", emojiList},
 		"files.completeUploadExternal": {token, "files:write", withWarnings(filesCompleteUpload)},
 		"files.getUploadURLExternal":   {token, "files:write", filesGetUploadURL},
 		"reactions.add":                {token, "reactions:write", reactionsAdd},

@@ -19,7 +19,7 @@ type Amendments struct {
 
 // Reaction lists the distinct users who reacted with one emoji.
 type Reaction struct {
-	Name  string // canonical name; see package emoji
+	Name  string // of a standard or a custom emoji; see emoji.Name
 	Users []string
 }
 
@@ -53,7 +53,7 @@ func (r *reader) convertReactions(all []reactionJSON, at position) (out []Reacti
 	room := maxReactions
 	for _, x := range all {
 		example, total := ":"+x.Name+":", max(x.Count, len(x.Users))
-		name, ok := emoji.Canonical(x.Name)
+		name, ok := emoji.Name(x.Name)
 		if !ok {
 			r.warnings.add("custom-emoji", total, at, example)
 			continue

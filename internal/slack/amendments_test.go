@@ -19,7 +19,7 @@ func TestAmendments_ReportsWhatExceedsTheLimits(t *testing.T) {
 		entries = append(entries, fmt.Sprintf(`{"user":"U1","text":"x","ts":"%d","pinned_to":["C1"],"pinned_info":{"pinned_by":"U2"}}`, 1600000001+i))
 	}
 	entries = append(entries, `{"user":"U1","text":"x","ts":"1600001000","edited":{"ts":"1"},"subtype":"thread_broadcast","reactions":[
-		{"name":"partyparrot","count":2},{"name":"eyes","count":3,"users":[null]},{"name":"tada","users":[`+strings.Join(users, ",")+`]}]}`)
+		{"name":"papagei-grün","count":2},{"name":"eyes","count":3,"users":[null]},{"name":"tada","users":[`+strings.Join(users, ",")+`]}]}`)
 	e := open(t, write(t, with(map[string]string{"general/2020-09-14.json": "[" + strings.Join(entries, ",") + "]", "general/2020-09-15.json": "[]"})))
 	if d := cmp.Diff(counts{"pin": 2, "custom-emoji": 2, "reaction": 3, "reaction-limit": 5, "stranger": 1000}, told(e)); d != "" {
 		t.Error(d)

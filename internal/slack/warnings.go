@@ -36,7 +36,7 @@ type warningKind struct {
 // kinds describes every Note.Kind except those for system messages.
 var kinds = map[string]warningKind{ //nolint:gochecknoglobals // a constant table
 	"reaction":        {true, "reactions whose user is not named in the export"},
-	"custom-emoji":    {true, "reactions with custom emoji, which Parley does not support"},
+	"custom-emoji":    {true, "reactions with custom emoji whose names have characters other than a-z, 0-9, _, - and +, or more than 80"},
 	"reaction-limit":  {true, "reactions beyond 50 emoji or 1,000 reactions per message"},
 	"edit":            {true, "edit history; only the current text is imported"},
 	"pin":             {true, "pins beyond 100 per channel; the messages are imported unpinned"},

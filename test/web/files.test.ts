@@ -4,6 +4,7 @@ import { join } from 'node:path'
 import type { Browser, Locator } from 'playwright-core'
 import { afterAll, afterEach, beforeAll, expect, test } from 'vitest'
 import { Cluster, FaultProxy } from './cluster'
+import { fixture, silence } from './media'
 import { openBrowser, User } from './user'
 
 /** Ann, at a European edge, shares files with Bob, at the American edge. */
@@ -91,6 +92,17 @@ test('a photo posted in one region opens in the other, also after a move', async
   await decodedWidth(bob.messages.locator('.avatar')).toBeGreaterThan(0)
   await button(ann, 'Remove picture').click()
   await bob.messages.locator('.avatar img').waitFor({ state: 'detached' })
+
+  // The server decodes neither format. The browser converts the one that it can.
+  const input = ann.page.getByRole('dialog').locator('input[type=file]')
+  await input.setInputFiles({
+    name: 'me.heic',
+    mimeType: 'image/heic',
+    buffer: Buffer.from('\0\0\0\x14ftypmif1....heic'),
+  })
+  await ann.page.getByText('the file has the type image/heic').waitFor()
+  await input.setInputFiles({ name: 'me.avif', mimeType: 'image/avif', buffer: fixture('still.avif') })
+  await decodedWidth(bob.messages.locator('.avatar')).toBeGreaterThan(0)
 })
 
 test('an interrupted upload resumes, and a refused one keeps the draft', async () => {
@@ -177,4 +189,10 @@ test('uploads, images and downloads work after failover to another edge', async 
   await decodedWidth(button(bob, 'View third.jpg')).toBeGreaterThan(0)
   await decodedWidth(button(ann, 'View third.jpg')).toBeGreaterThan(0)
   expect(await download(ann, 'page.html')).toEqual(['page.html', hash(page)])
+
+  await attach(ann, 'call.wav', silence())
+  await ann.composer.press('Enter')
+  await button(bob, 'Download call.wav').waitFor()
+  await button(ann, 'Play call.wav').click()
+  await expect.poll(() => ann.messages.locator('audio').evaluate((a: HTMLAudioElement) => a.duration)).toBe(1)
 })

@@ -12,7 +12,7 @@ const web = fileURLToPath(new URL('../../web/', import.meta.url))
 /** Returns the Content Security Policy that edges and control nodes send, so that violations also fail in tests. */
 const policy = (allowedOrigin: string) =>
   "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self' data: blob:; font-src 'self'; " +
-  "manifest-src 'self'; worker-src 'self'; " +
+  "media-src 'self' blob:; manifest-src 'self'; worker-src 'self'; " +
   `connect-src 'self' ${allowedOrigin}; base-uri 'none'; form-action 'none'`
 
 const kinds: Record<string, string> = {

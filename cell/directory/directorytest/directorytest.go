@@ -115,6 +115,7 @@ func Run(t *testing.T, h Harness) {
 		{"ScheduledItems", scheduledItems},
 		{"C19_LongRowsAreCopiedInPages", longRowsAreCopiedInPages},
 		{"C22_Files", files},
+		{"CustomEmoji", customEmoji},
 		{"C19_C22_FilesAreCopied", filesAreCopied},
 		{"C23_LastOwnerRemains", lastOwnerRemains},
 		{"C23_GuestVisibility", guestVisibility},

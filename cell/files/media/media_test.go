@@ -209,6 +209,9 @@ func TestFormats(t *testing.T) {
 		{fixture(t, "lossy-rotated.webp"), media.WebP, media.JPEG, "BRWG"},
 		{fixture(t, "lossy-alpha.webp"), media.WebP, media.PNG, "RGB_"},
 		{fixture(t, "lossless-alpha.webp"), media.WebP, media.PNG, "RGB_"},
+		{fixture(t, "animated.webp"), media.WebP, media.JPEG, "RGBW"},
+		{animatedWebP(fixture(t, "lossy-alpha.webp"), 0), media.WebP, media.PNG, "RGB_"},
+		{animatedWebP(fixture(t, "lossless-alpha.webp"), 0), media.WebP, media.PNG, "RGB_"},
 	} {
 		got, err := thumbnail(t.Context(), c.data, media.ThumbnailSide)
 		if err != nil {
@@ -262,7 +265,7 @@ func TestHugeImagesAreRefused(t *testing.T) {
 func TestNoThumbnail(t *testing.T) {
 	whole := encodePNG(quadrants("RGBW"))
 	for name, data := range map[string][]byte{
-		"empty": nil, "SVG": []byte("<svg/>"), "AVIF": fixture(t, "still.avif"), "animated WebP": fixture(t, "animated.webp"),
+		"empty": nil, "SVG": []byte("<svg/>"), "AVIF": fixture(t, "still.avif"),
 		"truncated pixels": whole[:len(whole)-30], "truncated header": whole[:12],
 	} {
 		_, inspectErr := media.Inspect(data)
@@ -312,7 +315,10 @@ func FuzzImage(f *testing.F) {
 	for _, name := range names {
 		f.Add(fixture(f, filepath.Base(name)))
 	}
-	for _, data := range [][]byte{orientedJPEG(6), orientedPNG(7), encodeGIF(image.Rect(8, 8, 40, 20)), []byte("<?xml ?><!-- --><svg/>")} {
+	for _, data := range [][]byte{
+		orientedJPEG(6), orientedPNG(7), encodeGIF(image.Rect(8, 8, 40, 20)), []byte("<?xml ?><!-- --><svg/>"),
+		jpegWithProfile(iccProfile("RGB ", 128)), pngWithProfile("RGB_", iccProfile("RGB ", 128)), animatedWebP(fixture(f, "lossy-alpha.webp"), 0),
+	} {
 		f.Add(data)
 	}
 	f.Fuzz(func(t *testing.T, data []byte) {

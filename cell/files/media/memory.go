@@ -25,6 +25,9 @@ func decodeBytes(h header, data []byte) int64 {
 	case GIF:
 		return pixels * 2 // an interlaced frame is copied
 	default:
+		if webpChunk(data, "ANMF") != nil { // the frame is copied before and after it is decoded
+			return pixels*12 + int64(len(data))
+		}
 		return pixels * 8 // lossless WebP holds the pixels twice during a transform
 	}
 }

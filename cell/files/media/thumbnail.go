@@ -36,11 +36,11 @@ const (
 )
 
 // ErrNoThumbnail means that a file has no thumbnail, and that a retry would not change that: its
-// format is unsupported (including HEIC, AVIF and animated WebP), or it is corrupt or too large.
+// format is unsupported (including HEIC and AVIF), or it is corrupt or too large.
 var ErrNoThumbnail = errors.New("no thumbnail")
 
 // Thumbnail is an upright, scaled copy of an image, or of an animation's first frame. It has no
-// metadata.
+// metadata except for the color profile.
 type Thumbnail struct {
 	Info // Type is PNG if the thumbnail has transparent pixels, and otherwise JPEG
 	Data []byte
@@ -101,7 +101,7 @@ func (t *Thumbnailer) Make(ctx context.Context, r io.Reader, size int64, side in
 		return Thumbnail{}, fmt.Errorf("%w: %w", ErrNoThumbnail, err)
 	}
 	stored := image.Pt(h.Width, h.Height)
-	return encode(h.orientation.apply(shrink(src, stored, fit(stored, side))), h.info())
+	return encode(h.orientation.apply(shrink(src, stored, fit(stored, side))), h.info(), readProfile(h.mediaType, data))
 }
 
 func acquire(ctx context.Context, s *semaphore.Weighted, n int64) error {
@@ -121,8 +121,14 @@ func decode(ctx context.Context, h header, data []byte) (src image.Image, err er
 	}()
 	ctx, cancel := context.WithTimeout(ctx, decodeTimeout)
 	defer cancel()
+	wrap := func(b []byte) io.Reader { return interruptible{bytes.NewReader(b), ctx.Err} }
+	if h.mediaType == WebP {
+		if frame := webpChunk(data, "ANMF"); frame != nil {
+			return decodeWebPFrame(frame, image.Rect(0, 0, h.Width, h.Height), wrap)
+		}
+	}
 	c, _ := codecFor(h.mediaType)
-	return c.decode(interruptible{bytes.NewReader(data), ctx.Err})
+	return c.decode(wrap(data))
 }
 
 // interruptible is a reader that fails once stopped returns an error. The decoders take no context,
@@ -139,7 +145,7 @@ func (i interruptible) Read(p []byte) (int, error) {
 	return i.r.Read(p[:min(len(p), 512)])
 }
 
-func encode(img *image.RGBA, original Info) (Thumbnail, error) {
+func encode(img *image.RGBA, original Info, profile []byte) (Thumbnail, error) {
 	var out bytes.Buffer
 	var err error
 	info := Info{Type: JPEG, Width: img.Rect.Dx(), Height: img.Rect.Dy()}
@@ -152,5 +158,5 @@ func encode(img *image.RGBA, original Info) (Thumbnail, error) {
 	if err != nil {
 		return Thumbnail{}, fmt.Errorf("encode the thumbnail: %w", err)
 	}
-	return Thumbnail{Info: info, Data: out.Bytes(), Original: original}, nil
+	return Thumbnail{Info: info, Data: withProfile(info.Type, out.Bytes(), profile), Original: original}, nil
 }

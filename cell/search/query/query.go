@@ -233,10 +233,10 @@ func (q *Query) addAttribute(t term) error {
 		q.Direct = true
 	default:
 		// A shortcode needs its colons, so that Slack's has:star is not mistaken for an emoji.
-		name, ok := emoji.Canonical(t.value)
+		name, ok := emoji.Name(t.value)
 		if !ok || t.op != "has" || t.value[0] != ':' && text.Plain(t.value) {
 			return problem.Field("q", "the filter %s is not supported; use has:link, has:file, has:image, has:pin, has:reaction, "+
-				"a standard emoji such as has::tada:, is:thread or is:dm", shorten(t.raw))
+				"an emoji such as has::tada:, is:thread or is:dm", shorten(t.raw))
 		}
 		q.Tags = append(q.Tags, search.ReactionTag(name))
 	}

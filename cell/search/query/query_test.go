@@ -69,7 +69,7 @@ func TestParse_RejectsBadQueries(t *testing.T) {
 		"  -  ()":                             "a search term",
 		"-x":                                  "contains only exclusions",
 		"has:star":                            "has:star is not supported",
-		"has::partyparrot:":                   "is not supported",
+		"has::party.parrot:":                  "is not supported",
 		"x -dry_run*":                         "must be a single word",
 		"is::tada:":                           "is not supported",
 		"x on:soon":                           "is not a valid date",

@@ -21,7 +21,7 @@ const DefaultWebhookName = "incoming-webhook"
 func BotScopes() []string {
 	return []string{
 		"app_mentions:read", "channels:history", "channels:join", "channels:manage", "channels:read",
-		"chat:write", "chat:write.customize", "chat:write.public", "commands", "files:read", "files:write",
+		"chat:write", "chat:write.customize", "chat:write.public", "commands", "emoji:read", "files:read", "files:write",
 		"groups:history", "groups:read", "groups:write", "im:history", "im:read", "im:write",
 		"mpim:history", "mpim:read", "mpim:write", "reactions:read", "reactions:write", "users:read",
 	}

@@ -46,6 +46,7 @@ export interface Confirmation {
 export type Overlay =
   | ({ readonly kind: 'confirm' } & Confirmation)
   | { readonly kind: 'reactions' | 'why'; readonly message: Message }
+  | { readonly kind: 'emoji' }
   | { readonly kind: 'viewer'; readonly fileId: string; readonly files: () => readonly StoredFile[] }
   | { readonly kind: 'bookmark'; readonly channel: Channel; readonly bookmark?: Bookmark }
   | { readonly kind: 'retention'; readonly channelId: string; readonly period: RetentionPeriod }

@@ -56,6 +56,10 @@
     <ReactionList {workspace} message={overlay.message} onclose={closeOverlay} />
   {:else if overlay?.kind === 'viewer'}
     <Viewer {workspace} files={overlay.files()} fileId={overlay.fileId} onclose={closeOverlay} />
+  {:else if overlay?.kind === 'emoji'}
+    {#await import('../emoji/ManageEmoji.svelte') then { default: ManageEmoji }}
+      {#if workspace.emoji}<ManageEmoji {workspace} table={workspace.emoji} onclose={closeOverlay} />{/if}
+    {/await}
   {:else if overlay?.kind === 'why'}
     {#await import('./WhyNotified.svelte') then { default: WhyNotified }}
       <WhyNotified {workspace} message={overlay.message} onclose={closeOverlay} />

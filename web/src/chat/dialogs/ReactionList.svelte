@@ -1,19 +1,18 @@
 <script lang="ts">
   import Dialog from '../../ui/Dialog.svelte'
+  import Emoji from '../emoji/Emoji.svelte'
   import { reactorNames } from '../messages/actions'
   import type { Message, Workspace } from '../model/types'
-  import { getNavigation } from '../navigation.svelte'
   import { t } from '../t'
 
   /** Lists who reacted, for users who cannot hover over a reaction. */
   let { workspace, message, onclose }: { workspace: Workspace; message: Message; onclose: () => void } = $props()
-  const nav = getNavigation()
 </script>
 
 <Dialog title={t.reactions} {onclose}>
   <dl>
     {#each message.reactions as reaction (reaction.name)}
-      <dt><span aria-hidden="true">{nav.app.emoji.symbol(reaction.name)}</span> :{reaction.name}:</dt>
+      <dt><span aria-hidden="true"><Emoji name={reaction.name} fallback="" /></span> :{reaction.name}:</dt>
       <dd>{reactorNames(reaction, workspace, Infinity)}</dd>
     {/each}
   </dl>

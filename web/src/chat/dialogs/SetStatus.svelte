@@ -6,14 +6,13 @@
   import FormDialog from '../../ui/FormDialog.svelte'
   import Icon from '../../ui/Icon.svelte'
   import Select from '../../ui/Select.svelte'
+  import Emoji from '../emoji/Emoji.svelte'
   import EmojiPopover from '../messages/EmojiPopover.svelte'
   import type { Workspace } from '../model/types'
-  import { getNavigation } from '../navigation.svelte'
   import { t } from '../t'
   import { deadlineOptions, resolveDeadline } from './deadlines'
 
   let { workspace, onclose }: { workspace: Workspace; onclose: () => void } = $props()
-  const nav = getNavigation()
 
   const initial = untrack(() => workspace.me.status) ?? { text: '', emoji: '', expires: 0 }
   let form = $state({ ...initial, expires: String(initial.expires) })
@@ -43,13 +42,13 @@
       bind:element={button}
       onclick={() => (picking = !picking)}
     >
-      {#if form.emoji}{nav.app.emoji.symbol(form.emoji)}{:else}<Icon icon={Smile} />{/if}
+      {#if form.emoji}<Emoji name={form.emoji} fallback="💬" />{:else}<Icon icon={Smile} />{/if}
     </Button>
   </div>
   <div class="suggestions" role="group" aria-label={t.suggestions}>
     {#each suggestions as suggestion (suggestion.emoji)}
       <Button small onclick={() => (form = { ...suggestion })}>
-        <span aria-hidden="true">{nav.app.emoji.symbol(suggestion.emoji)}</span>{suggestion.text}
+        <span aria-hidden="true"><Emoji name={suggestion.emoji} fallback="" /></span>{suggestion.text}
       </Button>
     {/each}
   </div>

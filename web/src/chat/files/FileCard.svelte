@@ -11,7 +11,7 @@
 
   interface Props {
     file: StoredFile
-    /** Opens an image in the viewer. Other files are downloaded instead. */
+    /** Opens an image in the viewer. A PDF opens in the browser's viewer, and other files are downloaded. */
     onview: () => void
     /** Replaces the type and size. */
     details?: Snippet
@@ -23,10 +23,16 @@
   const nav = getNavigation()
 
   const save = () => nav.workspace && download(nav.workspace.files, file)
+
+  function open() {
+    const url = file.type === 'application/pdf' && nav.workspace?.files.url(file.id, 'content')
+    if (url) window.open(`${url}&inline=1`, '_blank', 'noopener')
+    else save()
+  }
 </script>
 
 <div class="file">
-  <button class="bare" title={file.name} onclick={() => (isImage(file) ? onview() : save())}>
+  <button class="bare" title={file.name} onclick={() => (isImage(file) ? onview() : open())}>
     <Preview {file} />
     <span class="words">
       <bdi class="cut">{file.name}</bdi>

@@ -1,3 +1,12 @@
+<script lang="ts" module>
+  /** Loads with the first file that needs it. Later rows then have their final height when they are mounted. */
+  let MediaCard = $state.raw<typeof import('./media/MediaCard.svelte').default>()
+
+  async function loadMediaCard() {
+    MediaCard ??= (await import('./media/MediaCard.svelte')).default
+  }
+</script>
+
 <script lang="ts">
   import { ImageOff } from 'lucide'
   import Icon from '../../ui/Icon.svelte'
@@ -6,7 +15,8 @@
   import { getNavigation } from '../navigation.svelte'
   import { t } from '../t'
   import FileCard from './FileCard.svelte'
-  import { isImage } from './format'
+  import { isImage, previewOf } from './format'
+  import { mayBeAnimated, playsInline } from './motion'
   import Picture from './Picture.svelte'
 
   /** `compact` shows images as cards, for feeds and search results. */
@@ -15,6 +25,11 @@
 
   const images = $derived(compact ? [] : message.files.filter(isImage))
   const cards = $derived(message.files.filter((file) => !images.includes(file)))
+  const previewed = $derived(compact ? [] : cards.filter(previewOf))
+
+  $effect(() => {
+    if (previewed.length > 0) loadMediaCard().catch(() => undefined) // the plain cards remain
+  })
 
   /** Returns the displayed size in pixels. Extreme shapes are cropped, and several images have the same height. */
   function box({ width = 1, height = 1 }: StoredFile) {
@@ -34,6 +49,7 @@
   <div class="images">
     {#each images as file (file.id)}
       {const size = $derived(box(file))}
+      {const still = $derived(file.thumbnail && !playsInline(file))}
       <button
         class="bare"
         style:width="{size[0]}px"
@@ -43,16 +59,29 @@
         aria-haspopup="dialog"
         onclick={() => view(file)}
       >
-        <Picture fileId={file.id} variant={file.thumbnail ? 'thumbnail' : 'content'}>
+        <Picture fileId={file.id} variant={still ? 'thumbnail' : 'content'}>
           {#snippet fallback()}<Icon icon={ImageOff} size={24} />{/snippet}
         </Picture>
+        {#if still && mayBeAnimated(file) && nav.workspace}
+          {#await import('./media/AnimationBadge.svelte') then { default: Badge }}<Badge
+              workspace={nav.workspace}
+              {file}
+            />{/await}
+        {/if}
       </button>
     {/each}
   </div>
 {/if}
 {#if cards.length > 0}
   <div class="cards">
-    {#each cards as file (file.id)}<FileCard {file} onview={() => view(file)} />{/each}
+    {#each cards as file (file.id)}
+      {#snippet card()}<FileCard {file} onview={() => view(file)} />{/snippet}
+      {#if MediaCard && nav.workspace && previewed.includes(file)}
+        <MediaCard workspace={nav.workspace} {file} children={card} />
+      {:else}
+        {@render card()}
+      {/if}
+    {/each}
   </div>
 {/if}
 

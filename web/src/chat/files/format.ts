@@ -4,7 +4,7 @@ import type { StoredFile } from '../model/file-types'
 import { imageTypes } from '../model/files'
 
 const units = ['byte', 'kilobyte', 'megabyte', 'gigabyte', 'terabyte']
-/** An image without a thumbnail, such as an animated WebP, is shown inline only up to this size. */
+/** An image without a thumbnail is shown inline only up to this size. */
 const inlineBytesMax = 5_000_000
 
 export function formatSize(bytes: number): string {
@@ -24,6 +24,15 @@ export function describe({ name, size }: Pick<StoredFile, 'name' | 'size'>): str
 /** Reports whether the client displays a file as an image. */
 export function isImage({ type, width, height, thumbnail, size }: StoredFile): boolean {
   return !!width && !!height && (!!thumbnail || (imageTypes.includes(type) && size <= inlineBytesMax))
+}
+
+/** Returns what a message shows above the card of a file that is not displayed as an image. */
+export function previewOf({ name, type, size }: StoredFile): 'player' | 'text' | 'image' | undefined {
+  if (size === 0) return undefined
+  if (type.startsWith('text/')) return 'text'
+  // The server recognizes an MP3 file only if it has tags.
+  if (/^(audio|video)\/|\/ogg$/.test(type) || /\.(mp3|aac)$/i.test(name)) return 'player'
+  return /^image\/(avif|heic)$/.test(type) && size <= inlineBytesMax ? 'image' : undefined
 }
 
 export function iconOf(type = ''): IconNode {

@@ -2,6 +2,7 @@
   import { AtSign, Bold, Code, Italic, List, Paperclip, Smile, SquareCode, Strikethrough, TextQuote } from 'lucide'
   import type { Snippet } from 'svelte'
   import Button from '../../ui/Button.svelte'
+  import { emojiText } from '../emoji/lookup'
   import { isComposing, shortcutKey } from '../keyboard'
   import { getNavigation } from '../navigation.svelte'
   import type { Workspace } from '../model/types'
@@ -262,7 +263,11 @@
 </div>
 
 {#if picking && emojiButton}
-  <EmojiPopover anchor={emojiButton} onpick={({ symbol }) => insert(symbol)} onclose={() => (picking = false)} />
+  <EmojiPopover
+    anchor={emojiButton}
+    onpick={(emoji) => insert(emojiText(emoji, field?.value.slice(0, field.selectionStart) ?? ''))}
+    onclose={() => (picking = false)}
+  />
 {/if}
 
 <style>

@@ -1,18 +1,27 @@
 <script lang="ts">
-  import { onMount } from 'svelte'
+  import Button from '../../ui/Button.svelte'
+  import EmojiView from '../emoji/Emoji.svelte'
+  import { asChoice, findEmoji } from '../emoji/lookup'
   import { isComposing } from '../keyboard'
-  import type { Emoji, EmojiTable } from '../model/types'
+  import type { Emoji } from '../model/types'
+  import { getNavigation } from '../navigation.svelte'
   import { t } from '../t'
 
-  let { emoji, onpick }: { emoji: EmojiTable; onpick: (emoji: Emoji) => void } = $props()
-
-  // The first lookup starts loading the table.
-  onMount(() => void emoji.symbol(''))
+  let { onpick }: { onpick: (emoji: Emoji) => void } = $props()
+  const nav = getNavigation()
 
   let query = $state('')
   let shown = $state.raw<Emoji>()
+  /** A workspace can have thousands of custom emoji, and each one shown is a download. */
+  let customMax = $state(32)
 
-  const groups = $derived(query.trim() ? [{ name: t.found, emoji: emoji.find(query, 80) }] : emoji.groups)
+  const custom = $derived(nav.workspace?.emoji?.all ?? [])
+  const customGroup = $derived({ name: t.customEmoji, emoji: custom.slice(0, customMax).map(asChoice) })
+  const groups = $derived(
+    query.trim()
+      ? [{ name: t.found, emoji: findEmoji(nav.app, nav.workspace, query, 80) }]
+      : [...(custom.length > 0 ? [customGroup] : []), ...nav.app.emoji.groups],
+  )
 
   /** Handles arrow key navigation by visual row and column. The whole grid is a single tab stop. */
   function onKeydown(event: KeyboardEvent & { currentTarget: HTMLElement }) {
@@ -24,7 +33,7 @@
     if (event.key === 'ArrowDown' || event.key === 'ArrowUp')
       next = verticalNeighbor(all, at, event.key === 'ArrowDown')
     if (event.key === 'ArrowUp' && at >= 0 && !next) next = field
-    if (event.key === 'Enter' && at < 0) all[0]?.click()
+    if (event.key === 'Enter' && event.target === field) all[0]?.click()
     else if (next) next.focus()
     else return
     event.preventDefault()
@@ -60,17 +69,27 @@
               onpointerenter={() => (shown = one)}
               onfocus={() => (shown = one)}
             >
-              {one.symbol}
+              {#if one.custom}<EmojiView name={one.name} fallback="" />{:else}{one.symbol}{/if}
             </button>
           {/each}
         </div>
+        {#if group === customGroup && custom.length > customMax}
+          <Button small kind="plain" onclick={() => (customMax += 160)}>
+            {t.moreEmoji(custom.length - customMax)}
+          </Button>
+        {/if}
       {/if}
     {:else}
       <p>{t.loading}</p>
     {/each}
     {#if query.trim() && groups[0]?.emoji.length === 0}<p>{t.nothingFound}</p>{/if}
   </div>
-  <p class="shown cut">{shown ? `${shown.symbol} :${shown.name}:` : ''}</p>
+  <div class="footer">
+    <span class="cut">{shown ? `${shown.custom ? '' : shown.symbol} :${shown.name}:` : ''}</span>
+    {#if nav.workspace?.emoji && !nav.workspace.me.guest}
+      <Button small aria-haspopup="dialog" onclick={() => (nav.overlay = { kind: 'emoji' })}>{t.manageEmoji}</Button>
+    {/if}
+  </div>
 </div>
 
 <style>
@@ -134,9 +153,15 @@
     color: var(--quiet);
   }
 
-  .shown {
+  .footer {
+    display: flex;
+    flex: none;
+    align-items: center;
+    justify-content: space-between;
+    gap: var(--s2);
     min-height: 2.2rem;
-    padding: var(--s2) var(--s3);
+    padding: var(--s1) var(--s2) var(--s1) var(--s3);
+    color: var(--quiet);
     border-top: 1px solid var(--line);
     font-size: var(--small);
   }

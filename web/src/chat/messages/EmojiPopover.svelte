@@ -1,7 +1,6 @@
 <script lang="ts">
   import Popover from '../../ui/Popover.svelte'
   import type { Emoji } from '../model/types'
-  import { getNavigation } from '../navigation.svelte'
   import EmojiPicker from './EmojiPicker.svelte'
 
   interface Props {
@@ -13,7 +12,6 @@
   }
 
   let { anchor, align, onpick, onclose }: Props = $props()
-  const nav = getNavigation()
 
   function pick(emoji: Emoji) {
     onpick(emoji)
@@ -21,4 +19,4 @@
   }
 </script>
 
-<Popover {anchor} {align} {onclose}><EmojiPicker emoji={nav.app.emoji} onpick={pick} /></Popover>
+<Popover {anchor} {align} {onclose}><EmojiPicker onpick={pick} /></Popover>

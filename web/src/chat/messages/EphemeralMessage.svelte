@@ -3,6 +3,8 @@
   import Button from '../../ui/Button.svelte'
   import Icon from '../../ui/Icon.svelte'
   import Avatar from '../Avatar.svelte'
+  import Emoji from '../emoji/Emoji.svelte'
+  import { isEmoji } from '../emoji/lookup'
   import Logo from '../Logo.svelte'
   import type { Ephemeral } from '../model/types'
   import { getNavigation } from '../navigation.svelte'
@@ -16,13 +18,15 @@
   const nav = getNavigation()
 
   const name = $derived(message.rich?.username || (message.author?.label ?? 'Parley'))
-  const icon = $derived(message.rich?.icon_emoji ? nav.app.emoji.symbol(message.rich.icon_emoji) : '')
+  const icon = $derived(message.rich?.icon_emoji ?? '')
 </script>
 
 <div class="ephemeral" role="note" aria-label={t.messageBy(name, formatFull(message.time))}>
   <p class="private"><Icon icon={Eye} size={14} />{commandText.onlyYou}</p>
   <div class="face" aria-hidden="true">
-    {#if icon}{icon}{:else if message.author}<Avatar user={message.author} />{:else}<Logo size={36} />{/if}
+    {#if icon && isEmoji(nav.app, nav.workspace, icon)}<Emoji name={icon} />{:else if message.author}<Avatar
+        user={message.author}
+      />{:else}<Logo size={36} />{/if}
   </div>
   <div>
     <div class="header">

@@ -1,4 +1,5 @@
 <script lang="ts">
+  import Emoji from '../emoji/Emoji.svelte'
   import { findImported, parseSlackLink } from '../model/slack-links'
   import type { Inline } from '../model/types'
   import { isOwnId } from '../model/body'
@@ -43,7 +44,7 @@
 {:else if part.type === 'person'}<button class={['called', { me: part.id === nav.workspace?.me.id, hit: part.hit }]} disabled={!part.id} aria-haspopup="dialog" onclick={(event) => nav.workspace && nav.showUser(nav.workspace.user(part.id), event.currentTarget)}>@{user(part.id, part.label, part.typed)}</button>
 {:else if part.type === 'everyone'}<span class={['called', 'me', { hit: part.hit }]}>{part.text}</span>
 {:else if part.type === 'channel'}{const name = $derived(nav.workspace?.channel(part.id)?.name || part.label)}{#if part.id && name}<button class={['called', { hit: part.hit }]} onclick={() => nav.openChannel(part.id)}>#{name}</button>{:else}<span class={['called', { hit: part.hit }]}>#{part.label || t.privateChannel}</span>{/if}
-{:else if part.type === 'emoji'}{const symbol = $derived(nav.app.emoji.symbol(part.name))}{#if symbol}<span class="emoji" role="img" aria-label=":{part.name}:" title=":{part.name}:">{symbol}</span>{:else}:{part.name}:{/if}{/if}{/each}
+{:else if part.type === 'emoji'}<Emoji name={part.name} labeled />{/if}{/each}
 
 <style>
   code {

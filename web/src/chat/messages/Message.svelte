@@ -4,6 +4,8 @@
   import Icon from '../../ui/Icon.svelte'
   import { toastOnError } from '../../ui/toasts.svelte'
   import Avatar from '../Avatar.svelte'
+  import Emoji from '../emoji/Emoji.svelte'
+  import { isEmoji } from '../emoji/lookup'
   import MessageFiles from '../files/MessageFiles.svelte'
   import { shortcutKey } from '../keyboard'
   import { getNavigation } from '../navigation.svelte'
@@ -50,7 +52,7 @@
   const compact = $derived(follows && !marked && !message.deleted && !fromApp)
   const name = $derived(message.rich?.username || message.author.label)
   const iconName = $derived(message.rich?.icon_emoji?.replace(/^:|:$/g, ''))
-  const icon = $derived(iconName ? nav.app.emoji.symbol(iconName) : '')
+  const icon = $derived(iconName && isEmoji(nav.app, nav.workspace, iconName) ? iconName : '')
   const session = $derived(nav.editing?.isFor(message, inThread) ? nav.editing : undefined)
 
   const onreact = (anchor: Element) => (pickerAnchor = anchor)
@@ -100,7 +102,7 @@
     </time>
   {:else}
     <button class="face bare" tabindex="-1" aria-hidden="true" onclick={showAuthor}>
-      {#if icon}<span class="app-icon">{icon}</span>{:else}<Avatar user={message.author} />{/if}
+      {#if icon}<span class="app-icon"><Emoji name={icon} /></span>{:else}<Avatar user={message.author} />{/if}
     </button>
   {/if}
   <div class="content">

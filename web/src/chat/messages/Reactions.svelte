@@ -1,6 +1,7 @@
 <script lang="ts">
   import { SmilePlus } from 'lucide'
   import Icon from '../../ui/Icon.svelte'
+  import Emoji from '../emoji/Emoji.svelte'
   import type { Message, Reaction } from '../model/types'
   import { getNavigation } from '../navigation.svelte'
   import { t } from '../t'
@@ -38,7 +39,7 @@
       title={tooltip(reaction)}
       onclick={() => select(reaction)}
     >
-      <span>{nav.app.emoji.symbol(reaction.name) || `:${reaction.name}:`}</span>
+      <span><Emoji name={reaction.name} /></span>
       {reaction.count}
     </button>
   {/each}

@@ -1,5 +1,6 @@
 <script lang="ts">
   import Avatar from '../Avatar.svelte'
+  import Emoji from '../emoji/Emoji.svelte'
   import type { Workspace } from '../model/types'
   import { t } from '../t'
   import type { Suggestion } from './complete'
@@ -43,7 +44,7 @@
       onclick={() => onpick(choice)}
     >
       {#if choice.userId}<Avatar user={workspace.user(choice.userId)} size={22} presence />{/if}
-      {#if choice.symbol}<span class="symbol">{choice.symbol}</span>{/if}
+      {#if choice.emoji}<span class="symbol"><Emoji name={choice.emoji} fallback="" /></span>{/if}
       <bdi class="cut">{choice.label}</bdi>
       {#if choice.about}<bdi class="about cut">{choice.about}</bdi>{/if}
     </div>

@@ -1,3 +1,4 @@
+import { findEmoji } from '../emoji/lookup'
 import { fold, spans } from '../model/spans'
 import type { App, Channel, Workspace } from '../model/types'
 
@@ -15,7 +16,7 @@ export interface Suggestion {
   readonly insert: string
   readonly label: string
   readonly about?: string
-  readonly symbol?: string
+  readonly emoji?: string
   readonly userId?: string
 }
 
@@ -50,9 +51,13 @@ export async function findSuggestions(
     return loaded?.suggestCommands(ws, word, cachedOnly) ?? []
   }
   if (kind === ':') {
-    return app.emoji
-      .find(word, maxSuggestions)
-      .map(({ name, symbol }) => ({ id: name, insert: `${symbol} `, label: `:${name}:`, symbol }))
+    if (!cachedOnly) await ws.emoji?.load().catch(() => undefined)
+    return findEmoji(app, ws, word, maxSuggestions).map(({ name, symbol }) => ({
+      id: name,
+      insert: `${symbol} `,
+      label: `:${name}:`,
+      emoji: name,
+    }))
   }
   if (kind === '#') {
     const { channels } = await ws.find(word, { kinds: ['channel'], limit: maxSuggestions, known: cachedOnly })

@@ -15,3 +15,5 @@ export const uploadsPath = '/api/v1/uploads'
 export function uploadPath(id: string): string {
   return `${uploadsPath}/${encodeURIComponent(id)}`
 }
+
+export const emojiPath = '/api/v1/emoji'

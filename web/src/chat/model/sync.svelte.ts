@@ -3,6 +3,7 @@ import type { Api } from './api'
 import type { MessageCache } from './cache'
 import type { Channels } from './channels.svelte'
 import type { CommandsModel } from './commands.svelte'
+import type { CustomEmojiModel } from './custom-emoji.svelte'
 import type { Feeds } from './feeds.svelte'
 import type { FilesModel } from './files'
 import type { Inbox } from './inbox.svelte'
@@ -39,6 +40,7 @@ interface Deps extends Pick<Workspace, 'me' | 'notifications' | 'retention'> {
   readonly channelList: Pick<Channels, 'getOrPlaceholder' | 'load' | 'markDirty' | 'onEvent' | 'setMemberships'>
   readonly channelNotices: Pick<ChannelNotices, 'invalidate'>
   readonly commands: Pick<CommandsModel, 'onEphemeral'>
+  readonly emoji: Pick<CustomEmojiModel, 'invalidate'>
   readonly feeds: Pick<Feeds, 'invalidate' | 'onEvent' | 'onMention'>
   readonly files: Pick<FilesModel, 'invalidate' | 'onEvent'>
   readonly inbox: Pick<Inbox, 'load' | 'onEvent'>
@@ -152,6 +154,7 @@ export class Sync implements Listener {
     void ws.userCache.refresh(ws.me.id)
     ws.channelNotices.invalidate()
     ws.threads.invalidate()
+    ws.emoji.invalidate()
     ws.feeds.invalidate()
     ws.files.invalidate()
     void ws.notifications.load(settingsMaxAgeMs).catch(() => undefined)
@@ -177,6 +180,8 @@ export class Sync implements Listener {
         return ws.notices.onThreadState(e.thread_root)
       case 'ephemeral':
         return ws.commands.onEphemeral(e)
+      case 'emoji_changed':
+        return ws.emoji.invalidate()
       case 'typing':
         return ws.timelines.onTyping(e.channel_id, e.user_id)
       case 'presence':

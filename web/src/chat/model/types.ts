@@ -6,6 +6,7 @@
  *
  * The model never marks messages as read on its own. The UI calls `markRead` when the user has seen them.
  */
+import type { CustomEmojiTable } from './emoji-types'
 import type { Attachments, FileVariant, StoredFile } from './file-types'
 import type { ChannelNotices } from './notice-types'
 import type { Notifications, Recovery, Retention } from './policy-types'
@@ -41,7 +42,9 @@ export interface EmojiTable {
 
 export interface Emoji {
   readonly name: string
+  /** The character, or the shortcode of a custom emoji. */
   readonly symbol: string
+  readonly custom?: boolean
 }
 
 export interface Invitation {
@@ -90,6 +93,8 @@ export interface Workspace {
   readonly unsent: readonly Message[]
   readonly account: Account
   readonly files: Files
+  /** Missing in the demo. */
+  readonly emoji?: CustomEmojiTable
   /** Missing in the demo, which has no bots. */
   readonly commands?: Commands
   readonly notifications: Notifications
@@ -659,5 +664,5 @@ export type Inline =
     }
   | { readonly type: 'everyone'; readonly text: '@channel' | '@here' | '@everyone'; readonly hit?: boolean }
   | { readonly type: 'channel'; readonly id: string; readonly label: string; readonly hit?: boolean }
-  /** A shortcode such as `:tada:`. Show `app.emoji.symbol(name)`, or `:name:` if that is empty. */
+  /** A shortcode such as `:tada:`. Show it with `Emoji.svelte`. */
   | { readonly type: 'emoji'; readonly name: string; readonly hit?: boolean }

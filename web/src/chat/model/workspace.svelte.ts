@@ -6,6 +6,7 @@ import type { ChannelModel } from './channel.svelte'
 import { ChannelNoticesModel } from './channel-notices.svelte'
 import { Channels } from './channels.svelte'
 import { CommandsModel } from './commands.svelte'
+import { CustomEmojiModel } from './custom-emoji.svelte'
 import { Drafts } from './drafts'
 import { Feeds } from './feeds.svelte'
 import { FilesModel } from './files'
@@ -47,6 +48,7 @@ export class WorkspaceModel implements T.Workspace {
   readonly channelList: Channels = new Channels(this)
   readonly channelNotices: ChannelNoticesModel = new ChannelNoticesModel(this)
   readonly commands: CommandsModel = new CommandsModel(this)
+  readonly emoji: CustomEmojiModel = new CustomEmojiModel(this)
   readonly feeds: Feeds = new Feeds(this)
   readonly files: FilesModel = new FilesModel(this)
   readonly inbox: Inbox = new Inbox(this)

@@ -18,7 +18,12 @@
   async function set(picture: File | undefined) {
     busy = true
     problem = ''
-    await workspace.account.setAvatar(picture).catch((err: Problem) => (problem = uploadProblem(err)))
+    try {
+      const convert = picture && !imageTypes.includes(picture.type)
+      await workspace.account.setAvatar(convert ? await (await import('../files/convert')).toPng(picture) : picture)
+    } catch (err) {
+      problem = uploadProblem(err as Problem)
+    }
     busy = false
   }
 
@@ -38,7 +43,7 @@
     {/if}
     {#if busy}<Progress label={t.loading} />{/if}
   </span>
-  <input bind:this={input} type="file" accept={imageTypes.join(',')} hidden onchange={picked} />
+  <input bind:this={input} type="file" accept="{imageTypes.join()},image/avif,image/heic" hidden onchange={picked} />
 </div>
 {#if problem}<Notice kind="bad">{problem}</Notice>{/if}
 

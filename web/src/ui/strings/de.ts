@@ -348,6 +348,9 @@ export const chat: typeof en.chat = {
     Symbols: 'Symbole',
     Flags: 'Flaggen',
   },
+  customEmoji: 'Eigene',
+  moreEmoji: (n) => `Mehr anzeigen (${n})`,
+  manageEmoji: 'Hinzufügen oder verwalten',
   searchEmoji: 'Emoji suchen',
 
   // Search

@@ -329,6 +329,9 @@ export const chat = {
   emoji: 'Emoji',
   /** Translations of the emoji table's English category names. */
   emojiGroups: {} as Record<string, string>,
+  customEmoji: 'Custom',
+  moreEmoji: (n: number) => `Show more (${n})`,
+  manageEmoji: 'Add or manage',
   searchEmoji: 'Search emoji',
 
   // Search

@@ -11,6 +11,7 @@ export const categories: typeof en.categories = {
   retention: 'Aufbewahrung',
   notifications: 'Benachrichtigungen',
   calls: 'Anrufe',
+  emoji: 'Eigene Emojis',
   storage: 'Dateispeicher',
   bot: 'Bots',
   webhook: 'Webhooks',
@@ -66,6 +67,8 @@ export const auditActions: typeof en.auditActions = {
   'retention.set': (actor, target) =>
     `${actor} hat die Aufbewahrungsfrist ${target ? `von #${target}` : 'des Workspace'} geändert`,
   'notifications.set_policy': (actor) => `${actor} hat die Vorgaben für Benachrichtigungen geändert`,
+  'emoji.add': (actor, target) => `${actor} hat das Emoji :${target}: hinzugefügt`,
+  'emoji.delete': (actor, target) => `${actor} hat das Emoji :${target}: gelöscht`,
   'storage.set_quota': (actor) => `${actor} hat das Speicherkontingent geändert`,
   'storage.cancel_upload': (actor, target) => `${actor} hat einen Upload${target ? ` von ${target}` : ''} abgebrochen`,
   'workspace.rename': (actor) => `${actor} hat den Workspace umbenannt`,

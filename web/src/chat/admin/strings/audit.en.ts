@@ -12,6 +12,7 @@ export const categories = {
   retention: 'Retention',
   notifications: 'Notifications',
   calls: 'Calls',
+  emoji: 'Custom emoji',
   storage: 'File storage',
   bot: 'Bots',
   webhook: 'Webhooks',
@@ -66,6 +67,8 @@ const sentences = {
   'retention.set': (actor, target) =>
     `${actor} changed the retention period of ${target ? `#${target}` : 'the workspace'}`,
   'notifications.set_policy': (actor) => `${actor} changed the notification policy`,
+  'emoji.add': (actor, target) => `${actor} added the emoji :${target}:`,
+  'emoji.delete': (actor, target) => `${actor} deleted the emoji :${target}:`,
   'storage.set_quota': (actor) => `${actor} changed the file storage quota`,
   'storage.cancel_upload': (actor, target) => `${actor} canceled an upload${target ? ` by ${target}` : ''}`,
   'workspace.rename': (actor) => `${actor} renamed the workspace`,

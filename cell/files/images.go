@@ -1,0 +1,56 @@
+package files
+
+import (
+	"context"
+
+	"parley/cell/directory"
+	"parley/cell/files/media"
+	"parley/internal/bytesize"
+	"parley/internal/problem"
+	"parley/internal/topology"
+	"parley/internal/wire/chat"
+)
+
+// unpostedImage returns the caller's unposted file if it is an image with a thumbnail and at most
+// bytesMax bytes. Otherwise the error names what is wrong with it.
+func unpostedImage(ctx context.Context, tx *directory.FileTx, r Ref, bytesMax int64) (directory.File, error) {
+	f, err := tx.Get(ctx, r.ID)
+	switch {
+	case err != nil:
+		return f, err
+	case r.checkOwn(&f) != nil || f.State != directory.FileReady:
+		return f, problem.Field("file_id", "must be a file that you have uploaded and not posted")
+	case !media.InlineImage(f.Type):
+		return f, problem.Field("file_id", "the file has the type %s; convert it to JPEG, PNG, GIF or WebP", f.Type)
+	case f.Size > bytesMax:
+		return f, problem.Field("file_id", "the image has %s, and the limit is %s; use a smaller one", bytesize.Format(f.Size), bytesize.Format(bytesMax))
+	case f.Thumbnail == "":
+		return f, problem.Field("file_id", "the server could not decode the image; it may be damaged or have too many pixels, so save a smaller copy and upload that")
+	default:
+		return f, nil
+	}
+}
+
+// UseAsEmoji turns the caller's unposted image into that of a custom emoji, which all users of the
+// workspace may read.
+func (s *Service) UseAsEmoji(ctx context.Context, tx *directory.FileTx, r Ref) error {
+	f, err := unpostedImage(ctx, tx, r, chat.EmojiBytesMax)
+	if err != nil {
+		return err
+	}
+	if max(f.Width, f.Height) > chat.EmojiSideMax {
+		return problem.Field("file_id", "the image has %d × %d pixels, and the limit is %[3]d × %[3]d; scale it down", f.Width, f.Height, chat.EmojiSideMax)
+	}
+	f.State, f.Due = directory.FileEmoji, 0
+	return tx.Put(ctx, f)
+}
+
+// DeleteImage deletes the file of a profile picture or a custom emoji, if it exists.
+func (s *Service) DeleteImage(ctx context.Context, tx *directory.FileTx, id topology.FileID) error {
+	f, err := tx.Get(ctx, id)
+	if err != nil || f.ID == "" {
+		return err
+	}
+	s.markDeleted(&f)
+	return tx.Put(ctx, f)
+}

@@ -1,0 +1,61 @@
+package gateway
+
+import (
+	"sync"
+
+	"parley/cell/directory"
+	"parley/internal/topology"
+	"parley/internal/wire/chat"
+	"parley/internal/wire/frame"
+)
+
+// changeFeed is the optional part of a Directory that reports changed rows.
+type changeFeed interface {
+	OnChange(do func(directory.Invalidation)) (stop func())
+}
+
+// emojiAnnouncer tells sessions that their workspace's custom emoji have changed. It sends at most one
+// event per tick, because an import adds thousands.
+type emojiAnnouncer struct {
+	users *userRegistry
+	peers *peerSet
+
+	mu      sync.Mutex
+	changed map[topology.Place]bool
+}
+
+// watch records the changes that dir reports until stop is called.
+func (a *emojiAnnouncer) watch(dir Directory) (stop func()) {
+	feed, ok := dir.(changeFeed)
+	if !ok {
+		return func() {}
+	}
+	return feed.OnChange(func(inv directory.Invalidation) {
+		for _, p := range inv.Emoji {
+			a.mu.Lock()
+			if a.changed == nil {
+				a.changed = map[topology.Place]bool{}
+			}
+			a.changed[p] = true
+			a.mu.Unlock()
+		}
+	})
+}
+
+// announce sends the events for the changes since its last call.
+func (a *emojiAnnouncer) announce() {
+	a.mu.Lock()
+	changed := a.changed
+	a.changed = nil
+	a.mu.Unlock()
+	if changed == nil {
+		return
+	}
+	payload := chat.Encode(chat.EmojiChangedEvent{Type: chat.TypeEmojiChanged})
+	for _, s := range a.users.liveSessions() {
+		if changed[s.place] {
+			s.send(frame.SessionFrame{Payload: payload})
+		}
+	}
+	a.peers.flush()
+}

@@ -1,0 +1,76 @@
+import { bundledStrings } from '../../ui/language.svelte'
+
+const en = {
+  title: 'Custom emoji',
+  add: 'Add emoji',
+  addAlias: 'Add alias',
+  importFiles: 'Import files',
+  importFolder: 'Import folder',
+  importHint:
+    'An import takes images or a ZIP file, and names each emoji after its file. Add the JSON response of Slack’s emoji.list to import its aliases.',
+  image: 'Image',
+  imageHint: 'PNG, JPEG, GIF or WebP, with at most 256 KiB and 1,024 × 1,024 pixels.',
+  name: 'Name',
+  nameHint: 'Use a–z, 0–9, _, - and +.',
+  existing: 'Existing emoji',
+  existingHint: 'The name of a custom or a standard emoji.',
+  aliasFor: (name: string) => `Alias for :${name}:`,
+  addedBy: (user: string) => `Added by ${user}`,
+  search: 'Search custom emoji',
+  none: 'This workspace has no custom emoji yet.',
+  shown: (shown: number, all: number) => `Showing ${shown} of ${all}. Search to find the others.`,
+  delete: 'Delete',
+  deleteNamed: (name: string) => `Delete :${name}:`,
+  deleteText: 'Its aliases are deleted too. Messages and reactions that use it will show its name.',
+  importing: 'Importing emoji. Keep this dialog open.',
+  imported: (added: number, existing: number, failed: number) =>
+    `Added ${added} emoji. ${existing} already existed, and ${failed} failed.`,
+  stopped: (reason: string) => `The import stopped: ${reason}. Start it again to continue.`,
+  failures: 'Not imported',
+  tooLarge: 'The image is larger than the limit of 256 KiB.',
+  notAnImage: 'The file is not a PNG, JPEG, GIF or WebP image.',
+  notAList: 'The file is not a successful response of Slack’s emoji.list.',
+  badArchive: 'The ZIP file is damaged or encrypted.',
+  largeArchive: 'The ZIP file has more than 256 MiB. Unpack it and import the folder.',
+  duplicate: (name: string) => `Another file has the name :${name}: too.`,
+  imageMissing: 'The list has this emoji, but its image is not among the files.',
+}
+
+const de: typeof en = {
+  title: 'Eigene Emojis',
+  add: 'Emoji hinzufügen',
+  addAlias: 'Alias hinzufügen',
+  importFiles: 'Dateien importieren',
+  importFolder: 'Ordner importieren',
+  importHint:
+    'Ein Import nimmt Bilder oder eine ZIP-Datei und benennt jedes Emoji nach seiner Datei. Füge die JSON-Antwort von Slacks emoji.list hinzu, um deren Aliasse zu importieren.',
+  image: 'Bild',
+  imageHint: 'PNG, JPEG, GIF oder WebP mit höchstens 256 KiB und 1.024 × 1.024 Pixeln.',
+  name: 'Name',
+  nameHint: 'Verwende a–z, 0–9, _, - und +.',
+  existing: 'Vorhandenes Emoji',
+  existingHint: 'Der Name eines eigenen Emojis oder eines Standard-Emojis.',
+  aliasFor: (name) => `Alias für :${name}:`,
+  addedBy: (user) => `Hinzugefügt von ${user}`,
+  search: 'Eigene Emojis suchen',
+  none: 'Dieser Workspace hat noch keine eigenen Emojis.',
+  shown: (shown, all) => `${shown} von ${all} werden angezeigt. Die übrigen findest du über die Suche.`,
+  delete: 'Löschen',
+  deleteNamed: (name) => `:${name}: löschen`,
+  deleteText: 'Seine Aliasse werden ebenfalls gelöscht. Nachrichten und Reaktionen zeigen dann seinen Namen.',
+  importing: 'Emojis werden importiert. Lass diesen Dialog geöffnet.',
+  imported: (added, existing, failed) =>
+    `Hinzugefügt: ${added}. Bereits vorhanden: ${existing}. Fehlgeschlagen: ${failed}.`,
+  stopped: (reason) => `Der Import wurde abgebrochen: ${reason}. Starte ihn erneut, um fortzufahren.`,
+  failures: 'Nicht importiert',
+  tooLarge: 'Das Bild überschreitet die Grenze von 256 KiB.',
+  notAnImage: 'Die Datei ist kein PNG-, JPEG-, GIF- oder WebP-Bild.',
+  notAList: 'Die Datei ist keine erfolgreiche Antwort von Slacks emoji.list.',
+  badArchive: 'Die ZIP-Datei ist beschädigt oder verschlüsselt.',
+  largeArchive: 'Die ZIP-Datei hat mehr als 256 MiB. Entpacke sie und importiere den Ordner.',
+  duplicate: (name) => `Eine andere Datei hat ebenfalls den Namen :${name}:.`,
+  imageMissing: 'Die Liste enthält dieses Emoji, aber sein Bild ist nicht unter den Dateien.',
+}
+
+/** The strings of the dialog that manages custom emoji. */
+export const s = bundledStrings(en, de)
