@@ -11,6 +11,7 @@ import (
 	"parley/internal/topology"
 	"parley/internal/wire/chat"
 	"parley/internal/wire/emoji"
+	"parley/internal/wire/markup"
 )
 
 func chatPostMessage(ctx context.Context, r *request) (object, error) {
@@ -27,6 +28,14 @@ func chatPostMessage(ctx context.Context, r *request) (object, error) {
 		return nil, err
 	}
 	return object{"channel": conversationID(ch), "ts": message["ts"], "message": message}, nil
+}
+
+// chatMeMessage posts text in italics, as the command /me does.
+func chatMeMessage(ctx context.Context, r *request) (object, error) {
+	r.args = args{"channel": r.args["channel"], "text": markup.Italic(r.args["text"])}
+	out, err := chatPostMessage(ctx, r)
+	delete(out, "message")
+	return out, err
 }
 
 // post posts to a channel, in the thread that the request names, and returns the message in Slack's

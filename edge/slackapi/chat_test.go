@@ -53,6 +53,16 @@ func TestChat_PostUpdateDelete(t *testing.T) {
 	b.wantResult("no_reaction", "reactions.remove", "channel", general, "timestamp", second, "name", "+1")
 }
 
+func TestChat_MeMessage(t *testing.T) {
+	w := newWorkspace(t)
+	b := w.newBot("deploy")
+	_, ts, _, err := b.api.SendMessage(string(w.general), slack.MsgOptionMeMessage(), slack.MsgOptionText("is deploying", false))
+	if m := w.newest(w.general); err != nil || ts != mrkdwn.FormatTS(m.TS) || m.Text != "_is deploying_" {
+		t.Errorf("%s %v; stored %+v", ts, err, m)
+	}
+	b.wantResult("no_text", "chat.meMessage", "channel", string(w.general))
+}
+
 func TestChat_Destinations(t *testing.T) {
 	w := newWorkspace(t)
 	b, limited := w.newBot("deploy"), w.newBot("limited", "chat:write")

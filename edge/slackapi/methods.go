@@ -41,6 +41,7 @@ func (a *Adapter) methodTable() map[string]method {
 		"auth.test":                    {token, "", authTest},
 		"bots.info":                    {token, "users:read", botsInfo},
 		"chat.delete":                  {token, "chat:write", chatDelete},
+		"chat.meMessage":               {token, "chat:write", chatMeMessage},
 		"chat.postMessage":             {token, "chat:write", withWarnings(chatPostMessage)},
 		"chat.update":                  {token, "chat:write", withWarnings(chatUpdate)},
 		"conversations.history":        {token, "", conversationsHistory},
