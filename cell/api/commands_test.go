@@ -102,13 +102,13 @@ func TestCommands_PostOncePerKey(t *testing.T) {
 	root := c.post(general, "root").MessageID
 	inThread := func(r *chat.RunCommandRequest) { r.ThreadRoot = &root }
 	for range 2 {
-		for _, typed := range []string{"/me waves\n\nand leaves", "/shrug", "/shrug no idea", "/msg #other over here"} {
+		for _, typed := range []string{"/me waves\n\n@bob waves back", "/shrug", "/shrug no idea", "/msg #other over here"} {
 			c.slash("Uann", general, typed, withCommandKey).commandResult()
 		}
 		c.slash("Uann", general, "/me replies", withCommandKey, inThread).commandResult()
 		c.slash("Uann", general, "/me tells all", withCommandKey, inThread, func(r *chat.RunCommandRequest) { r.Broadcast = true }).commandResult()
 	}
-	c.checkPosted("Uann", general, "_tells all_", `no idea ¯\_(ツ)_/¯`, `¯\_(ツ)_/¯`, "_waves_\n\n_and leaves_", "root")
+	c.checkPosted("Uann", general, "_tells all_", `no idea ¯\_(ツ)_/¯`, `¯\_(ツ)_/¯`, "_waves_\n\n@bob _waves back_", "root")
 	c.checkPosted("Uann", other, "over here")
 	var replies chat.MessagePage
 	c.as("Uann", "GET", "/api/v1/channels/"+string(general)+"/messages/"+string(root)+"/replies", nil).into(200, &replies)

@@ -31,11 +31,8 @@ func cutWord(text string) (word, rest string) {
 
 // cutSpan returns the ID in a leading span of the given kind, such as <@U1|ann>.
 func cutSpan(text string, kind markup.Kind) (id, rest string, ok bool) {
-	for s := range markup.Spans(text) {
-		if s.Kind == kind {
-			return s.ID, strings.TrimSpace(text[len(s.Raw):]), true
-		}
-		break
+	if spans := markup.Parse(text); len(spans) > 0 && spans[0].Kind == kind {
+		return spans[0].ID, strings.TrimSpace(text[len(spans[0].Raw):]), true
 	}
 	return "", text, false
 }

@@ -10,9 +10,20 @@ func Italic(text string) string {
 	}
 	lines := strings.Split(text, "\n")
 	for i, line := range lines {
-		if line = strings.TrimSpace(line); line != "" {
-			lines[i] = "_" + line + "_"
-		}
+		lines[i] = italicLine(strings.TrimSpace(line))
 	}
 	return strings.Join(lines, "\n")
+}
+
+// italicLine leaves leading @names outside the markers, because an @ after an underscore is not a mention.
+func italicLine(line string) string {
+	rest := line
+	for strings.HasPrefix(rest, "@") {
+		_, rest, _ = strings.Cut(rest, " ")
+		rest = strings.TrimSpace(rest)
+	}
+	if rest == "" {
+		return line
+	}
+	return line[:len(line)-len(rest)] + "_" + rest + "_"
 }

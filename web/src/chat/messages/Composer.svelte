@@ -126,7 +126,7 @@
   function onInput() {
     failure = ''
     attachments.stopWaiting()
-    timeline.typing()
+    if (!timeline.draft.startsWith('/')) timeline.typing()
   }
 
   function onKeydown(event: KeyboardEvent) {
