@@ -8,7 +8,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"net"
 	"net/http"
 	"net/url"
 	"time"
@@ -47,17 +46,11 @@ type Client struct {
 
 // NewClient returns a Client. Call Close to release its connections.
 func NewClient(o ClientOptions) *Client {
-	if o.Resolver == nil {
-		o.Resolver = &net.Resolver{}
-	}
-	if o.Dialer == nil {
-		o.Dialer = &net.Dialer{}
-	}
 	return &Client{policy: o.Policy, http: &http.Client{
 		Timeout:       requestTimeout,
 		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
 		Transport: &http.Transport{
-			DialContext:            guard{o.Policy, o.Resolver, o.Dialer, o.Proxy}.dial,
+			DialContext:            o.dial,
 			TLSClientConfig:        o.TLS.Clone(),
 			TLSHandshakeTimeout:    connectTimeout,
 			ForceAttemptHTTP2:      true,
