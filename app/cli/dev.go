@@ -11,6 +11,7 @@ import (
 
 	"parley/app/devcluster"
 	"parley/internal/gctune"
+	"parley/internal/settings"
 	"parley/internal/topology"
 )
 
@@ -35,9 +36,13 @@ func devCommand() *cobra.Command {
 	f.BoolVar(&c.QUIC, "quic", c.QUIC, "connect edges to the cells of their own region over QUIC, as separate processes do, instead of through memory")
 	f.DurationVar(&c.RoundTrip, "round-trip", c.RoundTrip, "simulated round-trip time between regions, e.g. 90ms for a transatlantic link")
 	addNotificationFlags(f, &c.Notifications)
+	settings.AddFlags(f, &c.LinkPreviews)
 	ephemeral := f.Bool("ephemeral", false, "use a temporary data directory and remove it on exit")
 	level := f.String("log", "warn", "log level: debug, info, warn or error")
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
+		if err := settings.Load("", &c.LinkPreviews, f, os.Getenv); err != nil {
+			return err
+		}
 		c.Regions = nil
 		for _, r := range *regions {
 			c.Regions = append(c.Regions, topology.RegionID(r))

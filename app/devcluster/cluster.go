@@ -175,6 +175,7 @@ func (w *cluster) cellParts() []oneprocess.Runner {
 				cfg.Process, cfg.WorkspacePostsPerS = w.process(string(c.id), dir, r.id), 0
 				cfg.ID, cfg.Region, cfg.Etcd, cfg.Servers = c.id, r.id, []string{r.etcdClient}, c.servers
 				cfg.SSO.AllowPrivate, cfg.Net.Offer = true, w.inProcess[r.id]
+				cfg.LinkPreviews = w.LinkPreviews
 				w.configureNotifications(&cfg.Notifications)
 				for _, g := range c.gateways {
 					cfg.Gateways = append(cfg.Gateways, roles.Gateway{ID: g.id, LinkAddr: g.link, APIAddr: g.api})

@@ -12,6 +12,7 @@ import (
 	"strings"
 	"time"
 
+	"parley/app/roles"
 	"parley/internal/problem"
 	"parley/internal/topology"
 )
@@ -35,6 +36,7 @@ type Config struct {
 	// RoundTrip is the simulated round-trip time between regions, 0 to 2 s.
 	RoundTrip     time.Duration
 	Notifications Notifications
+	LinkPreviews  roles.LinkPreviews
 }
 
 // Default returns a configuration of two regions, each with two cells and one edge.

@@ -71,7 +71,8 @@ type Cell struct {
 	Notifications Notifications `yaml:"notifications" doc:"push and email notifications"`
 	SSO           SSO           `yaml:"sso" doc:"single sign-on with OpenID Connect providers"`
 
-	Outbound outbound.Config `yaml:",inline"`
+	Outbound     outbound.Config `yaml:",inline"`
+	LinkPreviews LinkPreviews    `yaml:",inline"`
 
 	// shared lets tests open stores that several processes share. It is nil in production.
 	shared func(ctx context.Context, log *slog.Logger) (*stores, error)
@@ -114,7 +115,7 @@ func (c Cell) Validate() error {
 	c.Stores.validate(&f)
 	c.validateFiles(&f)
 	c.validateBackup(&f)
-	f.list = append(f.list, c.Outbound.Validate())
+	f.list = append(f.list, c.Outbound.Validate(), c.LinkPreviews.validate())
 	c.Notifications.validate(&f)
 	f.check(c.WorkspacePostsPerS >= 0 && c.WorkspacePostsPerS <= maxPostRate, "workspace_posts_per_s", "must be between 0 and %d", maxPostRate)
 	f.check(c.SessionsMax >= 0 && c.SessionsMax <= 1_000_000, "sessions_max", "must be between 1 and 1000000, or 0 for the default")
@@ -413,7 +414,7 @@ func (w *cell) wireServices() error {
 		Marks: marks, Search: &w.searches, Rebuild: w.rebuilder(w.index), Keys: w.registry.Keys, Now: time.Now, Log: w.log,
 		Moves: moves, Source: source, Standbys: standbys, Presence: w.presence, Tracer: w.tracer, Admission: w.admission,
 	}
-	for _, add := range []func(*api.Deps) error{w.addAccounts, w.addSSO, w.addBots, w.addBotEvents, w.addBackup(source)} {
+	for _, add := range []func(*api.Deps) error{w.addAccounts, w.addSSO, w.addLinkPreviews, w.addBots, w.addBotEvents, w.addBackup(source)} {
 		if err := add(&deps); err != nil {
 			return err
 		}

@@ -12,6 +12,7 @@ import (
 func (w *cell) wireRetention() *retention.Service {
 	s := retention.New(retention.Deps{
 		Process: w.rosterConfig().Name, Directory: w.cached, Channels: w.servers, Files: w.files, Now: time.Now, Log: w.log,
+		DeletePreviews: w.cached.DeleteLinkPreviewsBefore,
 	})
 	w.metrics.newRegistry("retention").MustRegister(s.Collectors()...)
 	w.add(lifecycle.Part{Name: "retention", Run: s.Run})

@@ -55,7 +55,8 @@ type Config struct {
 	ClusterPort  int           `yaml:"cluster_port" doc:"first of ten consecutive ports for traffic within the cluster; other machines connect to the first six, with TCP and UDP"`
 	CertLifetime time.Duration `yaml:"internal_cert_lifetime" doc:"lifetime of the internal certificates, 4s to 8760h; they are renewed after half of it"`
 
-	Outbound outbound.Config `yaml:",inline"`
+	Outbound     outbound.Config    `yaml:",inline"`
+	LinkPreviews roles.LinkPreviews `yaml:",inline"`
 
 	Admin         string `yaml:"admin" doc:"listen address (host:port) for health checks, readiness, metrics and profiles; empty disables the admin server"`
 	MetricsListen string `yaml:"metrics_listen" doc:"listen address (host:port) of a read-only server for health checks, readiness and metrics, which other machines may reach; empty disables it"`

@@ -15,6 +15,7 @@ func (c *checker) checkChannel(ctx context.Context, ref topology.ChannelRef, m w
 	c.report.Channels++
 	l := &logSummary{ref: ref, replies: map[topology.Seq][]digest{}, report: &c.report, mentions: m.addChannel(ref.Channel)}
 	l.amended = map[topology.MessageID]*amendedMessage{}
+	l.files = map[topology.MessageID][]change.File{}
 	if err := c.readLog(ctx, l); err != nil {
 		return err
 	}
@@ -98,11 +99,17 @@ type digest struct {
 
 func digestOf(ch *change.Change) digest {
 	body := history.HashBody(ch.Root, string(ch.Author)+"\x00"+ch.ClientMsgID)
-	d := digest{body: body, text: hashContent(ch), ts: ch.TS, id: ch.ID, redacted: ch.Flags&change.Redacted != 0, isCopy: ch.Target != nil}
-	if len(ch.Files) > 0 {
-		d.files = history.HashBody("", string(change.Change{Files: ch.Files}.Append(nil)))
+	return digest{
+		body: body, text: hashContent(ch), files: hashFiles(ch.Files), ts: ch.TS, id: ch.ID,
+		redacted: ch.Flags&change.Redacted != 0, isCopy: ch.Target != nil,
 	}
-	return d
+}
+
+func hashFiles(files []change.File) [16]byte {
+	if len(files) == 0 {
+		return [16]byte{}
+	}
+	return history.HashBody("", string(change.Change{Files: files}.Append(nil)))
 }
 
 // hashContent hashes the text and the rich content of a post or an edit.
@@ -126,7 +133,8 @@ type logSummary struct {
 	replies  map[topology.Seq][]digest
 	mentions *channelMentions
 	amended  map[topology.MessageID]*amendedMessage
-	expired  change.Bound // from the newest retained expiry
+	files    map[topology.MessageID][]change.File // as posted
+	expired  change.Bound                         // from the newest retained expiry
 }
 
 // readLog reads a channel's retained log and checks that revs and seqs have no gaps.
@@ -169,6 +177,9 @@ func (l *logSummary) add(rev topology.Rev, ch *change.Change) {
 	}
 	l.head, l.last = rev, ch.TS
 	l.report.Changes++
+	if ch.Kind.IsPost() && len(ch.Files) > 0 {
+		l.files[ch.ID] = ch.Files
+	}
 	switch ch.Kind {
 	case change.Message:
 		l.report.Messages++

@@ -25,6 +25,8 @@ type amendedMessage struct {
 	pinChanged  bool
 	pinnedBy    topology.UserID
 	reactions   map[reaction]bool // false for a removed reaction
+
+	removedFiles, removedPreviews []string
 }
 
 func (l *logSummary) amend(ch *change.Change) {
@@ -43,6 +45,9 @@ func (l *logSummary) amend(ch *change.Change) {
 	switch ch.Kind {
 	case change.Edited:
 		a.edited, a.text, a.editHasText = ch.Rev, hashContent(ch), a.editHasText || ch.Text != "" || ch.Rich != ""
+		a.removedFiles = ch.Removed
+	case change.PreviewRemoved:
+		a.removedPreviews = append(a.removedPreviews, ch.Removed...)
 	case change.MessageDeleted:
 		if a.editHasText {
 			l.report.add(InLog, l.ref.Channel, "an edit of the deleted message %s still has its text", ch.Target.ID)
@@ -69,7 +74,7 @@ func (l *logSummary) expected(d digest) digest {
 		d.redacted = deleted
 	}
 	if d.amended = a != nil; d.amended && a.edited != 0 {
-		d.text = a.text
+		d.text, d.files = a.text, hashFiles(change.WithoutFiles(l.files[d.id], a.removedFiles))
 	}
 	if deleted {
 		d.text, d.files = history.HashBody("", ""), [16]byte{}
@@ -131,8 +136,17 @@ func (a *amendedMessage) matches(m *history.Message, complete bool) bool {
 		}
 	}
 	return m.IsDeleted() == a.deleted && sameSet(reactions, a.reactions, complete) &&
+		sameSet(setOf(m.RemovedPreviews), setOf(a.removedPreviews), complete) &&
 		(a.edited == 0 || m.EditedRev == a.edited && hashContent(&m.Change) == a.text) &&
 		(m.PinnedBy == a.pinnedBy || !a.pinChanged && !complete)
+}
+
+func setOf(ids []string) map[string]bool {
+	set := make(map[string]bool, len(ids))
+	for _, id := range ids {
+		set[id] = true
+	}
+	return set
 }
 
 // sameSet reports whether the set got has the keys that are true in want and none that are false. If

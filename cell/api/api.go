@@ -26,6 +26,7 @@ import (
 	"parley/cell/internal/emojiapi"
 	"parley/cell/internal/importapi"
 	"parley/cell/internal/notifyapi"
+	"parley/cell/internal/previewsapi"
 	"parley/cell/internal/route"
 	"parley/cell/internal/uploadsapi"
 	"parley/cell/internal/workspaceapi"
@@ -91,6 +92,7 @@ type Deps struct {
 	Inbox     *inbox.Service
 	Files     *files.Service // nil disables files
 	Notify    *notify.Service
+	Previews  *LinkPreviews // nil disables link previews
 	Retention Retention
 	Restores  Restores         // nil disables restores
 	Roles     *directory.Cache // roles, guest visibility and the audit log
@@ -127,6 +129,7 @@ type API struct {
 	unread    Unread
 	inbox     *inbox.Service
 	files     *files.Service
+	previews  *LinkPreviews
 	retention Retention
 	roles     *directory.Cache
 	accounts  *accounts.Service
@@ -152,7 +155,7 @@ func Handler(d Deps) http.Handler {
 	root := http.NewServeMux()
 	r := route.New(root, route.Deps{Cell: d.Cell, Directory: d.Directory, Cache: d.Roles, Now: d.Now, Log: d.Log, Admission: d.Admission})
 	a := &API{
-		router: r, cell: d.Cell, directory: d.Directory, roster: d.Roster, channels: d.Channels, presence: d.Presence,
+		router: r, cell: d.Cell, directory: d.Directory, roster: d.Roster, channels: d.Channels, presence: d.Presence, previews: d.Previews,
 		files: d.Files, retention: d.Retention, accounts: d.Accounts, sso: d.SSO, botEvents: d.BotEvents, exports: d.Exports, roles: d.Roles,
 		unread: d.Unread, inbox: d.Inbox, marks: d.Marks, search: d.Search, rebuild: d.Rebuild, keys: d.Keys, now: d.Now, log: d.Log, tracer: d.Tracer,
 	}
@@ -182,6 +185,7 @@ func Handler(d Deps) http.Handler {
 	a.registerExport(r)
 	uploadsapi.Register(r, d.Files)
 	emojiapi.Register(r, d.Files)
+	previewsapi.Register(r, d.Previews, d.Channels)
 	botsapi.Register(r, d.Bots)
 	notifyapi.Register(r, d.Notify)
 	importapi.Register(r, d.Roles, d.Accounts)

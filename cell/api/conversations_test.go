@@ -107,7 +107,7 @@ func TestDMs_AreHiddenOnEveryRoute(t *testing.T) {
 					body = bodies[path[strings.LastIndex(path, "/")+1:]]
 				}
 				call := func(id string) answered {
-					fill := strings.NewReplacer("{channel_id}", id, "{message_id}", m, "{user_id}", "Ubob", "{name}", "smile")
+					fill := strings.NewReplacer("{channel_id}", id, "{message_id}", m, "{user_id}", "Ubob", "{name}", "smile", "{preview_id}", "0a1b2c3d")
 					return c.as(who[0], strings.ToUpper(method), fill.Replace(path), body, cellapi.HeaderPlain, who[1])
 				}
 				got, want := call(string(dm.ID)), call("Cunknown")

@@ -135,9 +135,10 @@ func (a *API) commitPost(ctx context.Context, p channel.Post, ids []topology.Fil
 	return a.files.Post(ctx, p, ids)
 }
 
-// commitAmendment commits an amendment. A deletion also deletes the message's files.
+// commitAmendment commits an amendment. It also deletes the files that a deletion or an edit removes.
 func (a *API) commitAmendment(ctx context.Context, req channel.Amendment) (channel.Amended, error) {
-	if req.Kind != change.MessageDeleted || a.files == nil {
+	removesFiles := req.Kind == change.MessageDeleted || req.Kind == change.Edited && len(req.Remove) > 0
+	if !removesFiles || a.files == nil {
 		return a.channels.Amend(ctx, req)
 	}
 	return a.files.DeleteMessage(ctx, req)

@@ -31,6 +31,7 @@ func guestRules() map[string]int {
 			get-channel leave-channel list-members list-files list-pins get-channel-retention get-channel-notifications set-channel-notifications
 			list-messages get-message list-replies edit-message delete-message add-reaction remove-reaction pin-message unpin-message
 			list-emoji
+			get-link-previews remove-link-preview
 			mark-read mark-unread get-thread-state follow-thread unfollow-thread mark-thread-read`,
 		201: `post-message create-link`,
 		204: `dismiss-channel-notices mark-all-read mute-channel unmute-channel save-message unsave-message`,
@@ -59,7 +60,7 @@ type subject struct {
 
 func (s subject) fill(text string) string {
 	return strings.NewReplacer("{channel_id}", s.channel, "{channel_name}", s.channelName, "{message_id}", s.message, "{file_id}", s.file,
-		"{user_id}", s.user, "{user_name}", s.userName, "{name}", "tada", "{n}", "1", "Udan", s.user).Replace(text)
+		"{user_id}", s.user, "{user_name}", s.userName, "{name}", "tada", "{preview_id}", "0a1b2c3d", "{n}", "1", "Udan", s.user).Replace(text)
 }
 
 // guestFixture is a workspace in which the guest Ugus shares a channel with ann, and must not discover

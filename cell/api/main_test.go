@@ -51,6 +51,7 @@ type cell struct {
 	index    *index
 	inbox    *inbox.Service
 	fileFixture
+	pages  *fakePages
 	doc    *document
 	online *presence.Memory
 }
@@ -125,6 +126,7 @@ func newCell(t testing.TB) *cell { //nolint:thelper // most callers are tests
 	c.addFiles(&deps, db)
 	c.addNotifications(&deps, db)
 	c.addRetention(&deps, db)
+	c.addPreviews(&deps)
 	c.addRoles(&deps)
 	c.addAccounts(&deps)
 	c.addSSO(&deps)

@@ -53,7 +53,11 @@ func (a *API) editMessage(ctx context.Context, in *editIn) (*route.Body[chat.Ame
 	if err != nil {
 		return nil, err
 	}
-	return a.amend(ctx, in.Channel, channel.Amendment{Kind: change.Edited, Message: in.Message, Key: in.Key, Text: text, Rich: rich, Version: in.Body.Version})
+	req := channel.Amendment{Kind: change.Edited, Message: in.Message, Key: in.Key, Text: text, Rich: rich, Version: in.Body.Version}
+	for _, id := range in.Body.RemoveFileIDs {
+		req.Remove = append(req.Remove, string(id))
+	}
+	return a.amend(ctx, in.Channel, req)
 }
 
 func (a *API) amendHandler(kind change.Kind) func(context.Context, *amendIn) (*route.Body[chat.Amended], error) {
@@ -89,6 +93,9 @@ func (a *API) amend(ctx context.Context, ch topology.ChannelID, req channel.Amen
 	done, err := a.commitAmendment(ctx, req)
 	if err != nil {
 		return nil, err
+	}
+	if req.Kind.ChangesText() {
+		a.previews.DeleteUnused(ctx, req.Channel, req.Message)
 	}
 	return route.Respond(chat.Amended{Rev: done.Rev, Changed: done.Changed}), nil
 }

@@ -60,9 +60,12 @@ type Change struct {
 	// this reaction. For the deletion of a reply, it counts the thread's deleted replies. For an
 	// imported post, it records the import's progress; see followUpBits in package channel.
 	Count uint64
-	// Files lists the attachments of a Message or Reply. An edit keeps them and does not repeat them.
+	// Files lists the attachments of a Message or Reply. An edit does not repeat them.
 	// For MessageDeleted, it lists the removed files, with only their IDs set.
 	Files []File
+	// Removed lists the IDs of what the author took out of a message. For Edited, they are the files
+	// that this edit or an earlier one removed. For PreviewRemoved, it is one link preview.
+	Removed []string
 	// Rich holds the Slack content of a Message, Reply or Edited change as the JSON of a chat.Rich, and
 	// Text then holds its plain form. It is empty for a plain message.
 	Rich string

@@ -42,8 +42,9 @@ func drawChange(t *rapid.T) change.Change {
 		nil, {}, {From: change.Bound{Rev: 300, Seq: 2, TS: 1}, Threads: []change.ThreadStart{{Rev: 301, Root: 1, Seq: 4}}},
 	}).Draw(t, "expiry")
 	return change.Change{
+		Removed: rapid.SampledFrom([][]string{nil, {""}, {"F1", "F2"}}).Draw(t, "removed"),
 		Files: files, Expiry: expiry, Rich: rapid.SampledFrom([]string{"", `{"username":"a"}`}).Draw(t, "rich"),
-		Rev: topology.Rev(rapid.Uint64().Draw(t, "rev")), Kind: change.Kind(rapid.ByteMax(byte(change.Expired)).Draw(t, "kind")),
+		Rev: topology.Rev(rapid.Uint64().Draw(t, "rev")), Kind: change.Kind(rapid.ByteMax(byte(change.PreviewRemoved)).Draw(t, "kind")),
 		Flags: change.Flags(rapid.Byte().Draw(t, "flags")), Target: target, Emoji: id("emoji"), Count: rapid.Uint64().Draw(t, "count"),
 		Seq: topology.Seq(rapid.Uint64().Draw(t, "seq")), TS: rapid.Int64().Draw(t, "ts"),
 		ID: topology.MessageID(id("id")), Author: topology.UserID(id("author")), ClientMsgID: id("key"), Root: topology.MessageID(id("root")),

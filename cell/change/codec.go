@@ -71,7 +71,7 @@ func (c Change) Check() error {
 			}
 		}
 	}
-	return cmp.Or(checkFiles(c.Files), c.Expiry.check())
+	return cmp.Or(checkFiles(c.Files), checkRemoved(c.Removed), c.Expiry.check())
 }
 
 // Decode decodes a change encoded by Append. It returns Internal for corrupt input and Unsupported

@@ -23,6 +23,7 @@ const (
 	Unpinned       Kind = 13 // Author unpinned Target
 	Updated        Kind = 14 // Author changed the channel's settings; Text holds them as JSON
 	Expired        Kind = 15 // retention removed Count posts, up to and including Target; see Expiry
+	PreviewRemoved Kind = 16 // Author removed the link preview Removed from Target
 
 	lastKind = Kind(len(kinds) - 1)
 )
@@ -59,6 +60,7 @@ var kinds = [...]struct { //nolint:gochecknoglobals // a constant table
 	Unpinned:       {"pin_removed", 1, amends},
 	Updated:        {"channel_updated", 1, 0},
 	Expired:        {"messages_expired", 2, 0},
+	PreviewRemoved: {"preview_removed", 5, amends},
 }
 
 // has reports whether k has any of the traits.

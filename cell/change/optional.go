@@ -11,15 +11,16 @@ import (
 // Tags of the optional fields, which follow the fixed fields in ascending order of tag. A field with
 // a zero value is omitted. The tags are stored in logs and must never be renumbered.
 const (
-	tagFlags  = 1
-	tagTarget = 2
-	tagEmoji  = 3
-	tagCount  = 4
-	tagFiles  = 5
-	tagExpiry = 6
-	tagRich   = 7
+	tagFlags   = 1
+	tagTarget  = 2
+	tagEmoji   = 3
+	tagCount   = 4
+	tagFiles   = 5
+	tagExpiry  = 6
+	tagRich    = 7
+	tagRemoved = 8
 
-	lastTag = tagRich
+	lastTag = tagRemoved
 )
 
 // IsTagged reports whether c needs encoding version 2, which earlier releases cannot read.
@@ -27,7 +28,7 @@ func (c Change) IsTagged() bool { return c.version() == versionTagged }
 
 // version returns the lowest encoding version that can represent c.
 func (c Change) version() byte {
-	if c.Kind > Forgotten || c.Flags != 0 || c.Target != nil || c.Emoji != "" || c.Count != 0 || len(c.Files) > 0 || c.Expiry != nil || c.Rich != "" {
+	if c.Kind > Forgotten || c.Flags != 0 || c.Target != nil || c.Emoji != "" || c.Count != 0 || len(c.Files) > 0 || c.Expiry != nil || c.Rich != "" || len(c.Removed) > 0 {
 		return versionTagged
 	}
 	return versionFixed
@@ -59,6 +60,9 @@ func (c Change) appendOptional(b []byte) []byte {
 	}
 	if c.Rich != "" {
 		b = appendText(append(b, tagRich), c.Rich)
+	}
+	if len(c.Removed) > 0 {
+		b = appendRemoved(append(b, tagRemoved), c.Removed)
 	}
 	return b
 }
@@ -95,6 +99,8 @@ func (r *reader) optional(c *Change) error {
 			c.Expiry = r.expiry()
 		case tagRich:
 			c.Rich = r.text(textMax)
+		case tagRemoved:
+			c.Removed = r.removed()
 		}
 	}
 	return nil

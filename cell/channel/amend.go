@@ -36,7 +36,7 @@ type amendOp struct {
 
 	held     []*cachedState
 	message  *messageState
-	twin     *messageState // for an edit or deletion of a broadcast, the other of its two messages
+	twin     *messageState // for a change to the content of a broadcast, the other of its two messages
 	root     *messageState // for the deletion of a reply, its thread root
 	pins     indexSet      // for a new pin, the channel's pins as of pinsAsOf
 	pinsAsOf topology.Rev
@@ -77,16 +77,19 @@ func (s *Server) amend(ctx context.Context, a Amendment) (Amended, error) {
 // normalize validates the request, clears the fields that do not apply to its kind, and resolves
 // emoji aliases.
 func (a *Amendment) normalize() error {
-	text, rich, name := a.Text, a.Rich, a.Emoji
-	a.Text, a.Rich, a.Emoji, a.Admin = "", "", "", a.Admin && a.Kind == change.MessageDeleted
+	text, rich, name, remove := a.Text, a.Rich, a.Emoji, a.Remove
+	a.Text, a.Rich, a.Emoji, a.Remove, a.Admin = "", "", "", nil, a.Admin && a.Kind == change.MessageDeleted
 	switch {
 	case !a.Kind.Amends():
 		return problem.New(problem.Internal, "change kind %d is not an amendment", a.Kind)
 	case a.User == "" && !a.Admin:
 		return problem.New(problem.Denied, "cannot edit, react or pin with a service token; use a user's token")
 	case a.Kind == change.Edited:
-		a.Text, a.Rich = text, rich
-		return cmp.Or(checkCaption("text", text), checkRich(rich)) // prepareTextChange rejects blank text for a message without files
+		a.Text, a.Rich, a.Remove = text, rich, remove
+		return cmp.Or(checkCaption("text", text), checkRich(rich), checkFilesToRemove(remove)) // checkEdit rejects blank text for a message without files
+	case a.Kind == change.PreviewRemoved:
+		a.Remove = remove
+		return checkPreviewToRemove(remove)
 	case a.Kind == change.Reacted || a.Kind == change.Unreacted:
 		var ok bool
 		if a.Emoji, ok = emoji.Name(name); !ok {
@@ -125,8 +128,8 @@ func (op *amendOp) run(ctx context.Context, s *Server) (res result, err error) {
 		return res, err
 	}
 	switch op.Kind {
-	case change.Edited, change.MessageDeleted:
-		err = op.prepareTextChange(ctx, s)
+	case change.Edited, change.MessageDeleted, change.PreviewRemoved:
+		err = op.prepareContentChange(ctx, s)
 	case change.Pinned:
 		err = op.loadPins(ctx)
 	default:
@@ -139,7 +142,8 @@ func (op *amendOp) run(ctx context.Context, s *Server) (res result, err error) {
 
 // checkDuplicate returns the original change for a retry, or Conflict if the requests differ.
 func (op *amendOp) checkDuplicate(c *change.Change) (result, error) {
-	if c.Kind != op.Kind || c.Target.ID != op.Message || c.Emoji != op.Emoji || c.Flags&change.Redacted == 0 && (c.Text != op.Text || c.Rich != op.Rich) {
+	if c.Kind != op.Kind || c.Target.ID != op.Message || c.Emoji != op.Emoji || !containsAll(c.Removed, op.Remove) ||
+		c.Flags&change.Redacted == 0 && (c.Text != op.Text || c.Rich != op.Rich) {
 		return result{}, problem.New(problem.Conflict, "the Idempotency-Key was already used for a different request; use a new key for each request")
 	}
 	return result{change: *c}, nil
@@ -158,19 +162,17 @@ func (op *amendOp) load(ctx context.Context, id topology.MessageID) (*messageSta
 	}
 }
 
-// prepareTextChange authorizes an edit or a deletion and loads the other messages that it affects.
-func (op *amendOp) prepareTextChange(ctx context.Context, s *Server) (err error) {
+// prepareContentChange authorizes an edit, a deletion or the removal of a preview, and loads the other
+// messages that it affects.
+func (op *amendOp) prepareContentChange(ctx context.Context, s *Server) (err error) {
 	switch {
 	case op.message.target.Author == op.User || op.Admin:
 	case op.Kind == change.Edited:
 		return problem.New(problem.Denied, "only the author can edit a message")
+	case op.Kind == change.PreviewRemoved:
+		return problem.New(problem.Denied, "only the author can remove a preview")
 	default:
 		return problem.New(problem.Denied, "only the author or an admin can delete a message")
-	}
-	if op.Kind == change.Edited {
-		if err := checkMessageText(op.Text, op.message.files); err != nil {
-			return err
-		}
 	}
 	twin, err := op.twinID(ctx)
 	if err == nil && twin != "" {
@@ -180,7 +182,7 @@ func (op *amendOp) prepareTextChange(ctx context.Context, s *Server) (err error)
 	case err != nil:
 	case op.Kind == change.Edited:
 		op.mentions, err = s.resolveMentions(ctx, Post{Channel: op.Channel, Author: op.User, Text: op.Text})
-	case root != "":
+	case op.Kind == change.MessageDeleted && root != "":
 		op.root, err = op.load(ctx, root)
 	}
 	return err

@@ -45,6 +45,9 @@ func (op *amendOp) stageChanges(ctx context.Context, d *draft) result {
 	if m.deleted && op.Kind != change.MessageDeleted {
 		return result{err: problem.New(problem.NotFound, "the message was deleted")}
 	}
+	if err := op.checkEdit(m); err != nil {
+		return result{err: err}
+	}
 	needed := op.changes(m)
 	if needed {
 		if err := op.checkConflicts(ctx, d, m); err != nil {
@@ -71,7 +74,9 @@ func (op *amendOp) stageChanges(ctx context.Context, d *draft) result {
 func (op *amendOp) changes(m *messageState) bool {
 	switch op.Kind {
 	case change.Edited:
-		return !m.deleted && (m.text != op.Text || m.rich != op.Rich)
+		return !m.deleted && (m.text != op.Text || m.rich != op.Rich || !containsAll(m.removedFiles, op.Remove))
+	case change.PreviewRemoved:
+		return !m.deleted && !containsAll(m.removedPreviews, op.Remove)
 	case change.Reacted, change.Unreacted:
 		set, _ := m.reaction(reactionKey{op.Emoji, op.User})
 		return set != (op.Kind == change.Reacted)
@@ -97,6 +102,8 @@ func (op *amendOp) checkConflicts(ctx context.Context, d *draft, m *messageState
 		return problem.New(problem.Conflict, "the message has reached the limit of %d different emoji; use one of them", chat.ReactionNamesMax)
 	case op.Kind == change.Reacted && !known && m.pairs >= chat.ReactionsMax:
 		return problem.New(problem.Conflict, "the message has reached the limit of %d reactions", chat.ReactionsMax)
+	case op.Kind == change.PreviewRemoved && len(m.removedPreviews) >= chat.RemovedPreviewsMax:
+		return problem.New(problem.Conflict, "the message has reached the limit of %d removed previews", chat.RemovedPreviewsMax)
 	case op.Kind == change.Pinned:
 		return op.checkPinLimit(ctx, d)
 	}
@@ -121,12 +128,15 @@ func (op *amendOp) checkPinLimit(ctx context.Context, d *draft) error {
 func (op *amendOp) add(d *draft, m *messageState, key string) change.Change {
 	c := change.Change{Kind: op.Kind, Author: op.User, ClientMsgID: key, Target: m.target, Text: op.Text, Rich: op.Rich, Emoji: op.Emoji}
 	switch op.Kind {
+	case change.PreviewRemoved:
+		c.Removed = op.Remove
 	case change.Edited:
-		if m.copyOf == nil { // the reply carries the mentions of a broadcast
+		c.Removed = union(m.removedFiles, op.Remove) // history keeps only the latest edit
+		if m.copyOf == nil {                         // the reply carries the mentions of a broadcast
 			c.Mentions, c.Subjects = op.mentions, m.mentions
 		}
 	case change.MessageDeleted:
-		c.Subjects, c.Files = m.mentions, m.files
+		c.Subjects, c.Files = m.mentions, change.WithoutFiles(m.files, m.removedFiles)
 		if m.pinned {
 			c.Flags = change.WasPinned
 		}

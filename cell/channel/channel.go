@@ -44,6 +44,8 @@ type Amendment struct {
 	Version topology.Rev // Edited: the expected version (Conflict on mismatch); 0 skips the check
 	Emoji   string       // Reacted, Unreacted: a name or an alias
 	Key     string       // idempotency key; may be empty
+	// Remove lists the IDs of the files to remove for Edited, and of one link preview for PreviewRemoved.
+	Remove []string
 }
 
 // Amended is the result of an Amendment.

@@ -27,7 +27,7 @@ type reactionKey struct {
 type messageState struct {
 	target *change.Target
 	copyOf *change.Target // the reply, if this is the top-level copy of a broadcast
-	files  []change.File  // only their IDs
+	files  []change.File  // only their IDs; it can include removedFiles
 
 	text, rich     string
 	mentions       []topology.UserID
@@ -36,6 +36,8 @@ type messageState struct {
 	deleted        bool
 	pinned         bool
 	deletedReplies uint64
+
+	removedFiles, removedPreviews []string // shared with drafts and changes, so never modified
 
 	counts    map[string]uint64    // users per emoji
 	reactions map[reactionKey]bool // false for a removed reaction
@@ -48,6 +50,7 @@ func newMessageState(m *history.Message) *messageState {
 		target: m.AsTarget(), copyOf: m.Target, files: change.OnlyIDs(m.Files),
 		text: m.Text, rich: m.Rich, mentions: m.Mentions, version: m.Version(), edits: len(m.EditRevs()),
 		deleted: m.IsDeleted(), pinned: m.PinnedBy != "", deletedReplies: m.DeletedReplies,
+		removedFiles: m.RemovedFiles, removedPreviews: m.RemovedPreviews,
 		counts: map[string]uint64{}, reactions: map[reactionKey]bool{},
 	}
 	for _, r := range m.Reactions {
@@ -79,7 +82,10 @@ func (s *messageState) apply(c *change.Change) {
 	switch c.Kind {
 	case change.Edited:
 		s.text, s.rich, s.mentions, s.version = c.Text, c.Rich, c.Mentions, c.Rev
+		s.removedFiles = c.Removed
 		s.edits++
+	case change.PreviewRemoved:
+		s.removedPreviews = union(s.removedPreviews, c.Removed)
 	case change.MessageDeleted:
 		s.text, s.rich, s.mentions, s.deleted, s.pinned = "", "", nil, true, false
 	case change.Pinned, change.Unpinned:

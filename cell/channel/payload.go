@@ -51,9 +51,14 @@ func amendmentPayload(ch topology.ChannelID, c *change.Change) []byte {
 	if t := c.Target; t != nil {
 		e.MessageID, e.ThreadRoot, e.Seq = t.ID, t.Root, t.Seq
 	}
-	if c.Kind == change.MessageDeleted {
+	switch c.Kind {
+	case change.MessageDeleted:
 		e.DeletedReplyCount = c.Count
-	} else {
+	case change.Edited:
+		e.RemovedFileIDs = c.Removed
+	case change.PreviewRemoved:
+		e.RemovedPreviews = c.Removed
+	default:
 		e.Count = c.Count
 	}
 	return chat.Encode(e)

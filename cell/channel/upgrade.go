@@ -16,8 +16,9 @@ const (
 	LevelFiles      Level = 2 // attachments and retention
 	LevelRich       Level = 3 // rich content, and lookup by timestamp
 	LevelStandby    Level = 4 // waiting for a standby, and Cluster.Barrier
+	LevelRemovals   Level = 5 // removing a file or a link preview from a message
 
-	LevelCurrent = LevelStandby
+	LevelCurrent = LevelRemovals
 )
 
 // levelOf returns the lowest feature level that can read all of cs.
@@ -26,6 +27,8 @@ func levelOf(cs []change.Change) (level Level) {
 		c := &cs[i]
 		level = max(level, Level(c.Kind.Level()))
 		switch {
+		case len(c.Removed) > 0:
+			level = max(level, LevelRemovals)
 		case c.Rich != "":
 			level = max(level, LevelRich)
 		case len(c.Files) > 0 || c.Expiry != nil:
@@ -111,6 +114,9 @@ func (im *Import) level() (level Level) {
 
 // level is like Post.level.
 func (a *Amendment) level() Level {
+	if len(a.Remove) > 0 {
+		return LevelRemovals
+	}
 	if a.Rich != "" {
 		return max(LevelRich, Level(a.Kind.Level()))
 	}

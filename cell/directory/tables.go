@@ -81,6 +81,7 @@ func tables() []table {
 		{"file_usage", "name", "", replicated, noCredentials, withWorkspace},
 		{"emoji", "name", "", replicated, noCredentials, withWorkspace},
 		{"settings", "name, channel", "", replicated, noCredentials, withWorkspace | withChannel},
+		{"link_previews", "channel, message, id", "", replicated, noCredentials, withWorkspace | withChannel | onExpiry},
 		{"looks", "channel, since, person", "", replicated, noCredentials, withWorkspace | withChannel},
 		{"members", "channel, member", "", replicated, noCredentials, withWorkspace | withChannel},
 		{"audit_log", "id", "", replicated, noCredentials, withWorkspace},

@@ -7,6 +7,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"parley/cell/change"
 	"parley/cell/channel"
 	"parley/cell/directory"
 	"parley/internal/problem"
@@ -44,7 +45,7 @@ func (s *Service) Delete(ctx context.Context, r Ref) error {
 	})
 }
 
-// DeleteMessage commits the deletion of a message and deletes its files.
+// DeleteMessage commits the deletion of a message, or an edit that removes files, and deletes those files.
 func (s *Service) DeleteMessage(ctx context.Context, a channel.Amendment) (channel.Amended, error) {
 	files, err := s.scheduleCheck(ctx, a)
 	if err != nil {
@@ -57,7 +58,7 @@ func (s *Service) DeleteMessage(ctx context.Context, a channel.Amendment) (chann
 	return done, err
 }
 
-// scheduleCheck returns the files of a message that is about to be deleted, after making the sweeper
+// scheduleCheck returns the files that an amendment is about to remove, after making the sweeper
 // check them later (F3). It returns none for a request that the channel server will reject.
 func (s *Service) scheduleCheck(ctx context.Context, a channel.Amendment) (files []directory.File, err error) {
 	if s.blobs == nil {
@@ -70,8 +71,12 @@ func (s *Service) scheduleCheck(ctx context.Context, a channel.Amendment) (files
 	if err != nil || len(m.Files) == 0 || !a.Admin && m.Author != a.User {
 		return nil, err
 	}
-	for _, attached := range m.Files {
-		f, err := s.dir.File(ctx, a.Channel.Place, attached.ID)
+	ids := change.FileIDs(m.Files)
+	if a.Kind == change.Edited {
+		ids = slices.DeleteFunc(ids, func(id topology.FileID) bool { return !slices.Contains(a.Remove, string(id)) })
+	}
+	for _, id := range ids {
+		f, err := s.dir.File(ctx, a.Channel.Place, id)
 		if err == nil {
 			files = append(files, f)
 		} else if !problem.Is(err, problem.NotFound) {

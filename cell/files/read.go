@@ -58,10 +58,11 @@ func errIncomplete(f *directory.File) error {
 	return problem.New(problem.Conflict, "the upload of file %s is not complete: %d bytes have arrived", f.ID, f.Received)
 }
 
-// checkMessage returns NotFound if a posted file's message was deleted or has expired (F4).
+// checkMessage returns NotFound if a posted file's message was deleted, has expired or no longer
+// has the file (F4).
 func (s *Service) checkMessage(ctx context.Context, ch topology.ChannelRef, f *directory.File) error {
 	m, err := s.channels.Get(ctx, ch, f.Message)
-	if err == nil && m.IsDeleted() {
+	if err == nil && (m.IsDeleted() || slices.Contains(m.RemovedFiles, string(f.ID))) {
 		return errNoFile()
 	}
 	return err

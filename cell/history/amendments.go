@@ -69,6 +69,8 @@ func eachAmendment(c *change.Change, add func(Position, Amendment)) {
 		add(at, Amendment{partReaction + c.Emoji + " " + string(c.Author), stored})
 	case change.Pinned, change.Unpinned:
 		add(at, Amendment{partPin, stored})
+	case change.PreviewRemoved:
+		add(at, Amendment{partPreview + strings.Join(c.Removed, " "), stored})
 	case change.Expired:
 		add(at, Amendment{partExpiry, stored})
 	default:
@@ -104,6 +106,7 @@ func (m *Message) Amend(more []Amendment) {
 	if m.IsDeleted() {
 		m.Change = m.WithoutText()
 		m.EditedRev, m.EditedTS, m.PinnedBy, m.PinnedTS, m.Reactions = 0, 0, "", 0, nil
+		m.RemovedFiles, m.RemovedPreviews = nil, nil
 	}
 }
 
@@ -140,6 +143,9 @@ func (m *Message) apply(a *Amendment) {
 	case a.Kind == change.Edited:
 		m.Text, m.Rich, m.Mentions, m.EditedRev, m.EditedTS = a.Text, a.Rich, a.Mentions, a.Rev, a.TS
 		m.Flags |= a.Flags & change.Redacted
+		m.Files, m.RemovedFiles = change.WithoutFiles(m.Files, a.Removed), a.Removed
+	case a.Kind == change.PreviewRemoved:
+		m.RemovedPreviews = append(m.RemovedPreviews, a.Removed...)
 	case a.Kind == change.MessageDeleted:
 		m.DeletedRev = a.Rev
 	case a.Kind == change.Pinned:

@@ -23,7 +23,7 @@ type Checkpoint struct {
 }
 
 // Message is the current state of a message. Change is the Message or Reply that created it, with
-// the Text, Rich and Mentions of the latest edit. They and Files are empty if the message was deleted.
+// the Text, Rich, Mentions and Files as of the latest edit. They are empty if the message was deleted.
 type Message struct {
 	change.Change
 	ReplyCount  uint64 // top-level only
@@ -36,6 +36,9 @@ type Message struct {
 	PinnedBy   topology.UserID // empty if the message is not pinned
 	PinnedTS   int64
 	Reactions  []Reaction // oldest first
+
+	RemovedFiles    []string // IDs of the files that edits removed from Files
+	RemovedPreviews []string // IDs of the link previews that the author removed, oldest first
 
 	DeletedReplies uint64 // included in ReplyCount
 	ExpiredReplies uint64 // included in DeletedReplies; set by the channel server, not by a Store

@@ -29,6 +29,7 @@ const (
 	partText         = "e" // the latest edit or the deletion, which thereby overwrites the edited text
 	partVersion      = "v" // plus a rev: an edit without its text, so that a deletion can find it in the log
 	partPin          = "p" // the latest pin change
+	partPreview      = "l" // plus a preview ID: the removal of that link preview
 	partReaction     = "r" // plus emoji and user: the user's latest change to that reaction
 	partDeletedReply = "x" // plus the seq of a deleted reply; belongs to the thread root
 	partExpiry       = "z" // the Expired change whose bound is this message, for a move from a trimmed log

@@ -21,6 +21,7 @@ func ToWireFor(ch topology.ChannelID, m *Message, viewer topology.UserID) chat.M
 		ReplyCount: m.ReplyCount, ClientMsgID: m.ClientMsgID, Imported: m.ClientMsgID == "", // only imported messages lack a client_msg_id
 		Rev: m.AmendedRev, Version: m.Version(), Deleted: m.IsDeleted(), PinnedBy: m.PinnedBy, DeletedReplyCount: m.DeletedReplies,
 		Broadcast: m.Root != "" && m.Flags&change.Broadcast != 0, Files: FilesToWire(m.Files), Rich: RichToWire(m.Rich),
+		RemovedPreviews: m.RemovedPreviews,
 	}
 	if m.Root != "" {
 		root := m.Root

@@ -180,7 +180,7 @@ func (d *spanDigest) add(m *history.Message) bool {
 	return true
 }
 
-// appendReactionsAndPin appends a canonical encoding of a message's reactions and pin.
+// appendReactionsAndPin appends a canonical encoding of a message's reactions, pin and removed previews.
 func appendReactionsAndPin(b []byte, m *history.Message) []byte {
 	var reactions []string
 	for _, r := range m.Reactions {
@@ -194,6 +194,9 @@ func appendReactionsAndPin(b []byte, m *history.Message) []byte {
 	}
 	if m.PinnedBy != "" {
 		b = binary.AppendVarint(append(b, m.PinnedBy...), m.PinnedTS)
+	}
+	for _, id := range m.RemovedPreviews {
+		b = append(append(b, id...), 0)
 	}
 	return b
 }

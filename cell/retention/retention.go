@@ -54,6 +54,9 @@ type Deps struct {
 	Files     Files
 	Now       func() time.Time
 	Log       *slog.Logger
+	// DeletePreviews deletes the link previews of a channel's messages that are older than a time in
+	// µs. It may be nil.
+	DeletePreviews func(ctx context.Context, ch topology.ChannelRef, before int64) error
 }
 
 // Service stores retention periods and enforces them while Run is running.

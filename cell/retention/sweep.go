@@ -172,6 +172,9 @@ func (s *Service) expireBatch(ctx context.Context, ch topology.ChannelRef) (more
 	// files. The bound is reported again after a crash between the two steps.
 	files, _, err := s.deps.Files.Expire(ctx, ch, done.Bound.TS+1, false)
 	s.metrics.files.Add(float64(files))
+	if err == nil && s.deps.DeletePreviews != nil {
+		err = s.deps.DeletePreviews(directory.WithoutWaiting(ctx), ch, done.Bound.TS+1)
+	}
 	return done.More, err
 }
 

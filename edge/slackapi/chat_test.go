@@ -171,3 +171,15 @@ func TestWebAPI_Encodings(t *testing.T) {
 		t.Errorf("truncated JSON: %s", r.body)
 	}
 }
+
+func TestPostMessage_UnfurlLinksFalseTurnsOffPreviews(t *testing.T) {
+	w := newWorkspace(t)
+	b := w.newBot("deploy")
+	for unfurl, want := range map[string]bool{"false": true, "true": false} {
+		body := `{"channel":"general","text":"see <https://ci.test/1>","unfurl_links":` + unfurl + `}`
+		send(http.MethodPost, w.admin.SlackAPIURL()+"chat.postMessage", body, "Content-Type", "application/json", "Authorization", "Bearer "+b.Token)
+		if m := w.newest(w.general); (m.Rich != nil && m.Rich.NoPreviews) != want {
+			t.Errorf("with unfurl_links %s, the message is %+v", unfurl, m)
+		}
+	}
+}

@@ -52,6 +52,9 @@ func (a args) compose(in chat.Rich) (c content, err error) {
 			return c, err
 		}
 	}
+	if a["unfurl_links"] != "" {
+		in.NoPreviews = !a.flag("unfurl_links")
+	}
 	options := mrkdwn.Options{Literal: a["mrkdwn"] != "" && !a.flag("mrkdwn"), LinkNames: a.flag("link_names") || a["parse"] == "full"}
 	sent := in.Text
 	if c.truncated = mrkdwn.Truncate(&in, options); in.Text != sent && a["markdown_text"] != "" {

@@ -30,7 +30,12 @@ func Compose(in chat.Rich, o Options) (text string, rich *chat.Rich, err error) 
 // needsRich reports whether in has content or options that text, the conversion of in.Text, cannot
 // express.
 func needsRich(in *chat.Rich, text string) bool {
-	return len(in.Blocks)+len(in.Attachments)+len(in.Username)+len(in.IconEmoji)+len(in.IconURL) > 0 || text != Convert(in.Text, noNames{})
+	return len(in.Blocks)+len(in.Attachments)+len(in.Username)+len(in.IconEmoji)+len(in.IconURL) > 0 ||
+		in.NoPreviews && hasLink(text) || text != Convert(in.Text, noNames{})
+}
+
+func hasLink(text string) bool {
+	return slices.ContainsFunc(markup.Parse(text), func(s markup.Span) bool { return s.Kind == markup.Link })
 }
 
 // normalizeList returns nil for an empty or null list. It also unwraps a list that was sent as a

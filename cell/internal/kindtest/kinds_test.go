@@ -79,8 +79,8 @@ func cases() map[change.Kind]kindCase {
 		change.Deleted:   {write: func(f fixture) error { return f.Roster.Delete(f.t.Context(), f.ref, 0, "ann") }},
 		change.Forgotten: {}, // written only by a move from a trimmed log
 		change.Edited: {
-			write:  amend(channel.Amendment{Kind: change.Edited, Text: secret + ", edited"}),
-			effect: func(m history.Message) bool { return strings.HasSuffix(m.Text, "edited") },
+			write:  amend(channel.Amendment{Kind: change.Edited, Text: secret + ", edited", Remove: []string{"F1"}}),
+			effect: func(m history.Message) bool { return strings.HasSuffix(m.Text, "edited") && len(m.Files) == 1 },
 		},
 		change.MessageDeleted: {
 			after: change.Edited, write: amend(channel.Amendment{Kind: change.MessageDeleted}),
@@ -101,6 +101,12 @@ func cases() map[change.Kind]kindCase {
 		change.Unpinned: {
 			after: change.Pinned, write: amend(channel.Amendment{Kind: change.Unpinned}),
 			effect: func(m history.Message) bool { return m.PinnedBy == "" },
+		},
+		change.PreviewRemoved: {
+			write: amend(channel.Amendment{Kind: change.PreviewRemoved, Remove: []string{"0a1b2c3d"}}),
+			effect: func(m history.Message) bool {
+				return slices.Equal(m.RemovedPreviews, []string{"0a1b2c3d"}) && m.EditedRev == 0
+			},
 		},
 		change.Expired: {
 			after: change.Edited,
@@ -199,7 +205,8 @@ func (c *cell) writeCases() {
 		ref := topology.ChannelRef{Place: c.place(), Channel: topology.ChannelID(names[k])}
 		row := directory.Channel{ID: ref.Channel, Name: strings.ToLower(names[k]), CreatedBy: "ann"}
 		c.Must(errOf(c.Roster.Create(ctx, ref.Place, row, []topology.UserID{"ann", "bob"})))
-		m, err := c.Servers.Post(ctx, channel.Post{Channel: ref, Author: "ann", Text: secret + " <@bob>"})
+		files := []change.File{{ID: "F1", Name: secret + ".txt"}, {ID: "F2", Name: secret + ".csv"}}
+		m, err := c.Servers.Post(ctx, channel.Post{Channel: ref, Author: "ann", Text: secret + " <@bob>", Files: files})
 		c.Must(err)
 		if fixtures[k] = (fixture{c, ref, m}); kc.after != 0 {
 			c.Must(all[kc.after].write(fixtures[k]))

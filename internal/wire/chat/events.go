@@ -32,6 +32,7 @@ const (
 	TypeReactionRemoved = "reaction_removed"
 	TypePinAdded        = "pin_added"
 	TypePinRemoved      = "pin_removed"
+	TypePreviewRemoved  = "preview_removed"
 )
 
 // Client frame types.
@@ -165,6 +166,7 @@ func Events() map[string]any {
 		TypeEmojiChanged:  EmojiChangedEvent{},
 		TypeMessageEdited: AmendmentEvent{}, TypeMessageDeleted: AmendmentEvent{}, TypeReactionAdded: AmendmentEvent{},
 		TypeReactionRemoved: AmendmentEvent{}, TypePinAdded: AmendmentEvent{}, TypePinRemoved: AmendmentEvent{},
+		TypePreviewRemoved: AmendmentEvent{},
 	}
 }
 

@@ -37,6 +37,8 @@ type Message struct {
 	BroadcastOf *MessageRef     `json:"broadcast_of,omitempty" doc:"the reply that this top-level message shows in the channel"`
 
 	DeletedReplyCount uint64 `json:"deleted_reply_count,omitempty" doc:"number of deleted replies, which reply_count includes"`
+
+	RemovedPreviews []string `json:"removed_previews,omitempty" doc:"IDs of the link previews that the author removed"`
 }
 
 // PostRequest is the body of POST /api/v1/channels/{id}/messages.
@@ -82,6 +84,8 @@ type EditRequest struct {
 	Text    string       `json:"text" required:"false" maxLength:"40000" doc:"UTF-8 text with at least one visible character, unless the message has files"`
 	Version topology.Rev `json:"version,omitempty" doc:"expected version of the message; a mismatch returns a conflict"`
 	Rich    *Rich        `json:"rich,omitempty" doc:"the new rich content; only for bots; an edit without it removes the message's rich content"`
+
+	RemoveFileIDs []topology.FileID `json:"remove_file_ids,omitempty" doc:"files to remove from the message and delete"`
 }
 
 // Amended is the response to an edit, deletion, reaction or pin.
@@ -90,9 +94,10 @@ type Amended struct {
 	Changed bool         `json:"changed" doc:"false if the message was already in the requested state"`
 }
 
-// AmendmentEvent reports that a message was edited, deleted, reacted to, pinned or unpinned.
+// AmendmentEvent reports that a message was edited, deleted, reacted to, pinned or unpinned, or that
+// its author removed a link preview.
 type AmendmentEvent struct {
-	Type      string             `json:"type" enum:"message_edited,message_deleted,reaction_added,reaction_removed,pin_added,pin_removed"`
+	Type      string             `json:"type" enum:"message_edited,message_deleted,reaction_added,reaction_removed,pin_added,pin_removed,preview_removed"`
 	ChannelID topology.ChannelID `json:"channel_id"`
 	Rev       topology.Rev       `json:"rev"`
 	MessageRef
@@ -105,6 +110,9 @@ type AmendmentEvent struct {
 	Count uint64          `json:"count,omitempty" doc:"number of users with this reaction after the change; omitted if zero"`
 
 	DeletedReplyCount uint64 `json:"deleted_reply_count,omitempty" doc:"after the deletion of a reply, the number of deleted replies in its thread"`
+
+	RemovedFileIDs  []string `json:"removed_file_ids,omitempty" doc:"after an edit, the files that it or an earlier edit removed"`
+	RemovedPreviews []string `json:"removed_previews,omitempty" doc:"the IDs that preview_removed adds to the message's removed_previews"`
 }
 
 // MessageEvent delivers a new message. Clients use Rev to detect gaps.

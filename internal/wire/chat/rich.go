@@ -22,4 +22,5 @@ type Rich struct {
 	IconURL     string          `json:"icon_url,omitempty" doc:"address of a picture for the bot; the web client does not load it"`
 	Literal     bool            `json:"literal,omitempty" doc:"text has no formatting, as with Slack's mrkdwn: false"`
 	LinkNames   bool            `json:"link_names,omitempty" doc:"a typed @name or @here is a mention, as with Slack's link_names"`
+	NoPreviews  bool            `json:"no_previews,omitempty" doc:"links get no previews, as with Slack's unfurl_links: false"`
 }

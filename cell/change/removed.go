@@ -1,0 +1,44 @@
+package change
+
+import (
+	"encoding/binary"
+	"slices"
+
+	"parley/internal/problem"
+)
+
+// WithoutFiles returns files without those whose IDs are in removed. It does not modify files.
+func WithoutFiles(files []File, removed []string) (kept []File) {
+	if len(removed) == 0 {
+		return files
+	}
+	for _, f := range files {
+		if !slices.Contains(removed, string(f.ID)) {
+			kept = append(kept, f)
+		}
+	}
+	return kept
+}
+
+func checkRemoved(ids []string) error {
+	if len(ids) > filesMax || slices.ContainsFunc(ids, func(id string) bool { return len(id) > idMax }) {
+		return problem.New(problem.TooLarge, "the list of removed files or previews in the change exceeds the size limit")
+	}
+	return nil
+}
+
+func appendRemoved(b []byte, ids []string) []byte {
+	b = binary.AppendUvarint(b, uint64(len(ids)))
+	for _, id := range ids {
+		b = appendText(b, id)
+	}
+	return b
+}
+
+func (r *reader) removed() []string {
+	ids := make([]string, r.length(filesMax))
+	for i := range ids {
+		ids[i] = r.text(idMax)
+	}
+	return ids
+}
