@@ -92,6 +92,9 @@ type (
 	InvitationPreview           = chat.InvitationPreview
 	InvitationRequest           = chat.InvitationRequest
 	InviteAllResponse           = chat.InviteAllResponse
+	LinkPreview                 = chat.LinkPreview
+	LinkPreviewSettings         = chat.LinkPreviewSettings
+	LinkPreviews                = chat.LinkPreviews
 	LinkResponse                = chat.LinkResponse
 	Look                        = chat.Look
 	MemberPage                  = chat.MemberPage
@@ -117,6 +120,7 @@ type (
 	PresenceEvent               = chat.PresenceEvent
 	PresencePage                = chat.PresencePage
 	PresenceSettingsEvent       = chat.PresenceSettingsEvent
+	PreviewImage                = chat.PreviewImage
 	ProfileRequest              = chat.ProfileRequest
 	PushKeys                    = chat.PushKeys
 	PutCommandRequest           = chat.PutCommandRequest
@@ -199,6 +203,7 @@ const (
 	TypePresenceBatch     = chat.TypePresenceBatch
 	TypePresenceSettings  = chat.TypePresenceSettings
 	TypePresenceSubscribe = chat.TypePresenceSubscribe
+	TypePreviewRemoved    = chat.TypePreviewRemoved
 	TypeReactionAdded     = chat.TypeReactionAdded
 	TypeReactionRemoved   = chat.TypeReactionRemoved
 	TypeReadState         = chat.TypeReadState

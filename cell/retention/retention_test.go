@@ -81,6 +81,7 @@ func (f *fixture) check(err error) {
 func (f *fixture) service(process string) *retention.Service {
 	return retention.New(retention.Deps{
 		Process: process, Directory: f.dir, Channels: f, Files: fileStore{f}, Now: time.Now, Log: slog.New(slog.DiscardHandler),
+		DeletePreviews: f.dir.DeleteLinkPreviewsBefore,
 	})
 }
 
@@ -284,4 +285,20 @@ func TestSet_RejectsBadInput(t *testing.T) {
 	if _, err := s.Set(t.Context(), place, "Cmissing", new(1)); !problem.Is(err, problem.NotFound) {
 		t.Errorf("unknown channel: got %v, want not found", err)
 	}
+}
+
+func TestSweep_DeletesThePreviewsOfExpiredMessages(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f, ch := newFixture(t, "C1"), topology.ChannelRef{Place: place, Channel: "C1"}
+		for id, posted := range map[string]int64{"expired": f.messages["C1"][1], "kept": f.messages["C1"][2]} {
+			f.check(f.dir.PutLinkPreview(t.Context(), ch, directory.LinkPreview{Message: "M1", ID: id, Posted: posted, Until: time.Now().Add(day).UnixMicro()}, 10))
+		}
+		s, _ := f.run("")
+		f.set(s, "C1", new(8))
+		f.expectAfter(time.Second, remaining{"C1": {8, 8}})
+		left, err := f.dir.LinkPreviews(t.Context(), ch, "M1", time.Now())
+		if f.check(err); len(left) != 1 || left["kept"].ID == "" {
+			t.Errorf("the remaining previews are %+v", left)
+		}
+	})
 }

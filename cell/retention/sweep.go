@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"parley/cell/channel"
+	"parley/cell/directory"
 	"parley/internal/problem"
 	"parley/internal/sleep"
 	"parley/internal/topology"

@@ -12,6 +12,8 @@ export default defineConfig({
     maxWorkers: Math.min(availableParallelism(), 4),
     testTimeout: 180_000,
     hookTimeout: 120_000,
+    // Clusters fetch link previews only from the page server of daily/previews.ts, and look up no names.
+    env: { PARLEY_LINK_PREVIEW_HOSTS: '127.0.0.9', PARLEY_LINK_PREVIEW_NETWORKS: '127.0.0.9/32' },
     expect: { poll: { timeout: 30_000 } },
   },
 })

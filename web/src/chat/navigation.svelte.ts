@@ -45,8 +45,8 @@ export interface Confirmation {
 /** A dialog or popover about a specific object. */
 export type Overlay =
   | ({ readonly kind: 'confirm' } & Confirmation)
-  | { readonly kind: 'reactions' | 'why'; readonly message: Message }
   | { readonly kind: 'emoji' }
+  | { readonly kind: 'reactions' | 'why' | 'forward'; readonly message: Message }
   | { readonly kind: 'viewer'; readonly fileId: string; readonly files: () => readonly StoredFile[] }
   | { readonly kind: 'bookmark'; readonly channel: Channel; readonly bookmark?: Bookmark }
   | { readonly kind: 'retention'; readonly channelId: string; readonly period: RetentionPeriod }

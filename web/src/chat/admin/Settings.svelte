@@ -5,6 +5,7 @@
   import RetentionNote from '../channel/RetentionNote.svelte'
   import { formatSize } from '../files/format'
   import type { Problem, Workspace } from '../model/types'
+  import PreviewSettings from '../previews/PreviewSettings.svelte'
   import { t } from '../t'
   import Calls from './Calls.svelte'
   import Loaded from './Loaded.svelte'
@@ -38,6 +39,7 @@
   </Loaded>
 </Section>
 <Calls {workspace} />
+<PreviewSettings {workspace} />
 <Section title={t.storage}>
   <Loaded resource={usage}>
     {#snippet children({ used, quota })}

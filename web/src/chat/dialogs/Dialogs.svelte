@@ -68,6 +68,10 @@
     {#await import('../channel/EditBookmark.svelte') then { default: EditBookmark }}
       <EditBookmark {workspace} channel={overlay.channel} bookmark={overlay.bookmark} onclose={closeOverlay} />
     {/await}
+  {:else if overlay?.kind === 'forward'}
+    {#await import('../previews/Forward.svelte') then { default: Forward }}
+      <Forward {workspace} message={overlay.message} onclose={closeOverlay} />
+    {/await}
   {:else if overlay?.kind === 'retention'}
     {#await import('./Retention.svelte') then { default: Retention }}
       <Retention {workspace} channelId={overlay.channelId} period={overlay.period} onclose={closeOverlay} />

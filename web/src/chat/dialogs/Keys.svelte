@@ -54,6 +54,7 @@
         ['A', t.saveForLater],
         ['U', t.markUnread],
         ['F', t.follow],
+        ['Q', t.quoteMessage],
         ['L', t.copyLink],
         ['C', t.copyText],
         ['Esc', t.keyWrite],

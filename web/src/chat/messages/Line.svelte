@@ -1,5 +1,6 @@
 <script lang="ts">
   import Emoji from '../emoji/Emoji.svelte'
+  import { linkTarget } from '../model/message-links'
   import { findImported, parseSlackLink } from '../model/slack-links'
   import type { Inline } from '../model/types'
   import { isOwnId } from '../model/body'
@@ -22,13 +23,15 @@
     return label || (isOwnId(id) ? known?.label || '…' : id)
   }
 
-  /** Opens the imported copy of what a link to Slack names. Without one, the link opens as usual. */
+  /** Opens a link to this workspace, or the imported copy of what a link to Slack names, in place. */
   async function follow(event: MouseEvent, href: string) {
     const { workspace } = nav
-    const link = parseSlackLink(href)
-    if (!workspace || !link || event.ctrlKey || event.metaKey || event.shiftKey || event.altKey) return
+    if (!workspace || event.ctrlKey || event.metaKey || event.shiftKey || event.altKey) return
+    const own = linkTarget(href, workspace)
+    const slack = parseSlackLink(href)
+    if (!own && !slack) return
     event.preventDefault()
-    const target = await findImported(workspace.api, link).catch(() => undefined)
+    const target = slack ? await findImported(workspace.api, slack).catch(() => undefined) : own
     if (target) nav.openMessage(target, workspace)
     else window.open(href, '_blank', 'noopener,noreferrer')
   }

@@ -18,6 +18,7 @@
   import EmojiPopover from './EmojiPopover.svelte'
   import Marks from './Marks.svelte'
   import MessageEditor from './MessageEditor.svelte'
+  import Previews from './Previews.svelte'
   import Reactions from './Reactions.svelte'
   import Replies from './Replies.svelte'
   import Toolbar from './Toolbar.svelte'
@@ -132,7 +133,8 @@
     {:else}
       <Content body={message.body} rich={message.rich} edited={message.edited} />
     {/if}
-    {#if message.files.length > 0}<MessageFiles {message} />{/if}
+    {#if message.files.length > 0 && !session}<MessageFiles {message} />{/if}
+    {#if sent && message.text.includes('://') && !message.rich?.no_previews}<Previews {message} />{/if}
     {#if message.state === 'sending'}
       <p class="state">{t.sending}</p>
     {:else if message.state === 'failed'}

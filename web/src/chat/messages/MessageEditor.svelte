@@ -17,6 +17,7 @@
   let editor = $state<Editor>()
   let busy = $state(false)
   let problem = $state('')
+  const files = $derived(message.files.filter(({ id }) => !session.removed.includes(id)))
 
   onMount(() => {
     if (session.focused) return
@@ -35,12 +36,12 @@
 
   async function save() {
     if (busy || session.text.length > maxLength) return
-    if (session.text === session.original) return close()
-    if (!session.text.trim() && message.files.length === 0) return confirmDelete(nav, message)
+    if (session.text === session.original && session.removed.length === 0) return close()
+    if (!session.text.trim() && files.length === 0) return confirmDelete(nav, message)
     busy = true
     problem = ''
     try {
-      await message.edit(session.messageText, session.version)
+      await message.edit(session.messageText, session.version, session.removed)
       await close()
     } catch (err) {
       const { kind, message: reason } = err as Problem
@@ -50,6 +51,11 @@
     } finally {
       busy = false
     }
+  }
+
+  function removeFile(id: string) {
+    session.removed = [...session.removed, id]
+    editor?.focus()
   }
 
   function onKeydown(event: KeyboardEvent) {
@@ -74,6 +80,11 @@
       <Button small kind="primary" {busy} disabled={session.text.length > maxLength} onclick={save}>{t.save}</Button>
     </div>
   </Editor>
+  {#if files.length > 0}
+    {#await import('../previews/EditFiles.svelte') then { default: EditFiles }}
+      <EditFiles {files} onremove={removeFile} />
+    {/await}
+  {/if}
   {#if problem}<p class="reason" role="alert">{problem}</p>{/if}
 </div>
 

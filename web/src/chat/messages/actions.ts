@@ -6,11 +6,13 @@ import {
   CircleHelp,
   Clock,
   Copy,
+  Forward,
   Link,
   MessageSquareDot,
   Pencil,
   Pin,
   PinOff,
+  Quote,
   Smile,
   Trash2,
 } from 'lucide'
@@ -31,7 +33,8 @@ export function messageActions(nav: Navigation, message: Message, inThread: bool
     onselect: () => run(copy(message.text), t.textCopied),
   }
   if (message.state !== 'sent') return [[copyText]]
-  const member = !!nav.workspace?.channel(message.channelId)?.isMember
+  const channel = nav.workspace?.channel(message.channelId)
+  const member = !!channel?.isMember
   const { deleted, following, saved, pinnedBy } = message
   const groups: (MenuItem | false)[][] = [
     [
@@ -74,6 +77,14 @@ export function messageActions(nav: Navigation, message: Message, inThread: bool
         icon: Smile,
         onselect: () => (nav.overlay = { kind: 'reactions', message }),
       },
+      !deleted && { label: t.forward, icon: Forward, onselect: () => (nav.overlay = { kind: 'forward', message }) },
+      !deleted &&
+        !!(inThread ? channel?.canReply : channel?.canPost) && {
+          label: t.quoteMessage,
+          icon: Quote,
+          shortcut: 'Q',
+          onselect: () => void quote(nav.linkTo(message), inThread),
+        },
       { label: t.copyLink, icon: Link, shortcut: 'L', onselect: () => run(copy(nav.linkTo(message)), t.linkCopied) },
       !!message.text && copyText,
       !deleted &&
@@ -110,6 +121,17 @@ async function copy(text: string) {
   await navigator.clipboard.writeText(text)
 }
 
+/** Adds a message's link to the draft of the channel or the thread. Readers see the message as its preview. */
+async function quote(link: string, inThread: boolean) {
+  await tick() // the menu returns the focus to its button first
+  const input = [...document.querySelectorAll<HTMLTextAreaElement>('.composer textarea')].at(inThread ? -1 : 0)
+  if (!input) return
+  const { length } = input.value
+  input.focus()
+  input.setRangeText(`${/\S$/.test(input.value) ? '\n' : ''}${link}\n`, length, length, 'end')
+  input.dispatchEvent(new Event('input', { bubbles: true }))
+}
+
 export function canReact(nav: Navigation, message: Message): boolean {
   return message.state === 'sent' && !message.deleted && !!nav.workspace?.channel(message.channelId)?.canReply
 }
@@ -138,7 +160,7 @@ export function startEdit(nav: Navigation, message: Message, inThread: boolean):
   const session = new EditSession(nav.workspace, message, inThread)
   // Keep unsaved text if the user returns to the same edit.
   if (nav.editing?.isFor(message, inThread))
-    Object.assign(session, { text: nav.editing.text, version: nav.editing.version })
+    Object.assign(session, { text: nav.editing.text, version: nav.editing.version, removed: nav.editing.removed })
   nav.editing = session
 }
 

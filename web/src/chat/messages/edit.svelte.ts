@@ -22,6 +22,8 @@ export function toInput(text: string, workspace: Workspace): string {
 /** The unsaved edit of one message. */
 export class EditSession {
   text = $state('')
+  /** The IDs of the files that saving removes. */
+  removed = $state.raw<readonly string[]>([])
   readonly original: string
   readonly #mentions: Mentions
   /** The version that saving replaces. */

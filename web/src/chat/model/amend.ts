@@ -26,11 +26,15 @@ export function applyChange(m: WireMessage, e: MessageChange, me: string): WireM
 
 function amended(m: WireMessage, e: Amendment, me: string): WireMessage {
   switch (e.type) {
-    case 'message_edited':
+    case 'message_edited': {
+      const files = m.files?.filter(({ id }) => !e.removed_file_ids?.includes(id))
       // Catch-up omits the text if the message was deleted later. Only a message with files can be edited to no text.
-      return e.text || m.files?.length
-        ? { ...m, text: e.text ?? '', rich: e.rich, version: e.rev, edited_ts: e.ts }
+      return e.text || files?.length
+        ? { ...m, text: e.text ?? '', rich: e.rich, files, version: e.rev, edited_ts: e.ts }
         : tombstone(m)
+    }
+    case 'preview_removed':
+      return { ...m, removed_previews: [...(m.removed_previews ?? []), ...(e.removed_previews ?? [])] }
     case 'message_deleted':
       return tombstone(m)
     case 'reaction_added':

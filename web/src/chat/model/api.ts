@@ -41,6 +41,10 @@ export class Edges {
     return this.#all[(this.#first + attempt) % this.#all.length] ?? this.transport.origin
   }
 
+  includes(origin: string): boolean {
+    return this.#all.includes(origin)
+  }
+
   isOwn(edge: string): boolean {
     return edge === this.transport.origin
   }

@@ -93,6 +93,7 @@ export class FakeMessage implements T.Message {
   version = $state(1)
   deleted = $state(false)
   reactions = $state.raw<readonly T.Reaction[]>([])
+  removedPreviews = $state.raw<readonly string[]>([])
   pinnedBy = $state.raw<T.User>()
   saved = $state(false)
   following = $state(false)
@@ -127,8 +128,12 @@ export class FakeMessage implements T.Message {
   get canDelete() {
     return this.state === 'sent' && !this.deleted && (this.mine || this.channel.me.admin)
   }
-  async edit(text: string) {
-    Object.assign(this, { text, edited: Date.now(), version: this.version + 1 })
+  async edit(text: string, _version?: number, removeFileIds: readonly string[] = []) {
+    const files = this.files.filter(({ id }) => !removeFileIds.includes(id))
+    Object.assign(this, { text, files, edited: Date.now(), version: this.version + 1 })
+  }
+  async removePreview(id: string) {
+    this.removedPreviews = [...this.removedPreviews, id]
   }
   async delete() {
     Object.assign(this, { text: '', files: [], deleted: true, reactions: [], pinnedBy: undefined, saved: false })

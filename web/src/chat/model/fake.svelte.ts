@@ -372,6 +372,15 @@ class FakeWorkspace implements T.Workspace {
     }
     return room
   }
+  post(channelId: string, text: string) {
+    this.open(channelId).post(text)
+  }
+  async message(channelId: string, id: string) {
+    return this.entries((m) => m.channelId === channelId && m.id === id)[0]
+  }
+  isEdge(origin: string) {
+    return origin === location.origin
+  }
   async jump(channelId: string, place: T.JumpTarget): Promise<T.JumpResult> {
     await simulateLatency()
     const room = this.open(channelId)

@@ -121,7 +121,11 @@ export class FilesModel implements Files {
   /** Refreshes the list that an event may have changed. */
   onEvent(e: Change): void {
     if (e.type === 'message_deleted') this.#deleted = [...this.#deleted.slice(1 - deletedMax), e.message_id]
-    if (e.type === 'message_deleted' || (e.type === 'message' && e.message.files?.length))
+    if (
+      e.type === 'message_deleted' ||
+      (e.type === 'message' && e.message.files?.length) ||
+      (e.type === 'message_edited' && e.removed_file_ids)
+    )
       this.#lists.get(e.channel_id)?.invalidate()
   }
 

@@ -93,6 +93,9 @@ export class MessageModel implements Message {
   get newReplies() {
     return (this.replyCount && this.#ws.threads.get(this.id)?.unread_count) ?? 0
   }
+  get removedPreviews() {
+    return this.wire.removed_previews ?? []
+  }
   get pinnedBy() {
     return this.wire.pinned_by ? this.#ws.user(this.wire.pinned_by) : undefined
   }
@@ -157,8 +160,12 @@ export class MessageModel implements Message {
     this.problem = undefined
   }
 
-  async edit(text: string, version = this.version): Promise<void> {
-    const body = { text: await this.#ws.lookup.linkChannels(text), version: version || undefined }
+  async edit(text: string, version = this.version, removeFileIds: readonly string[] = []): Promise<void> {
+    const body = {
+      text: await this.#ws.lookup.linkChannels(text),
+      version: version || undefined,
+      remove_file_ids: removeFileIds.length > 0 ? removeFileIds : undefined,
+    }
     try {
       await this.#amend('PATCH', '', body)
     } catch (err) {
@@ -178,6 +185,10 @@ export class MessageModel implements Message {
     return this.#reacting.set(name, on, () =>
       this.#amend(on ? 'PUT' : 'DELETE', `/reactions/${encodeURIComponent(name)}`),
     )
+  }
+
+  removePreview(id: string): Promise<void> {
+    return this.#amend('DELETE', `/previews/${encodeURIComponent(id)}`)
   }
 
   pin(on: boolean): Promise<void> {

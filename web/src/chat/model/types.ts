@@ -119,6 +119,12 @@ export interface Workspace {
   /** Returns a channel's timeline immediately, starting with cached data. Recently opened timelines stay in memory. */
   open(channelId: string): ChannelTimeline
   thread(channelId: string, rootId: string): Thread
+  /** Queues a message for a conversation without opening it. */
+  post(channelId: string, text: string): void
+  /** Returns a message with its channel, or undefined if it does not exist or the user may not read it. */
+  message(channelId: string, id: string): Promise<Entry | undefined>
+  /** Reports whether an origin is that of one of the cluster's edges. */
+  isEdge(origin: string): boolean
   /** Opens a channel at the given target and returns the message to scroll to. */
   jump(channelId: string, place: JumpTarget): Promise<JumpResult>
 
@@ -399,6 +405,8 @@ export interface Message {
   /** A deleted message is empty. Timelines omit it unless it has replies, and feeds unless it is a thread's root. */
   readonly deleted: boolean
   readonly reactions: readonly Reaction[]
+  /** The IDs of the page previews and linked messages that the author has removed. */
+  readonly removedPreviews: readonly string[]
   readonly pinnedBy: User | undefined
   readonly saved: boolean
   /** Whether the user follows the thread that this message starts or belongs to. Reading it may send a request. */
@@ -411,7 +419,8 @@ export interface Message {
   readonly canDelete: boolean
 
   /** Pass the `version` from when editing began. Rejects with kind `conflict` if the text has changed since then. */
-  edit(text: string, version?: number): Promise<void>
+  edit(text: string, version?: number, removeFileIds?: readonly string[]): Promise<void>
+  removePreview(id: string): Promise<void>
   delete(): Promise<void>
   /** Adds or removes the user's reaction immediately, and reverts that if the request fails. */
   react(name: string, on: boolean): Promise<void>
@@ -435,6 +444,7 @@ export interface Rich {
   readonly literal?: boolean
   /** True if a typed @name is a mention. */
   readonly link_names?: boolean
+  readonly no_previews?: boolean
 }
 
 export interface Reaction {

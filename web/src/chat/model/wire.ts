@@ -23,6 +23,7 @@ export interface WireMessage {
   deleted_reply_count?: number
   reactions?: WireReaction[]
   pinned_by?: string
+  removed_previews?: readonly string[]
   broadcast?: boolean
   broadcast_of?: { message_id: string; thread_root: string }
   files?: readonly StoredFile[]
@@ -203,6 +204,7 @@ const amendmentTypes = [
   'reaction_removed',
   'pin_added',
   'pin_removed',
+  'preview_removed',
 ] as const
 
 export interface Amendment {
@@ -215,6 +217,8 @@ export interface Amendment {
   ts: string
   text?: string
   rich?: Rich
+  removed_file_ids?: string[]
+  removed_previews?: string[]
   name?: string
   count?: number
   /** The root's counter after the deletion of a reply. */

@@ -18,6 +18,7 @@ import { NotificationsModel } from './notifications.svelte'
 import { Outbox } from './outbox.svelte'
 import { channelPath } from './paths'
 import { PresenceSubscription } from './presence'
+import { toApiError } from './problem'
 import { ReadState } from './readstate'
 import { RecoveryModel } from './recovery.svelte'
 import { RetentionModel } from './retention.svelte'
@@ -189,6 +190,28 @@ export class WorkspaceModel implements T.Workspace {
       void t.open()
       return t
     })
+  }
+
+  post(channelId: string, text: string): void {
+    this.timelines.getOrCreate(this.channelList.getOrPlaceholder(channelId)).post(text)
+  }
+
+  async message(channelId: string, id: string): Promise<T.Entry | undefined> {
+    const channel = await this.channelList.getOrFetch(channelId)
+    if (channel.noAccess) return undefined
+    const known = this.messages.get(channelId, id)
+    // The stream keeps only the messages of the user's own channels current.
+    if (known && !known.stale && channel.isMember) return { message: known, channel }
+    try {
+      return { message: await this.messages.fetch(channelId, id), channel }
+    } catch (err) {
+      if (!['not_found', 'denied', 'invalid'].includes(toApiError(err).kind)) throw err
+      return undefined
+    }
+  }
+
+  isEdge(origin: string): boolean {
+    return this.api.edges.includes(origin)
   }
 
   async jump(channelId: string, place: T.JumpTarget): Promise<T.JumpResult> {

@@ -139,6 +139,8 @@ export const chat: typeof en.chat = {
   replies: (n) => plural(n, 'Antwort', 'Antworten'),
   newReplies: (n) => `${n} neu`,
   replyInThread: 'Im Thread antworten',
+  forward: 'Weiterleiten',
+  quoteMessage: 'Zitieren',
   copyLink: 'Link kopieren',
   linkCopied: 'Link kopiert',
   copyText: 'Text kopieren',

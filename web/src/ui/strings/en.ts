@@ -138,6 +138,8 @@ export const chat = {
   replies: (n: number) => plural(n, 'reply', 'replies'),
   newReplies: (n: number) => `${n} new`,
   replyInThread: 'Reply in thread',
+  forward: 'Forward',
+  quoteMessage: 'Quote',
   copyLink: 'Copy link',
   linkCopied: 'Link copied',
   copyText: 'Copy text',

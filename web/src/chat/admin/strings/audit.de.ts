@@ -12,6 +12,7 @@ export const categories: typeof en.categories = {
   notifications: 'Benachrichtigungen',
   calls: 'Anrufe',
   emoji: 'Eigene Emojis',
+  link_previews: 'Linkvorschau',
   storage: 'Dateispeicher',
   bot: 'Bots',
   webhook: 'Webhooks',
@@ -64,6 +65,8 @@ export const auditActions: typeof en.auditActions = {
   'channel.unarchive': (actor, target) => `${actor} hat #${target} wiederhergestellt`,
   'channel.make_private': (actor, target) => `${actor} hat #${target} privat gemacht`,
   'channel.delete': (actor) => `${actor} hat einen Kanal gelöscht`,
+  'link_previews.enable': (actor) => `${actor} hat die Linkvorschau eingeschaltet`,
+  'link_previews.disable': (actor) => `${actor} hat die Linkvorschau ausgeschaltet`,
   'retention.set': (actor, target) =>
     `${actor} hat die Aufbewahrungsfrist ${target ? `von #${target}` : 'des Workspace'} geändert`,
   'notifications.set_policy': (actor) => `${actor} hat die Vorgaben für Benachrichtigungen geändert`,

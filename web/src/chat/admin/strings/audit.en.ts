@@ -13,6 +13,7 @@ export const categories = {
   notifications: 'Notifications',
   calls: 'Calls',
   emoji: 'Custom emoji',
+  link_previews: 'Link previews',
   storage: 'File storage',
   bot: 'Bots',
   webhook: 'Webhooks',
@@ -64,6 +65,8 @@ const sentences = {
   'channel.unarchive': (actor, target) => `${actor} unarchived #${target}`,
   'channel.make_private': (actor, target) => `${actor} made #${target} private`,
   'channel.delete': (actor) => `${actor} deleted a channel`,
+  'link_previews.enable': (actor) => `${actor} turned link previews on`,
+  'link_previews.disable': (actor) => `${actor} turned link previews off`,
   'retention.set': (actor, target) =>
     `${actor} changed the retention period of ${target ? `#${target}` : 'the workspace'}`,
   'notifications.set_policy': (actor) => `${actor} changed the notification policy`,

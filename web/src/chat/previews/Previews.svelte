@@ -1,0 +1,51 @@
+<script lang="ts">
+  import { untrack } from 'svelte'
+  import { toastOnError } from '../../ui/toasts.svelte'
+  import type { Message, Workspace } from '../model/types'
+  import LinkedMessage from './LinkedMessage.svelte'
+  import { linksOf } from './links'
+  import PageCard from './PageCard.svelte'
+  import { cachedPreviews, loadPreviews } from './pages'
+
+  /** Shows the previews of a message's links. It loads them while the message is in the viewport. */
+  let { workspace, message }: { workspace: Workspace; message: Message } = $props()
+
+  const links = $derived(linksOf(message, workspace))
+  const hasWebLinks = $derived(links.web)
+  const text = $derived(message.text)
+  let pages = $derived(cachedPreviews(message))
+  let visible = $state(false)
+  let box = $state<HTMLElement>()
+
+  function observe(element: HTMLElement) {
+    const observer = new IntersectionObserver((entries) => (visible = !!entries.at(-1)?.isIntersecting))
+    observer.observe(element.closest('article') ?? element)
+    return () => observer.disconnect()
+  }
+
+  $effect(() => {
+    if (!visible || !hasWebLinks || !text || workspace.status !== 'online') return
+    const abort = new AbortController()
+    const show = () => (pages = cachedPreviews(message))
+    // Without a response, the message shows only its links.
+    untrack(() => loadPreviews(workspace.api, message, abort.signal, show)).catch(() => undefined)
+    return () => abort.abort()
+  })
+
+  const isKept = ({ id }: { id: string }) => !message.removedPreviews.includes(id)
+
+  function remover(id: string) {
+    if (!message.canEdit) return undefined
+    return () => {
+      box?.closest('article')?.focus({ preventScroll: true })
+      toastOnError(message.removePreview(id))
+    }
+  }
+</script>
+
+<div bind:this={box} {@attach observe}>
+  {#each links.messages.filter(isKept) as { channelId, id } (id)}
+    <LinkedMessage {workspace} {channelId} {id} {visible} onremove={remover(id)} />
+  {/each}
+  {#each pages.filter(isKept) as preview (preview.url)}<PageCard {preview} onremove={remover(preview.id)} />{/each}
+</div>
