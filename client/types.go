@@ -53,6 +53,8 @@ type (
 	Delivery                    = chat.Delivery
 	Device                      = chat.Device
 	DeviceRequest               = chat.DeviceRequest
+	Draft                       = chat.Draft
+	DraftEvent                  = chat.DraftEvent
 	Edge                        = chat.Edge
 	EdgeID                      = topology.EdgeID
 	EditRequest                 = chat.EditRequest
@@ -126,6 +128,7 @@ type (
 	PutCommandRequest           = chat.PutCommandRequest
 	PutUsersRequest             = chat.PutUsersRequest
 	PutUsersResponse            = chat.PutUsersResponse
+	ReactedPage                 = chat.ReactedPage
 	Reaction                    = chat.Reaction
 	ReadState                   = chat.ReadState
 	ReadStateEvent              = chat.ReadStateEvent
@@ -146,11 +149,16 @@ type (
 	SSOSettings                 = chat.SSOSettings
 	SSOSettingsRequest          = chat.SSOSettingsRequest
 	SSOStart                    = chat.SSOStart
+	SaveDraftRequest            = chat.SaveDraftRequest
+	SavedDraft                  = chat.SavedDraft
 	SearchPage                  = chat.SearchPage
+	Section                     = chat.Section
+	SectionChange               = chat.SectionChange
 	Seq                         = topology.Seq
 	Session                     = chat.Session
 	SessionUser                 = chat.SessionUser
 	SessionWorkspace            = chat.SessionWorkspace
+	Sidebar                     = chat.Sidebar
 	SignInPolicy                = chat.SignInPolicy
 	SkippedEmail                = chat.SkippedEmail
 	SlackIDs                    = chat.SlackIDs
@@ -183,6 +191,7 @@ const (
 	TypeAck               = chat.TypeAck
 	TypeChannel           = chat.TypeChannel
 	TypeCommand           = chat.TypeCommand
+	TypeDraft             = chat.TypeDraft
 	TypeEmojiChanged      = chat.TypeEmojiChanged
 	TypeEphemeral         = chat.TypeEphemeral
 	TypeError             = chat.TypeError

@@ -28,6 +28,7 @@ import (
 	"parley/cell/internal/notifyapi"
 	"parley/cell/internal/previewsapi"
 	"parley/cell/internal/route"
+	"parley/cell/internal/sidebarapi"
 	"parley/cell/internal/uploadsapi"
 	"parley/cell/internal/workspaceapi"
 	"parley/cell/notify"
@@ -188,6 +189,7 @@ func Handler(d Deps) http.Handler {
 	previewsapi.Register(r, d.Previews, d.Channels)
 	botsapi.Register(r, d.Bots)
 	notifyapi.Register(r, d.Notify)
+	sidebarapi.Register(r, d.Inbox, a.inboxUser)
 	importapi.Register(r, d.Roles, d.Accounts)
 	addressapi.Register(r, d.Accounts, d.Notify)
 	channelapi.Register(r, d.Roster)

@@ -25,6 +25,7 @@ func guestRules() map[string]int {
 	for status, operations := range map[int]string{
 		200: `get-me update-profile get-away set-away get-dnd set-dnd delete-avatar get-preferences set-preferences list-sessions
 			get-notification-settings set-notification-settings list-devices send-test-notification explain-notification
+			get-sidebar change-section move-to-section remove-from-section list-drafts get-draft save-draft list-reacted
 			list-unread get-inbox list-threads list-mentions list-saved list-dms open-dm get-account begin-totp begin-sso-link get-retention get-storage
 			list-commands list-channels list-users resolve-slack-ids list-presence search get-file get-file-content get-file-thumbnail
 			list-bookmarks list-channel-notices list-user-directory list-channel-users
@@ -35,7 +36,7 @@ func guestRules() map[string]int {
 			mark-read mark-unread get-thread-state follow-thread unfollow-thread mark-thread-read`,
 		201: `post-message create-link`,
 		204: `dismiss-channel-notices mark-all-read mute-channel unmute-channel save-message unsave-message`,
-		400: `run-command set-avatar add-device change-password confirm-totp approve-terminal`, // the requests are invalid for any user
+		400: `create-section delete-section run-command set-avatar add-device change-password confirm-totp approve-terminal`, // the requests are invalid for any user
 		404: `end-session remove-device confirm-email`,
 		409: `close-dm delete-file disable-totp replace-recovery-codes send-email-confirmation`,
 		403: `add-bookmark edit-bookmark remove-bookmark get-profile-email
@@ -60,7 +61,7 @@ type subject struct {
 
 func (s subject) fill(text string) string {
 	return strings.NewReplacer("{channel_id}", s.channel, "{channel_name}", s.channelName, "{message_id}", s.message, "{file_id}", s.file,
-		"{user_id}", s.user, "{user_name}", s.userName, "{name}", "tada", "{preview_id}", "0a1b2c3d", "{n}", "1", "Udan", s.user).Replace(text)
+		"{user_id}", s.user, "{user_name}", s.userName, "{name}", "tada", "{preview_id}", "0a1b2c3d", "{section_id}", "starred", "{n}", "1", "Udan", s.user).Replace(text)
 }
 
 // guestFixture is a workspace in which the guest Ugus shares a channel with ann, and must not discover

@@ -54,7 +54,7 @@ func allRights() rights {
 	}
 	for _, area := range []rights{
 		scheduledRights(),
-		messageRights(), readStateRights(), channelRights(), userRights(), fileRights(), notificationRights(), retentionRights(),
+		messageRights(), readStateRights(), sidebarRights(), channelRights(), userRights(), fileRights(), notificationRights(), retentionRights(),
 		previewRights(),
 		rolesRights(), accountsRights(), ssoRights(), botsRights(), botEventsRights(), exportRights(), lockRights(),
 		bookmarkAndNoticeRights(), workspaceRights(),
@@ -97,7 +97,7 @@ func TestRights_EveryOperation(t *testing.T) {
 				if method != http.MethodGet && strings.Contains(path, "{channel_id}") { // the call may change the channel
 					ch, m = c.secretChannel(n)
 				}
-				fill := strings.NewReplacer("{file_id}", string(sharedFile.ID), "{channel_id}", string(ch.ID), "{message_id}", string(m.MessageID), "{user_id}", "Udan", "{name}", "tada", "{preview_id}", "0a1b2c3d", "{n}", strconv.Itoa(n))
+				fill := strings.NewReplacer("{file_id}", string(sharedFile.ID), "{channel_id}", string(ch.ID), "{message_id}", string(m.MessageID), "{user_id}", "Udan", "{name}", "tada", "{preview_id}", "0a1b2c3d", "{section_id}", "s"+strconv.Itoa(n), "{n}", strconv.Itoa(n))
 				body := row.body
 				if s, ok := body.(string); ok {
 					body = fill.Replace(s)

@@ -70,6 +70,8 @@ func Derive(ch topology.ChannelRef, changes []*change.Change) *Update {
 			d.addPost(c)
 		case c.Target != nil && c.Kind.ChangesText():
 			d.addAmendment(c)
+		case c.Target != nil && c.Kind == change.Reacted:
+			d.addReaction(c)
 		}
 	}
 	return d

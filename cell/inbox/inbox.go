@@ -1,5 +1,5 @@
-// Package inbox implements a user's followed threads, mentions, saved messages, muted channels and
-// preferences on top of readstate records.
+// Package inbox implements a user's followed threads, mentions, saved messages, muted channels,
+// preferences, sidebar sections, drafts and reaction activity on top of readstate records.
 //
 // Records that users write and records that Derive computes from the log never share a key. They
 // are combined when they are read, so replaying a log cannot undo a user's choice, and the order in
@@ -11,6 +11,9 @@
 //	Mute           user           channel     counter           time
 //	Saved          user           message     counter           time
 //	Preference     user           name        counter           JSON
+//	Sidebar        user           property    counter           see itemName
+//	Draft          user           timeline    counter           draft
+//	Reacted        user           message     rev               time
 //	Started        user           root        inverted seq      none
 //	Replied        user           root        seq               none
 //	Backfilled     user           constant    0                 none
@@ -100,6 +103,11 @@ func (s *Service) Inbox(ctx context.Context, u readstate.User) (chat.Inbox, erro
 	for _, r := range saved {
 		out.SavedMessageIDs = append(out.SavedMessageIDs, topology.MessageID(r.Item))
 	}
+	sidebar, err := s.Sidebar(ctx, u)
+	if err != nil {
+		return out, err
+	}
+	out.Sections = sidebar.Sections
 	out.Preferences, err = s.Preferences(ctx, u)
 	return out, err
 }

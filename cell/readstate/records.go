@@ -15,7 +15,9 @@ type Kind byte
 
 // Kinds that cannot be derived, most of which users write. A move copies them.
 const (
+	KindDraft      Kind = 'D'
 	KindFollow     Kind = 'F'
+	KindSidebar    Kind = 'L'
 	KindMute       Kind = 'M'
 	KindNotified   Kind = 'N' // defined by package notify; the only one of these that a channel can own
 	KindPreference Kind = 'P'
@@ -28,6 +30,7 @@ const (
 	KindAmendedMentions Kind = 'a'
 	KindBackfilled      Kind = 'b'
 	KindDeletedReply    Kind = 'd'
+	KindReacted         Kind = 'e'
 	KindLastReply       Kind = 'l'
 	KindMention         Kind = 'm'
 	KindParticipant     Kind = 'p'
@@ -38,7 +41,7 @@ const (
 
 // AuthoredKinds returns the kinds that a move copies.
 func AuthoredKinds() []Kind {
-	return []Kind{KindFollow, KindMute, KindNotified, KindPreference, KindThreadRead, KindSaved}
+	return []Kind{KindDraft, KindFollow, KindSidebar, KindMute, KindNotified, KindPreference, KindThreadRead, KindSaved}
 }
 
 // Authored reports whether records of this kind cannot be derived again from the logs.

@@ -100,7 +100,7 @@ const (
 	NoticeURev      NoticeKind = 1 // the user's list of channels changed
 	NoticeReadState NoticeKind = 2 // the user's read state in Channel changed
 	NoticeThread    NoticeKind = 3 // the user's state in Thread changed
-	NoticeInbox     NoticeKind = 4 // the user's unread threads, mutes, saved messages or preferences changed
+	NoticeInbox     NoticeKind = 4 // the user's unread threads, mutes, saved messages, preferences or sections changed
 	NoticeEvent     NoticeKind = 5 // the user's sessions should receive Event
 )
 

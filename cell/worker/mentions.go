@@ -149,5 +149,5 @@ func (m *mentionIndexer) index(ctx context.Context, ch topology.ChannelRef, revs
 }
 
 func affectsReadState(e eventlog.Event) bool {
-	return e.Kind == change.MessageDeleted || !e.Plain && e.Kind.ChangesText()
+	return e.Kind == change.MessageDeleted || e.Kind == change.Reacted || !e.Plain && e.Kind.ChangesText()
 }

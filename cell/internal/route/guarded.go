@@ -38,6 +38,9 @@ type guardedWriter struct {
 // needsRecheck reports whether r is a read or an update of per-user state, which can safely be
 // rejected after its handler has run.
 func needsRecheck(r *http.Request) bool {
+	if strings.HasPrefix(r.URL.Path, "/api/v1/sidebar/") || strings.HasPrefix(r.URL.Path, "/api/v1/drafts/") {
+		return true
+	}
 	switch path.Base(r.URL.Path) {
 	case "mark_read", "mark_unread", "mark_all_read", "mute", "follow", "save", "preferences":
 		return !strings.Contains(r.URL.Path, "/reactions/") // "mute" is also an emoji

@@ -162,7 +162,7 @@ func Events() map[string]any {
 		TypePresence: PresenceEvent{}, TypeResumed: ResumedEvent{}, TypeReset: ResetEvent{}, TypeAck: AckEvent{}, TypeError: ErrorEvent{},
 		TypePresenceBatch: PresenceBatchEvent{}, TypePresenceSettings: PresenceSettingsEvent{}, TypeUserUpdated: UserUpdatedEvent{},
 		TypeGoaway: GoawayEvent{}, TypePong: PongEvent{}, TypeEphemeral: EphemeralEvent{}, TypeCommand: CommandEvent{},
-		TypeInbox: InboxEvent{}, TypeThreadState: ThreadStateEvent{}, TypeMessagesExpired: MessagesExpiredEvent{},
+		TypeInbox: InboxEvent{}, TypeDraft: DraftEvent{}, TypeThreadState: ThreadStateEvent{}, TypeMessagesExpired: MessagesExpiredEvent{},
 		TypeEmojiChanged:  EmojiChangedEvent{},
 		TypeMessageEdited: AmendmentEvent{}, TypeMessageDeleted: AmendmentEvent{}, TypeReactionAdded: AmendmentEvent{},
 		TypeReactionRemoved: AmendmentEvent{}, TypePinAdded: AmendmentEvent{}, TypePinRemoved: AmendmentEvent{},
