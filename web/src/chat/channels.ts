@@ -1,4 +1,4 @@
-import type { Channel, ChannelInfo, SearchHit, Workspace } from './model/types'
+import type { Channel, ChannelInfo, Problem, SearchHit, Workspace } from './model/types'
 import type { Navigation } from './navigation.svelte'
 import { t } from './t'
 
@@ -21,6 +21,22 @@ export function isUnread(channel: Channel): boolean {
 /** Reports whether a search result may still be shown. It can be deleted or become inaccessible after the search. */
 export function isVisible({ message }: SearchHit, workspace: Workspace): boolean {
   return !message.deleted && !workspace.channel(message.channelId)?.noAccess
+}
+
+/** Leaves a channel after confirmation. The last member of a private channel must confirm a second time. */
+export function leaveChannel(nav: Navigation, workspace: Workspace, channel: Channel, last = false): void {
+  const { id, name } = channel
+  async function run() {
+    const open = nav.channelId === id
+    try {
+      await workspace.leave(id, last)
+      if (open) nav.back()
+    } catch (err) {
+      if (last || (err as Problem).kind !== 'conflict') throw err
+      leaveChannel(nav, workspace, channel, true)
+    }
+  }
+  nav.confirm({ title: t.leaveChannel, text: last ? t.leaveLast(name) : t.confirmLeave(name), action: t.leave, run })
 }
 
 /** Marks the whole workspace as read after confirmation, because it cannot be undone. */

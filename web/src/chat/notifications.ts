@@ -73,7 +73,12 @@ export function maintainPush(workspace: Workspace): void {
  * function that unsubscribes.
  */
 export function watchNotifications(nav: Navigation): () => void {
-  const stops = nav.app.workspaces.map((ws) => ws.onNotice((notice) => void notify(nav, ws, notice)))
+  const stops = nav.app.workspaces.map((ws) =>
+    ws.onNotice((notice) => {
+      void notify(nav, ws, notice)
+      if (ws.account.preferences.sound) sound(nav, ws, notice).catch(() => undefined)
+    }),
+  )
   const refresh = () => {
     for (const ws of nav.app.workspaces) {
       maintainPush(ws)
@@ -94,6 +99,16 @@ export function watchNotifications(nav: Navigation): () => void {
     removeEventListener('blur', refresh)
     worker?.removeEventListener('message', clicked)
   }
+}
+
+/** Plays the sound for a message, unless the user is reading its channel or thread. */
+async function sound(nav: Navigation, workspace: Workspace, { message }: Notice) {
+  const { pane } = nav
+  const shown = message.threadRoot
+    ? pane?.kind === 'thread' && pane.rootId === message.threadRoot
+    : nav.channelId === message.channelId
+  const seen = shown && nav.workspace === workspace && document.visibilityState === 'visible' && document.hasFocus()
+  await (await import('./sound')).announce(message.id, seen)
 }
 
 async function notify(nav: Navigation, workspace: Workspace, { kind, message, channel }: Notice) {

@@ -1,7 +1,9 @@
+import { toastOnError } from '../ui/toasts.svelte'
 import { isUnread, markAllRead } from './channels'
 import { isComposing, shortcutKey } from './keyboard'
 import type { Navigation } from './navigation.svelte'
 import type { Channel } from './model/types'
+import { listConversations } from './sidebar/sections'
 
 /** Handles global keyboard shortcuts. The message list and the composer handle their own. */
 export function shortcut(event: KeyboardEvent, nav: Navigation): void {
@@ -15,6 +17,7 @@ const withShift: Record<string, (nav: Navigation) => void> = {
   f: (nav) => nav.search(''),
   l: (nav) => !nav.workspace?.me.guest && open(nav, 'browse'),
   k: (nav) => open(nav, 'direct'),
+  a: (nav) => nav.openView('unreads'),
   y: (nav) => nav.openView('threads'),
   m: (nav) => nav.openView('mentions'),
   s: (nav) => nav.openView('saved'),
@@ -42,6 +45,7 @@ function run(event: KeyboardEvent, command: boolean, nav: Navigation): boolean {
     markAllRead(nav)
     return true
   }
+  if (key === 'escape' && !event.shiftKey && !command && !event.altKey && !event.repeat) return markRead(nav)
   if (event.altKey && !command && (key === 'arrowdown' || key === 'arrowup')) {
     return toChannel(nav, key === 'arrowdown' ? 1 : -1, event.shiftKey)
   }
@@ -54,9 +58,17 @@ function open(nav: Navigation, dialog: Navigation['dialog']): boolean {
   return true
 }
 
+/** Marks the open channel as read, unless Escape is about to close something. */
+function markRead({ workspace, channel, dialog, overlay }: Navigation): boolean {
+  if (!workspace || !channel?.unread || dialog || overlay) return false
+  if (document.querySelector('dialog[open], [popover="auto"]')) return false
+  toastOnError(workspace.markRead(channel.id))
+  return true
+}
+
 /** Opens the next or previous channel, optionally skipping those without unread messages. */
 function toChannel(nav: Navigation, step: 1 | -1, unread: boolean): boolean {
-  const channels = nav.workspace ? [...nav.workspace.channels, ...nav.workspace.directs] : []
+  const channels = nav.workspace ? listConversations(nav.workspace) : []
   const current = channels.findIndex((c) => c.id === nav.channelId)
   const at = current < 0 && step < 0 ? 0 : current
   const fits = (c: Channel) => !unread || isUnread(c)

@@ -1,4 +1,4 @@
-import { AtSign, Bookmark, Clock, MessagesSquare, Users, type IconNode } from 'lucide'
+import { AtSign, Bookmark, Clock, Inbox, MessagesSquare, Pencil, SmilePlus, Users, type IconNode } from 'lucide'
 import type { Component } from 'svelte'
 import type { Workspace } from './model/types'
 import type { View } from './route'
@@ -9,14 +9,21 @@ interface ViewInfo {
   load(): Promise<{ default: Component<{ workspace: Workspace }> }>
   /** Returns the number of unread entries. A view that has them gets a whole row of the sidebar, and others half a row. */
   unread?(workspace: Workspace): number
+  /** Highlights the row without a badge. */
+  readonly quiet?: boolean
+  /** The view that links to this one, which then has no row of its own. */
+  readonly parent?: View
   /** Reports whether the sidebar lists the view. By default, it does. */
   listed?(workspace: Workspace): boolean
 }
 
 /** Describes each view. A new view also needs its name in route.ts and its title in `t.views`. */
 export const viewInfo: Record<View, ViewInfo> = {
+  unreads: { icon: Inbox, load: () => import('./feeds/Unreads.svelte'), unread: (ws) => ws.unread, quiet: true },
   threads: { icon: MessagesSquare, load: () => import('./feeds/Threads.svelte'), unread: (ws) => ws.unreadThreads },
   mentions: { icon: AtSign, load: () => import('./feeds/Mentions.svelte'), unread: (ws) => ws.unreadMentions },
+  reactions: { icon: SmilePlus, load: () => import('./feeds/Reactions.svelte'), parent: 'mentions' },
+  drafts: { icon: Pencil, load: () => import('./feeds/Drafts.svelte') },
   saved: { icon: Bookmark, load: () => import('./feeds/Saved.svelte') },
   scheduled: { icon: Clock, load: () => import('./scheduled/Scheduled.svelte') },
   people: { icon: Users, load: () => import('./people/Directory.svelte') },

@@ -9,10 +9,12 @@
     onclose: () => void
     /** Which edge of the anchor the popover aligns with. */
     align?: 'start' | 'end'
+    /** Set if it opens while a pointer is down. The browser would dismiss it when that pointer is released. */
+    manual?: boolean
     children: Snippet
   }
 
-  let { anchor, onclose, align = 'start', children }: Props = $props()
+  let { anchor, onclose, align = 'start', manual = false, children }: Props = $props()
 
   // A native popover is in the top layer, so it is never clipped and the browser handles dismissal.
   function show(popover: HTMLElement) {
@@ -35,21 +37,26 @@
     const size = new ResizeObserver(place)
     size.observe(popover)
     addEventListener('resize', place)
+    const dismiss = (event: Event) => !popover.contains(event.target as Node) && onclose()
+    if (manual) addEventListener('pointerdown', dismiss)
     return () => {
       restoreFocus()
       size.disconnect()
       removeEventListener('resize', place)
+      removeEventListener('pointerdown', dismiss)
     }
   }
 </script>
 
 <!-- svelte-ignore a11y_no_static_element_interactions -->
 <div
-  popover="auto"
+  popover={manual ? 'manual' : 'auto'}
   {@attach show}
   onkeydown={(event) => {
     // Escape closes only the popover, not the pane or editor that contains it.
-    if (event.key === 'Escape') event.stopPropagation()
+    if (event.key !== 'Escape') return
+    event.stopPropagation()
+    if (manual) onclose()
   }}
   ontoggle={(event) => {
     if (event.newState === 'closed' && event.currentTarget.isConnected) onclose()

@@ -80,6 +80,14 @@
     {#await import('../scheduled/ChooseTime.svelte') then { default: ChooseTime }}
       <ChooseTime {workspace} reminder={overlay.reminder} submit={overlay.submit} onclose={closeOverlay} />
     {/await}
+  {:else if overlay?.kind === 'sidebar'}
+    {#await import('../sidebar/ItemMenu.svelte') then { default: ItemMenu }}
+      <ItemMenu {workspace} anchor={overlay.anchor} onclose={closeOverlay} />
+    {/await}
+  {:else if overlay?.kind === 'section'}
+    {#await import('../sidebar/SectionName.svelte') then { default: SectionName }}
+      <SectionName {workspace} sectionId={overlay.sectionId} channelId={overlay.channelId} onclose={closeOverlay} />
+    {/await}
   {:else if overlay?.kind === 'user'}
     <ProfileCard user={overlay.user} anchor={overlay.anchor} onclose={closeOverlay} />
   {/if}

@@ -1,6 +1,7 @@
 <script lang="ts">
   import Dialog from '../../ui/Dialog.svelte'
   import { getNavigation } from '../navigation.svelte'
+  import { s } from '../sidebar/strings'
   import { t } from '../t'
 
   let { onclose }: { onclose: () => void } = $props()
@@ -14,12 +15,15 @@
         [`${command} K`, t.jumpTo],
         [`${command} Shift F`, t.search],
         [`${command} Shift K`, t.newMessage],
+        [`${command} Shift A`, t.views.unreads],
         [`${command} Shift Y`, t.views.threads],
         [`${command} Shift M`, t.views.mentions],
         [`${command} Shift S`, t.views.saved],
+        ['Esc', s.keyMarkRead],
         ['Shift Esc', t.markAllRead],
         ['Alt ↑ ↓', t.keyChannels],
         ['Alt Shift ↑ ↓', t.keyUnread],
+        ['Shift F10', s.keyMenu],
         [`${command} 1–9`, t.keyWorkspaces],
         ...(nav.workspace?.me.guest ? [] : [[`${command} Shift L`, t.browseChannels]]),
         [`${command} ,`, t.preferences],

@@ -9,6 +9,8 @@
   import Security from '../auth/Security.svelte'
   import type { Device, Preferences, Problem, Workspace } from '../model/types'
   import { getNavigation } from '../navigation.svelte'
+  import { s } from '../sidebar/strings'
+  import { playSound } from '../sound'
   import { t } from '../t'
   import { formatShort } from '../time'
 
@@ -77,6 +79,15 @@
       hint={t.enterSendsHint}
       checked={preferences.enterSends}
       onchange={(enterSends) => set({ enterSends })}
+    />
+    <Switch
+      label={s.sound}
+      hint={s.soundHint}
+      checked={preferences.sound ?? false}
+      onchange={(sound) => {
+        if (sound) playSound()
+        return set({ sound })
+      }}
     />
     <div class="line">
       <span>{t.notify}<small>{t.notifyHint}</small></span>

@@ -8,6 +8,7 @@
   import { toastOnError } from '../../ui/toasts.svelte'
   import type { Feed } from '../model/types'
   import { t } from '../t'
+  import ScrollArea from './ScrollArea.svelte'
 
   interface Props {
     feed: Feed<E>
@@ -29,7 +30,7 @@
   }
 </script>
 
-<div aria-busy={feed.loading}>
+<ScrollArea busy={feed.loading}>
   {#if feed.problem}
     <Notice kind="bad">
       {feed.problem}
@@ -46,19 +47,9 @@
   {:else if feed.items.length === 0 && !feed.problem}
     <Empty {icon} title={empty}><p>{hint}</p></Empty>
   {/if}
-</div>
+</ScrollArea>
 
 <style>
-  div {
-    display: flex;
-    flex: 1;
-    flex-direction: column;
-    gap: var(--s2);
-    min-height: 0;
-    padding: var(--s4) max(var(--s4), 50% - 28rem);
-    overflow: hidden auto;
-  }
-
   ul {
     margin: 0;
     padding: 0;

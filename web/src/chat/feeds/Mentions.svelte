@@ -2,12 +2,14 @@
   import { AtSign } from 'lucide'
   import type { Workspace } from '../model/types'
   import { t } from '../t'
+  import ActivityTabs from './ActivityTabs.svelte'
   import FeedList from './FeedList.svelte'
   import Result from './Result.svelte'
 
   let { workspace }: { workspace: Workspace } = $props()
 </script>
 
+<ActivityTabs />
 <FeedList
   key={(entry) => entry.message.id}
   feed={workspace.mentionList}

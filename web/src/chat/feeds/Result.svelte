@@ -20,10 +20,14 @@
     thread?: readonly Message[]
     /** A button that acts on the entry. */
     children?: Snippet
+    /** Content below the message. */
+    footer?: Snippet
+    /** Set if a heading names the conversation. The time is then the link. */
+    grouped?: boolean
   }
 
   /** A message in a feed or in search results. It links to the message in its conversation. */
-  let { entry, body, unread = false, thread, children }: Props = $props()
+  let { entry, body, unread = false, thread, children, footer, grouped = false }: Props = $props()
   const nav = getNavigation()
   const { message, channel } = $derived(entry)
 
@@ -42,18 +46,20 @@
 
 <!-- The whole result is clickable. The link supports keyboard use and opening in a new tab. -->
 <!-- svelte-ignore a11y_click_events_have_key_events, a11y_no_noninteractive_element_interactions -->
-<li class={['hit', { current, unread }]} onclick={open}>
-  <div class="context">
-    <a class="place cut" href={nav.linkTo(message)}>{message.threadRoot ? t.threadIn(place) : place}</a>
-    {#if unread && !thread}<b>{t.new}</b>{/if}
-    {@render children?.()}
-  </div>
+<li class={['hit', { current, unread, grouped }]} onclick={open}>
+  {#if !grouped}<div class="context">
+      <a class="place cut" href={nav.linkTo(message)}>{message.threadRoot ? t.threadIn(place) : place}</a>
+      {#if unread && !thread}<b>{t.new}</b>{/if}
+      {@render children?.()}
+    </div>{/if}
   <Avatar user={message.author} />
   <div>
     <div class="author">
       <bdi class="cut">{message.author.label}</bdi>
       <time datetime={new Date(message.time).toISOString()} title={formatFull(message.time)}>
-        {formatShort(message.time)}
+        {#if grouped}<a class="place" href={nav.linkTo(message)}>{formatShort(message.time)}</a>{:else}{formatShort(
+            message.time,
+          )}{/if}
       </time>
     </div>
     <div class="text">
@@ -70,6 +76,7 @@
       </p>
     {/each}
     {#if message.replyCount > 0}<Replies {message} />{/if}
+    {@render footer?.()}
   </div>
 </li>
 
@@ -83,6 +90,12 @@
     border: 1px solid var(--line);
     border-radius: var(--round-large);
     cursor: pointer;
+  }
+
+  .grouped {
+    margin: 0;
+    padding-bottom: var(--s2);
+    border: 0;
   }
 
   li:hover {

@@ -181,6 +181,7 @@ export class AppModel implements T.App {
     this.#saveSessions()
     await w.stop()
     w.drafts.clear()
+    w.draftSync.clear()
     w.uploads.clear()
     await this.env.deleteStore(nameOf(w.sessionInfo))
   }

@@ -1,3 +1,5 @@
+import { SvelteMap } from 'svelte/reactivity'
+
 const saveDelayMs = 250
 
 /**
@@ -5,18 +7,16 @@ const saveDelayMs = 250
  * notified of them.
  */
 export class Drafts {
-  #texts = new Map<string, string>()
+  #texts = new SvelteMap<string, string>()
   #dirty = new Set<string>()
   #timer?: ReturnType<typeof setTimeout>
 
-  /** `onChange` is called when another tab edits a draft. */
+  /** `onChange` is called when another tab or device edits a draft. */
   constructor(
     readonly prefix: string,
     readonly onChange: (timelineId: string, text: string) => void,
   ) {
-    for (const key of keys()) {
-      if (key.startsWith(prefix)) this.#texts.set(key.slice(prefix.length), read(key))
-    }
+    for (const timelineId of keysWith(prefix)) this.#texts.set(timelineId, read(prefix + timelineId))
     globalThis.addEventListener?.('storage', this.#onStorage)
     globalThis.addEventListener?.('pagehide', this.save)
     globalThis.document?.addEventListener('visibilitychange', this.save)
@@ -37,6 +37,22 @@ export class Drafts {
     this.#timer ??= setTimeout(this.save, saveDelayMs)
   }
 
+  /** Stores a text from another device. */
+  replace(timelineId: string, text: string): void {
+    this.set(timelineId, text)
+    this.save()
+    this.onChange(timelineId, text)
+  }
+
+  /** Reads a draft that another tab may have changed, unless this tab has an unsaved change. */
+  refresh(timelineId: string): void {
+    const text = read(this.prefix + timelineId)
+    if (this.#dirty.has(timelineId) || text === this.get(timelineId)) return
+    if (text) this.#texts.set(timelineId, text)
+    else this.#texts.delete(timelineId)
+    this.onChange(timelineId, text)
+  }
+
   save = (): void => {
     clearTimeout(this.#timer)
     this.#timer = undefined
@@ -45,19 +61,15 @@ export class Drafts {
       try {
         if (text) localStorage.setItem(this.prefix + timelineId, text)
         else localStorage.removeItem(this.prefix + timelineId)
+        this.#dirty.delete(timelineId)
       } catch {
         // Storage is full or blocked, so the draft stays in memory only.
       }
     }
-    this.#dirty.clear()
   }
 
   #onStorage = (e: StorageEvent): void => {
-    if (!e.key?.startsWith(this.prefix)) return
-    const timelineId = e.key.slice(this.prefix.length)
-    if (e.newValue) this.#texts.set(timelineId, e.newValue)
-    else this.#texts.delete(timelineId)
-    this.onChange(timelineId, e.newValue ?? '')
+    if (e.key?.startsWith(this.prefix)) this.refresh(e.key.slice(this.prefix.length))
   }
 
   close(): void {
@@ -73,14 +85,19 @@ export class Drafts {
   }
 }
 
-function keys(): string[] {
+/** Returns the rest of each localStorage key that starts with a prefix. */
+export function keysWith(prefix: string): string[] {
   try {
-    return Object.keys(localStorage)
+    return Object.keys(localStorage).flatMap((key) => (key.startsWith(prefix) ? key.slice(prefix.length) : []))
   } catch {
     return []
   }
 }
 
 function read(key: string): string {
-  return localStorage.getItem(key) ?? ''
+  try {
+    return localStorage.getItem(key) ?? ''
+  } catch {
+    return ''
+  }
 }

@@ -1,6 +1,7 @@
 import { SvelteMap } from 'svelte/reactivity'
 import { parseBody } from './body'
 import { FakeAccount, FakeChannel, fakeFeed, FakeMessage, FakeUser } from './fake-entities.svelte'
+import { FakeSections } from './fake-sections.svelte'
 import { FakeAttachments, FakeFiles, FakeNotifications, FakeRetention, sampleFiles } from './fake-settings.svelte'
 import { ApiError } from './problem'
 import type * as T from './types'
@@ -300,6 +301,26 @@ class FakeWorkspace implements T.Workspace {
   threadList = fakeFeed(() => this.entries((m) => m.following))
   mentionList = fakeFeed(() => this.entries((m) => m.mentionsMe))
   savedList = fakeFeed(() => this.entries((m) => m.saved))
+  reactionList = fakeFeed(() => this.entries((m) => m.mine && m.reactions.length > 0))
+  sections = new FakeSections()
+  get draftList() {
+    return [...this.rooms.values()]
+      .filter((room) => room.draft.trim())
+      .map((room) => ({
+        channelId: room.channel.id,
+        rootId: room.root?.id ?? '',
+        text: room.draft,
+        localOnly: false,
+        discard: () => void (room.draft = ''),
+      }))
+  }
+  unreadMessages(channelId: string) {
+    const channel = this.channel(channelId)!
+    return fakeFeed(() => channel.all.slice(-Math.min(channel.unread, 10)).map((message) => ({ message, channel })))
+  }
+  async markRead(channelId: string) {
+    Object.assign(this.channel(channelId)!, { unread: 0, mentions: 0 })
+  }
   pins(channelId: string) {
     return fakeFeed(() => this.entries((m) => m.channelId === channelId && !!m.pinnedBy))
   }

@@ -25,16 +25,19 @@ interface WireList {
 
 const pinListsMax = 12
 const recentMentionsMax = 20
+const unreadShownMax = 10
+/** No event reports when the server has indexed a reaction, so the list loads again after this time. */
+const indexDelayMs = 2_000
 
 const messageId = (item: Item) => item.message.id
 
-interface Deps extends Pick<Workspace, 'api'> {
+interface Deps extends Pick<Workspace, 'api' | 'me'> {
   readonly channelList: Pick<Channels, 'attach'>
-  readonly messages: Pick<Messages, 'load'>
+  readonly messages: Pick<Messages, 'get' | 'load'>
   readonly threads: Pick<Threads, 'get' | 'apply'>
 }
 
-/** The lists of threads, mentions, saved messages and pins. */
+/** The lists of threads, mentions, saved messages, reactions, unread messages and pins. */
 export class Feeds {
   readonly threads = new FeedModel<Item>(
     (after) => this.#page('/api/v1/threads', after),
@@ -52,6 +55,16 @@ export class Feeds {
     (items) => items.filter((e) => e.message.saved && !e.message.deleted),
     messageId,
   )
+  readonly reactions = new FeedModel<Item>(
+    (after) => this.#page('/api/v1/reactions', after),
+    (items) =>
+      items.filter(
+        ({ message: m, channel }) => !channel.noAccess && !m.deleted && m.reactions.some((r) => r.count > +r.mine),
+      ),
+    messageId,
+  )
+  #reactionTimer?: ReturnType<typeof setTimeout>
+  readonly #unread = new Map<string, FeedModel<Item>>()
   readonly #pins = new Map<string, FeedModel<Item>>()
   /** Mentions in top-level messages from the stream. No event reports when the server has indexed them. */
   #recent = $state.raw<readonly Pick<Item, 'message' | 'channel'>[]>([])
@@ -72,12 +85,41 @@ export class Feeds {
     return feed
   }
 
+  unread(channelId: string): FeedModel<Item> {
+    const feed =
+      this.#unread.get(channelId) ??
+      new FeedModel<Item>(
+        // The user's own messages and deleted ones take up part of the page.
+        async () => ({
+          items: (await this.#page(`${channelPath(channelId)}/messages`, undefined, 3 * unreadShownMax)).items,
+        }),
+        (items) =>
+          items
+            .filter((e) => !e.message.mine && !e.message.deleted)
+            .sort((a, b) => b.message.seq - a.message.seq)
+            .filter((e, i) => i < Math.min(e.channel.unread, unreadShownMax))
+            .reverse(),
+        messageId,
+      )
+    this.#unread.set(channelId, feed)
+    return feed
+  }
+
   /** Refreshes the feeds whose entries an event may have changed. */
   onEvent(e: Change): void {
     if (e.type === 'pin_added') this.#pins.get(e.channel_id)?.invalidate()
+    if (e.type === 'message' && !e.message.thread_root) this.#unread.get(e.channel_id)?.invalidate()
+    if (e.type === 'reaction_added' && e.by !== this.ws.me.id) this.#onReaction(e.channel_id, e.message_id)
     if (e.type === 'inbox') this.saved.invalidate()
     if (e.type === 'inbox' || e.type === 'thread_state') this.threads.invalidate()
     if (e.type === 'inbox' || e.type === 'thread_state' || e.type === 'read_state') this.mentions.invalidate()
+  }
+
+  #onReaction(channelId: string, id: string): void {
+    if (this.ws.messages.get(channelId, id)?.mine === false) return
+    this.reactions.invalidate()
+    clearTimeout(this.#reactionTimer)
+    this.#reactionTimer = setTimeout(() => this.reactions.invalidate(), indexDelayMs)
   }
 
   onMention(message: MessageModel, channel: ChannelModel): void {
@@ -89,7 +131,15 @@ export class Feeds {
   /** Refreshes all feeds, because the stream has skipped events. */
   invalidate(): void {
     this.#recent = this.#recent.filter((e) => !e.message.stale)
-    for (const feed of [this.threads, this.mentions, this.saved, ...this.#pins.values()]) feed.invalidate()
+    for (const feed of [
+      this.threads,
+      this.mentions,
+      this.saved,
+      this.reactions,
+      ...this.#pins.values(),
+      ...this.#unread.values(),
+    ])
+      feed.invalidate()
   }
 
   #withRecent(items: readonly Item[]): Item[] {
@@ -107,11 +157,11 @@ export class Feeds {
     return page
   }
 
-  async #page(path: string, after?: string): Promise<Page<Item>> {
+  async #page(path: string, after?: string, limit?: number): Promise<Page<Item>> {
     const { api, messages, threads, channelList } = this.ws
     const { found, next } = await messages.load(
       undefined,
-      () => api.get<WireList>(path, { after }),
+      () => api.get<WireList>(path, { after, limit }),
       (page, model) => {
         for (const t of page.threads ?? []) if (!threads.get(t.thread_root)) threads.apply(stateOf(t))
         const entry = (m: WireMessage, unread = false, latest: WireMessage[] = []) => ({

@@ -21,7 +21,7 @@ interface Deps extends Pick<Workspace, 'api'> {
   }
 }
 
-/** Mirrors the server's inbox: muted channels, saved messages and preferences. It passes thread states to `Threads`. */
+/** Mirrors the server's inbox: mutes, saved messages, preferences and sections. It passes thread states to `Threads`. */
 export class Inbox {
   #settings = $state.raw<Settings>({ muted_channel_ids: [], saved_message_ids: [], preferences: {} })
   readonly #muted = $derived(new Set(this.#settings.muted_channel_ids))
@@ -34,6 +34,7 @@ export class Inbox {
   #migration?: Promise<void>
   #timer?: ReturnType<typeof setTimeout>
 
+  readonly sections = $derived(this.#settings.sections)
   readonly preferences: Preferences = $derived(
     Object.assign(
       { enterSends: true },
@@ -126,6 +127,12 @@ export class Inbox {
     return this.#choosing.set('', change, () => this.request('PATCH', '/api/v1/preferences', apply, { preferences }))
   }
 
+  /** Sends a request that returns the sidebar's sections. */
+  changeSections(method: string, path: string, body?: unknown): Promise<void> {
+    const apply = ({ sections }: Pick<Settings, 'sections'>) => (this.#settings = { ...this.#settings, sections })
+    return this.request(method, path, apply, body)
+  }
+
   #scheduleSave(): void {
     this.#timer ??= setTimeout(() => void this.flush(), saveDelayMs)
   }
@@ -140,9 +147,16 @@ export class Inbox {
 }
 
 /** Selects the preferences that this client understands. Other clients can store any JSON. */
-function validPreferences({ enterSends, notices, theme, language }: Record<string, unknown>): Partial<Preferences> {
+function validPreferences({
+  enterSends,
+  sound,
+  notices,
+  theme,
+  language,
+}: Record<string, unknown>): Partial<Preferences> {
   return {
     ...(typeof enterSends === 'boolean' && { enterSends }),
+    ...(typeof sound === 'boolean' && { sound }),
     ...((notices === 'mentions' || notices === 'none') && { notices }),
     ...(typeof theme === 'string' && { theme }),
     ...(typeof language === 'string' && { language }),

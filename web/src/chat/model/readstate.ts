@@ -106,14 +106,16 @@ export class ReadState {
     t?.onMarkedUnread()
   }
 
-  /** Marks a channel as read without loading its timeline. */
-  async markChannelRead(channelId: string): Promise<void> {
+  /** Marks a channel as read up to a message, or else up to its latest one, without loading its timeline. */
+  async markChannelRead(channelId: string, id?: string): Promise<void> {
     const path = channelPath(channelId)
-    const id = (await this.ws.api.get<WirePage>(`${path}/messages`, { limit: 1 })).messages[0]?.message_id
+    id ??= (await this.ws.api.get<WirePage>(`${path}/messages`, { limit: 1 })).messages[0]?.message_id
     if (id)
       await this.#request(async () => [
         await this.ws.api.post<WireReadState>(`${path}/mark_read`, { last_read_message_id: id }),
       ])
+    const t = this.ws.timelines.get(channelId)
+    if (t) Object.assign(t, { keepUnread: false, firstUnread: '' })
   }
 
   async markAllRead(): Promise<void> {

@@ -4,6 +4,7 @@ import type { MessageCache } from './cache'
 import type { Channels } from './channels.svelte'
 import type { CommandsModel } from './commands.svelte'
 import type { CustomEmojiModel } from './custom-emoji.svelte'
+import type { DraftSync } from './draft-sync'
 import type { Feeds } from './feeds.svelte'
 import type { FilesModel } from './files'
 import type { Inbox } from './inbox.svelte'
@@ -41,6 +42,7 @@ interface Deps extends Pick<Workspace, 'me' | 'notifications' | 'retention'> {
   readonly channelNotices: Pick<ChannelNotices, 'invalidate'>
   readonly commands: Pick<CommandsModel, 'onEphemeral'>
   readonly emoji: Pick<CustomEmojiModel, 'invalidate'>
+  readonly draftSync: Pick<DraftSync, 'load' | 'onRemote'>
   readonly feeds: Pick<Feeds, 'invalidate' | 'onEvent' | 'onMention'>
   readonly files: Pick<FilesModel, 'invalidate' | 'onEvent'>
   readonly inbox: Pick<Inbox, 'load' | 'onEvent'>
@@ -159,6 +161,7 @@ export class Sync implements Listener {
     ws.files.invalidate()
     void ws.notifications.load(settingsMaxAgeMs).catch(() => undefined)
     void ws.inbox.load().catch(() => undefined)
+    void ws.draftSync.load().catch(() => undefined)
     void ws.api.renewKey().catch(() => undefined)
     for (const t of ws.timelines.all) t.retry()
   }
@@ -175,6 +178,8 @@ export class Sync implements Listener {
         return ws.readState.onEvent(e)
       case 'inbox':
         return ws.inbox.onEvent(e)
+      case 'draft':
+        return ws.draftSync.onRemote(e)
       case 'thread_state':
         ws.inbox.onEvent(e)
         return ws.notices.onThreadState(e.thread_root)

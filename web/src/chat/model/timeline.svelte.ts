@@ -115,7 +115,7 @@ export class TimelineModel implements ChannelTimeline, Thread {
     this.source.draft(this, text)
   }
 
-  /** Applies a draft edited in another tab. */
+  /** Applies a draft edited in another tab or on another device. */
   applyRemoteDraft(text: string): void {
     this.#draft = text
   }

@@ -2,6 +2,7 @@ import type { Api } from './api'
 import { tailId, type MessageCache } from './cache'
 import type { ChannelModel } from './channel.svelte'
 import type { Channels } from './channels.svelte'
+import type { DraftSync } from './draft-sync'
 import type { Drafts } from './drafts'
 import { loadHistory, loadReplies, type Position } from './history'
 import type { Lookup } from './lookup'
@@ -26,6 +27,7 @@ interface Deps extends Pick<Workspace, 'me' | 'openDirect'> {
   readonly cache: Pick<MessageCache, 'putPage' | 'tail' | 'touch'>
   readonly channelList: Pick<Channels, 'fetch'>
   readonly drafts: Pick<Drafts, 'get' | 'set'>
+  readonly draftSync: Pick<DraftSync, 'onEdit'>
   readonly lookup: Pick<Lookup, 'nonMembers'>
   readonly messages: Pick<Messages, 'get' | 'fetch' | 'load'>
   readonly outbox: Pick<Outbox, 'add' | 'items'>
@@ -187,6 +189,7 @@ export class Timelines implements Source {
 
   draft(t: TimelineModel, text: string): void {
     this.ws.drafts.set(tailId(t.channel.id, t.rootId), text)
+    this.ws.draftSync.onEdit(tailId(t.channel.id, t.rootId))
     // A message that waited for uploads can clear the draft of a timeline that has been evicted and reopened since.
     this.get(t.channel.id, t.rootId)?.applyRemoteDraft(text)
     if (!t.rootId) t.channel.hasDraft = text.trim() !== ''

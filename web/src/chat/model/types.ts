@@ -109,6 +109,12 @@ export interface Workspace {
   /** The messages and replies that mention the user, newest first. */
   readonly mentionList: Feed<MentionEntry>
   readonly savedList: Feed<Entry>
+  /** The user's messages that others have reacted to, most recently reacted to first. */
+  readonly reactionList: Feed<Entry>
+  readonly draftList: readonly Draft[]
+  readonly sections: Sections
+  /** Returns the latest few of a channel's unread messages, oldest first. */
+  unreadMessages(channelId: string): Feed<Entry>
   /** Returns a channel's pinned messages. */
   pins(channelId: string): Feed<Entry>
 
@@ -151,6 +157,8 @@ export interface Workspace {
   /** Mutes or unmutes a channel on all devices. A muted channel has no badge or notifications. */
   mute(channelId: string, muted: boolean): Promise<void>
   updateChannel(channelId: string, change: Partial<ChannelSettings>): Promise<void>
+  /** Marks a channel as read up to a message, or else up to its latest one. */
+  markRead(channelId: string, messageId?: string): Promise<void>
   /** Marks all channels, threads and mentions as read. */
   markAllRead(): Promise<void>
 
@@ -229,6 +237,43 @@ export interface MentionEntry extends Entry {
   readonly unread: boolean
 }
 
+/** The unsent text of a channel, or of a thread if `rootId` is set. */
+export interface Draft {
+  readonly channelId: string
+  readonly rootId: string
+  readonly text: string
+  /** True if the server has refused the text, so that other devices do not have it. */
+  readonly localOnly: boolean
+  discard(): void
+}
+
+/** The sections of the user's sidebar. The server stores them, so they are the same on all devices. */
+export interface Sections {
+  /** In display order. It always includes `starred`, `channels` and `directs`. */
+  readonly all: readonly Section[]
+  create(id: string, name: string): Promise<void>
+  change(id: string, change: SectionChange): Promise<void>
+  delete(id: string): Promise<void>
+  /** Moves a conversation to a section, or back to `channels` or `directs` if the section is undefined. */
+  move(channelId: string, sectionId: string | undefined): Promise<void>
+}
+
+export interface Section {
+  readonly id: string
+  /** Only custom sections have a name. */
+  readonly name?: string
+  readonly collapsed: boolean
+  /** The conversations that the user has moved here. */
+  readonly channel_ids: readonly string[]
+}
+
+export interface SectionChange {
+  readonly name?: string
+  readonly collapsed?: boolean
+  /** The new index in `Sections.all`. */
+  readonly position?: number
+}
+
 /** The user's own settings. The server stores them, so they apply on all devices. */
 export interface Account {
   readonly preferences: Preferences
@@ -252,6 +297,8 @@ export interface Account {
 export interface Preferences {
   /** If false, Ctrl+Enter sends and Enter inserts a newline. */
   readonly enterSends: boolean
+  /** Whether a message that notifies the user also plays a sound. */
+  readonly sound?: boolean
   /** Set by earlier clients. It applies to browsers in which the user has not turned notifications on or off. */
   readonly notices?: 'mentions' | 'none'
   /** This and the following preference are undefined until the user makes a choice. */
@@ -482,7 +529,7 @@ export interface Timeline {
   /** Sends a rate-limited typing indicator. Call it on every keystroke. */
   typing(): void
   readonly typists: readonly User[]
-  /** The unsent text. It persists across reloads. */
+  /** The unsent text. It persists across reloads, and is synchronized with the user's other devices. */
   draft: string
   readonly attachments: Attachments
   /** Marks everything up to this message as read. The read position only moves forward. */

@@ -1,7 +1,7 @@
 /** Wire types of the HTTP and WebSocket APIs. See docs/api. */
 import type { StoredFile } from './file-types'
 import type { NotificationLevel, RetentionPeriod } from './policy-types'
-import type { ChannelSettings, Presence, Rich, Schedule } from './types'
+import type { ChannelSettings, Presence, Rich, Schedule, Section } from './types'
 
 export interface WireMessage {
   message_id: string
@@ -139,6 +139,15 @@ export interface WireInbox {
   muted_channel_ids: string[]
   saved_message_ids: string[]
   preferences: Record<string, unknown>
+  /** Missing if the server runs an earlier release. */
+  sections?: Section[]
+}
+
+export interface WireDraft {
+  channel_id: string
+  thread_root?: string
+  text: string
+  version: number
 }
 
 export interface WireSession {
@@ -265,6 +274,7 @@ export type Change =
   | MessageChange
   | ChannelChange
   | InboxChange
+  | ({ type: 'draft' } & WireDraft)
   | EphemeralEvent
   | { type: 'presence_batch'; users: WirePresence[] }
   | ({ type: 'presence_settings' } & PresenceSettings)

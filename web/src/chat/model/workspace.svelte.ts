@@ -7,6 +7,7 @@ import { ChannelNoticesModel } from './channel-notices.svelte'
 import { Channels } from './channels.svelte'
 import { CommandsModel } from './commands.svelte'
 import { CustomEmojiModel } from './custom-emoji.svelte'
+import { DraftSync } from './draft-sync'
 import { Drafts } from './drafts'
 import { Feeds } from './feeds.svelte'
 import { FilesModel } from './files'
@@ -23,6 +24,7 @@ import { ReadState } from './readstate'
 import { RecoveryModel } from './recovery.svelte'
 import { RetentionModel } from './retention.svelte'
 import { search } from './search'
+import { SectionsModel } from './sections'
 import type { Store } from './store'
 import { Stream } from './stream'
 import { Sync } from './sync.svelte'
@@ -61,6 +63,7 @@ export class WorkspaceModel implements T.Workspace {
   readonly readState: ReadState = new ReadState(this)
   readonly recovery: RecoveryModel = new RecoveryModel(this)
   readonly retention: RetentionModel = new RetentionModel(this)
+  readonly sections: SectionsModel = new SectionsModel(this)
   readonly sync: Sync = new Sync(this)
   readonly threads: Threads = new Threads(this)
   readonly timelines: Timelines = new Timelines(this)
@@ -72,10 +75,12 @@ export class WorkspaceModel implements T.Workspace {
   readonly outbox: Outbox
   readonly drafts: Drafts
   name: string
+  readonly draftSync: DraftSync
 
   readonly threadList: T.Feed<T.ThreadEntry> = this.feeds.threads
   readonly mentionList: T.Feed<T.MentionEntry> = this.feeds.mentions
   readonly savedList: T.Feed<T.Entry> = this.feeds.saved
+  readonly reactionList: T.Feed<T.Entry> = this.feeds.reactions
 
   readonly #unmuted = $derived([...this.channels, ...this.directs].filter((c) => !c.muted))
   readonly unread = $derived(this.#unmuted.reduce((n, c) => n + c.unread, 0))
@@ -98,6 +103,7 @@ export class WorkspaceModel implements T.Workspace {
     this.stream = new Stream(api, this.sync)
     this.outbox = new Outbox(this)
     this.drafts = new Drafts(draftsOf(sessionInfo), (place, text) => this.#onRemoteDraft(place, text))
+    this.draftSync = new DraftSync(this, `parley:draft-sync:${this.id}:`)
   }
 
   get id() {
@@ -127,6 +133,28 @@ export class WorkspaceModel implements T.Workspace {
   get unsent(): readonly T.Message[] {
     return this.outbox.items
   }
+  get draftList(): readonly T.Draft[] {
+    const { drafts, draftSync } = this
+    return drafts.timelineIds.flatMap((id) => {
+      const [channelId = '', rootId = ''] = id.split('/')
+      const text = drafts.get(id)
+      const discard = () => {
+        drafts.replace(id, '')
+        draftSync.onEdit(id)
+      }
+      return text.trim()
+        ? {
+            channelId,
+            rootId,
+            text,
+            get localOnly() {
+              return draftSync.isRefused(id)
+            },
+            discard,
+          }
+        : []
+    })
+  }
 
   /** Loads cached data, then connects. If the local database fails, everything loads from the server. */
   async start(): Promise<void> {
@@ -146,6 +174,7 @@ export class WorkspaceModel implements T.Workspace {
     this.channelNotices.stop()
     this.readState.stop()
     this.drafts.close()
+    this.draftSync.stop()
     this.uploads.stop()
     this.files.close()
     await Promise.all([this.channelList.save(), this.inbox.flush(), this.cache.close()])
@@ -161,8 +190,8 @@ export class WorkspaceModel implements T.Workspace {
   #onRemoteDraft(place: string, text: string): void {
     const [channelId = '', rootId] = place.split('/')
     this.timelines.get(channelId, rootId)?.applyRemoteDraft(text)
-    const c = this.channelList.get(channelId)
-    if (c && !rootId) c.hasDraft = text.trim() !== ''
+    if (!rootId) this.channelList.getOrPlaceholder(channelId).hasDraft = text.trim() !== ''
+    if (text) this.channelList.prefetch(channelId)
   }
 
   // Methods called by the UI.
@@ -315,6 +344,14 @@ export class WorkspaceModel implements T.Workspace {
 
   async updateChannel(channelId: string, change: Partial<T.ChannelSettings>): Promise<void> {
     await this.channelList.request('PATCH', channelPath(channelId), change)
+  }
+
+  unreadMessages(channelId: string): T.Feed<T.Entry> {
+    return this.feeds.unread(channelId)
+  }
+
+  markRead(channelId: string, messageId?: string): Promise<void> {
+    return this.readState.markChannelRead(channelId, messageId)
   }
 
   markAllRead(): Promise<void> {

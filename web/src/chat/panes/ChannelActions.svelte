@@ -1,26 +1,17 @@
 <script lang="ts">
-  import { Archive, ArchiveRestore, Bell, BellOff, Link, Lock, LogOut, Settings, X } from 'lucide'
+  import { Archive, ArchiveRestore, Bell, BellOff, Link, Lock, LogOut, Settings, Star, StarOff, X } from 'lucide'
   import Button from '../../ui/Button.svelte'
   import { toastOnError } from '../../ui/toasts.svelte'
-  import type { Channel, Problem, Workspace } from '../model/types'
+  import { leaveChannel } from '../channels'
+  import type { Channel, Workspace } from '../model/types'
   import { getNavigation } from '../navigation.svelte'
+  import { sectionOf } from '../sidebar/sections'
   import { t } from '../t'
 
   let { workspace, channel }: { workspace: Workspace; channel: Channel } = $props()
   const nav = getNavigation()
 
-  function leave({ id, name }: Channel, last = false) {
-    async function run() {
-      try {
-        await workspace.leave(id, last)
-        nav.back()
-      } catch (err) {
-        if (last || (err as Problem).kind !== 'conflict') throw err
-        leave(channel, true)
-      }
-    }
-    nav.confirm({ title: t.leaveChannel, text: last ? t.leaveLast(name) : t.confirmLeave(name), action: t.leave, run })
-  }
+  const starred = $derived(sectionOf(workspace, channel.id)?.id === 'starred')
 
   function archive({ id, name }: Channel) {
     const run = () => workspace.updateChannel(id, { archived: true })
@@ -36,6 +27,12 @@
 
 <div>
   {#if channel.isMember}
+    <Button
+      icon={starred ? StarOff : Star}
+      onclick={() => toastOnError(workspace.sections.move(channel.id, starred ? undefined : 'starred'))}
+    >
+      {starred ? t.unstar : t.star}
+    </Button>
     <Button
       icon={channel.muted ? Bell : BellOff}
       onclick={() => toastOnError(workspace.mute(channel.id, !channel.muted))}
@@ -67,7 +64,7 @@
   {#if channel.direct}
     <Button icon={X} onclick={() => toastOnError(nav.closeDirect(channel.id))}>{t.closeConversation}</Button>
   {:else if channel.isMember}
-    <Button icon={LogOut} onclick={() => leave(channel)}>{t.leave}</Button>
+    <Button icon={LogOut} onclick={() => leaveChannel(nav, workspace, channel)}>{t.leave}</Button>
   {/if}
 </div>
 

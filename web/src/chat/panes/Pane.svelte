@@ -29,7 +29,9 @@
   {@attach enter}
   aria-label={title}
   onkeydown={(event: KeyboardEvent) => {
-    if (event.key === 'Escape' && !event.shiftKey && !event.defaultPrevented && !isComposing(event)) nav.closePane()
+    if (event.key !== 'Escape' || event.shiftKey || event.defaultPrevented || isComposing(event)) return
+    event.preventDefault()
+    nav.closePane()
   }}
 >
   <header>

@@ -1,41 +1,43 @@
 <script lang="ts">
-  import { BellOff, ChevronDown, ChevronRight, Pencil, X } from 'lucide'
+  import { BellOff, ChevronDown, ChevronRight, Ellipsis, Pencil, X } from 'lucide'
   import type { Snippet } from 'svelte'
   import Button from '../../ui/Button.svelte'
   import Icon from '../../ui/Icon.svelte'
   import { toastOnError } from '../../ui/toasts.svelte'
   import ChannelIcon from '../ChannelIcon.svelte'
   import { isUnread } from '../channels'
-  import type { Channel } from '../model/types'
+  import type { Channel, Workspace } from '../model/types'
   import { getNavigation } from '../navigation.svelte'
   import StatusEmoji from '../people/StatusEmoji.svelte'
   import { t } from '../t'
   import Row from './Row.svelte'
+  import type { ListedSection } from './sections'
 
   interface Props {
-    /** Identifies the section in local storage. */
-    name: string
-    title: string
-    channels: readonly Channel[]
+    workspace: Workspace
+    section: ListedSection
     /** The button next to the title. */
     children: Snippet
   }
 
   /** A list of conversations. When collapsed, it shows only the unread ones and the current one. */
-  let { name, title, channels, children }: Props = $props()
+  let { workspace, section, children }: Props = $props()
   const nav = getNavigation()
 
-  const storageKey = $derived(`parley.collapsed.${name}`)
-  let collapsed = $derived(localStorage.getItem(storageKey) === 'true')
+  const { id, title, channels, collapsed: stored } = $derived(section)
+  let collapsed = $derived(stored)
   const shown = $derived(collapsed ? channels.filter((c) => isUnread(c) || c.id === nav.channelId) : channels)
+
+  let heading = $state<HTMLElement>()
 
   function toggle() {
     collapsed = !collapsed
-    localStorage.setItem(storageKey, String(collapsed))
+    // Without a connection, the change applies only to this page.
+    workspace.sections.change(id, { collapsed }).catch(() => undefined)
   }
 
   const partner = (channel: Channel) => (channel.users.length === 1 ? channel.users[0] : undefined)
-  const isSelf = (channel: Channel) => channel.direct && partner(channel)?.id === nav.workspace?.me.id
+  const isSelf = (channel: Channel) => channel.direct && partner(channel)?.id === workspace.me.id
 
   const isNew = (channel: Channel) => !!nav.workspace?.channelNotices?.added(channel.id)
 
@@ -56,12 +58,21 @@
 </script>
 
 <nav aria-label={title}>
-  <div class="heading">
+  <div class="heading" data-section={id} bind:this={heading}>
     <h2>
       <button class="bare" aria-expanded={!collapsed} onclick={toggle}>
-        <Icon icon={collapsed ? ChevronRight : ChevronDown} size={16} />{title}
+        <Icon icon={collapsed ? ChevronRight : ChevronDown} size={16} /><bdi class="cut">{title}</bdi>
       </button>
     </h2>
+    <Button
+      class="options"
+      kind="plain"
+      small
+      icon={Ellipsis}
+      label={t.sectionOptions}
+      aria-haspopup="menu"
+      onclick={() => heading && (nav.overlay = { kind: 'sidebar', anchor: heading })}
+    />
     {@render children()}
   </div>
   <ul>
@@ -114,6 +125,7 @@
 
   h2 {
     flex: 1;
+    min-width: 0;
     color: var(--quiet);
     font-size: var(--small);
   }
@@ -138,6 +150,10 @@
 
   /* On a touch screen, the details pane has this button. */
   @media (hover: hover) {
+    .heading:not(:hover, :focus-within) :global(.options) {
+      opacity: 0;
+    }
+
     li:hover .close {
       display: flex;
     }

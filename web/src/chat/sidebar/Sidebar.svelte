@@ -12,8 +12,10 @@
   import Status from '../Status.svelte'
   import { t } from '../t'
   import AccountMenu from './AccountMenu.svelte'
+  import { contextMenu } from './context-menu'
   import Row from './Row.svelte'
   import Section from './Section.svelte'
+  import { listSections, sectionOf } from './sections'
   import UnreadBelow from './UnreadBelow.svelte'
   import Views from './Views.svelte'
 
@@ -23,7 +25,12 @@
   const mac = navigator.platform.startsWith('Mac')
 
   let list = $state<HTMLElement>()
-  const unreadDirect = $derived(workspace.directs.findLast(isUnread))
+  const sections = $derived(listSections(workspace))
+  const unreadDirect = $derived(sections.flatMap((s) => s.channels).findLast((c) => c.direct && isUnread(c)))
+  const menus = contextMenu('[data-channel], [data-section]', (anchor) => {
+    // Android also sends a contextmenu event during a long press.
+    if (nav.overlay?.kind !== 'sidebar' || nav.overlay.anchor !== anchor) nav.overlay = { kind: 'sidebar', anchor }
+  })
 
   const { admin, guest } = $derived(workspace.me)
   const browse = $derived({ label: t.browseChannels, onselect: () => (nav.dialog = 'browse') })
@@ -75,25 +82,28 @@
 
   {#if nav.phone}<Status {workspace} />{/if}
 
-  <div class="lists" bind:this={list}>
+  <div class="lists" bind:this={list} {@attach menus}>
     <Views {workspace} />
-    <Section name="channels" title={t.channels} channels={workspace.channels}>
-      {#if !guest}<Menu
-          icon={Plus}
-          label={t.addChannel}
-          align="end"
-          small
-          items={[browse, { label: t.newChannel, onselect: () => (nav.dialog = 'create') }]}
-        />{/if}
-    </Section>
-    {#if workspace.channels.length === 0 && workspace.status !== 'starting'}
-      <Empty title={t.noChannels}>
-        {#if guest}{t.guestNoChannels}{:else}<Button onclick={browse.onselect}>{t.browseChannels}</Button>{/if}
-      </Empty>
-    {/if}
-    <Section name="directs" title={t.directMessages} channels={workspace.directs}>
-      <Button kind="plain" small icon={Plus} label={t.startConversation} onclick={() => (nav.dialog = 'direct')} />
-    </Section>
+    {#each sections as section (section.id)}
+      <Section {workspace} {section}>
+        {#if section.id === 'directs'}
+          <Button kind="plain" small icon={Plus} label={t.startConversation} onclick={() => (nav.dialog = 'direct')} />
+        {:else if section.id === 'channels' && !guest}
+          <Menu
+            icon={Plus}
+            label={t.addChannel}
+            align="end"
+            small
+            items={[browse, { label: t.newChannel, onselect: () => (nav.dialog = 'create') }]}
+          />
+        {/if}
+      </Section>
+      {#if section.id === 'channels' && workspace.channels.length === 0 && workspace.status !== 'starting'}
+        <Empty title={t.noChannels}>
+          {#if guest}{t.guestNoChannels}{:else}<Button onclick={browse.onselect}>{t.browseChannels}</Button>{/if}
+        </Empty>
+      {/if}
+    {/each}
     {#if admin}
       <Row label={t.invitePeople} onclick={() => (nav.dialog = 'invite')}>
         <Icon icon={UserPlus} size={16} />{t.invitePeople}
@@ -101,7 +111,10 @@
     {/if}
   </div>
 
-  {#if list && unreadDirect}<UnreadBelow {list} channelId={unreadDirect.id} />{/if}
+  {#if list && unreadDirect}{#key sectionOf(workspace, unreadDirect.id)?.id}<UnreadBelow
+        {list}
+        channelId={unreadDirect.id}
+      />{/key}{/if}
   <AccountMenu {workspace} />
 </section>
 
@@ -155,6 +168,9 @@
     min-height: 0;
     padding: 0 var(--s2) var(--s4);
     overflow: hidden auto;
+    /* A long press opens a menu, and must not select text. */
+    -webkit-user-select: none;
+    user-select: none;
   }
 
   .title {

@@ -40,7 +40,7 @@ export const chat: typeof en.chat = {
   keys: 'Tastenkürzel',
   signOut: 'Abmelden',
   confirmSignOut: (workspace) =>
-    `In diesem Browser von ${workspace} abmelden? Entwürfe und nicht gesendete Nachrichten werden gelöscht.`,
+    `In diesem Browser von ${workspace} abmelden? Nicht gesendete Nachrichten und Entwürfe, die nur auf diesem Gerät liegen, werden gelöscht.`,
   jumpTo: 'Springen zu …',
   jumpHint: 'Kanäle, Personen, Nachrichten',
   toMessages: 'Zu den Nachrichten',
@@ -107,6 +107,10 @@ export const chat: typeof en.chat = {
   members: 'Mitglieder',
   memberCount: (n) => plural(n, 'Mitglied', 'Mitglieder'),
   mute: 'Stummschalten',
+  star: 'Zu Favoriten',
+  unstar: 'Aus Favoriten entfernen',
+  starred: 'Favoriten',
+  sectionOptions: 'Optionen des Abschnitts',
   unmute: 'Stummschaltung aufheben',
   leave: 'Verlassen',
   confirmLeave: (name) => `#${name} verlassen?`,
@@ -230,8 +234,11 @@ export const chat: typeof en.chat = {
   // Threads, mentions, saved and pinned messages
   activity: 'Aktivität',
   views: {
+    unreads: 'Ungelesen',
     threads: 'Threads',
     mentions: 'Erwähnungen',
+    reactions: 'Reaktionen',
+    drafts: 'Entwürfe',
     saved: 'Gespeichert',
     scheduled: 'Geplant',
     people: 'Personen',

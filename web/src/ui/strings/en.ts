@@ -40,7 +40,7 @@ export const chat = {
   keys: 'Keyboard shortcuts',
   signOut: 'Sign out',
   confirmSignOut: (workspace: string) =>
-    `Sign out of ${workspace} on this browser? Your drafts and unsent messages will be deleted.`,
+    `Sign out of ${workspace} on this browser? Unsent messages, and drafts that are only on this device, will be deleted.`,
   jumpTo: 'Jump to…',
   jumpHint: 'Channels, people, messages',
   toMessages: 'Go to messages',
@@ -107,6 +107,10 @@ export const chat = {
   memberCount: (n: number) => plural(n, 'member', 'members'),
   mute: 'Mute',
   unmute: 'Unmute',
+  star: 'Star',
+  unstar: 'Unstar',
+  starred: 'Starred',
+  sectionOptions: 'Section options',
   leave: 'Leave',
   confirmLeave: (name: string) => `Leave #${name}?`,
   leaveLast: (name: string) =>
@@ -226,7 +230,16 @@ export const chat = {
 
   // Threads, mentions, saved and pinned messages
   activity: 'Activity',
-  views: { threads: 'Threads', mentions: 'Mentions', saved: 'Saved', scheduled: 'Scheduled', people: 'People' },
+  views: {
+    unreads: 'Unreads',
+    threads: 'Threads',
+    mentions: 'Mentions',
+    reactions: 'Reactions',
+    drafts: 'Drafts',
+    saved: 'Saved',
+    scheduled: 'Scheduled',
+    people: 'People',
+  },
   sendLater: 'Schedule message',
   sendLaterChoices: { tomorrow: 'Tomorrow at 9:00', monday: 'Monday at 9:00', custom: 'Custom time…' },
   remindMe: 'Remind me…',

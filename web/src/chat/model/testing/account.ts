@@ -9,6 +9,7 @@ import type {
   WireUser,
 } from '../wire'
 import type { Room } from './room'
+import { DraftStore } from './drafts'
 
 interface Server {
   readonly users: ReadonlyMap<string, WireUser>
@@ -107,12 +108,15 @@ export class Account {
     return server.state(m.channel_id, this.id)
   }
 
+  readonly drafts = new DraftStore((draft) => this.server.emit(this.id, { type: 'draft', ...draft }))
+
   /** Handles a request, or returns undefined if it is not about this state. */
   handle(method: string, path: string[], body: Record<string, unknown>): object | undefined {
     const { server } = this
     const [, channelId = '', , messageId = ''] = path
     const root = server.messages.get(messageId)
     const target = server.messages.get(String(body.message_id ?? body.last_read_message_id))
+    if (path[0] === 'drafts') return this.drafts.handle(method, channelId, body)
     switch (path.at(-1)) {
       case 'inbox':
         return this.#inbox()

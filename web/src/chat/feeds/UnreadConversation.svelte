@@ -1,0 +1,97 @@
+<script lang="ts">
+  import { Check } from 'lucide'
+  import Button from '../../ui/Button.svelte'
+  import Notice from '../../ui/Notice.svelte'
+  import Progress from '../../ui/Progress.svelte'
+  import { toastOnError } from '../../ui/toasts.svelte'
+  import ChannelIcon from '../ChannelIcon.svelte'
+  import type { Channel, Workspace } from '../model/types'
+  import { getNavigation } from '../navigation.svelte'
+  import { s } from '../sidebar/strings'
+  import { t } from '../t'
+  import Result from './Result.svelte'
+
+  /** A conversation in the Unreads view, with its latest unread messages. */
+  let { workspace, channel }: { workspace: Workspace; channel: Channel } = $props()
+  const nav = getNavigation()
+
+  const feed = $derived(workspace.unreadMessages(channel.id))
+  const hidden = $derived(channel.unread - feed.items.length)
+  let section = $state<HTMLElement>()
+
+  /** Marks only what is displayed as read, and moves the focus on, because this section then disappears. */
+  async function markRead() {
+    const next = section?.nextElementSibling?.querySelector<HTMLElement>('header > button')
+    ;(next ?? section?.closest('main'))?.focus({ preventScroll: true })
+    await workspace.markRead(channel.id, feed.items.at(-1)?.message.id)
+  }
+</script>
+
+<section bind:this={section} aria-busy={feed.loading}>
+  <header>
+    <h2>
+      <button class="bare" onclick={() => nav.openChannel(channel.id)}>
+        <ChannelIcon {channel} size={16} /><bdi class="cut">{channel.name}</bdi>
+      </button>
+    </h2>
+    <small>{t.unreadCount(channel.unread)}</small>
+    <Button small icon={Check} aria-label={s.markReadIn(channel.name)} onclick={() => toastOnError(markRead())}>
+      {s.markRead}
+    </Button>
+  </header>
+  {#if feed.problem}
+    <Notice kind="bad">
+      {feed.problem}
+      {#snippet actions()}<Button small onclick={() => feed.reload()}>{t.tryAgain}</Button>{/snippet}
+    </Notice>
+  {:else if feed.loading}
+    <Progress label={t.loading} />
+  {/if}
+  <ul>
+    {#each feed.items as entry (entry.message.id)}<Result {entry} grouped />{/each}
+  </ul>
+  {#if hidden > 0 && !feed.loading && !feed.problem}
+    <Button kind="plain" small onclick={() => nav.openChannel(channel.id)}>{s.earlierUnread(hidden)}</Button>
+  {/if}
+</section>
+
+<style>
+  section {
+    padding: var(--s1);
+    border: 1px solid var(--line);
+    border-radius: var(--round-large);
+  }
+
+  header,
+  h2 button {
+    display: flex;
+    align-items: center;
+    gap: var(--s2);
+    min-width: 0;
+    max-width: 100%;
+  }
+
+  header {
+    padding: var(--s1) var(--s2) var(--s1) var(--s3);
+  }
+
+  h2 {
+    min-width: 0;
+    font-size: var(--body);
+  }
+
+  h2 button {
+    min-height: var(--control);
+  }
+
+  small {
+    flex: 1 0 auto;
+    color: var(--quiet);
+    font-size: var(--small);
+  }
+
+  ul {
+    margin: 0;
+    padding: 0;
+  }
+</style>
