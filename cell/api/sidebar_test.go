@@ -37,7 +37,11 @@ const sectionsPath = "/api/v1/sidebar/sections/"
 func (r inboxRoom) wantSections(want string) {
 	r.t.Helper()
 	sections := getAsBob[chat.Sidebar](r, "/api/v1/sidebar").Sections
-	if d := cmp.Diff(sections, getAsBob[chat.Inbox](r, "/api/v1/inbox").Sections); d != "" {
+	inInbox := sections
+	if want == "starred channels directs" {
+		inInbox = nil
+	}
+	if d := cmp.Diff(inInbox, getAsBob[chat.Inbox](r, "/api/v1/inbox").Sections); d != "" {
 		r.t.Errorf("the inbox has other sections:\n%s", d)
 	}
 	var got []string

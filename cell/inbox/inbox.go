@@ -107,7 +107,9 @@ func (s *Service) Inbox(ctx context.Context, u readstate.User) (chat.Inbox, erro
 	if err != nil {
 		return out, err
 	}
-	out.Sections = sidebar.Sections
+	if !isDefault(sidebar) {
+		out.Sections = sidebar.Sections
+	}
 	out.Preferences, err = s.Preferences(ctx, u)
 	return out, err
 }

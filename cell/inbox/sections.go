@@ -58,6 +58,13 @@ func (s *Service) Sidebar(ctx context.Context, u readstate.User) (chat.Sidebar, 
 	return out, err
 }
 
+// isDefault reports whether a sidebar is the same as a new user's.
+func isDefault(sidebar chat.Sidebar) bool {
+	return slices.EqualFunc(sidebar.Sections, builtInSections(), func(s chat.Section, id string) bool {
+		return s.ID == id && !s.Collapsed && len(s.ChannelIDs) == 0
+	})
+}
+
 // CreateSection creates a custom section, or renames it if it exists.
 func (s *Service) CreateSection(ctx context.Context, u readstate.User, id, name string) error {
 	if !sectionID.MatchString(id) {

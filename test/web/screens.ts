@@ -89,11 +89,18 @@ export const screens: readonly Screen[] = [
     name: 'sidebar-menu',
     path: '/w/acme',
     steps: async (page) => {
-      await page.getByRole('button', { name: /^design/ }).first().click({ button: 'right' })
+      await page
+        .getByRole('button', { name: /^design/ })
+        .first()
+        .click({ button: 'right' })
       await page.getByRole('menu').waitFor()
     },
   },
-  { name: 'unreads', path: '/w/acme?view=unreads&messages=3&channels=4', steps: (page) => page.getByText('Mark as read').first().waitFor() },
+  {
+    name: 'unreads',
+    path: '/w/acme?view=unreads&messages=3&channels=4',
+    steps: (page) => page.getByText('Mark as read').first().waitFor(),
+  },
   { name: 'drafts-empty', path: '/w/acme?view=drafts&messages=1', steps: shows('No drafts'), phoneOnly: true },
   { name: 'channel', path: general },
   { name: 'channel-german', path: `${samples}&about=`, german: true },

@@ -79,7 +79,7 @@ type Inbox struct {
 	MutedChannelIDs []topology.ChannelID `json:"muted_channel_ids"`
 	SavedMessageIDs []topology.MessageID `json:"saved_message_ids" doc:"most recently saved first"`
 	Preferences     map[string]any       `json:"preferences"`
-	Sections        []Section            `json:"sections,omitempty" doc:"the sidebar's sections, as in GET /api/v1/sidebar"`
+	Sections        []Section            `json:"sections,omitempty" doc:"the sidebar's sections, as in GET /api/v1/sidebar; absent if they are the default ones"`
 }
 
 // InboxEvent replaces a client's Inbox.

@@ -56,7 +56,7 @@ type Draft struct {
 	ChannelID  topology.ChannelID `json:"channel_id"`
 	ThreadRoot topology.MessageID `json:"thread_root,omitempty"`
 	Text       string             `json:"text" doc:"empty if there is no draft"`
-	Version    uint64             `json:"version" doc:"increases with every change; 0 if there has never been a draft"`
+	Version    uint64             `json:"draft_version" doc:"increases with every change; 0 if there has never been a draft"`
 }
 
 // DraftEvent replaces a draft that has a lower version.
@@ -76,7 +76,7 @@ type DraftPage struct {
 type SaveDraftRequest struct {
 	ThreadRoot topology.MessageID `json:"thread_root,omitempty" pattern:"^[0-9A-Z]{26}$"`
 	Text       string             `json:"text" doc:"an empty text deletes the draft"`
-	Version    *uint64            `json:"version,omitempty" doc:"the version that the client last saw; if set, the request does not replace a text that another client has saved since"`
+	Version    *uint64            `json:"draft_version,omitempty" doc:"the version that the client last saw; if set, the request does not replace a text that another client has saved since"`
 	ClientID   string             `json:"client_id,omitempty" pattern:"^[A-Za-z0-9_-]{1,64}$" doc:"identifies the device; requires client_seq"`
 	ClientSeq  uint64             `json:"client_seq,omitempty" doc:"increases with each of the device's changes; a repeated or lower value changes nothing"`
 }

@@ -55,7 +55,7 @@ export class DraftSync {
 
   onRemote(draft: WireDraft): void {
     const id = tailId(draft.channel_id, draft.thread_root)
-    if (draft.version >= (this.#remote.get(id)?.version ?? 0)) this.#remote.set(id, draft)
+    if (draft.draft_version >= (this.#remote.get(id)?.draft_version ?? 0)) this.#remote.set(id, draft)
     this.#reconcile(id)
   }
 
@@ -73,7 +73,8 @@ export class DraftSync {
     const apply = (draft: WireDraft) => {
       const id = tailId(draft.channel_id, draft.thread_root)
       // After a restore from backup, the local text is the newer one.
-      if (draft.version < (before.get(id)?.version ?? 0)) this.#write(id, { version: draft.version, text: draft.text })
+      if (draft.draft_version < (before.get(id)?.version ?? 0))
+        this.#write(id, { version: draft.draft_version, text: draft.text })
       before.delete(id)
       this.onRemote(draft)
     }
@@ -98,8 +99,8 @@ export class DraftSync {
     if (this.#stopped || this.#timers.has(id) || this.isRefused(id)) return
     // The delay also lets another tab finish storing a text and its state.
     if (this.#hasChanges(id, state)) return this.#schedule(id, debounceMs)
-    if (!remote || remote.version <= state.version) return
-    this.#write(id, { version: remote.version, text: remote.text })
+    if (!remote || remote.draft_version <= state.version) return
+    this.#write(id, { version: remote.draft_version, text: remote.text })
     this.ws.drafts.replace(id, remote.text)
   }
 
@@ -137,13 +138,13 @@ export class DraftSync {
     try {
       const saved = await this.#request('PUT', id, {
         text,
-        version: state.version,
+        draft_version: state.version,
         client_id: session,
         client_seq: sent.seq,
       })
       if (!isLatest()) return true
       const refused = saved.conflict && text ? text : undefined
-      this.#write(id, { version: saved.version, text: saved.text, refused })
+      this.#write(id, { version: saved.draft_version, text: saved.text, refused })
       if (!refused && saved.text !== text && drafts.get(id) === text) drafts.replace(id, saved.text)
     } catch (err) {
       const { retryable, kind } = toApiError(err)

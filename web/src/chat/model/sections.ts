@@ -1,7 +1,7 @@
 import type { Inbox } from './inbox.svelte'
 import type { Section, SectionChange, Sections } from './types'
 
-/** The sections until the inbox has loaded. */
+/** The sections of a sidebar that the user has not changed. */
 export const builtInSections: readonly Section[] = ['starred', 'channels', 'directs'].map((id) => ({
   id,
   collapsed: false,

@@ -139,7 +139,7 @@ export interface WireInbox {
   muted_channel_ids: string[]
   saved_message_ids: string[]
   preferences: Record<string, unknown>
-  /** Missing if the server runs an earlier release. */
+  /** Missing if they are the default ones. */
   sections?: Section[]
 }
 
@@ -147,7 +147,7 @@ export interface WireDraft {
   channel_id: string
   thread_root?: string
   text: string
-  version: number
+  draft_version: number
 }
 
 export interface WireSession {
