@@ -146,7 +146,7 @@ test('threads, mentions and broadcast replies', async () => {
   await button(ann.page, 'general, 1 mention').waitFor()
   await button(ann.page, 'Mentions, 1 unread').click()
   await ann.page.getByRole('link', { name: '#general · Thread' }).click()
-  await button(ann.page, 'Mentions').waitFor()
+  await button(ann.page.getByRole('navigation', { name: 'Activity' }), 'Mentions').waitFor()
   await button(ann.page, 'Threads').waitFor()
 
   await ann.pane.getByRole('checkbox', { name: 'Also send to #general' }).check()

@@ -32,6 +32,7 @@ type Items = (MenuItem | 'line')[]
 export function channelMenu(nav: Navigation, workspace: Workspace, channel: Channel): Items {
   const { id, muted } = channel
   const current = sectionOf(workspace, id)
+  const added = workspace.channelNotices?.added(id)
   const move = (label: string, icon: MenuItem['icon'], sectionId?: string) => ({
     label,
     icon,
@@ -47,8 +48,9 @@ export function channelMenu(nav: Navigation, workspace: Workspace, channel: Chan
     {
       label: s.markRead,
       icon: Check,
-      disabled: channel.unread === 0,
-      onselect: () => toastOnError(workspace.markRead(id)),
+      disabled: channel.unread === 0 && !added,
+      onselect: () =>
+        toastOnError(Promise.all([workspace.markRead(id), added && workspace.channelNotices?.dismiss([added])])),
     },
     current?.id === 'starred' ? move(t.unstar, StarOff) : move(t.star, Star, 'starred'),
     {
