@@ -117,7 +117,7 @@ func (s *Service) Inbox(ctx context.Context, u readstate.User) (chat.Inbox, erro
 // put stores a user's records and notifies the user's sessions. It fails while the cell has processes
 // of an older release, which would omit the records from a move.
 func (s *Service) put(ctx context.Context, u readstate.User, n router.Notice, rs ...readstate.Record) error {
-	if err := s.Channels.CheckUpgraded(); err != nil {
+	if err := s.checkLevel(rs); err != nil {
 		return err
 	}
 	if err := s.Store.PutRecords(ctx, rs); err != nil {
@@ -125,6 +125,15 @@ func (s *Service) put(ctx context.Context, u readstate.User, n router.Notice, rs
 	}
 	s.Bus.Publish(router.UserTopic(u.ID), n.Encode())
 	return nil
+}
+
+// checkLevel fails unless every process of the cell knows the kinds of rs.
+func (s *Service) checkLevel(rs []readstate.Record) error {
+	cluster, ok := s.Channels.(interface{ CheckLevel(channel.Level) error })
+	if ok && slices.ContainsFunc(rs, func(r readstate.Record) bool { return r.Kind == readstate.KindSidebar || r.Kind == readstate.KindDraft }) {
+		return cluster.CheckLevel(channel.LevelRemovals) // the first level that has these kinds
+	}
+	return s.Channels.CheckUpgraded()
 }
 
 func (s *Service) requireMember(ctx context.Context, u readstate.User, ch topology.ChannelID) (directory.Membership, error) {

@@ -1,15 +1,14 @@
 <script lang="ts">
   import { SmilePlus } from 'lucide'
   import { language } from '../../ui/language.svelte'
+  import Emoji from '../emoji/Emoji.svelte'
   import type { Reaction, Workspace } from '../model/types'
-  import { getNavigation } from '../navigation.svelte'
   import { s } from '../sidebar/strings'
   import ActivityTabs from './ActivityTabs.svelte'
   import FeedList from './FeedList.svelte'
   import Result from './Result.svelte'
 
   let { workspace }: { workspace: Workspace } = $props()
-  const nav = getNavigation()
 
   const namesMax = 5
 
@@ -35,9 +34,7 @@
       {#snippet footer()}
         {#each entry.message.reactions.filter(who) as reaction (reaction.name)}
           <p>
-            <span role="img" aria-label={s.reactedWith(reaction.name)}>
-              {nav.app.emoji.symbol(reaction.name) || `:${reaction.name}:`}
-            </span>
+            <Emoji name={reaction.name} labeled />
             <bdi>{who(reaction)}</bdi>
           </p>
         {/each}

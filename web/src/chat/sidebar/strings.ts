@@ -24,7 +24,6 @@ const en = {
   noReactions: 'No reactions yet',
   noReactionsHint: 'When someone reacts to one of your messages, it appears here.',
   andOthers: (n: number) => (n === 1 ? '1 other' : `${n.toLocaleString('en')} others`),
-  reactedWith: (name: string) => `Reacted with :${name}:`,
   sound: 'Play a sound',
   soundHint: 'For messages that notify you while Parley is open, unless you are reading that conversation.',
   keyMarkRead: 'Mark this conversation as read',
@@ -56,7 +55,6 @@ const de: typeof en = {
   noReactions: 'Noch keine Reaktionen',
   noReactionsHint: 'Wenn jemand auf eine deiner Nachrichten reagiert, erscheint sie hier.',
   andOthers: (n) => `${n.toLocaleString('de')} weitere`,
-  reactedWith: (name) => `Reaktion :${name}:`,
   sound: 'Ton abspielen',
   soundHint:
     'Bei Nachrichten, die dich benachrichtigen, während Parley geöffnet ist und du die Unterhaltung nicht liest.',
