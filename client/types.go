@@ -100,6 +100,7 @@ type (
 	LinkResponse                = chat.LinkResponse
 	Look                        = chat.Look
 	MemberPage                  = chat.MemberPage
+	MentionsChangedEvent        = chat.MentionsChangedEvent
 	Message                     = chat.Message
 	MessageEvent                = chat.MessageEvent
 	MessageID                   = topology.MessageID
@@ -175,6 +176,9 @@ type (
 	UpdateChannelRequest        = chat.UpdateChannelRequest
 	UploadPage                  = chat.UploadPage
 	User                        = chat.User
+	UserGroup                   = chat.UserGroup
+	UserGroupMembers            = chat.UserGroupMembers
+	UserGroupRequest            = chat.UserGroupRequest
 	UserID                      = topology.UserID
 	UserIntegrations            = chat.UserIntegrations
 	UserPage                    = chat.UserPage
@@ -199,6 +203,7 @@ const (
 	TypeHello             = chat.TypeHello
 	TypeInbox             = chat.TypeInbox
 	TypeMarkRead          = chat.TypeMarkRead
+	TypeMentionsChanged   = chat.TypeMentionsChanged
 	TypeMessage           = chat.TypeMessage
 	TypeMessageDeleted    = chat.TypeMessageDeleted
 	TypeMessageEdited     = chat.TypeMessageEdited

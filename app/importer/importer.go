@@ -213,6 +213,9 @@ func (im *Importer) Run(ctx context.Context) ([]Result, error) {
 	if err := im.putUsers(ctx, false); err != nil {
 		return nil, err
 	}
+	if err := im.putGroups(ctx); err != nil {
+		return nil, err
+	}
 	for _, step := range []func(context.Context, *channel) error{im.dropStale, im.takeOverDefault, im.createStaging} {
 		if err := forEach(ctx, all, step); err != nil {
 			return nil, err

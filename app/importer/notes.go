@@ -51,6 +51,7 @@ var (
 	warnAlreadyMapped     = warning{"person-settled", false, "users marked as new in --users but matched by an earlier import; the match is kept unless you enter another user's name or ID"}
 	warnEmailTaken        = warning{NoteEmailTaken, true, "users whose email address an existing user has without being matched; the import stops until you map them with --users"}
 	warnEmailShared       = warning{"email-shared", false, "users who get an email address that another user has too; change one with `parley user email`"}
+	warnGroupRefused      = warning{"group-refused", true, "user groups that the workspace refused, for example because the handle is taken"}
 	warnNickname          = warning{"nickname", false, "users shown by their full name instead of their display name in Slack"}
 	warnNotDefault        = warning{"not-default", true, "general channel that could not be made a default channel"}
 	warnUserRenamed       = warning{"person-renamed", false, "users renamed because they share a name with another exported user"}

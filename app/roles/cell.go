@@ -408,7 +408,7 @@ func (w *cell) wireServices() error {
 	}
 	w.searches.Finder = w.newFinder()
 	deps := api.Deps{
-		Cell: w.ID, Directory: w.cached, Roster: w.roster, Channels: w.servers, Unread: w.unread, Inbox: w.inbox,
+		Cell: w.ID, Directory: w.cached, Roster: w.roster, Channels: w.servers, Unread: w.unread, Inbox: w.inbox, Bus: w.bus,
 		Files: w.files, Notify: w.notify, Retention: w.wireRetention(),
 		Roles: w.cached, Exports: &export.Service{Directory: w.cached, Channels: w.servers, Now: time.Now},
 		Marks: marks, Search: &w.searches, Rebuild: w.rebuilder(w.index), Keys: w.registry.Keys, Now: time.Now, Log: w.log,

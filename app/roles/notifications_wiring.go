@@ -43,7 +43,7 @@ func (w *cell) wireNotifications() error {
 	w.add(lifecycle.Part{Name: "push clients", Run: untilDone(func(context.Context) (func(), error) { return closeClients, nil })})
 	deps := notify.Deps{
 		Directory: w.cached, Changes: worker.FromMemory(w.servers, worker.FromLog(w.messages)), History: w.history,
-		ReadState: w.forwardedMarks(), Presence: w.presence, Providers: providers, Pacer: w.pacer, Log: w.log,
+		ReadState: w.forwardedMarks(), Presence: w.presence, Providers: providers, Bus: w.bus, Pacer: w.pacer, Log: w.log,
 	}
 	if len(w.Servers)+len(w.Gateways) > 0 { // otherwise the process has no connections to channel servers
 		deps.Channels = w.servers

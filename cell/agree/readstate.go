@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"parley/cell/change"
+	"parley/cell/internal/mention"
 	"parley/cell/readstate"
 	"parley/internal/topology"
 )
@@ -28,7 +29,7 @@ type channelMentions struct {
 
 // tally counts mentions.
 type tally struct {
-	direct map[topology.UserID]int // mentions by other users, in changes that do not mention the whole channel
+	direct map[topology.UserID]int // mentions by other users, in changes that do not mention the whole channel; audiences count under change.MentionAll
 	all    int                     // changes that mention the whole channel
 	allBy  map[topology.UserID]int // whole-channel mentions by author
 }
@@ -73,7 +74,7 @@ func (n *tally) add(author topology.UserID, mentions []topology.UserID, delta in
 		n.allBy[author] += delta
 		return
 	}
-	for _, u := range mentions {
+	for u := range mention.ByOwner(mentions) {
 		if u != author {
 			n.direct[u] += delta
 		}
@@ -86,7 +87,9 @@ func (n *tally) count(u topology.UserID) int { return n.direct[u] + n.all - n.al
 // log.
 func (n *channelMentions) expected(u topology.UserID) (lo, hi int) {
 	lo = n.count(u)
-	return min(lo, readstate.MentionsMax), min(lo+n.older.count(u), readstate.MentionsMax)
+	// The mentions of audiences are not checked, but the store counts them toward its limit.
+	room := max(0, readstate.MentionsMax-n.direct[change.MentionAll]-n.older.direct[change.MentionAll])
+	return min(lo, room), min(lo+n.older.count(u), readstate.MentionsMax)
 }
 
 // verifiable returns the position after which the log has all mentions: they are missing from trimmed

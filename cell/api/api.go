@@ -24,6 +24,7 @@ import (
 	"parley/cell/internal/channelapi"
 	"parley/cell/internal/command"
 	"parley/cell/internal/emojiapi"
+	"parley/cell/internal/groupsapi"
 	"parley/cell/internal/importapi"
 	"parley/cell/internal/notifyapi"
 	"parley/cell/internal/previewsapi"
@@ -34,6 +35,7 @@ import (
 	"parley/cell/notify"
 	"parley/cell/presence"
 	"parley/cell/readstate"
+	"parley/cell/router"
 	"parley/cell/sso"
 	"parley/internal/admission"
 	"parley/internal/problem"
@@ -103,6 +105,7 @@ type Deps struct {
 	BotEvents *botevents.Service
 	Exports   *export.Service
 	Marks     readstate.Store
+	Bus       router.Bus         // for events that are not stored; may be nil
 	Backups   Source             // reports the state of continuous backup; may be nil
 	Search    Search             // nil disables search
 	Rebuild   Rebuild            // nil disables index rebuilds
@@ -190,6 +193,7 @@ func Handler(d Deps) http.Handler {
 	botsapi.Register(r, d.Bots)
 	notifyapi.Register(r, d.Notify)
 	sidebarapi.Register(r, d.Inbox, a.inboxUser)
+	groupsapi.Register(r, d.Bus)
 	importapi.Register(r, d.Roles, d.Accounts)
 	addressapi.Register(r, d.Accounts, d.Notify)
 	channelapi.Register(r, d.Roster)

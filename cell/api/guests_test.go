@@ -31,7 +31,7 @@ func guestRules() map[string]int {
 			list-bookmarks list-channel-notices list-user-directory list-channel-users
 			get-channel leave-channel list-members list-files list-pins get-channel-retention get-channel-notifications set-channel-notifications
 			list-messages get-message list-replies edit-message delete-message add-reaction remove-reaction pin-message unpin-message
-			list-emoji
+			list-emoji list-user-groups
 			get-link-previews remove-link-preview
 			mark-read mark-unread get-thread-state follow-thread unfollow-thread mark-thread-read`,
 		201: `post-message create-link`,
@@ -40,7 +40,7 @@ func guestRules() map[string]int {
 		404: `end-session remove-device confirm-email`,
 		409: `close-dm delete-file disable-totp replace-recovery-codes send-email-confirmation`,
 		403: `add-bookmark edit-bookmark remove-bookmark get-profile-email
-			add-emoji delete-emoji
+			add-emoji delete-emoji list-user-group-members
 			create-channel update-channel join-channel add-members remove-member list-looks create-session-key
 			post-ephemeral`,
 		// The edge serves these. An upload belongs to its uploader, and a download of an export calls get-export.

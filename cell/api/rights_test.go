@@ -55,7 +55,7 @@ func allRights() rights {
 	for _, area := range []rights{
 		scheduledRights(),
 		messageRights(), readStateRights(), sidebarRights(), channelRights(), userRights(), fileRights(), notificationRights(), retentionRights(),
-		previewRights(),
+		previewRights(), userGroupRights(),
 		rolesRights(), accountsRights(), ssoRights(), botsRights(), botEventsRights(), exportRights(), lockRights(),
 		bookmarkAndNoticeRights(), workspaceRights(),
 	} {

@@ -181,7 +181,7 @@ func (op *amendOp) prepareContentChange(ctx context.Context, s *Server) (err err
 	switch root := cmp.Or(op.message.copyOf, op.message.target).Root; {
 	case err != nil:
 	case op.Kind == change.Edited:
-		op.mentions, err = s.resolveMentions(ctx, Post{Channel: op.Channel, Author: op.User, Text: op.Text})
+		op.mentions, err = op.channel.sh.resolveMentions(ctx, Post{Channel: op.Channel, Author: op.User, Text: op.Text}, op.info.Direct)
 	case op.Kind == change.MessageDeleted && root != "":
 		op.root, err = op.load(ctx, root)
 	}

@@ -16,13 +16,13 @@ const maxMentions = 100
 // users.
 type parsedMentions struct {
 	names    []string // distinct IDs and names to look up
-	mentions []mention
+	mentions []typedMention
 	all      bool
 }
 
-// mention is one @mention. It refers to the first of names that exists. If none exists and orAll is
+// typedMention is one @mention. It refers to the first of names that exists. If none exists and orAll is
 // set, it refers to the whole channel.
-type mention struct {
+type typedMention struct {
 	names []string
 	orAll bool
 }
@@ -58,7 +58,7 @@ func (m *parsedMentions) add(names []string, orAll bool) {
 		m.all = m.all || orAll
 		return
 	}
-	m.mentions = append(m.mentions, mention{names, orAll})
+	m.mentions = append(m.mentions, typedMention{names, orAll})
 	for _, name := range names {
 		if len(m.names) < maxMentions && !slices.Contains(m.names, name) {
 			m.names = append(m.names, name)

@@ -52,7 +52,7 @@ func (s *Server) post(ctx context.Context, p Post) (change.Change, error) {
 	if err := s.checkLag(p.Channel.Workspace, len(p.Text)+len(p.Rich)); err != nil {
 		return change.Change{}, err
 	}
-	mentions, err := s.resolveMentions(ctx, p)
+	mentions, err := sh.resolveMentions(ctx, p, info.Direct)
 	if err != nil {
 		return change.Change{}, err
 	}
@@ -183,18 +183,6 @@ func (s *Server) checkLagBelow(multiple float64) error {
 		Kind: problem.Unavailable, Msg: "the history store is falling behind; try again", RetryAfter: time.Second,
 		Cause: errors.New("too many changes are waiting to be applied to history"),
 	}
-}
-
-func (s *Server) resolveMentions(ctx context.Context, p Post) ([]topology.UserID, error) {
-	m := findMentions(p.Text)
-	var found map[string]topology.UserID
-	if len(m.names) > 0 {
-		var err error
-		if found, err = s.deps.Directory.UsersByName(ctx, p.Channel.Place, m.names); err != nil {
-			return nil, err
-		}
-	}
-	return m.resolve(found), nil
 }
 
 // postOp holds the state of an in-flight Post request.

@@ -65,6 +65,7 @@ type Cache struct {
 	warmLists    chan userKey
 	warmChannels chan channelKey
 
+	mentionIndexes  mentionIndexes
 	prefetched      prefetchCache
 	subscribers     subscribers
 	workspaceReads  *workspaceCoalescer[Workspace]
@@ -120,6 +121,7 @@ func NewCache(d *Directory, cfg CacheConfig) *Cache {
 		names:      newTTLCache[nameKey](cfg, d, always[nameMatch]),
 		counts:     newTTLCache[channelKey](cfg, d, always[int]),
 
+		mentionIndexes:  newMentionIndexes(d),
 		workspaceReads:  newWorkspaceCoalescer(d.Workspace),
 		writeCountReads: newWorkspaceCoalescer(d.Writes),
 		positionReads:   newWorkspaceCoalescer(d.replication),

@@ -35,7 +35,7 @@ var (
 //nolint:ireturn // the consumer defines this interface
 func ForChannels(r Rows) channel.Directory {
 	if f, ok := r.(*Fresh); ok {
-		r = &Fresh{Cache: f.Cache, callerTTL: channel.KnownMax}
+		return cachedChannelAdapter{channelAdapter{&Fresh{Cache: f.Cache, callerTTL: channel.KnownMax}}, f.Cache}
 	}
 	return channelAdapter{r}
 }

@@ -111,9 +111,11 @@ func (c *Cache) evict(inv Invalidation) {
 		c.lists.InvalidateAll()
 		c.urevs.InvalidateAll()
 		c.counts.InvalidateAll()
+		c.mentionIndexes.InvalidateAll()
 	}
 	for _, ws := range inv.Workspaces {
 		c.workspaces.Invalidate(ws)
+		c.mentionIndexes.Invalidate(ws)
 		c.moveWaiters.changed(ws)
 	}
 	for _, u := range inv.Users {

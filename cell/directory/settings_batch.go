@@ -4,7 +4,9 @@ import (
 	"context"
 	"maps"
 	"slices"
+	"strings"
 
+	"parley/cell/internal/keywords"
 	"parley/internal/topology"
 )
 
@@ -47,7 +49,7 @@ func settingsOf(rows []settingRow) map[SettingKey]string {
 // transaction. An empty value stands for a setting that is not set. Changes to the settings of an
 // unknown channel are ignored. edit may be called more than once.
 func (d *Directory) EditSettings(ctx context.Context, p topology.Place, keys []SettingKey, edit func(values map[SettingKey]string) error) error {
-	return d.tx(ctx, func(tx *txn) error {
+	return d.txInvalidating(ctx, func(tx *txn) error {
 		if err := lockForWrite(ctx, tx, p); err != nil {
 			return err
 		}
@@ -78,6 +80,11 @@ func (d *Directory) EditSettings(ctx context.Context, p topology.Place, keys []S
 const whereSetting = ` WHERE workspace = $1 AND generation = $2 AND name = $3 AND channel = $4`
 
 func replaceSetting(ctx context.Context, tx *txn, p topology.Place, k SettingKey, value string) error {
+	if k.Channel == "" && strings.HasPrefix(k.Name, keywords.SettingPrefix) {
+		if err := invalidateMentionIndex(ctx, tx, p); err != nil {
+			return err
+		}
+	}
 	if value == "" {
 		_, err := tx.ExecContext(ctx, `DELETE FROM settings`+whereSetting, p.Workspace, p.Generation, k.Name, k.Channel)
 		return err

@@ -72,6 +72,8 @@ func tables() []table {
 		{"links", "hash", "", replicated, revokeByDelete, withWorkspace | onExpiry},
 		{"addresses", "address, person", "", replicated, noCredentials, withWorkspace},
 		{"origins", "origin", "", replicated, noCredentials, withWorkspace},
+		{"user_groups", "id", "handle", replicated, noCredentials, withWorkspace},
+		{"user_group_members", "user_group, member", "", replicated, noCredentials, withWorkspace},
 
 		{"channels", "id", "name, number", replicated, noCredentials, withWorkspace},
 		{outboxTable, "id", "", journaled, noCredentials, withWorkspace | withChannel}, // empty at a move's cutover

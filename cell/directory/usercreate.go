@@ -43,6 +43,9 @@ func (d *Directory) createUser(ctx context.Context, tx *txn, p topology.Place, n
 	if person.Name, err = m.freeName(ctx, n.Name); err != nil {
 		return User{}, err
 	}
+	if m.handles[markup.Fold(n.Name)] && !n.Rename {
+		return User{}, errNameOfGroup(n.Name)
+	}
 	if person.Name != n.Name && !n.Rename {
 		return User{}, problem.New(problem.Conflict, "the name %q is taken; choose another name", n.Name)
 	}

@@ -1,6 +1,7 @@
 package directory
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -128,6 +129,8 @@ func normalizeEmail(email string) string { return mailaddr.Normalize(email) }
 // userMatcher matches a batch of input users against a workspace. It loads the relevant rows in a
 // few queries and updates them in memory as it goes.
 type userMatcher struct {
+	handles map[string]bool // of user groups
+
 	tx *txn
 	p  topology.Place
 
@@ -216,7 +219,17 @@ func newUserMatcher(ctx context.Context, tx *txn, p topology.Place, users []Pers
 	for _, u := range append(us, spelled...) {
 		c.users[u.ID], c.names[u.Name] = u, u.ID
 	}
-	return c, c.loadTaken(ctx, folded)
+	return c, cmp.Or(c.loadHandles(ctx), c.loadTaken(ctx, folded))
+}
+
+// loadHandles records the handles of user groups, which new users cannot have as names.
+func (c *userMatcher) loadHandles(ctx context.Context) error {
+	groups, err := queryRows(ctx, c.tx, scanGroup, selectGroups, c.p.Workspace, c.p.Generation)
+	c.handles = make(map[string]bool, len(groups))
+	for _, g := range groups {
+		c.handles[g.Handle], c.taken[g.Handle] = true, true
+	}
+	return err
 }
 
 // selectIn returns the rows of a table whose column has one of the given values.
@@ -298,6 +311,9 @@ func (c *userMatcher) match(ctx context.Context, i int, u *Person) (Placed, erro
 	if u.Origin == "" {
 		if id, ok := c.names[u.Name]; ok {
 			return Placed{User: c.users[id], Outcome: Found}, nil
+		}
+		if c.handles[markup.Fold(u.Name)] {
+			return Placed{}, errNameOfGroup(u.Name)
 		}
 		return c.add(u), nil
 	}

@@ -37,7 +37,7 @@ func (s *Service) backfill(ctx context.Context, r reader) error {
 	rs, err := loadEach(ctx, ms, func(ctx context.Context, m readstate.Mention) (readstate.Record, error) {
 		c, err := s.findMentioning(ctx, m)
 		// Version 0 loses to every record that is derived from the log.
-		return readstate.Record{User: m.User, Channel: m.Channel, Kind: readstate.KindMention, Item: string(c.ID), Value: encodeMention(c.AsTarget())}, err
+		return readstate.Record{User: m.User, Channel: m.Channel, Kind: readstate.KindMention, Item: string(c.ID), Value: encodeMention(c.AsTarget(), "")}, err
 	})
 	if err != nil {
 		return err

@@ -2,11 +2,13 @@ package inbox
 
 import (
 	"fmt"
+	"maps"
 	"slices"
 	"strconv"
 	"strings"
 
 	"parley/cell/change"
+	"parley/cell/internal/mention"
 	"parley/cell/readstate"
 	"parley/internal/topology"
 )
@@ -22,10 +24,11 @@ type mentionRef struct {
 	seq     topology.Seq
 	headSeq topology.Seq
 	rev     topology.Rev
+	entries string // of a keyword or an audience; see mention.ByOwner
 }
 
-func encodeMention(t *change.Target) string {
-	return fmt.Sprintf("%s,%s,%d,%d,%d,%s", t.ID, t.Root, t.Seq, t.HeadSeq, t.Rev, t.Author)
+func encodeMention(t *change.Target, entries string) string {
+	return strings.TrimSpace(fmt.Sprintf("%s,%s,%d,%d,%d,%s %s", t.ID, t.Root, t.Seq, t.HeadSeq, t.Rev, t.Author, entries))
 }
 
 // decodeMention parses the value of a mention record. ok is false for a tombstone.
@@ -35,8 +38,9 @@ func decodeMention(value string) (m mentionRef, ok bool) {
 	if len(f) != fields {
 		return m, false
 	}
+	author, entries, _ := strings.Cut(f[5], " ")
 	return mentionRef{
-		id: topology.MessageID(f[0]), root: topology.MessageID(f[1]), author: topology.UserID(f[5]),
+		id: topology.MessageID(f[0]), root: topology.MessageID(f[1]), author: topology.UserID(author), entries: entries,
 		seq: number[topology.Seq](f[2]), headSeq: number[topology.Seq](f[3]), rev: number[topology.Rev](f[4]),
 	}, true
 }
@@ -84,10 +88,15 @@ func (d *Update) addPost(c *change.Change) {
 		return
 	}
 	t, tracked := c.AsTarget(), c.Kind == change.Reply && len(c.Subjects) > 0
-	for _, u := range c.Mentions {
-		d.setMention(u, t, c.Rev, true)
+	owners := mention.ByOwner(c.Mentions)
+	if owners[change.MentionAll] != "" {
+		d.records = append(d.records, readstate.AmendedMentions(d.channel, c))
+	}
+	for _, u := range slices.Sorted(maps.Keys(owners)) {
+		value := encodeMention(t, owners[u])
+		d.setMention(u, t, c.Rev, value)
 		if tracked {
-			d.setThreadMention(u, t, c.Rev, true)
+			d.setThreadMention(u, t, c.Rev, value)
 		}
 	}
 	if !tracked {
@@ -104,15 +113,20 @@ func (d *Update) addPost(c *change.Change) {
 // addAmendment handles an edit or deletion. Its Subjects are the users whom the old text mentioned.
 func (d *Update) addAmendment(c *change.Change) {
 	t, changed := c.Target, false
-	for _, u := range slices.Concat(c.Subjects, c.Mentions) {
-		mentioned := slices.Contains(c.Mentions, u)
-		if mentioned == slices.Contains(c.Subjects, u) {
+	before, after := mention.ByOwner(c.Subjects), mention.ByOwner(c.Mentions)
+	for _, u := range slices.Sorted(maps.Keys(mention.ByOwner(slices.Concat(c.Subjects, c.Mentions)))) {
+		entries, mentioned := after[u]
+		if old, was := before[u]; mentioned == was && entries == old {
 			continue
 		}
 		changed = true
-		d.setMention(u, t, c.Rev, mentioned)
+		value := ""
+		if mentioned {
+			value = encodeMention(t, entries)
+		}
+		d.setMention(u, t, c.Rev, value)
 		if t.Root != "" {
-			d.setThreadMention(u, t, c.Rev, mentioned)
+			d.setThreadMention(u, t, c.Rev, value)
 		}
 	}
 	if changed {
@@ -125,10 +139,9 @@ func (d *Update) addAmendment(c *change.Change) {
 	d.recount = d.recount || changed || deleted && t.Root == ""
 }
 
-func (d *Update) setMention(u topology.UserID, t *change.Target, rev topology.Rev, mentioned bool) {
-	value := ""
-	if mentioned {
-		value = encodeMention(t)
+// setMention stores an encoded mention, or removes the mention if value is empty.
+func (d *Update) setMention(u topology.UserID, t *change.Target, rev topology.Rev, value string) {
+	if value != "" {
 		d.mentions = append(d.mentions, readstate.Mention{
 			User: d.user(u), Channel: d.channel.Channel, Seq: t.HeadSeq, Rev: t.Rev, Reply: t.Root != "", Author: t.Author,
 		})
@@ -136,11 +149,7 @@ func (d *Update) setMention(u topology.UserID, t *change.Target, rev topology.Re
 	d.add(u, readstate.KindMention, string(t.ID), uint64(rev), value)
 }
 
-func (d *Update) setThreadMention(u topology.UserID, t *change.Target, rev topology.Rev, mentioned bool) {
-	value := ""
-	if mentioned {
-		value = encodeMention(t)
-	}
+func (d *Update) setThreadMention(u topology.UserID, t *change.Target, rev topology.Rev, value string) {
 	d.add(u, readstate.KindThreadMention, replyItem(t.Root, t.Seq), uint64(rev), value)
 	d.involve(u, t.Root)
 }

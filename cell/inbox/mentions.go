@@ -8,6 +8,7 @@ import (
 	"parley/cell/change"
 	"parley/cell/directory"
 	"parley/cell/history"
+	"parley/cell/internal/mention"
 	"parley/cell/readstate"
 	"parley/cell/unread"
 	"parley/internal/problem"
@@ -18,15 +19,15 @@ import (
 // unreadScanMax is the number of mentions that one request for unread mentions examines.
 const unreadScanMax = 500
 
-// mention is an entry in a user's list of mentions.
-type mention struct {
+// listedMention is an entry in a user's list of mentions.
+type listedMention struct {
 	mentionRef
 
 	channel topology.ChannelID
 	unread  bool
 }
 
-func mentionCursor(m mention) string { return string(m.id) }
+func mentionCursor(m listedMention) string { return string(m.id) }
 
 // reader holds a user's memberships and read positions.
 type reader struct {
@@ -56,18 +57,39 @@ func (s *Service) Mentions(ctx context.Context, u readstate.User, q PageQuery) (
 	if err := s.flagUnread(ctx, r, ms); err != nil {
 		return out, err
 	}
-	ms = slices.DeleteFunc(ms, func(m mention) bool { return q.Unread && !m.unread })
+	ms = slices.DeleteFunc(ms, func(m listedMention) bool { return q.Unread && !m.unread })
 	if ms, out.Next = pageOf(ms, q, mentionCursor); out.Next == "" {
 		out.Next = next
 	}
-	out.Mentions, out.Next, out.HasMore, err = loadPage(ctx, ms, out.Next, mentionCursor, func(ctx context.Context, m mention) (chat.Mention, error) {
+	out.Mentions, out.Next, out.HasMore, err = loadPage(ctx, ms, out.Next, mentionCursor, func(ctx context.Context, m listedMention) (chat.Mention, error) {
 		current, err := s.Channels.Get(ctx, refOf(u, m.channel), m.id)
-		if err == nil && !slices.Contains(current.Mentions, u.ID) && !slices.Contains(current.Mentions, change.MentionAll) {
+		if err == nil && !mayMention(current.Mentions, u.ID) {
 			err = problem.New(problem.NotFound, "the message no longer mentions the user")
 		}
 		return chat.Mention{Message: history.ToWireFor(m.channel, &current, u.ID), Unread: m.unread}, err
 	})
 	return out, err
+}
+
+// mayMention reports whether entries have the user, the whole channel or any audience.
+func mayMention(entries []topology.UserID, u topology.UserID) bool {
+	owners := mention.ByOwner(entries)
+	_, own := owners[u]
+	_, shared := owners[change.MentionAll]
+	return own || shared
+}
+
+// forOthers reports whether a record is the mention of audiences that the reader is not in.
+func forOthers(ctx context.Context, reader *mention.Reader, r readstate.Record) (bool, error) {
+	if r.User.ID != change.MentionAll || r.Kind != readstate.KindMention && r.Kind != readstate.KindThreadMention {
+		return false, nil
+	}
+	m, _ := decodeMention(r.Value)
+	if m.entries == "" {
+		return false, nil
+	}
+	mentioned, err := reader.Mentioned(ctx, mention.Split(m.entries), m.id)
+	return !mentioned, err
 }
 
 func (s *Service) loadReader(ctx context.Context, u readstate.User) (reader, error) {
@@ -85,7 +107,7 @@ func (s *Service) loadReader(ctx context.Context, u readstate.User) (reader, err
 
 // scanMentions merges the user's own mention records with those of the user's channels.
 // It reads far ahead in the former, to skip channels that the user is not a member of.
-func (s *Service) scanMentions(ctx context.Context, r reader, q PageQuery) (out []mention, next string, err error) {
+func (s *Service) scanMentions(ctx context.Context, r reader, q PageQuery) (out []listedMention, next string, err error) {
 	qs := []readstate.Query{{User: r.User, Kind: readstate.KindMention}}
 	for ch := range r.members {
 		qs = append(qs, channelQuery(r.Place, ch, readstate.KindMention))
@@ -115,22 +137,37 @@ func (s *Service) scanMentions(ctx context.Context, r reader, q PageQuery) (out 
 			next = max(next, last.Item)
 		}
 	}
-	for _, record := range records {
-		m, ok := decodeMention(record.Value)
-		if ok && m.author != r.ID && record.Item >= next && !b.expired(record.Channel, m.id) {
-			out = append(out, mention{mentionRef: m, channel: record.Channel})
-		}
+	records = slices.DeleteFunc(records, func(record readstate.Record) bool {
+		return record.Item < next || b.expired(record.Channel, topology.MessageID(record.Item))
+	})
+	if out, err = s.mentionsIn(ctx, r.User, records); err != nil {
+		return nil, "", err
 	}
-	slices.SortFunc(out, func(a, b mention) int { return strings.Compare(string(b.id), string(a.id)) })
-	if out = slices.Compact(out); len(out) > q.Limit {
+	slices.SortFunc(out, func(a, b listedMention) int { return strings.Compare(string(b.id), string(a.id)) })
+	if out = slices.CompactFunc(out, func(a, b listedMention) bool { return a.id == b.id }); len(out) > q.Limit {
 		return out[:q.Limit], string(out[q.Limit-1].id), nil
 	}
 	return out, next, nil
 }
 
+// mentionsIn returns the mentions of a user by others among records.
+func (s *Service) mentionsIn(ctx context.Context, u readstate.User, records []readstate.Record) (out []listedMention, _ error) {
+	reader := s.Unread.MentionReader(u)
+	for _, record := range records {
+		other, err := forOthers(ctx, reader, record)
+		if err != nil {
+			return nil, err
+		}
+		if m, ok := decodeMention(record.Value); ok && !other && m.author != u.ID {
+			out = append(out, listedMention{mentionRef: m, channel: record.Channel})
+		}
+	}
+	return out, nil
+}
+
 // flagUnread sets the unread flags. A mention in a reply from before thread tracking is also read
 // once mention_count no longer includes it.
-func (s *Service) flagUnread(ctx context.Context, r reader, ms []mention) error {
+func (s *Service) flagUnread(ctx context.Context, r reader, ms []listedMention) error {
 	ts := threadSet{}
 	var qs []readstate.Query
 	for _, m := range ms {

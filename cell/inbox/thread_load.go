@@ -52,9 +52,14 @@ func (s *Service) fill(ctx context.Context, u readstate.User, ts threadSet, qs [
 		return "", nil
 	}
 	found, err := s.Store.Records(ctx, qs)
+	reader := s.Unread.MentionReader(u)
 	for _, rs := range found {
 		for _, r := range rs {
-			ts.get(u, r.Channel, rootOf(r)).add(r)
+			if other, err := forOthers(ctx, reader, r); err != nil {
+				return "", err
+			} else if !other {
+				ts.get(u, r.Channel, rootOf(r)).add(r)
+			}
 		}
 		if len(rs) == readstate.QueryLimitMax {
 			horizon = max(horizon, rootOf(rs[len(rs)-1]))

@@ -36,7 +36,7 @@ type thread struct {
 	started  topology.Seq                  // first tracked reply, if the user wrote the root
 	replied  topology.Seq                  // the user's latest reply
 	named    []topology.Seq                // replies that mention the user by name
-	mentions map[topology.Seq]topology.Rev // replies that mention the user or the whole channel
+	mentions map[topology.Seq]topology.Rev // replies that mention the user in any way
 	last     topology.Seq
 	lastID   topology.MessageID
 	deleted  []topology.Seq
@@ -69,7 +69,7 @@ func (t *thread) add(r readstate.Record) {
 		}
 		t.mentions[m.seq] = m.rev
 		t.addReply(m.seq, m.id)
-		if r.User.ID != change.MentionAll {
+		if r.User.ID != change.MentionAll && m.entries == "" {
 			t.named = append(t.named, m.seq)
 		}
 	}

@@ -7,18 +7,23 @@ import (
 
 	"parley/cell/change"
 	"parley/cell/history"
+	"parley/cell/internal/keywords"
+	"parley/cell/internal/mention"
 	"parley/internal/topology"
 )
 
 // An edit that adds mentions gets its own job. All jobs of a message record their results under the
 // rev of its post, so a message reaches each device and mailbox once, however often it is edited.
 
-// addedMentions returns the mentions that c adds to a message, or nil if c is not an edit.
+// addedMentions returns the mentions that c adds to a message, or nil if c is not an edit. Keywords
+// do not count.
 func addedMentions(c *change.Change) []topology.UserID {
 	if c.Kind != change.Edited || c.Target == nil {
 		return nil
 	}
-	return slices.DeleteFunc(slices.Clone(c.Mentions), func(u topology.UserID) bool { return slices.Contains(c.Subjects, u) })
+	return slices.DeleteFunc(slices.Clone(c.Mentions), func(u topology.UserID) bool {
+		return mention.FromKeyword(u) || slices.Contains(c.Subjects, u)
+	})
 }
 
 // editedPost describes a message with only the mentions that an edit adds. Delays and the age limit
@@ -46,14 +51,19 @@ func (s *Service) currentTriggers(ctx context.Context, p *post, m *history.Messa
 	if err != nil {
 		return nil, err
 	}
-	var keywords keywordIndex
+	var index keywords.Index
 	for _, r := range rs {
-		keywords.add(r.id, r.Keywords)
+		index.Add(r.id, r.Keywords)
 	}
-	current := newPost(p.channel, p.direct, &m.Change, &keywords)
+	current := newPost(p.channel, p.direct, &m.Change, &index)
 	current.TS = p.TS
+	groups, err := s.loadGroups(ctx, &current, idsOf(rs))
+	if err != nil {
+		return nil, err
+	}
 	triggers := make(map[topology.UserID]trigger, len(rs))
 	for _, r := range rs {
+		r.groups = groups[r.id]
 		triggers[r.id] = current.triggerFor(r, replies[r.id].Follows)
 	}
 	return triggers, nil

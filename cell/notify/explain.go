@@ -10,6 +10,7 @@ import (
 	"parley/cell/channel"
 	"parley/cell/directory"
 	"parley/cell/history"
+	"parley/cell/internal/keywords"
 	"parley/internal/problem"
 	"parley/internal/topology"
 	"parley/internal/wire/chat"
@@ -77,10 +78,10 @@ func (x *explanation) load(ctx context.Context, u topology.UserID) (err error) {
 	if err != nil {
 		return err
 	}
-	var keywords keywordIndex
-	keywords.add(u, x.recipient.Keywords)
-	posted := newPost(x.ref, x.direct, original, &keywords)
-	x.post = newPost(x.ref, x.direct, &x.message.Change, &keywords)
+	var index keywords.Index
+	index.Add(u, x.recipient.Keywords)
+	posted := newPost(x.ref, x.direct, original, &index)
+	x.post = newPost(x.ref, x.direct, &x.message.Change, &index)
 	if !posted.keywords[u] { // a keyword that an edit adds does not notify
 		x.post.keywords = nil
 	}
@@ -97,6 +98,11 @@ func (x *explanation) load(ctx context.Context, u topology.UserID) (err error) {
 	if err != nil {
 		return err
 	}
+	groups, err := x.loadGroups(ctx, &x.post, us)
+	if err != nil {
+		return err
+	}
+	x.recipient.groups = groups[u]
 	x.member, x.log = wasMember(memberships, u, &x.post), logs[u]
 	x.trigger = x.post.triggerFor(x.recipient, replies[u].Follows)
 	cause := x.post.Rev

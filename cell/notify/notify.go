@@ -36,6 +36,7 @@ import (
 	"parley/cell/pace"
 	"parley/cell/presence"
 	"parley/cell/readstate"
+	"parley/cell/router"
 	"parley/cell/worker"
 	"parley/internal/topology"
 )
@@ -72,6 +73,7 @@ type Deps struct {
 	ReadState readstate.Store // must be the store whose writes a move copies
 	Presence  presence.Store
 	Providers Providers
+	Bus       router.Bus   // optional; tells a user's sessions about new keywords
 	Pacer     *pace.Pacer  // optional
 	Log       *slog.Logger // optional
 }

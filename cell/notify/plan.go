@@ -38,7 +38,8 @@ type job struct {
 	element   *list.Element     // in state.jobs
 	refs      atomic.Int64
 
-	// The planner first resolves the named users and then, for @channel and @here, the other members.
+	// The planner first resolves the named users and then, for @channel, @here and large groups, the
+	// other members.
 	named       []topology.UserID // sorted
 	needsThread bool              // named lacks the thread's participants
 	namedDone   int
@@ -63,7 +64,7 @@ func newJob(ws *workspace, ch *channelState, c *change.Change) *job {
 		j.post = editedPost(ch.ref, c)
 		j.addNamed(j.mentions)
 	}
-	if len(j.named) == 0 && !j.needsThread && j.everyone == triggerNone {
+	if len(j.named) == 0 && !j.needsThread && !j.needsMembers() {
 		return nil
 	}
 	return j
@@ -138,13 +139,13 @@ func (e *engine) planPage(ctx context.Context, j *job) (more bool, err error) {
 		j.addNamed(participants)
 		j.needsThread = false
 	}
-	if j.namedDone < len(j.named) || j.everyone == triggerNone {
+	if j.namedDone < len(j.named) || !j.needsMembers() {
 		page := j.named[j.namedDone:min(j.namedDone+planPage, len(j.named))]
 		if err := e.planUsers(ctx, j, page, false); err != nil {
 			return false, err
 		}
 		j.namedDone += len(page)
-		return j.namedDone < len(j.named) || j.everyone != triggerNone, nil
+		return j.namedDone < len(j.named) || j.needsMembers(), nil
 	}
 	page, err := e.dir.Members(ctx, j.channel.Place, j.channel.Channel, j.lastMember, planPage)
 	if err != nil || len(page) == 0 {
@@ -172,9 +173,19 @@ func (e *engine) planUsers(ctx context.Context, j *job, us []topology.UserID, me
 		}
 		us = slices.DeleteFunc(slices.Clone(us), func(u topology.UserID) bool { return !wasMember(memberships, u, &j.post) })
 	}
+	groups, err := e.loadGroups(ctx, &j.post, us)
+	if err != nil {
+		return err
+	}
+	if members && j.everyone == triggerNone {
+		us = slices.DeleteFunc(slices.Clone(us), func(u topology.UserID) bool { return !groups[u].Include(j.groups, j.ID) })
+	}
 	rs, err := e.loadRecipients(ctx, j.channel, us)
 	if err != nil {
 		return err
+	}
+	for _, r := range rs {
+		r.groups = groups[r.id]
 	}
 	rs = slices.DeleteFunc(rs, func(r *recipient) bool { return len(r.Devices) == 0 && !r.wantsEmail() })
 	if len(rs) > 0 {

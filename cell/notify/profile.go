@@ -8,6 +8,8 @@ import (
 	"time"
 
 	"parley/cell/directory"
+	"parley/cell/internal/keywords"
+	"parley/cell/internal/mention"
 	"parley/cell/notify/push"
 	"parley/internal/topology"
 	"parley/internal/wire/chat"
@@ -25,7 +27,7 @@ const (
 	prefixUser = "notify/user/"
 	// These settings repeat the preferences by which a message without mentions can notify a user,
 	// so that the scanner can load them without reading every profile.
-	prefixWatcher = "notify/watcher/"
+	prefixWatcher = keywords.SettingPrefix
 
 	settingOn = "1"
 )
@@ -88,7 +90,8 @@ type recipient struct {
 
 	id      topology.UserID
 	channel preferences
-	address string // empty if the user has none or email is not configured
+	groups  mention.Audiences // set only for a post that mentions a large user group
+	address string            // empty if the user has none or email is not configured
 }
 
 // level returns the level that applies in the channel, and since when.

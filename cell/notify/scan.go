@@ -79,7 +79,7 @@ func (s *scanner) needsReading(ctx context.Context, snap *snapshot, ch *channelS
 
 // isSilent reports whether the channel's unscanned posts are known to notify no user.
 func (ch *channelState) isSilent(snap *snapshot) bool {
-	return ch.watchedBy == snap && !ch.unscanned.mentions && len(ch.participants)+len(ch.watchers) == 0 && snap.keywords.empty()
+	return ch.watchedBy == snap && !ch.unscanned.mentions && len(ch.participants)+len(ch.watchers) == 0 && snap.keywords.Empty()
 }
 
 // findWatchers returns the channel's members whose level may be "all". It reads the members or looks

@@ -11,6 +11,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"parley/cell/directory"
+	"parley/cell/internal/keywords"
 	"parley/internal/topology"
 	"parley/internal/wire/chat"
 )
@@ -64,7 +65,7 @@ type workspace struct {
 // snapshot holds the settings that the scanner needs for every post. It is immutable.
 type snapshot struct {
 	state     workspaceState
-	keywords  keywordIndex
+	keywords  keywords.Index
 	levelAll  map[topology.ChannelID]map[topology.UserID]bool // the empty ID stands for all channels
 	incidents map[topology.ChannelID]string
 }
@@ -223,7 +224,7 @@ func (s *scanner) load(ctx context.Context, ws *workspace, state workspaceState)
 	}
 	for key, value := range watchers {
 		u, p := topology.UserID(strings.TrimPrefix(key.Name, prefixWatcher)), decode[preferences](value)
-		snap.keywords.add(u, p.Keywords)
+		snap.keywords.Add(u, p.Keywords)
 		if p.Level != chat.NotifyAll {
 			continue
 		}

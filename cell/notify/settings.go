@@ -11,6 +11,8 @@ import (
 	"unicode/utf8"
 
 	"parley/cell/directory"
+	"parley/cell/internal/keywords"
+	"parley/cell/router"
 	"parley/internal/problem"
 	"parley/internal/topology"
 	"parley/internal/wire/chat"
@@ -49,7 +51,7 @@ func (s *Service) Settings(ctx context.Context, p topology.Place, u topology.Use
 
 // UpdateSettings changes the settings that the request contains.
 func (s *Service) UpdateSettings(ctx context.Context, p topology.Place, u topology.UserID, r chat.NotificationSettingsRequest) error {
-	return s.editProfile(ctx, topology.ChannelRef{Place: p}, u, func(p *profile) (err error) {
+	err := s.editProfile(ctx, topology.ChannelRef{Place: p}, u, func(p *profile) (err error) {
 		if r.Level != nil {
 			p.Level = *r.Level
 		}
@@ -65,17 +67,22 @@ func (s *Service) UpdateSettings(ctx context.Context, p topology.Place, u topolo
 		}
 		return err
 	})
+	if err == nil && r.Keywords != nil && s.deps.Bus != nil {
+		event := chat.Encode(chat.MentionsChangedEvent{Type: chat.TypeMentionsChanged})
+		s.deps.Bus.Publish(router.UserTopic(u), router.Notice{Kind: router.NoticeEvent, Event: string(event)}.Encode())
+	}
+	return err
 }
 
 // cleanKeywords trims keywords and removes blank and duplicate ones.
-func cleanKeywords(keywords []string) ([]string, error) {
+func cleanKeywords(typed []string) ([]string, error) {
 	var out []string
-	for _, k := range keywords {
+	for _, k := range typed {
 		k = strings.Join(strings.Fields(k), " ")
 		if utf8.RuneCountInString(k) > chat.KeywordRunesMax || strings.ContainsFunc(k, unicode.IsControl) {
 			return nil, problem.Field("keywords", "must each have at most %d characters, and no control characters", chat.KeywordRunesMax)
 		}
-		if k != "" && !slices.ContainsFunc(out, func(other string) bool { return fold(other) == fold(k) }) {
+		if k != "" && !slices.ContainsFunc(out, func(other string) bool { return keywords.Fold(other) == keywords.Fold(k) }) {
 			out = append(out, k)
 		}
 	}

@@ -8,6 +8,8 @@ import (
 
 	"parley/cell/change"
 	"parley/cell/inbox"
+	"parley/cell/internal/keywords"
+	"parley/cell/internal/mention"
 	"parley/internal/topology"
 	"parley/internal/wire/chat"
 	"parley/internal/wire/markup"
@@ -39,25 +41,30 @@ type post struct {
 
 	channel  topology.ChannelRef
 	direct   bool
-	mentions []topology.UserID        // without change.MentionAll
+	mentions []topology.UserID        // only users
+	groups   []topology.UserID        // the audiences of large user groups
 	everyone trigger                  // triggerChannel, triggerHere or triggerNone
 	keywords map[topology.UserID]bool // the users with a keyword in the text
 }
 
-func newPost(ch topology.ChannelRef, direct bool, c *change.Change, keywords *keywordIndex) post {
+func newPost(ch topology.ChannelRef, direct bool, c *change.Change, index *keywords.Index) post {
 	p := post{Target: *c.AsTarget(), channel: ch, direct: direct}
 	p.setMentions(c.Mentions, c.Text)
 	if !direct {
-		p.keywords = keywords.match(c.Text)
+		p.keywords = index.Users(c.Text)
 	}
 	return p
 }
 
 func (p *post) setMentions(mentions []topology.UserID, text string) {
 	for _, u := range mentions {
-		if u == change.MentionAll {
+		switch {
+		case u == change.MentionAll:
 			p.everyone = everyoneTrigger(text)
-		} else {
+		case mention.FromKeyword(u): // the text is matched against the current keywords instead
+		case mention.IsAudience(u):
+			p.groups = append(p.groups, u)
+		default:
 			p.mentions = append(p.mentions, u)
 		}
 	}
@@ -92,7 +99,7 @@ func (p *post) triggerFor(r *recipient, follows bool) trigger {
 	switch {
 	case p.direct:
 		return triggerDirect
-	case slices.Contains(p.mentions, r.id):
+	case p.mentionsUser(r):
 		return triggerMention
 	case p.keywords[r.id] && r.Since <= p.TS:
 		return triggerKeyword

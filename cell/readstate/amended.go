@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"parley/cell/change"
+	"parley/cell/internal/mention"
 	"parley/internal/topology"
 )
 
@@ -36,20 +37,35 @@ func NumberItem[N ~uint64](n N) string { return fmt.Sprintf("%010x", uint64(n)) 
 
 // AmendedMentions returns the record of whom a message mentions after the edit or deletion c.
 // Stored mentions are never removed, because a replay would add them again. This record overrides
-// them instead.
+// them instead. c may also be a post with an audience, whose channel-wide mention the record restricts.
+// If there is an audience, the message's ID precedes the entries.
 func AmendedMentions(ch topology.ChannelRef, c *change.Change) Record {
+	t := c.Target
+	if c.Kind.IsPost() {
+		t = c.AsTarget()
+	}
 	users := make([]string, len(c.Mentions))
 	for i, u := range c.Mentions {
 		users[i] = string(u)
 	}
+	if slices.ContainsFunc(c.Mentions, mention.IsAudience) {
+		users = slices.Insert(users, 0, string(t.ID))
+	}
 	return Record{
 		User: Everyone(ch.Place), Channel: ch.Channel, Kind: KindAmendedMentions,
-		Item: NumberItem(c.Target.Rev), Version: uint64(c.Rev), Value: strings.Join(users, " "),
+		Item: NumberItem(t.Rev), Version: uint64(c.Rev), Value: strings.Join(users, " "),
 	}
 }
 
-// CurrentMentions is like Store.ListMentions, but omits mentions that an edit or deletion removed.
+// CurrentMentions is like Store.ListMentions, but omits mentions that an edit or deletion removed, and
+// those of audiences.
 func CurrentMentions(ctx context.Context, s Store, u User, from map[topology.ChannelID]From) (map[topology.ChannelID][]MentionAt, error) {
+	return CurrentMentionsOf(ctx, s, &mention.Reader{Place: u.Place, User: u.ID}, from)
+}
+
+// CurrentMentionsOf is like CurrentMentions, and includes the audiences that the reader belongs to.
+func CurrentMentionsOf(ctx context.Context, s Store, reader *mention.Reader, from map[topology.ChannelID]From) (map[topology.ChannelID][]MentionAt, error) {
+	u := User{Place: reader.Place, ID: reader.User}
 	listed, err := s.ListMentions(ctx, u, from)
 	if err != nil || len(listed) == 0 {
 		return nil, err
@@ -72,8 +88,12 @@ func CurrentMentions(ctx context.Context, s Store, u User, from map[topology.Cha
 		}
 		removed := make(map[string]bool, len(amended[i]))
 		for _, r := range amended[i] {
-			users := strings.Fields(r.Value)
-			removed[r.Item] = !slices.Contains(users, string(u.ID)) && !slices.Contains(users, string(change.MentionAll))
+			id, _, _ := strings.Cut(r.Value, " ")
+			mentioned, err := reader.Mentioned(ctx, mention.Split(r.Value), topology.MessageID(id))
+			if err != nil {
+				return nil, err
+			}
+			removed[r.Item] = !mentioned
 		}
 		listed[q.Channel] = slices.DeleteFunc(listed[q.Channel], func(m MentionAt) bool { return removed[NumberItem(m.Rev)] })
 	}

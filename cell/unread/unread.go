@@ -6,6 +6,7 @@
 //	U2 A mention of the user or the whole channel by another user counts until its
 //	   message is read. A mention in a reply counts until that reply, a later reply or
 //	   a later message is read. Mentions from before the user joined do not count.
+//	   The user's groups and keywords count as mentions of the user.
 //	U3 Counts are exact up to exactCountLimit. Higher counts may include the user's
 //	   own messages.
 //	U4 Deleted and expired messages do not count, and mentions are those of the current text.
@@ -22,6 +23,7 @@ import (
 	"parley/cell/channel"
 	"parley/cell/directory"
 	"parley/cell/history"
+	"parley/cell/internal/mention"
 	"parley/cell/readstate"
 	"parley/cell/router"
 	"parley/internal/problem"
@@ -57,6 +59,13 @@ type Counter struct {
 // New returns a Counter.
 func New(m Members, c Channels, s readstate.Store, b router.Bus) *Counter {
 	return &Counter{members: m, channels: c, store: s, bus: b, authors: newAuthorCache(c)}
+}
+
+// MentionReader returns a reader for a user's mentions. It knows large user groups and common keywords
+// if the Counter's Members implements mention.Directory.
+func (c *Counter) MentionReader(u readstate.User) *mention.Reader {
+	dir, _ := c.members.(mention.Directory)
+	return &mention.Reader{Directory: dir, Place: u.Place, User: u.ID}
 }
 
 // MarkRead advances the user's read position in a channel to a message or reply, notifies all of
@@ -260,7 +269,7 @@ func Starts(ms []directory.Membership, marks map[topology.ChannelID]readstate.Po
 
 func (c *Counter) computeStates(ctx context.Context, u readstate.User, ms []directory.Membership, marks map[topology.ChannelID]readstate.Position) ([]chat.ReadState, error) {
 	from := Starts(ms, marks)
-	mentions, err := readstate.CurrentMentions(ctx, c.store, u, from)
+	mentions, err := readstate.CurrentMentionsOf(ctx, c.store, c.MentionReader(u), from)
 	if err != nil {
 		return nil, err
 	}
@@ -302,7 +311,7 @@ func (c *Counter) skipExpired(ctx context.Context, u readstate.User, states []*c
 	if len(recount) == 0 {
 		return nil
 	}
-	mentions, err := readstate.CurrentMentions(ctx, c.store, u, recount)
+	mentions, err := readstate.CurrentMentionsOf(ctx, c.store, c.MentionReader(u), recount)
 	for _, s := range states {
 		if _, ok := recount[s.ChannelID]; ok {
 			countMentions(s, mentions[s.ChannelID])

@@ -11,15 +11,25 @@ import (
 )
 
 // resolveImported replaces the IDs that imported users and channels had in Slack. It calls rewrite
-// once to collect the IDs and, if there are any, again to replace them. Unknown IDs stay.
+// once to collect the IDs and, if there are any, again to replace them. Unknown IDs stay. It also
+// resolves the mentions of user groups.
 func (b *bot) resolveImported(ctx context.Context, rewrite func(slackref.Rewriter)) error {
 	var wanted []string
+	hasGroups := false
 	rewrite(slackref.Rewriter{Ref: func(ref slackref.Ref) slackref.Ref {
 		if len(wanted) < chat.SlackIDsMax && slackref.IsID(ref.ID) && !slices.Contains(wanted, ref.ID) {
 			wanted = append(wanted, ref.ID)
 		}
 		return ref
+	}, Group: func(ref slackref.Ref) slackref.Ref {
+		hasGroups = true
+		return ref
 	}})
+	if hasGroups {
+		if err := b.resolveGroups(ctx, rewrite); err != nil {
+			return err
+		}
+	}
 	if len(wanted) == 0 {
 		return nil
 	}

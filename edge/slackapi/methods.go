@@ -57,6 +57,8 @@ func (a *Adapter) methodTable() map[string]method {
 		"files.getUploadURLExternal":   {token, "files:write", filesGetUploadURL},
 		"reactions.add":                {token, "reactions:write", reactionsAdd},
 		"reactions.remove":             {token, "reactions:write", reactionsRemove},
+		"usergroups.list":              {token, "users:read", usergroupsList},
+		"usergroups.users.list":        {token, "users:read", usergroupsUsersList},
 		"users.info":                   {token, "users:read", usersInfo},
 		"users.list":                   {token, "users:read", usersList},
 	}

@@ -32,7 +32,7 @@ func (r *request) warnings(ctx context.Context) (out []warning) {
 			"the text was shortened to fit the limit of %d characters; split the message or upload a file", chat.TextRunesMax)})
 	}
 	if unresolved := r.unresolvedMentions(ctx); len(unresolved) > 0 {
-		detail := strings.Join(unresolved, ", ") + ": no such user, channel or user group; use an ID from users.list or conversations.list"
+		detail := strings.Join(unresolved, ", ") + ": no such user, channel or user group; use an ID from users.list, usergroups.list or conversations.list"
 		out = append(out, warning{"unresolved_mention", detail})
 	}
 	return out
@@ -57,7 +57,7 @@ func (r *request) unresolvedMentions(ctx context.Context) (out []string) {
 			continue
 		}
 		switch mention := fmt.Sprintf("%s%.80s>", s.Raw[:2], s.ID); {
-		case !isNew(mention):
+		case ids.Valid(ids.UserGroup, s.ID), !isNew(mention):
 		case s.Kind == markup.Person && ids.Valid(ids.User, s.ID):
 			users = append(users, topology.UserID(s.ID))
 		case r.isUnknown(ctx, s):
@@ -66,7 +66,7 @@ func (r *request) unresolvedMentions(ctx context.Context) (out []string) {
 	}
 	out = append(out, r.unknownUsers(ctx, users)...)
 	for _, id := range mrkdwn.GroupIDs(r.sent.rich) {
-		if mention := fmt.Sprintf("<!subteam^%.80s>", id); isNew(mention) {
+		if mention := fmt.Sprintf("<!subteam^%.80s>", id); !ids.Valid(ids.UserGroup, id) && isNew(mention) {
 			out = append(out, mention)
 		}
 	}

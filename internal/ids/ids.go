@@ -22,6 +22,7 @@ const (
 	File       Kind = 'F'
 	Invitation Kind = 'I'
 	JoinToken  Kind = 'J'
+	UserGroup  Kind = 'G'
 )
 
 // Len is the length of an id: the letter and 26 characters.

@@ -175,7 +175,7 @@ func (b Block) inlineElement() string {
 	case "channel":
 		return "<#" + b.ChannelID + ">"
 	case "usergroup":
-		return "<!subteam^" + b.Usergroup + ">"
+		return "<!subteam^" + b.Usergroup + strings.TrimSuffix("|"+SanitizeLabel(b.Label.Text), "|") + ">"
 	case "broadcast":
 		return "<!" + b.Range + ">"
 	case "color":

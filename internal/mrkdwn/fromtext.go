@@ -3,6 +3,7 @@ package mrkdwn
 import (
 	"strings"
 
+	"parley/internal/ids"
 	"parley/internal/wire/markup"
 )
 
@@ -33,6 +34,8 @@ func fromText(text string, userID func(name string) string, bracketURLs bool) st
 		switch {
 		case s.Kind == markup.Name && userID != nil:
 			return linkName(s, userID)
+		case s.Kind == markup.Person && ids.Valid(ids.UserGroup, s.ID):
+			return "<!" + groupPrefix + s.ID + strings.TrimSuffix("|@"+Escape(s.Label), "|@") + ">"
 		case s.Kind == markup.Link && !bracketURLs && s.Raw == "<"+s.ID+">":
 			return "<" + Escape(s.ID) + "|>"
 		case s.Kind != markup.Plain && s.Raw[0] == '<':

@@ -8,6 +8,7 @@ import (
 	"unicode"
 	"unicode/utf8"
 
+	"parley/internal/ids"
 	"parley/internal/wire/markup"
 )
 
@@ -21,6 +22,12 @@ const (
 	placeholderStart = "\uFDD0" // a placeholder is placeholderStart, the reference's index, placeholderEnd
 	placeholderEnd   = "\uFDD1"
 	joiner           = "\u2060"
+)
+
+const (
+	groupPrefix = "subteam^"
+	// unknownGroup stands for the mention of a user group that has no label.
+	unknownGroup = "@unknown-group"
 )
 
 var unescaper = strings.NewReplacer("&lt;", "<", "&gt;", ">", "&amp;", "&", placeholderStart, "\uFFFD", placeholderEnd, "\uFFFD", "\x00", "") //nolint:gochecknoglobals // constant
@@ -136,6 +143,8 @@ func (r reference) toMarkup(before, next string, n Names) string {
 			return "<" + sign + id + "|" + label + ">"
 		}
 		return "<" + sign + id + ">"
+	case sign == "!" && ids.Valid(ids.UserGroup, strings.TrimPrefix(id, groupPrefix)):
+		return reference{id: "@" + strings.TrimPrefix(id, groupPrefix), label: r.label}.toMarkup(before, next, n)
 	case sign == "!" && isEveryone(id):
 		return "<!" + strings.Replace(strings.ToLower(id), "group", "channel", 1) + ">"
 	case sign == "!":
@@ -190,7 +199,7 @@ func (r reference) displayText(n Names) string {
 		case kind == "date":
 			return SanitizeLabel(formatDate(more))
 		}
-		return "@" + more // a user group
+		return unknownGroup
 	}
 	address := SanitizeLabel(WithoutToken(r.id))
 	_, target, _ := strings.Cut(address, ":")

@@ -80,9 +80,9 @@ func (a attachmentJSON) isQuotation() bool {
 }
 
 // commonReference matches the mentions and links that all releases convert to the same text.
-var commonReference = regexp.MustCompile(`<(?:[@#]\w+|!(?:here|channel|everyone|subteam\^\w+)|(?:https?://|mailto:)[^\s<>|]+)(?:\|[^<>]*)?>`)
+var commonReference = regexp.MustCompile(`<(?:[@#]\w+|!(?:here|channel|everyone)|(?:https?://|mailto:)[^\s<>|]+)(?:\|[^<>]*)?>|<!subteam\^\w+\|[^<>]+>`)
 
-// isReformatted reports whether m has content that releases with directory format 18 or lower converted
+// isReformatted reports whether m has content that earlier releases converted
 // differently: a bot's layout, a quotation, or a < that does not start a commonReference.
 func (m *messageJSON) isReformatted() bool {
 	return m.hasLayout() || slices.ContainsFunc(m.Attachments, attachmentJSON.isQuotation) ||

@@ -33,7 +33,7 @@ func TestText_References(t *testing.T) {
 		"people":              {`"text":"<@U2> and <@U1|ann>, <@U9|eve>, <@U8>"`, "<@U2|bobby> and <@U1|Ann Lee>, <@U9|eve>, <@U8>"},
 		"channels":            {`"text":"<#C1> <#C1|old-name> <#G9> <#G9|told>"`, "<#C1|general> <#C1|general> <#G9> <#G9|told>"},
 		"everybody":           {`"text":"<!here> <!here|here> <!channel|@channel> <!everyone> <!group>"`, "<!here> <!here> <!channel> <!everyone> <!channel>"},
-		"groups":              {`"text":"<!subteam^S1|@night-watch> <!subteam^S1>"`, "@night-watch @S1"},
+		"groups":              {`"text":"<!subteam^S1|@night-watch> <!subteam^S1>"`, "@night-watch @night-watch"},
 		"a group named so":    {`"text":"<!subteam^S1|@Bob>"`, "@\u2060Bob"},
 		"dates":               {`"text":"<!date^1600000000^{date_short}|13 Sep> <!date^1600000000^{date_num} {time}^https://x.org>"`, "13 Sep <https://x.org|2020-09-13 12:26>"},
 		"links":               {`"text":"<https://x.org/?a=1&amp;b=2> <https://x.org|the page>, <http://x.org|x.org>, <mailto:a@x.org|a@x.org>"`, "https://x.org/?a=1&b=2 <https://x.org|the page>, <http://x.org|x.org>, <mailto:a@x.org|a@x.org>"},

@@ -36,6 +36,7 @@ func (r *reader) convertRich(m *messageJSON, raw []byte, at position) (string, *
 	var in struct{ Blocks, Attachments json.RawMessage }
 	_ = json.Unmarshal(raw, &in) // already validated as the message
 	safe := slackref.Rewriter{
+		Group:  r.labelGroup,
 		String: func(s string) string { return tokenAddress.ReplaceAllStringFunc(s, withoutToken) },
 		Ref: func(ref slackref.Ref) slackref.Ref {
 			if name := r.channelName(ref.ID); ref.Channel && name != "" {

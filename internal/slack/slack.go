@@ -112,6 +112,7 @@ type Export struct {
 	Digest   string // hex SHA-256 of the ZIP file
 	Team     string // Slack workspace ID; "" if the export has none
 	Users    []User
+	Groups   []Group
 	Channels []Channel
 	Totals   Totals
 	Notes    []Note // warnings about skipped or adjusted data
@@ -229,14 +230,15 @@ func Read(f *os.File, o Options) (_ *Export, err error) {
 type reader struct {
 	archive
 
-	export      *Export
-	users       *userTable
-	publicNames map[string]string
-	warnings    warnings
-	now         time.Time
-	stage       *spool // unsorted messages of the current channel
-	spool       *spool
-	total       int
+	export       *Export
+	users        *userTable
+	publicNames  map[string]string
+	groupHandles map[string]string // by the ID of a user group, as the label of a mention
+	warnings     warnings
+	now          time.Time
+	stage        *spool // unsorted messages of the current channel
+	spool        *spool
+	total        int
 	// threads maps the timestamp of each thread root referenced in the current channel to its
 	// author, if a reply names one.
 	threads map[chat.Timestamp]string
@@ -248,6 +250,9 @@ func (r *reader) readAll(name string) error {
 		return problem.New(problem.Invalid, "%s has neither channels.json nor groups.json: is this a Slack export?", name)
 	}
 	if err := r.users.read(r.archive); err != nil {
+		return err
+	}
+	if err := r.readGroups(); err != nil {
 		return err
 	}
 	if err := r.readChannels(); err != nil {

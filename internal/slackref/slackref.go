@@ -14,13 +14,16 @@ import (
 var (
 	slackID   = regexp.MustCompile(`^[UWCGD][A-Z0-9]{8,14}$`)
 	reference = regexp.MustCompile(`<[@#][^<>|]+(?:\|[^<>]*)?>`)
+	group     = regexp.MustCompile(`<!subteam\^[\w-]+(?:\|[^<>]*)?>`)
 )
+
+const groupStart = "<!subteam^"
 
 // IsID reports whether s has the form of a user or channel ID that Slack has issued. Parley's IDs are
 // longer.
 func IsID(s string) bool { return slackID.MatchString(s) }
 
-// Ref is a reference to a user or a channel.
+// Ref is a reference to a user, a channel or a user group.
 type Ref struct {
 	Channel   bool
 	ID, Label string
@@ -29,6 +32,7 @@ type Ref struct {
 // Rewriter replaces the parts of a message. A nil field changes nothing.
 type Rewriter struct {
 	Ref    func(Ref) Ref
+	Group  func(Ref) Ref       // for user groups; a label includes the @
 	String func(string) string // applies to every text, and every string in JSON
 }
 
@@ -36,6 +40,9 @@ type Rewriter struct {
 func (w Rewriter) Text(s string) string {
 	if w.String != nil {
 		s = w.String(s)
+	}
+	if w.Group != nil && strings.Contains(s, groupStart) {
+		s = group.ReplaceAllStringFunc(s, w.group)
 	}
 	if w.Ref == nil || !strings.Contains(s, "<") {
 		return s
@@ -52,6 +59,29 @@ func (w Rewriter) Text(s string) string {
 			return raw[:2] + ref.ID + "|" + ref.Label + ">"
 		}
 	})
+}
+
+func (w Rewriter) group(raw string) string {
+	var old Ref
+	old.ID, old.Label, _ = strings.Cut(raw[len(groupStart):len(raw)-1], "|")
+	if ref := w.Group(old); ref != old {
+		return groupStart + ref.ID + "|" + ref.Label + ">"
+	}
+	return raw
+}
+
+// groupElement rewrites an element of rich text that mentions a user group. Slack's format has no label,
+// so it adds the member "label".
+func (w Rewriter) groupElement(element map[string]any, changed *bool) {
+	var old Ref
+	old.ID, _ = element["usergroup_id"].(string)
+	old.Label, _ = element["label"].(string)
+	if old.ID == "" || w.Group == nil {
+		return
+	}
+	if ref := w.Group(old); ref != old {
+		element["usergroup_id"], element["label"], *changed = ref.ID, ref.Label, true
+	}
 }
 
 // Rich returns a rewritten copy of r, or nil if r is nil.
@@ -86,6 +116,7 @@ func (w Rewriter) JSON(raw []byte) []byte {
 func (w Rewriter) value(key string, v any, changed *bool) any {
 	switch v := v.(type) {
 	case map[string]any:
+		w.groupElement(v, changed)
 		for key, child := range v {
 			v[key] = w.value(key, child, changed)
 		}

@@ -107,6 +107,8 @@ func Run(t *testing.T, h Harness) {
 		{"C21_SecretsAreNotStored", secretsAreNotStored},
 		{"C19_AccountsAreCopied", accountsAreCopied},
 		{"C21_SignInPolicy", signInPolicy},
+		{"UserGroups", userGroups},
+		{"UserGroups_MentionIndexIsCached", mentionIndexIsCached},
 		{"Bots", bots},
 		{"Webhooks", webhooks},
 		{"BotLeases", botLeases},

@@ -163,7 +163,7 @@ func Events() map[string]any {
 		TypePresenceBatch: PresenceBatchEvent{}, TypePresenceSettings: PresenceSettingsEvent{}, TypeUserUpdated: UserUpdatedEvent{},
 		TypeGoaway: GoawayEvent{}, TypePong: PongEvent{}, TypeEphemeral: EphemeralEvent{}, TypeCommand: CommandEvent{},
 		TypeInbox: InboxEvent{}, TypeDraft: DraftEvent{}, TypeThreadState: ThreadStateEvent{}, TypeMessagesExpired: MessagesExpiredEvent{},
-		TypeEmojiChanged:  EmojiChangedEvent{},
+		TypeEmojiChanged: EmojiChangedEvent{}, TypeMentionsChanged: MentionsChangedEvent{},
 		TypeMessageEdited: AmendmentEvent{}, TypeMessageDeleted: AmendmentEvent{}, TypeReactionAdded: AmendmentEvent{},
 		TypeReactionRemoved: AmendmentEvent{}, TypePinAdded: AmendmentEvent{}, TypePinRemoved: AmendmentEvent{},
 		TypePreviewRemoved: AmendmentEvent{},

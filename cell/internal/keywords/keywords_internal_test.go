@@ -1,4 +1,4 @@
-package notify
+package keywords
 
 import (
 	"strings"
@@ -6,9 +6,9 @@ import (
 )
 
 func matches(keyword, text string) bool {
-	var x keywordIndex
-	x.add("bob", []string{keyword})
-	return x.match(text)["bob"]
+	var x Index
+	x.Add("bob", []string{keyword})
+	return x.Users(text)["bob"]
 }
 
 func TestKeywords(t *testing.T) {

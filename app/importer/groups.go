@@ -1,0 +1,65 @@
+package importer
+
+import (
+	"context"
+	"slices"
+	"strings"
+
+	"parley/internal/problem"
+	"parley/internal/slack"
+	"parley/internal/topology"
+	"parley/internal/wire/chat"
+)
+
+// userGroups is the API for user groups. The importer skips them if its API lacks these methods.
+type userGroups interface {
+	UserGroups(ctx context.Context) ([]chat.UserGroup, error)
+	CreateUserGroup(ctx context.Context, r chat.UserGroupRequest) (chat.UserGroup, error)
+	UpdateUserGroup(ctx context.Context, id string, r chat.UserGroupRequest) (chat.UserGroup, error)
+}
+
+// putGroups creates the exported user groups. A group from an earlier import only gains members.
+func (im *Importer) putGroups(ctx context.Context) error {
+	api, ok := im.api.(userGroups)
+	if !ok || len(im.export.Groups) == 0 {
+		return nil
+	}
+	existing, err := api.UserGroups(ctx)
+	if err != nil && !problem.Is(err, problem.NotFound) { // NotFound is reported for each group below
+		return err
+	}
+	for i := range im.export.Groups {
+		g := &im.export.Groups[i]
+		switch err := im.putGroup(ctx, api, g, existing); {
+		case problem.Is(err, problem.Conflict), problem.Is(err, problem.Invalid), problem.Is(err, problem.NotFound):
+			im.warnAt(warnGroupRefused, 1, g.File, g.Line, "@"+g.Handle+": "+problem.Show(err))
+		case err != nil:
+			return err
+		}
+	}
+	return nil
+}
+
+func (im *Importer) putGroup(ctx context.Context, api userGroups, g *slack.Group, existing []chat.UserGroup) (err error) {
+	var group chat.UserGroup
+	if i := slices.IndexFunc(existing, func(e chat.UserGroup) bool { return e.SlackID == g.ID }); i >= 0 {
+		group = existing[i]
+	} else {
+		description := []rune(strings.Join(strings.Fields(g.Description), " "))
+		description = description[:min(len(description), chat.UserGroupDescriptionRunesMax)]
+		r := chat.UserGroupRequest{Handle: &g.Handle, Name: &g.Name, Description: new(string(description)), SlackID: &g.ID}
+		if group, err = api.CreateUserGroup(ctx, r); err != nil {
+			return err
+		}
+	}
+	members := make([]topology.UserID, len(g.Members))
+	for i, u := range g.Members {
+		members[i] = im.users[u]
+	}
+	for part := range slices.Chunk(members, chat.UserGroupChangesMax) {
+		if _, err := api.UpdateUserGroup(ctx, group.ID, chat.UserGroupRequest{AddUserIDs: part}); err != nil {
+			return err
+		}
+	}
+	return nil
+}

@@ -1,0 +1,156 @@
+package directory
+
+import (
+	"context"
+	"strings"
+
+	"parley/cell/channel"
+	"parley/cell/internal/keywords"
+	"parley/cell/internal/mention"
+	"parley/internal/cache"
+	"parley/internal/coalesce"
+	"parley/internal/problem"
+	"parley/internal/topology"
+)
+
+// mentionIndexesMax limits the cached indexes, counting one for each workspace, group and user with
+// keywords.
+const mentionIndexesMax = 500_000
+
+// mentionIndexes caches each workspace's group handles and keywords. An entry does not expire, so
+// that posts read nothing. It is evicted together with the workspace's row.
+type mentionIndexes struct {
+	*cache.Cache[topology.WorkspaceID, placedIndex]
+
+	loads *coalesce.Group[topology.Place, struct{}, *mention.Index]
+}
+
+type placedIndex struct {
+	*mention.Index
+
+	generation topology.Generation
+	size       int
+}
+
+func newMentionIndexes(d *Directory) mentionIndexes {
+	m := mentionIndexes{Cache: cache.New[topology.WorkspaceID, placedIndex](mentionIndexesMax)}
+	m.Size = func(x placedIndex) int { return x.size }
+	m.loads = &coalesce.Group[topology.Place, struct{}, *mention.Index]{
+		Call: func(ctx context.Context, p topology.Place, _ []struct{}) (*mention.Index, error) {
+			if x, ok := m.Get(p.Workspace); ok && x.generation == p.Generation {
+				return x.Index, nil
+			}
+			version := m.Version()
+			x, err := d.loadMentionIndex(ctx, p)
+			if err == nil {
+				m.PutIfCurrent(p.Workspace, x, version)
+			}
+			return x.Index, err
+		},
+		WaitError: errStoppedWaiting, Spawn: coalesce.Detach, Timeout: coalescedReadTimeout,
+	}
+	return m
+}
+
+func (d *Directory) loadMentionIndex(ctx context.Context, p topology.Place) (placedIndex, error) {
+	groups, err := d.UserGroups(ctx, p, "")
+	if err != nil {
+		return placedIndex{}, err
+	}
+	settings, err := d.SettingsWithPrefix(ctx, p, keywords.SettingPrefix)
+	if err != nil {
+		return placedIndex{}, err
+	}
+	x := &mention.Index{}
+	for _, g := range groups {
+		x.AddGroup(g.ID, g.Handle, g.MemberCount)
+	}
+	for key, value := range settings {
+		x.Keywords.Add(topology.UserID(strings.TrimPrefix(key.Name, keywords.SettingPrefix)), keywords.FromSetting(value))
+	}
+	return placedIndex{Index: x, generation: p.Generation, size: 1 + len(groups) + len(settings)}, nil
+}
+
+// invalidateMentionIndex makes every process reload a workspace's group handles and keywords. The
+// transaction must be one of txInvalidating.
+func invalidateMentionIndex(ctx context.Context, tx *txn, p topology.Place) error {
+	changed, err := nextChangeID(ctx, tx)
+	if err != nil {
+		return err
+	}
+	_, err = tx.ExecContext(ctx, `UPDATE workspaces SET changed = $2 WHERE id = $1`, p.Workspace, clampInt64(changed))
+	return err
+}
+
+// mentionIndex returns an empty index while the database is unavailable and none is cached, so that a
+// post loses a mention instead of failing.
+func (c *Cache) mentionIndex(ctx context.Context, p topology.Place) (*mention.Index, error) {
+	if x, ok := c.mentionIndexes.Get(p.Workspace); ok && x.generation == p.Generation {
+		return x.Index, nil
+	}
+	x, err := c.mentionIndexes.loads.Do(ctx, p)
+	if isUnreachable(err) {
+		return &mention.Index{}, nil
+	}
+	return x, err
+}
+
+// GroupAudiences returns the audiences of the user groups that each of the users is in.
+func (d *Directory) GroupAudiences(ctx context.Context, p topology.Place, us []topology.UserID) (map[topology.UserID]mention.Audiences, error) {
+	memberships, err := d.groupMemberships(ctx, p, us)
+	out := map[topology.UserID]mention.Audiences{}
+	for _, m := range memberships {
+		if out[m.user] == nil {
+			out[m.user] = mention.Audiences{}
+		}
+		out[m.user][mention.Group(m.group)] = m.joined
+	}
+	return out, err
+}
+
+// AudiencesOf returns the audiences of a user's groups and keywords. It returns none while the
+// database is unavailable, so that unread counts keep working.
+func (d *Directory) AudiencesOf(ctx context.Context, p topology.Place, u topology.UserID) (mention.Audiences, error) {
+	out := mention.Audiences{}
+	memberships, err := d.groupMemberships(ctx, p, []topology.UserID{u})
+	var setting string
+	if err == nil {
+		setting, err = d.Setting(ctx, p, SettingKey{Name: keywords.SettingPrefix + string(u)})
+	}
+	if isUnreachable(err) {
+		return out, nil
+	}
+	for _, m := range memberships {
+		out[mention.Group(m.group)] = m.joined
+	}
+	for _, keyword := range keywords.FromSetting(setting) {
+		out[mention.Keyword(keywords.Key(keyword))] = 0
+	}
+	return out, err
+}
+
+// cachedChannelAdapter adds user groups and keywords to a channelAdapter that has a cache.
+type cachedChannelAdapter struct {
+	channelAdapter
+
+	cache *Cache
+}
+
+var _ channel.GroupDirectory = cachedChannelAdapter{}
+
+// MentionIndex implements channel.GroupDirectory.
+func (f cachedChannelAdapter) MentionIndex(ctx context.Context, p topology.Place) (*mention.Index, error) {
+	return f.cache.mentionIndex(ctx, p)
+}
+
+// GroupMembers implements channel.GroupDirectory.
+func (f cachedChannelAdapter) GroupMembers(ctx context.Context, p topology.Place, group string, limit int) (us []topology.UserID, all bool, err error) {
+	us, err = f.cache.UserGroupMembers(ctx, p, group, "", limit+1)
+	switch {
+	case isUnreachable(err):
+		return nil, false, nil
+	case problem.Is(err, problem.NotFound):
+		return nil, true, nil
+	}
+	return us, len(us) <= limit, err
+}

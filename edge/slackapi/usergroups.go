@@ -1,0 +1,84 @@
+package slackapi
+
+import (
+	"context"
+	"slices"
+	"strings"
+
+	"parley/internal/problem"
+	"parley/internal/slackref"
+	"parley/internal/topology"
+	"parley/internal/wire/chat"
+	"parley/internal/wire/markup"
+)
+
+func usergroupsList(ctx context.Context, r *request) (object, error) {
+	groups, err := r.client.UserGroups(ctx)
+	if err != nil {
+		return nil, err
+	}
+	list := make([]object, len(groups))
+	for i, g := range groups {
+		list[i] = object{
+			"id": g.ID, "is_usergroup": true, "handle": g.Handle, "name": g.Name, "description": g.Description,
+			"date_delete": 0, "user_count": g.MemberCount,
+		}
+		if include := r.args["include_users"]; include == "true" || include == "1" {
+			if list[i]["users"], err = r.groupMembers(ctx, g.ID); err != nil {
+				return nil, err
+			}
+		}
+	}
+	return object{"usergroups": list}, nil
+}
+
+func usergroupsUsersList(ctx context.Context, r *request) (object, error) {
+	groups, err := r.client.UserGroups(ctx)
+	if err != nil {
+		return nil, err
+	}
+	g, ok := findGroup(groups, slackref.Ref{ID: r.args["usergroup"]})
+	if !ok {
+		return nil, &apiError{name: "no_such_subteam", detail: "no such user group; use an ID from usergroups.list"}
+	}
+	users, err := r.groupMembers(ctx, g.ID)
+	return object{"users": users}, err
+}
+
+func (b *bot) groupMembers(ctx context.Context, id string) ([]topology.UserID, error) {
+	users := []topology.UserID{}
+	for after := ""; ; {
+		page, err := b.client.UserGroupMembers(ctx, id, after)
+		if users, after = append(users, page.UserIDs...), page.Next; err != nil || !page.HasMore {
+			return users, err
+		}
+	}
+}
+
+// findGroup returns the group with a reference's ID, in Parley or in Slack, or else with its label as
+// the handle. Slack's exports normally lack user groups, so most have no Slack ID.
+func findGroup(groups []chat.UserGroup, ref slackref.Ref) (chat.UserGroup, bool) {
+	i := slices.IndexFunc(groups, func(g chat.UserGroup) bool { return ref.ID != "" && (g.ID == ref.ID || g.SlackID == ref.ID) })
+	if handle := markup.Fold(strings.TrimPrefix(ref.Label, "@")); i < 0 {
+		i = slices.IndexFunc(groups, func(g chat.UserGroup) bool { return g.Handle == handle })
+	}
+	if i < 0 {
+		return chat.UserGroup{}, false
+	}
+	return groups[i], true
+}
+
+// resolveGroups gives each mention of a known user group its ID and handle in Parley.
+func (b *bot) resolveGroups(ctx context.Context, rewrite func(slackref.Rewriter)) error {
+	groups, err := b.client.UserGroups(ctx)
+	if problem.Is(err, problem.NotFound) { // the cell runs an earlier release
+		return nil
+	}
+	rewrite(slackref.Rewriter{Ref: func(ref slackref.Ref) slackref.Ref { return ref }, Group: func(ref slackref.Ref) slackref.Ref {
+		if g, ok := findGroup(groups, ref); ok {
+			return slackref.Ref{ID: g.ID, Label: "@" + g.Handle}
+		}
+		return ref
+	}})
+	return err
+}
