@@ -14,7 +14,7 @@ import type { Bookmark } from './channel/bookmarks'
 import type { EditSession } from './messages/edit.svelte'
 import type { StoredFile } from './model/file-types'
 import type { RetentionPeriod } from './model/policy-types'
-import type { App, Channel, Message, User, Workspace } from './model/types'
+import type { App, Channel, Message, User, UserGroup, Workspace } from './model/types'
 import type { When } from './scheduled/times'
 
 export type DialogName =
@@ -54,6 +54,7 @@ export type Overlay =
   | { readonly kind: 'sidebar'; readonly anchor: HTMLElement }
   | { readonly kind: 'section'; readonly sectionId?: string; readonly channelId?: string }
   | { readonly kind: 'user'; readonly user: User; readonly anchor: Element }
+  | { readonly kind: 'group'; readonly group: UserGroup; readonly anchor: Element }
 
 const lastWorkspace = 'parley.workspace'
 const lastChannel = (workspaceId: string) => `parley.channel.${workspaceId}`

@@ -11,6 +11,7 @@ export type View = (typeof views)[number]
 /** The admin pages, in menu order. Each name is the last part of the page's URL. */
 export const adminPages = [
   'members',
+  'groups',
   'invitations',
   'channels',
   'sign-in',

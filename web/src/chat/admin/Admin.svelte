@@ -1,6 +1,7 @@
 <script lang="ts">
   import {
     ArrowLeft,
+    AtSign,
     Blocks,
     Download,
     Hash,
@@ -22,6 +23,7 @@
   import Audit from './audit/Audit.svelte'
   import Channels from './channels/Channels.svelte'
   import Export from './Export.svelte'
+  import Groups from './groups/Groups.svelte'
   import Import from './import/Import.svelte'
   import Integrations from './integrations/Integrations.svelte'
   import Invitations from './invitations/Invitations.svelte'
@@ -43,6 +45,7 @@
 
   const pages = {
     members: { icon: Users, content: Members },
+    groups: { icon: AtSign, content: Groups },
     invitations: { icon: MailPlus, content: Invitations },
     channels: { icon: Hash, content: Channels },
     'sign-in': { icon: KeyRound, content: SignIn },

@@ -88,6 +88,10 @@
     {#await import('../sidebar/SectionName.svelte') then { default: SectionName }}
       <SectionName {workspace} sectionId={overlay.sectionId} channelId={overlay.channelId} onclose={closeOverlay} />
     {/await}
+  {:else if overlay?.kind === 'group'}
+    {#await import('../groups/GroupCard.svelte') then { default: GroupCard }}
+      <GroupCard {workspace} group={overlay.group} anchor={overlay.anchor} onclose={closeOverlay} />
+    {/await}
   {:else if overlay?.kind === 'user'}
     <ProfileCard user={overlay.user} anchor={overlay.anchor} onclose={closeOverlay} />
   {/if}

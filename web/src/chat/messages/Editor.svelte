@@ -12,6 +12,7 @@
   import EmojiPopover from './EmojiPopover.svelte'
   import { startMention, toggleFence, toggleInline } from './format'
   import { formatPaste } from './paste'
+  import { PickedNames } from './picked.svelte'
   import Suggestions from './Suggestions.svelte'
 
   interface Props {
@@ -38,7 +39,7 @@
   let {
     workspace,
     channelId,
-    value = $bindable(),
+    value: draft = $bindable(),
     label,
     commands = false,
     onsubmit,
@@ -59,8 +60,12 @@
   let suggestions = $state.raw<readonly Suggestion[]>([])
   let chosen = $state(0)
 
+  const names = new PickedNames()
+  const value = $derived(names.shown(draft))
+  const setValue = (text: string) => (draft = names.toDraft(text))
+
   const touch = matchMedia('(pointer: coarse)').matches
-  const tooLong = $derived(value.length > maxLength)
+  const tooLong = $derived(draft.length > maxLength)
 
   export function focus() {
     field?.focus()
@@ -74,7 +79,7 @@
     // Only execCommand preserves the undo history. Set the text directly if the browser does not support it.
     if (!document.execCommand('insertText', false, text)) {
       field.setRangeText(text, from, to, 'end')
-      value = field.value
+      setValue(field.value)
     }
   }
 
@@ -102,6 +107,7 @@
   }
 
   function acceptSuggestion(choice: Suggestion | undefined) {
+    if (choice?.mention) names.add(choice.insert.trim(), choice.mention)
     if (trigger && choice) insert(choice.insert, trigger.start, trigger.end)
     trigger = undefined
     suggestions = []
@@ -132,7 +138,8 @@
     if (suggestions.length === 0) return false
     // If the user has already typed the whole suggestion, Enter sends the message.
     const typed = trigger && field?.value.slice(trigger.start, trigger.end)
-    if (event.key === 'Enter' && suggestions[chosen]?.insert.trim() === typed) return false
+    const whole = suggestions[chosen]?.mention ?? suggestions[chosen]?.insert.trim()
+    if (event.key === 'Enter' && whole === typed?.trimEnd()) return false
     const to = { ArrowDown: chosen + 1, ArrowUp: chosen - 1 }[event.key]
     if (to !== undefined) chosen = (to + suggestions.length) % suggestions.length
     else if (event.key === 'Tab' || event.key === 'Enter') acceptSuggestion(suggestions[chosen])
@@ -211,7 +218,7 @@
       <div class="copy" aria-hidden="true">{value}&nbsp;</div>
       <textarea
         bind:this={field}
-        bind:value
+        bind:value={() => value, setValue}
         rows="1"
         dir="auto"
         placeholder={label}
@@ -256,7 +263,7 @@
         onclick={() => (picking = !picking)}
       />
       <span class="space"></span>
-      {#if tooLong}<span class="count">{t.tooLong(value.length - maxLength)}</span>{/if}
+      {#if tooLong}<span class="count">{t.tooLong(draft.length - maxLength)}</span>{/if}
       {@render children()}
     </div>
   </div>

@@ -4,6 +4,7 @@
   import { findImported, parseSlackLink } from '../model/slack-links'
   import type { Inline } from '../model/types'
   import { isOwnId } from '../model/body'
+  import { isGroupId } from '../model/groups.svelte'
   import { getNavigation } from '../navigation.svelte'
   import { t } from '../t'
   import Line from './Line.svelte' // oxlint-disable-line import/no-cycle -- renders itself recursively
@@ -15,8 +16,7 @@
   /** Removes direction overrides from a link's text, where they could disguise the address. */
   const shown = (text: string) => (inLink ? text.replace(/\p{Bidi_Control}/gu, '') : text)
 
-  const user = (id: string, label: string, typed?: string) => {
-    if (typed) return typed
+  const user = (id: string, label: string) => {
     const known = id ? nav.workspace?.user(id) : undefined
     if (known?.known) return known.label
     // The label of a user who is missing says so, and is empty until the lookup ends.
@@ -44,7 +44,8 @@
 {:else if part.type === 'italic'}<em><Line content={part.content} {inLink} /></em>
 {:else if part.type === 'struck'}<s><Line content={part.content} {inLink} /></s>
 {:else if part.type === 'link'}<a dir="auto" href={part.href} target="_blank" rel="noopener noreferrer" onclick={(event) => follow(event, part.href)}><Line content={part.content} inLink /></a>{#if part.address}<span class="address">&nbsp;<bdi dir="ltr">({part.address})</bdi></span>{/if}
-{:else if part.type === 'person'}<button class={['called', { me: part.id === nav.workspace?.me.id, hit: part.hit }]} disabled={!part.id} aria-haspopup="dialog" onclick={(event) => nav.workspace && nav.showUser(nav.workspace.user(part.id), event.currentTarget)}>@{user(part.id, part.label, part.typed)}</button>
+{:else if part.type === 'person' && isGroupId(part.id)}{const group = $derived(nav.workspace?.groups?.get(part.id))}<button class={['called', { me: group?.is_member, hit: part.hit }]} disabled={!group || nav.workspace?.me.guest} aria-haspopup="dialog" onclick={(event) => group && (nav.overlay = { kind: 'group', group, anchor: event.currentTarget })}>@{group?.handle ?? (part.label || '…')}</button>
+{:else if part.type === 'person'}<button class={['called', { me: part.id === nav.workspace?.me.id, hit: part.hit }]} disabled={!part.id} aria-haspopup="dialog" onclick={(event) => nav.workspace && nav.showUser(nav.workspace.user(part.id), event.currentTarget)}>@{user(part.id, part.label)}</button>
 {:else if part.type === 'everyone'}<span class={['called', 'me', { hit: part.hit }]}>{part.text}</span>
 {:else if part.type === 'channel'}{const name = $derived(nav.workspace?.channel(part.id)?.name || part.label)}{#if part.id && name}<button class={['called', { hit: part.hit }]} onclick={() => nav.openChannel(part.id)}>#{name}</button>{:else}<span class={['called', { hit: part.hit }]}>#{part.label || t.privateChannel}</span>{/if}
 {:else if part.type === 'emoji'}<Emoji name={part.name} labeled />{/if}{/each}

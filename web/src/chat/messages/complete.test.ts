@@ -5,6 +5,8 @@ import { channelNames, findTrigger, linkChannels } from './complete'
 test.each([
   ['hello @an', '@', 'an'],
   ['@', '@', ''],
+  ['hi @Carla ', '@', 'Carla '],
+  ['@bob and @Carla D', '@', 'Carla D'],
   ['see #dep', '#', 'dep'],
   ['(:ta', ':', 'ta'],
   ['שלום @an', '@', 'an'],
@@ -12,12 +14,22 @@ test.each([
   expect(findTrigger(text, text.length)).toEqual({ kind, word, start: text.length - word.length - 1, end: text.length })
 })
 
-test.each(['me@example', 'at 10:30', ':', 'a:b', '```\n@an', 'hello ', 'port :8080', 'well :-D', 'ha :DD', 'so :-1'])(
-  '%j does not trigger autocomplete',
-  (text) => {
-    expect(findTrigger(text, text.length)).toBeUndefined()
-  },
-)
+test.each([
+  'me@example',
+  'at 10:30',
+  ':',
+  'a:b',
+  '```\n@an',
+  'hello ',
+  '@ ann',
+  '#dep loy',
+  'port :8080',
+  'well :-D',
+  'ha :DD',
+  'so :-1',
+])('%j does not trigger autocomplete', (text) => {
+  expect(findTrigger(text, text.length)).toBeUndefined()
+})
 
 test('channel mentions become links that omit the names of private channels', () => {
   const channel = (id: string, name: string, isPrivate = false) => ({ id, name, private: isPrivate }) as Channel

@@ -1,8 +1,8 @@
 import { findEmoji } from '../emoji/lookup'
-import { fold, spans } from '../model/spans'
-import type { App, Channel, Workspace } from '../model/types'
+import { fold, isEveryone, spans } from '../model/spans'
+import type { App, Channel, User, Workspace } from '../model/types'
 
-/** The word before the caret that triggers autocomplete, such as `@an`, `#dep` or `:ta`. */
+/** The text before the caret that triggers autocomplete, such as `@Ann L`, `#dep` or `:ta`. */
 export interface Trigger {
   readonly kind: '@' | '#' | ':' | '/'
   readonly word: string
@@ -14,6 +14,8 @@ export interface Suggestion {
   readonly id: string
   /** The text that replaces the typed word. */
   readonly insert: string
+  /** For a user, what the draft has in place of the inserted display name. */
+  readonly mention?: string
   readonly label: string
   readonly about?: string
   readonly emoji?: string
@@ -24,7 +26,9 @@ export function findTrigger(text: string, caret: number, commands = false): Trig
   const command = commands && /^\/([\p{L}\p{M}\p{N}_-]*)$/u.exec(text.slice(0, caret))
   if (command) return { kind: '/', word: command[1] ?? '', start: 0, end: caret }
   const line = text.slice(text.lastIndexOf('\n', caret - 1) + 1, caret)
-  const found = /(?:^|[\s(["'*_~>])([@#:])([\p{L}\p{M}\p{N}._+-]*)$/u.exec(line)
+  const found =
+    /(?:^|[\s(["'*_~>])([@#:])([\p{L}\p{M}\p{N}._+-]*)$/u.exec(line) ??
+    /(?:^|[\s(["'*_~>])(@)((?:[\p{L}\p{N}][\p{L}\p{M}\p{N}.'’_-]* ){1,3}[\p{L}\p{M}\p{N}.'’_-]*)$/u.exec(line)
   if (!found || (text.slice(0, caret).split('```').length + 1) % 2) return undefined
   const [, kind, word = ''] = found
   if (kind === ':' && !startsShortcode(word)) return undefined
@@ -63,19 +67,41 @@ export async function findSuggestions(
     const { channels } = await ws.find(word, { kinds: ['channel'], limit: maxSuggestions, known: cachedOnly })
     return channels.map(({ id, name, topic }) => ({ id, insert: `#${name} `, label: `#${name}`, about: topic }))
   }
-  const { users } = await ws.find(word, { kinds: ['person'], limit: maxSuggestions, channelId, known: cachedOnly })
-  const found = users.map(({ id, name, label }): Suggestion => ({
-    id,
-    insert: `@${name} `,
-    label,
-    about: `@${name}`,
-    userId: id,
-  }))
-  const all = ['channel', 'here'].filter((name) => word && name.startsWith(word.toLowerCase()))
-  return [...found, ...all.map((name) => ({ id: name, insert: `@${name} `, label: `@${name}` }))].slice(
-    0,
-    maxSuggestions,
-  )
+  return findMentions(word, ws, channelId, cachedOnly)
+}
+
+const groupsMaxAgeMs = 10_000
+
+async function findMentions(
+  word: string,
+  ws: Workspace,
+  channelId: string,
+  cachedOnly: boolean,
+): Promise<Suggestion[]> {
+  const find = async (text: string, known: boolean) =>
+    (await ws.find(text, { kinds: ['person'], limit: maxSuggestions, channelId, known })).users
+  const want = fold(word)
+  const [first = '', second] = want.split(' ')
+  // The words after a complete username are normally the message, and not worth a request each.
+  const known = cachedOnly || (second !== undefined && fold((await find(first, true))[0]?.name ?? '') === first)
+  if (!known) void ws.groups?.load(groupsMaxAgeMs)
+  const users = (await find(word, known)).map(suggestUser)
+  const other = (id: string, name: string, about?: string) => ({ id, insert: `@${name} `, label: `@${name}`, about })
+  const groups = (ws.groups?.all ?? [])
+    .filter((g) => word && (g.handle.startsWith(want) || ` ${fold(g.name)}`.includes(` ${want}`)))
+    .map((g) => other(g.id, g.handle, g.name))
+  const all = ['channel', 'here'].filter((name) => word && name.startsWith(want)).map((name) => other(name, name))
+  // An exact name stays first, so that Enter does not replace it with a longer one.
+  const exact = (s: Suggestion) => Number(fold(s.mention ?? s.insert.trim()) === `@${want}`)
+  const room = maxSuggestions - Math.min(groups.length, 3)
+  return [...users.slice(0, room), ...groups, ...all].sort((a, b) => exact(b) - exact(a)).slice(0, maxSuggestions)
+}
+
+/** Suggests a user by display name, unless that could be read as something else. */
+function suggestUser({ id, name, label }: User): Suggestion {
+  const shown = /^[\p{L}\p{N}][^@<>`]*$/u.test(label) && !isEveryone(label) ? label : name
+  const mention = /^[\p{L}\p{M}\p{N}._-]+$/u.test(name) ? `@${name}` : `<@${id}>`
+  return { id, insert: `@${shown} `, mention, label, about: `@${name}`, userId: id }
 }
 
 const typedChannel = /(?<![\p{L}\p{N}#/&<|-]|[\p{L}\p{N}]_)#([\p{L}\p{M}\p{N}\p{So}._+#-]{1,80})/gu

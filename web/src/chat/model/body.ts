@@ -29,13 +29,14 @@ export function parseBody(
 }
 
 /** Reports whether the text mentions a user. It follows the server's rules but resolves only cached usernames. */
-export function mentionsUser(text: string, userId: string, resolveUser: ResolveUser): boolean {
+export function mentionsUser(text: string, userId: string, resolveUser: ResolveUser, groupIds: string[] = []): boolean {
   if (!/[@!]/.test(text)) return false
+  const isUser = (id = '') => id === userId || groupIds.includes(id)
   return spans(text).some((s) => {
     if (s.kind === 'everyone') return true
-    if (s.kind === 'person') return s.id === userId
+    if (s.kind === 'person') return isUser(s.id)
     const name = s.kind === 'name' && s.names.find((n) => isEveryone(n) || resolveUser(n))
-    return !!name && (isEveryone(name) || resolveUser(name) === userId)
+    return !!name && (isEveryone(name) || isUser(resolveUser(name)))
   })
 }
 
@@ -43,7 +44,7 @@ export function mentionsUser(text: string, userId: string, resolveUser: ResolveU
 export function lineText(content: readonly Inline[], user: (id: string) => string = () => ''): string {
   const text = (i: Inline): string => {
     if ('content' in i) return lineText(i.content, user)
-    if (i.type === 'person') return `@${(i.typed ?? user(i.id)) || i.label || i.id}`
+    if (i.type === 'person') return `@${user(i.id) || i.label || i.id}`
     if (i.type === 'channel') return `#${i.label}`
     return i.type === 'emoji' ? `:${i.name}:` : i.text
   }

@@ -1,6 +1,7 @@
 import { channelNames, linkChannels } from '../messages/complete'
 import { sleep } from './api'
 import type { Channels } from './channels.svelte'
+import { isGroupId } from './groups.svelte'
 import { channelPath } from './paths'
 import { fold, spans } from './spans'
 import type * as T from './types'
@@ -100,7 +101,7 @@ export class Lookup {
       if (s.kind === 'name') return s.names.map(userCache.resolveUser).find(Boolean) ?? []
       return s.kind === 'person' ? s.id : []
     })
-    const ids = [...new Set(mentioned)].slice(0, idsMax)
+    const ids = [...new Set(mentioned)].filter((id) => !isGroupId(id)).slice(0, idsMax)
     const members = await this.#membersAmong(channelId, ids)
     const users = await Promise.all(ids.filter((id) => !members.has(id)).map((id) => userCache.getOrFetch(id)))
     return users.filter((u) => u.known && !u.inactive)

@@ -3,6 +3,7 @@ import { idempotencyKey } from './api'
 import { parseBody, mentionsUser } from './body'
 import type { MessageCache } from './cache'
 import type { Inbox } from './inbox.svelte'
+import { hasKeyword } from './keywords'
 import type { Lookup } from './lookup'
 import { Optimistic } from './optimistic.svelte'
 import { messagePath } from './paths'
@@ -16,12 +17,12 @@ import type { Posted, WireMessage } from './wire'
 const noFiles: Message['files'] = []
 
 /** The parts of the workspace that a message reads and updates. */
-export interface MessageDeps extends Pick<Workspace, 'api' | 'me' | 'user' | 'channel'> {
+export interface MessageDeps extends Pick<Workspace, 'api' | 'me' | 'user' | 'channel' | 'notifications'> {
   readonly cache: Pick<MessageCache, 'erase'>
   readonly inbox: Pick<Inbox, 'isSaved' | 'save'>
   readonly lookup: Pick<Lookup, 'linkChannels'>
   readonly threads: Pick<Threads, 'get' | 'isFollowing' | 'follow'>
-  readonly userCache: Pick<UserCache, 'get' | 'namesVersion' | 'resolveUser' | 'resolveOrLoad'>
+  readonly userCache: Pick<UserCache, 'get' | 'groups' | 'namesVersion' | 'resolveUser' | 'resolveOrLoad'>
   readonly messages: { fetch(channelId: string, id: string): Promise<unknown> }
   readonly readState: { markUnread(m: MessageModel): Promise<void> }
 }
@@ -136,8 +137,16 @@ export class MessageModel implements Message {
     return this.#parsed.body
   }
 
+  /** True if the text mentions the user, one of their groups or the whole channel. */
+  get namesMe(): boolean {
+    const { me, userCache } = this.#ws
+    return mentionsUser(this.text, me.id, userCache.resolveUser, userCache.groups.own)
+  }
+
   get mentionsMe(): boolean {
-    return !this.mine && !this.imported && mentionsUser(this.text, this.#ws.me.id, this.#ws.userCache.resolveUser)
+    if (this.mine || this.imported) return false
+    const keywords = this.#ws.notifications.settings?.keywords ?? []
+    return this.namesMe || (hasKeyword(this.text, keywords) && !this.#ws.channel(this.channelId)?.direct)
   }
 
   get reactions(): readonly Reaction[] {

@@ -1,5 +1,6 @@
 /** Parses Slack's text formats into the tree that `parseBody` returns. */
 import { lineText, parseBody } from './body'
+import { isGroupId } from './groups.svelte'
 import { isAddress, isEveryone, spans } from './spans'
 import type { Block, Inline, List } from './types'
 
@@ -79,7 +80,8 @@ function reference(inner: string): string {
   const [word = '', ...args] = id.slice(1).split('^')
   const keyword = word.toLowerCase().replace('group', 'channel')
   if (isEveryone(keyword)) return `<!${keyword}>`
-  if (keyword !== 'date') return label || hide(`@${args[0]}`)
+  if (isGroupId(args[0] ?? '')) return reference(`@${inner.slice(inner.indexOf('^') + 1)}`)
+  if (keyword !== 'date') return label || hide('@unknown-group')
   const date = hide(formatDate(args[0], args[1] ?? '')) || label || hide(args[1] ?? '')
   const href = safeHref(args[2] ?? '')
   return href ? `<${href}|${date}>` : date

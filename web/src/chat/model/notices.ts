@@ -35,7 +35,7 @@ export class Notices {
     if (m.broadcastOf || Date.now() - m.time > maxAgeMs) return
     const channel = await this.ws.channelList.getOrFetch(m.channelId).catch(() => undefined)
     if (channel?.direct) return this.#notify('direct', m)
-    if (m.mentionsMe) return this.#notify('mention', m)
+    if (m.namesMe) return this.#notify('mention', m)
     if (this.#isSelected('message', m)) return this.#notify('message', m)
     if (!m.threadRoot) return
     this.#waiting = [...this.#waiting.slice(1 - waitingMax), m]

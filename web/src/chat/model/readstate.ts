@@ -144,6 +144,10 @@ export class ReadState {
     return true
   }
 
+  recount(): void {
+    for (const c of this.ws.channelList.mine) this.count(c)
+  }
+
   onEvent(s: WireReadState): void {
     this.#journal.record(s)
     this.#apply(s)

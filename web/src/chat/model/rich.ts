@@ -156,7 +156,7 @@ function richInline(e: Json): Inline[] {
     case 'broadcast':
       return literal(`<!${string(e.range)}>`)
     case 'usergroup':
-      return text(`@${string(e.usergroup_id)}`)
+      return literal(`<!subteam^${string(e.usergroup_id)}|${string(e.label)}>`)
     case 'date':
       return link(string(e.url), formatDate(e.timestamp, string(e.format)) || string(e.fallback))
     default:

@@ -51,12 +51,12 @@ interface Deps extends Pick<Workspace, 'me' | 'notifications' | 'retention'> {
   readonly notices: Pick<Notices, 'onMessage' | 'onThreadState'>
   readonly outbox: Pick<Outbox, 'drain' | 'dropAcked'>
   readonly presence: Pick<PresenceSubscription, 'apply' | 'resend'>
-  readonly readState: Pick<ReadState, 'loadClosed' | 'onEvent' | 'onMessage' | 'resend' | 'scheduleRefetch'>
+  readonly readState: Pick<ReadState, 'loadClosed' | 'onEvent' | 'onMessage' | 'recount' | 'resend' | 'scheduleRefetch'>
   readonly recovery: Pick<RecoveryModel, 'onHello'>
   readonly stream: Pick<Stream, 'rev' | 'start' | 'stop'>
   readonly threads: Pick<Threads, 'invalidate' | 'unread'>
   readonly timelines: Pick<Timelines, 'all' | 'of' | 'onMessage' | 'onTyping'>
-  readonly userCache: Pick<UserCache, 'presence' | 'refresh' | 'retry' | 'update'>
+  readonly userCache: Pick<UserCache, 'groups' | 'presence' | 'refresh' | 'retry' | 'update'>
 }
 
 /** Runs a workspace's stream, tracks its status and routes its events to the other parts of the model. */
@@ -159,7 +159,9 @@ export class Sync implements Listener {
     ws.emoji.invalidate()
     ws.feeds.invalidate()
     ws.files.invalidate()
-    void ws.notifications.load(settingsMaxAgeMs).catch(() => undefined)
+    // The user's keywords and groups decide which messages are mentions.
+    const loads = [ws.notifications.load(settingsMaxAgeMs), ws.userCache.groups.load(settingsMaxAgeMs)]
+    void Promise.allSettled(loads).then(() => ws.readState.recount())
     void ws.inbox.load().catch(() => undefined)
     void ws.draftSync.load().catch(() => undefined)
     void ws.api.renewKey().catch(() => undefined)
@@ -195,6 +197,10 @@ export class Sync implements Listener {
         return ws.presence.apply(e.users)
       case 'presence_settings':
         return ws.account.apply(e)
+      case 'mentions_changed':
+        return void Promise.allSettled([ws.notifications.load(), ws.userCache.groups.load()]).then(() =>
+          ws.readState.scheduleRefetch(),
+        )
       case 'user_updated':
         return void ws.userCache.update([e.user])
       case 'messages_expired':

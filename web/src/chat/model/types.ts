@@ -62,6 +62,17 @@ export interface Invitation {
  */
 export type Status = 'starting' | 'online' | 'reconnecting' | 'offline' | 'signedout'
 
+export interface UserGroup {
+  readonly id: string
+  /** In lower case, without the @. */
+  readonly handle: string
+  readonly name: string
+  readonly description: string
+  readonly slack_id?: string
+  readonly member_count: number
+  readonly is_member: boolean
+}
+
 export interface Workspace {
   /** Combines the workspace and user IDs, because two users can sign in to one workspace in the same browser. */
   readonly id: string
@@ -97,6 +108,13 @@ export interface Workspace {
   readonly emoji?: CustomEmojiTable
   /** Missing in the demo, which has no bots. */
   readonly commands?: Commands
+  /** Missing in the demo. */
+  readonly groups?: {
+    readonly all: readonly UserGroup[]
+    /** Returns the group with an ID or a handle. */
+    get(key: string): UserGroup | undefined
+    load(maxAgeMs?: number): Promise<void>
+  }
   readonly notifications: Notifications
   readonly retention: Retention
   /** Missing in the demo, except in its `locked` state. */
@@ -709,8 +727,8 @@ export type Inline =
   /** `address` is set if the label could be mistaken for a different URL. Show it after the label. */
   | { readonly type: 'link'; readonly href: string; readonly content: readonly Inline[]; readonly address?: string }
   /**
-   * A user mention. Show `typed` if the author typed a username. Otherwise show the label of `workspace.user(id)`, or
-   * `label` if the user is unknown.
+   * A mention of a user or a user group. Show the user's label or the group's handle, or `label` if neither is known.
+   * `typed` is set if the author typed a name.
    */
   | {
       readonly type: 'person'

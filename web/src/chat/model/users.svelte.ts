@@ -1,4 +1,5 @@
 import { sleep, type Api } from './api'
+import { UserGroups } from './groups.svelte'
 import type { Store } from './store'
 import { fold } from './spans'
 import type { Presence } from './types'
@@ -29,12 +30,16 @@ export class UserCache {
   #nextNames?: Promise<void>
   /** Changes whenever a username may resolve differently. */
   namesVersion = $state(0)
+  /** The user groups, whose handles resolve like usernames. */
+  readonly groups: UserGroups
 
   constructor(
     readonly api: Api,
     readonly store: Store,
     readonly watch: (id: string) => () => void,
-  ) {}
+  ) {
+    this.groups = new UserGroups(api, () => this.namesVersion++)
+  }
 
   get(id: string): UserModel {
     const existing = this.#all.get(id)
@@ -52,10 +57,10 @@ export class UserCache {
     return p
   }
 
-  /** Resolves a username to the ID of a cached user. */
+  /** Resolves a username to the ID of a cached user, or a handle to that of a user group. */
   resolveUser = (name: string): string | undefined => {
     void this.namesVersion
-    return this.#idByName.get(fold(name))
+    return this.#idByName.get(fold(name)) ?? this.groups.get(name)?.id
   }
 
   /** Resolves a username, and looks it up in the background if it is not cached. */
@@ -80,11 +85,13 @@ export class UserCache {
   async #fetchNames(): Promise<void> {
     this.#nextNames = undefined
     const all = this.#pendingNames.splice(0)
+    const wanted = [...all]
     try {
       while (all.length > 0) {
         const names = all.splice(0, namesPerRequest).join(',')
         this.update((await this.api.get<{ users: WireUser[] }>('/api/v1/users', { names })).users)
       }
+      if (!wanted.every(this.resolveUser)) await this.groups.load()
     } catch {
       // Retried after reconnecting.
     }

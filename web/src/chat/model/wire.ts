@@ -279,6 +279,7 @@ export type Change =
   | { type: 'presence_batch'; users: WirePresence[] }
   | ({ type: 'presence_settings' } & PresenceSettings)
   | { type: 'emoji_changed' }
+  | { type: 'mentions_changed' }
   | { type: 'user_updated'; user: WireUser }
   | ({ type: 'read_state' } & WireReadState)
   | { type: 'typing'; channel_id: string; user_id: string }

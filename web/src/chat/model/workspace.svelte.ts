@@ -112,6 +112,9 @@ export class WorkspaceModel implements T.Workspace {
   get session() {
     return this.sessionInfo.session
   }
+  get groups() {
+    return this.userCache.groups
+  }
   get slug() {
     return this.sessionInfo.workspace.slug
   }

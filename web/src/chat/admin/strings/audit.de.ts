@@ -2,6 +2,7 @@ import type * as en from './audit.en'
 
 export const categories: typeof en.categories = {
   user: 'Mitglieder und Anmeldungen',
+  user_group: 'Benutzergruppen',
   invitation: 'Einladungen',
   password: 'Passwörter',
   second_factor: 'Zweite Faktoren',
@@ -77,6 +78,9 @@ export const auditActions: typeof en.auditActions = {
   'workspace.rename': (actor) => `${actor} hat den Workspace umbenannt`,
   'workspace.lock': () => 'Der Workspace wurde nach einem Failover oder einer Wiederherstellung gesperrt',
   'workspace.unlock': (actor) => `${actor} hat den Workspace entsperrt`,
+  'user_group.create': (actor, target) => `${actor} hat die Benutzergruppe ${target} erstellt`,
+  'user_group.update': (actor, target) => `${actor} hat die Benutzergruppe ${target} geändert`,
+  'user_group.delete': (actor, target) => `${actor} hat die Benutzergruppe ${target} gelöscht`,
   'bot.create': (actor) => `${actor} hat einen Bot erstellt`,
   'bot.set_scopes': (actor) => `${actor} hat die Scopes eines Bots geändert`,
   'bot.rotate': (actor) => `${actor} hat die Tokens eines Bots ersetzt`,

@@ -3,6 +3,7 @@ type Sentence = (actor: string, target: string) => string
 /** The categories of the audit log, by the noun of their actions. */
 export const categories = {
   user: 'Members and sign-ins',
+  user_group: 'User groups',
   invitation: 'Invitations',
   password: 'Passwords',
   second_factor: 'Second factors',
@@ -77,6 +78,9 @@ const sentences = {
   'workspace.rename': (actor) => `${actor} renamed the workspace`,
   'workspace.lock': () => 'The workspace was locked after a failover or a restore',
   'workspace.unlock': (actor) => `${actor} unlocked the workspace`,
+  'user_group.create': (actor, target) => `${actor} created the user group ${target}`,
+  'user_group.update': (actor, target) => `${actor} changed the user group ${target}`,
+  'user_group.delete': (actor, target) => `${actor} deleted the user group ${target}`,
   'bot.create': (actor) => `${actor} created a bot`,
   'bot.set_scopes': (actor) => `${actor} changed the scopes of a bot`,
   'bot.rotate': (actor) => `${actor} replaced the tokens of a bot`,

@@ -7,6 +7,7 @@ export const de: typeof en = {
   administration: 'Verwaltung',
   pages: {
     members: 'Mitglieder',
+    groups: 'Benutzergruppen',
     invitations: 'Einladungen',
     channels: 'Kanäle',
     'sign-in': 'Anmeldung',

@@ -6,6 +6,7 @@ export const en = {
   administration: 'Administration',
   pages: {
     members: 'Members',
+    groups: 'User groups',
     invitations: 'Invitations',
     channels: 'Channels',
     'sign-in': 'Sign-in',

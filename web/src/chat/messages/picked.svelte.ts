@@ -1,0 +1,41 @@
+import { spans } from '../model/spans'
+
+/** Matches the rest of a word after a name, other than the punctuation that ends a sentence or emphasis. */
+const restOfWord = /^[._-]*[\p{L}\p{M}\p{N}]/u
+
+/**
+ * Lets an editor show the display names that were picked from the suggestions, such as `@Ann Lee`. The draft has
+ * usernames instead, so that it means the same wherever it is restored or sent.
+ */
+export class PickedNames {
+  /** Pairs of a shown mention and its form in the draft, longest first. */
+  #picked: (readonly [string, string])[] = []
+  #latest = $state.raw({ shown: '', draft: '' })
+
+  add(shown: string, mention: string): void {
+    const others = this.#picked.filter(([other]) => other !== shown)
+    this.#picked = [...others, [shown, mention] as const].sort((a, b) => b[0].length - a[0].length)
+  }
+
+  /** Returns the editor's text for a draft. */
+  shown(draft: string): string {
+    return draft === this.#latest.draft ? this.#latest.shown : draft
+  }
+
+  /** Returns the draft for the editor's text. */
+  toDraft(shown: string): string {
+    let [draft, copied, at] = ['', 0, 0]
+    for (const { kind, raw } of this.#picked.length > 0 ? spans(shown) : []) {
+      const matches = ([name]: readonly [string, string]) =>
+        shown.startsWith(name, at) && !restOfWord.test(shown.slice(at + name.length))
+      const found = kind === 'name' && at >= copied && this.#picked.find(matches)
+      if (found) {
+        draft += shown.slice(copied, at) + found[1]
+        copied = at + found[0].length
+      }
+      at += raw.length
+    }
+    this.#latest = { shown, draft: draft + shown.slice(copied) }
+    return this.#latest.draft
+  }
+}
