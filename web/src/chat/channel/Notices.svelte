@@ -6,7 +6,6 @@
   import type { ChannelNotice, ChannelNotices } from '../model/notice-types'
   import type { Workspace } from '../model/types'
   import { getNavigation } from '../navigation.svelte'
-  import { t } from '../t'
   import { c } from './strings'
 
   /** Shows the newest notice about the user's channels. Opening a channel dismisses the notice that they were added. */
@@ -49,7 +48,7 @@
         {#if notices.items.length > 1}
           <Button small kind="plain" onclick={() => dismiss(...notices.items)}>{c.dismissAll}</Button>
         {/if}
-        <Button small kind="plain" icon={X} label={t.dismiss} onclick={() => dismiss(newest)} />
+        <Button small kind="plain" icon={X} label={c.dismiss} onclick={() => dismiss(newest)} />
       {/snippet}
     </Notice>
   </div>

@@ -9,6 +9,7 @@ const en = {
   someone: 'Someone',
   view: 'View',
   moreNotices: (n: number) => `(${n} more)`,
+  dismiss: 'Dismiss notice',
   dismissAll: 'Dismiss all',
 
   bookmarks: 'Bookmarks',
@@ -35,6 +36,7 @@ const de: typeof en = {
   someone: 'Jemand',
   view: 'Ansehen',
   moreNotices: (n) => `(${n} weitere)`,
+  dismiss: 'Hinweis ausblenden',
   dismissAll: 'Alle ausblenden',
 
   bookmarks: 'Lesezeichen',

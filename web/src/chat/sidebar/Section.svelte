@@ -26,7 +26,10 @@
 
   const { id, title, channels, collapsed: stored } = $derived(section)
   let collapsed = $derived(stored)
-  const shown = $derived(collapsed ? channels.filter((c) => isUnread(c) || c.id === nav.channelId) : channels)
+  const isNew = (channel: Channel) => !!workspace.channelNotices?.added(channel.id)
+  const shown = $derived(
+    collapsed ? channels.filter((c) => isUnread(c) || isNew(c) || c.id === nav.channelId) : channels,
+  )
 
   let heading = $state<HTMLElement>()
 
@@ -38,8 +41,6 @@
 
   const partner = (channel: Channel) => (channel.users.length === 1 ? channel.users[0] : undefined)
   const isSelf = (channel: Channel) => channel.direct && partner(channel)?.id === workspace.me.id
-
-  const isNew = (channel: Channel) => !!nav.workspace?.channelNotices?.added(channel.id)
 
   function describe(channel: Channel) {
     const parts = [
