@@ -10,7 +10,6 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"parley/bench/cluster"
-	"parley/bench/load"
 	"parley/client"
 	"parley/internal/problem"
 	"parley/internal/sleep"

@@ -43,7 +43,7 @@ type Scheduled struct {
 	Broadcast  bool               `json:"broadcast,omitempty"`
 	Text       string             `json:"text"`
 	Link       string             `json:"link,omitempty" doc:"the link to the message that a reminder is about"`
-	At         Timestamp          `json:"at" doc:"when it is due next"`
+	At         Timestamp          `json:"at" format:"date-time" doc:"when it is due next"`
 	LocalTime  string             `json:"local_time" doc:"at, in time_zone"`
 	TimeZone   string             `json:"time_zone" doc:"the time zone in the author's profile, or UTC"`
 	Repeat     string             `json:"repeat" enum:"never,daily,weekdays,weekly,monthly"`
@@ -59,7 +59,7 @@ type ScheduleRequest struct {
 	Broadcast   bool               `json:"broadcast,omitempty" doc:"also show the reply in the channel"`
 	Text        string             `json:"text,omitempty"`
 	About       *ReminderSubject   `json:"about,omitempty" doc:"the message that a personal reminder links to"`
-	At          *Timestamp         `json:"at,omitempty"`
+	At          *Timestamp         `json:"at,omitempty" format:"date-time"`
 	LocalTime   string             `json:"local_time,omitempty" doc:"a time in the time zone of the caller's profile, such as 2027-03-01T09:00"`
 	Repeat      string             `json:"repeat,omitempty" enum:"never,daily,weekdays,weekly,monthly" doc:"only for a reminder"`
 	ClientMsgID string             `json:"client_msg_id,omitempty" doc:"idempotency key; it counts until the item is sent or canceled"`
@@ -75,7 +75,7 @@ type ReminderSubject struct {
 // UpdateScheduledRequest changes the fields that are present. A new time also retries a failed item.
 type UpdateScheduledRequest struct {
 	Text      *string    `json:"text,omitempty"`
-	At        *Timestamp `json:"at,omitempty"`
+	At        *Timestamp `json:"at,omitempty" format:"date-time"`
 	LocalTime string     `json:"local_time,omitempty" doc:"a time in the time zone of the caller's profile, such as 2027-03-01T09:00"`
 	Repeat    string     `json:"repeat,omitempty" enum:"never,daily,weekdays,weekly,monthly" doc:"only for a reminder"`
 }
