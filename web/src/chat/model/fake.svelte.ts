@@ -396,7 +396,7 @@ class FakeWorkspace implements T.Workspace {
   post(channelId: string, text: string) {
     this.open(channelId).post(text)
   }
-  async message(channelId: string, id: string) {
+  async findMessage(channelId: string, id: string) {
     return this.entries((m) => m.channelId === channelId && m.id === id)[0]
   }
   isEdge(origin: string) {

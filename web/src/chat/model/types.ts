@@ -146,7 +146,7 @@ export interface Workspace {
   /** Queues a message for a conversation without opening it. */
   post(channelId: string, text: string): void
   /** Returns a message with its channel, or undefined if it does not exist or the user may not read it. */
-  message(channelId: string, id: string): Promise<Entry | undefined>
+  findMessage(channelId: string, id: string): Promise<Entry | undefined>
   /** Reports whether an origin is that of one of the cluster's edges. */
   isEdge(origin: string): boolean
   /** Opens a channel at the given target and returns the message to scroll to. */

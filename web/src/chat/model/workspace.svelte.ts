@@ -228,7 +228,7 @@ export class WorkspaceModel implements T.Workspace {
     this.timelines.getOrCreate(this.channelList.getOrPlaceholder(channelId)).post(text)
   }
 
-  async message(channelId: string, id: string): Promise<T.Entry | undefined> {
+  async findMessage(channelId: string, id: string): Promise<T.Entry | undefined> {
     const channel = await this.channelList.getOrFetch(channelId)
     if (channel.noAccess) return undefined
     const known = this.messages.get(channelId, id)

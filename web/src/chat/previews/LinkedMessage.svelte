@@ -26,7 +26,7 @@
     let canceled = false
     function load() {
       if (document.hidden && entry) return
-      workspace.message(channelId, id).then(
+      workspace.findMessage(channelId, id).then(
         (loaded) => canceled || (entry = loaded),
         () => undefined,
       )

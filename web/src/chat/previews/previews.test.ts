@@ -30,7 +30,7 @@ describe('a link to a message', () => {
   it('follows the edits and the deletion of the original', async () => {
     const original = server.post('C2', 'U2', 'one')
     const { ws } = await visit()
-    const entry = await settled(ws.message('C2', original.message_id))
+    const entry = await settled(ws.findMessage('C2', original.message_id))
     await settled(server.amend.edit(original, 'two'))
     expect(entry?.message.text).toBe('two')
     await settled(server.amend.delete(original))
@@ -41,8 +41,8 @@ describe('a link to a message', () => {
     server.channel('C3', 'board', ['U2'], true)
     const original = server.post('C3', 'U2', 'secret')
     const { ws } = await visit()
-    expect(await settled(ws.message('C3', original.message_id))).toBeUndefined()
-    expect(await settled(ws.message('C1', 'missing'))).toBeUndefined()
+    expect(await settled(ws.findMessage('C3', original.message_id))).toBeUndefined()
+    expect(await settled(ws.findMessage('C1', 'missing'))).toBeUndefined()
   })
 })
 
