@@ -26,6 +26,8 @@ function path(shape: string, a: Readonly<Record<string, string | number | undefi
       const turn = (dx: number, dy: number) => `a${r} ${r} 0 0 1 ${dx} ${dy}`
       return `M${x + r} ${y}h${w}${turn(r, r)}v${h}${turn(-r, r)}h${-w}${turn(-r, -r)}v${-h}${turn(r, -r)}z`
     }
+    case 'polyline':
+      return `M${a.points}`
     default:
       throw new Error(`cannot draw icon: unsupported SVG shape ${shape}; add a case for it in strokes.ts`)
   }
