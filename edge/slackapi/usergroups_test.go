@@ -1,6 +1,8 @@
 package slackapi_test
 
 import (
+	"cmp"
+	"slices"
 	"strings"
 	"testing"
 
@@ -22,7 +24,8 @@ func TestUserGroups(t *testing.T) {
 	} {
 		r := b.wantResult("", "chat.postMessage", "channel", general, tc.argument, tc.value)
 		page := must(w.ann.After(t.Context(), w.general, "", 100))
-		if got := strings.TrimSpace(page.Messages[len(page.Messages)-1].Text); got != tc.want || r.field("warning") != tc.warning {
+		posted := slices.MaxFunc(page.Messages, func(a, b chat.Message) int { return cmp.Compare(a.Seq, b.Seq) })
+		if got := strings.TrimSpace(posted.Text); got != tc.want || r.field("warning") != tc.warning {
 			t.Errorf("%s became %q with the warning %q, want %q and %q", tc.value, got, r.field("warning"), tc.want, tc.warning)
 		}
 	}
