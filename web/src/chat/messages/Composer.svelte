@@ -172,7 +172,14 @@
       disabled={!sendable}
       onclick={submit}
     />
-    <SendLater {workspace} {channelId} {timeline} broadcast={broadcast && !!broadcastLabel} {onscheduled} />
+    <SendLater
+      {workspace}
+      {channelId}
+      {timeline}
+      broadcast={broadcast && !!broadcastLabel}
+      confirm={confirmMention}
+      {onscheduled}
+    />
   </Editor>
   <p class="typing cut" aria-live="off">
     {#if command}

@@ -6,8 +6,13 @@
   import { t } from '../t'
   import type { Draft } from './schedule'
 
+  interface Props extends Draft {
+    /** Calls `schedule`, after a confirmation if the draft needs one. */
+    confirm: (schedule: () => void) => void
+  }
+
   /** The menu next to Send. Its actions load on demand. */
-  let draft: Draft = $props()
+  let { confirm, ...draft }: Props = $props()
   const nav = getNavigation()
 
   const items = $derived(
@@ -15,7 +20,9 @@
       label: t.sendLaterChoices[choice],
       onselect() {
         const current = { ...draft }
-        toastOnError(import('./schedule').then(({ scheduleDraft }) => scheduleDraft(nav, current, choice)))
+        confirm(() =>
+          toastOnError(import('./schedule').then(({ scheduleDraft }) => scheduleDraft(nav, current, choice))),
+        )
       },
     })),
   )

@@ -2,7 +2,7 @@ import { bundledStrings } from '../../ui/language.svelte'
 
 const en = {
   schedule: 'Schedule',
-  remindTitle: 'Remind me about this message',
+  remindTitle: 'Remind me',
   setReminder: 'Set reminder',
   delays: { minutes20: 'In 20 minutes', hour: 'In 1 hour', hours3: 'In 3 hours' },
   time: 'Date and time',
@@ -40,7 +40,7 @@ const en = {
 
 const de: typeof en = {
   schedule: 'Planen',
-  remindTitle: 'An diese Nachricht erinnern',
+  remindTitle: 'Erinnern',
   setReminder: 'Erinnerung festlegen',
   delays: { minutes20: 'In 20 Minuten', hour: 'In 1 Stunde', hours3: 'In 3 Stunden' },
   time: 'Datum und Uhrzeit',
