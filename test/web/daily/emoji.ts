@@ -55,8 +55,8 @@ const feature: Feature = {
       await shot(bob, 'media')
 
       await bob.page.emulateMedia({ reducedMotion: 'reduce' })
-      await gif.getByText('GIF').waitFor()
-      await button(bob.messages, 'View b.webp').getByText('Animation').waitFor()
+      await gif.locator('[data-badge=GIF]').waitFor()
+      await button(bob.messages, 'View b.webp').locator('[data-badge=Animation]').waitFor()
       expect(await gif.locator('img').getAttribute('src')).toContain('/thumbnail')
 
       await bob.page.emulateMedia({ reducedMotion: null })
@@ -67,8 +67,6 @@ const feature: Feature = {
         bob.messages.getByTitle('plan.pdf', { exact: true }).click(),
       ])
       expect(response.headers()['content-disposition']).toMatch(/^inline/)
-      await new Promise((r) => setTimeout(r, 3000)) // TMP
-      await tab.screenshot({ path: '/tmp/m/shots/emoji-pdf.png', timeout: 5000 }).catch((e) => console.log(e)) // TMP
       await tab.close()
     },
 

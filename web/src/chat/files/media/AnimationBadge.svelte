@@ -14,7 +14,7 @@
 </script>
 
 {#await animated then show}
-  {#if show}<span><Icon icon={Play} size={12} />{gif ? 'GIF' : s.animation}</span>{/if}
+  {#if show}<span data-badge={gif ? 'GIF' : s.animation}><Icon icon={Play} size={12} /></span>{/if}
 {/await}
 
 <style>
@@ -33,5 +33,10 @@
     font-size: var(--tiny);
     font-weight: var(--strong);
     overflow: hidden;
+  }
+
+  /* Generated content, because the text is not part of the button's name. */
+  span::after {
+    content: attr(data-badge);
   }
 </style>
