@@ -46,7 +46,7 @@ export default {
       await ann.post('/remind me to water the plants in 3 days')
       await result(ann, 'water the plants')
       await ann.post('/topic Set by a command')
-      await bob.messages.getByRole('button', { name: /Set by a command/ }).waitFor()
+      await bob.sees('Set by a command')
 
       await expectRefused(ann, '/dnd soon', 'Usage: /dnd 30 minutes')
       await expectRefused(ann, `/mgs @bob ${secret}`, '/mgs isn’t a command')
@@ -104,6 +104,7 @@ export default {
       const links = await Promise.all((await calls(ann).all()).map((link) => link.getAttribute('href')))
       for (const link of links) expect(link).toMatch(/^https:\/\/meet\.example\.com\/\w{26}$/)
       expect(new Set(links).size).toBe(2)
+      expect(await ann.texts(/^App$/)).toEqual([])
       await shot(ann, 'calls')
     },
   },

@@ -56,6 +56,5 @@
   form {
     display: grid;
     gap: var(--s3);
-    max-width: 36rem;
   }
 </style>

@@ -97,4 +97,11 @@
     inset-block-start: var(--s1);
     inset-inline-end: var(--s3);
   }
+
+  @media (max-width: 47.99rem) {
+    .ephemeral {
+      padding-inline: var(--s2) var(--s3);
+      column-gap: var(--s2);
+    }
+  }
 </style>

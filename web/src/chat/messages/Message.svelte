@@ -4,6 +4,7 @@
   import Icon from '../../ui/Icon.svelte'
   import { toastOnError } from '../../ui/toasts.svelte'
   import Avatar from '../Avatar.svelte'
+  import { callLink } from '../calls/link'
   import Emoji from '../emoji/Emoji.svelte'
   import { isEmoji } from '../emoji/lookup'
   import MessageFiles from '../files/MessageFiles.svelte'
@@ -48,7 +49,9 @@
 
   const sent = $derived(message.state === 'sent')
   const marked = $derived(!!(message.pinnedBy || message.saved || message.broadcast || message.broadcastOf))
-  const fromApp = $derived(message.author.bot || !!message.rich)
+  const fromApp = $derived(
+    message.author.bot || (!!message.rich && (!!message.rich.username || !callLink(message.rich))),
+  )
   /** Each message of an app has a header, because each can have another name. */
   const compact = $derived(follows && !marked && !message.deleted && !fromApp)
   const name = $derived(message.rich?.username || message.author.label)
