@@ -25,7 +25,18 @@ func ForBot(text string, userID func(name string) string) string {
 	return joinerRemover.Replace(fromText(text, userID, true))
 }
 
-var joinerRemover = strings.NewReplacer("&lt;"+joiner, "&lt;", "@"+joiner, "@", joiner+"`", "`", "`"+joiner, "`") //nolint:gochecknoglobals // constant
+// WithoutMarkdown rewrites the Markdown that Parley's text allows, such as **bold** and [words](url), in
+// the forms that mrkdwn has too. The result is still Parley's text.
+func WithoutMarkdown(text string) string {
+	return markup.Rewrite(markup.ReplaceEmphasis(text, markup.Emphasis.Style), func(s markup.Span) string {
+		if s.Kind != markup.Link || s.Raw[0] != '[' {
+			return s.Raw
+		}
+		return "<" + encodeAddress(s.ID) + "|" + markup.ReplaceEmphasis(s.Label, markup.Emphasis.Style) + ">"
+	})
+}
+
+var joinerRemover = strings.NewReplacer("&lt;"+joiner, "&lt;", "@"+joiner, "@", "]"+joiner+"(", "](", joiner+"`", "`", "`"+joiner, "`") //nolint:gochecknoglobals // constant
 
 // fromText is FromText. If bracketURLs is true, it encloses bare URLs in brackets, as Slack does.
 // Otherwise it writes each URL in a form that Convert leaves as it is.
@@ -40,7 +51,7 @@ func fromText(text string, userID func(name string) string, bracketURLs bool) st
 			return "<" + Escape(s.ID) + "|>"
 		case s.Kind != markup.Plain && s.Raw[0] == '<':
 			return "<" + Escape(s.Raw[1:len(s.Raw)-1]) + ">"
-		case s.Kind == markup.Link && bracketURLs && !strings.Contains(s.Raw, "|"):
+		case s.Kind == markup.Link && bracketURLs && s.Raw == s.ID && !strings.Contains(s.Raw, "|"):
 			return "<" + Escape(s.Raw) + ">"
 		}
 		return Escape(s.Raw)

@@ -3,6 +3,7 @@
 package mrkdwn
 
 import (
+	"regexp"
 	"strings"
 	"unicode"
 
@@ -46,10 +47,14 @@ func ToText(s string, o Options) string {
 	})
 }
 
+// markdownTarget matches the end of a Markdown link's words and the start of its URL.
+var markdownTarget = regexp.MustCompile(`\](\(<?(?i:https?|mailto):)`)
+
 // withoutFormatting disables the formatting characters of mrkdwn. Parley's text has no escapes, so
-// it puts an invisible character before a marker that could start emphasis, and replaces backticks
-// with a similar character.
+// it puts an invisible character before a marker that could start emphasis and into a Markdown
+// link, and replaces backticks with a similar character.
 func withoutFormatting(s string) string {
+	s = markdownTarget.ReplaceAllString(s, "]"+joiner+"$1")
 	return markup.Rewrite(strings.ReplaceAll(s, "`", "\u2035"), func(s markup.Span) string {
 		if s.Kind != markup.Plain {
 			return s.Raw

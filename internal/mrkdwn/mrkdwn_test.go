@@ -26,6 +26,7 @@ func TestToText(t *testing.T) {
 		{in: "<javascript:alert(1)|run>", want: "<javascript:alert(1)|run>"},
 		{in: "&lt;!channel&gt;", want: "<" + joiner + "!channel>"},
 		{in: "@here ann@example.com", want: "@" + joiner + "here ann@example.com"},
+		{in: "[a](https://a.example)", want: "[a]" + joiner + "(https://a.example)", options: mrkdwn.Options{Literal: true}},
 		{in: "@here @ann", want: "@here @ann", options: mrkdwn.Options{LinkNames: true}},
 		{in: "*a* snake_case `b` <@U1>", want: joiner + "*a* snake_case \u2035b\u2035 <@U1>", options: mrkdwn.Options{Literal: true}},
 	} {
@@ -69,6 +70,18 @@ func TestFromText(t *testing.T) {
 	}
 }
 
+func TestWithoutMarkdown(t *testing.T) {
+	for in, want := range map[string]string{
+		"**ask @ann** ***now*** ~~or not~~":         "*ask @ann* *_now_* ~or not~",
+		"**[the **plan**](https://a.example/x|y)**": "*<https://a.example/x%7Cy|the *plan*>*",
+		"`**a** [b](https://a.example)` 2**3**4":    "`**a** [b](https://a.example)` 2**3**4",
+	} {
+		if got := mrkdwn.WithoutMarkdown(in); got != want {
+			t.Errorf("WithoutMarkdown(%q) = %q, want %q", in, got, want)
+		}
+	}
+}
+
 // names is an import's directory, in which only U1 is known.
 type names struct{}
 
@@ -93,7 +106,7 @@ func checkText(t interface{ Fatalf(string, ...any) }, s string) {
 }
 
 func TestText_Properties(t *testing.T) {
-	tokens := rapid.SampledFrom(strings.Split("<,>,&lt;,&gt;,&amp;,&,|,@,#,!,`,```,*,_, ,\n,(,),.,a,é,ann,U1,here,<@U1>,<#C1|x>,<!here>,<!subteam^S|@ann>,"+
+	tokens := rapid.SampledFrom(strings.Split("<,>,&lt;,&gt;,&amp;,&,|,@,#,!,`,```,*,_, ,\n,(,),[,](,[a](https://a.b),.,a,é,ann,U1,here,<@U1>,<#C1|x>,<!here>,<!subteam^S|@ann>,"+
 		"<!date^1^{date}>,https://a.b,<https://a.b>,<https://a.b|c>,<mailto:a@b|c>,<tel:1|c>,<!date^1^{date}^https://a.b>,<https://a.b/ c|d>,?t=xoxe-1,"+joiner, ","))
 	rapid.Check(t, func(t *rapid.T) { checkText(t, strings.Join(rapid.SliceOfN(tokens, 0, 12).Draw(t, "tokens"), "")) })
 }

@@ -91,18 +91,23 @@ func (n *Names) mention(s markup.Span, p part) part {
 // real one.
 func link(s markup.Span, at int, links bool) []part {
 	address := part{text: s.ID, style: Link, kind: markup.Link, address: s.ID, from: at, exact: true}
-	if strings.HasPrefix(s.Raw, "<") {
+	labelFrom := at + 1
+	switch s.Raw[0] {
+	case '<':
 		address.from++
+		labelFrom += utf8.RuneCountInString(s.ID) + len("|")
+	case '[':
+		address.from += utf8.RuneCountInString(s.Label) + len("[](")
 	}
 	address.to = address.from + utf8.RuneCountInString(s.ID)
 	if strings.TrimSpace(s.Label) == "" {
 		return []part{address}
 	}
 	words := address
-	words.text, words.from = s.Label, address.to+1
+	words.text, words.from = s.Label, labelFrom
 	words.to = words.from + utf8.RuneCountInString(s.Label)
 	same := normalizeURL(s.Label) == normalizeURL(s.ID)
-	if same || links && !strings.Contains(s.Label, ".") {
+	if same || links && !strings.Contains(s.Label, ".") && !strings.Contains(s.Label, "://") {
 		return []part{words}
 	}
 	return []part{words, {text: " (", kind: markup.Link}, address, {text: ")", kind: markup.Link}}

@@ -90,13 +90,16 @@ func TestSet(t *testing.T) {
 		"<mailto:a@x.org|a@x.org>":               "«link a@x.org»",
 		"see https://x.org/_a_/*b*.":             "see «link https://x.org/_a_/*b»*.",
 		"*https://x.org/a* <https://x.org/?a&b>": "«b link https://x.org/a» «link https://x.org/?a&b»",
+		"[the plan](https://x.org/a)":            "«link the plan»",
+		"[bank.org](https://bad.org/)":           "«link bank.org» («link https://bad.org/»)",
 		// Emphasis.
-		"*bold* _italic_ ~struck~": "«b bold» «i italic» «s struck»",
-		"*a _b_ c* (*d*), _*e*_!":  "«b a »«b i b»«b  c» («b d»), «b i e»!",
-		"*ask <@U2> now*":          "«b ask »«b call @Sam»«b  now»",
-		"_hi @sam_":                "«i hi »«i call @sam»",
-		"🎉*Done*🎉 *Ende*。":         "🎉«b Done»🎉 «b Ende»。",
-		"*two\nlines*":             "*two\nlines*",
+		"**bold** ***both*** ~~struck~~": "«b bold» «b i both» «s struck»",
+		"*bold* _italic_ ~struck~":       "«b bold» «i italic» «s struck»",
+		"*a _b_ c* (*d*), _*e*_!":        "«b a »«b i b»«b  c» («b d»), «b i e»!",
+		"*ask <@U2> now*":                "«b ask »«b call @Sam»«b  now»",
+		"_hi @sam_":                      "«i hi »«i call @sam»",
+		"🎉*Done*🎉 *Ende*。":               "🎉«b Done»🎉 «b Ende»。",
+		"*two\nlines*":                   "*two\nlines*",
 		// Code.
 		"`a *b* <@U1> @ida <!here>` c":        "«code a *b* <@U1> @ida <!here>» c",
 		"see\n```\n  if *p {\n\n\t}\n```\nok": "see\nblock|«code   if *p {»\nblock|\nblock|«code     }»\nok",
@@ -120,7 +123,7 @@ func TestSet(t *testing.T) {
 // TestSet_LeavesNonMarkupUnchanged checks that text that only resembles markup is left unchanged.
 func TestSet_LeavesNonMarkupUnchanged(t *testing.T) {
 	for _, text := range []string{
-		"*", "**", "* a", "5*3*2 = 30", "2 * 3 * 4", "a *b", "a* b*", "**bold**", "***", "*_*", "~_~ -_- ^_^ T_T", "_ _",
+		"*", "**", "* a", "5*3*2 = 30", "2 * 3 * 4", "a *b", "a* b*", "2**3**4", "***", "*_*", "~_~ -_- ^_^ T_T", "_ _",
 		"snake_case_name and __init__ and a_b_", "*.go, *.mod*", "grep '.*foo.*' x", "/* a */ b /* c */", "f(*p, *q)", "char **argv, **envp",
 		"~/bin and ~/lib", "~5 to ~10", "* one\n* two", "it`s, don`t", "`foo' and `bar'", "``", "```", "```open", "x ``` y", "a>b", "1.5 m", "-", "- ",
 		"*a *b c", "_a _b c_d",

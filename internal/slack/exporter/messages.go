@@ -151,7 +151,7 @@ func (w *channelWriter) setContent(out *messageJSON, m *chat.Message) {
 	case m.Imported: // a typed @name was not a mention in Slack either
 		out.Text = mrkdwn.FromText(m.Text, nil)
 	default:
-		out.Text = mrkdwn.FromText(m.Text, func(name string) string { return string(w.userIDs[markup.Fold(name)]) })
+		out.Text = mrkdwn.FromText(mrkdwn.WithoutMarkdown(m.Text), func(name string) string { return string(w.userIDs[markup.Fold(name)]) })
 	}
 	for _, f := range m.Files {
 		out.Files = append(out.Files, fileJSON{ID: f.ID, Name: f.Name, Title: f.Name, MediaType: f.Type, Size: f.Size, Mode: "hosted"})

@@ -24,7 +24,7 @@ const (
 	Person        // <@USER_ID> or <@USER_ID|name>
 	Everyone      // <!channel>, <!here> or <!everyone>
 	Channel       // <#CHANNEL_ID> or <#CHANNEL_ID|name>
-	Link          // https://…, or <https://…|words>
+	Link          // https://…, <https://…|words> or [words](https://…)
 	Name          // a typed @name, which may resolve to a user, the whole channel or nothing
 )
 
@@ -34,14 +34,14 @@ type Span struct {
 	Raw  string // the source text
 	// ID is the ID for Person and Channel, the URL for Link, and the keyword for Everyone.
 	ID string
-	// Label is the text after the |, to be displayed if the ID is unknown.
+	// Label is the words of a Link, or the text after the |, to be displayed if the ID is unknown.
 	Label string
 	// Names lists the candidate user names of a Name span, best first and without the @. The first
 	// one that matches a user applies, and the remainder of Raw is plain text.
 	Names []string
 }
 
-// bracketMax is the maximum length of a <...> span, enough for a URL and its label.
+// bracketMax is the maximum length of a <...> span or a Markdown link, enough for a URL and its label.
 const bracketMax = 4096
 
 // Parse splits text into spans. Concatenating their Raw fields reproduces text.
@@ -52,7 +52,7 @@ func Spans(text string) iter.Seq[Span] {
 	return func(yield func(Span) bool) {
 		plain := 0 // start of the current run of plain text
 		for i := 0; i < len(text); {
-			if c := text[i]; c != '`' && c != '<' && c != '@' && c != 'h' && c != 'H' { // fast path: c cannot start a span
+			if c := text[i]; c != '`' && c != '<' && c != '[' && c != '@' && c != 'h' && c != 'H' { // fast path: c cannot start a span
 				i++
 				continue
 			}
@@ -90,6 +90,8 @@ func parseSpan(text string, i int) (Span, bool) {
 		return parseCode(text, i)
 	case '<':
 		return parseBracketed(rest)
+	case '[':
+		return parseMarkdownLink(rest)
 	case '@':
 		if canStartMention(text[:i]) {
 			return parseMention(rest)
@@ -149,6 +151,38 @@ func parseBracketed(s string) (Span, bool) {
 		return Span{}, false
 	}
 	return span, true
+}
+
+// parseMarkdownLink parses [words](url).
+func parseMarkdownLink(s string) (Span, bool) {
+	s = s[:min(len(s), bracketMax)]
+	n := strings.IndexAny(s[1:], "[]<>\n")
+	if n <= 0 || !strings.HasPrefix(s[1+n:], "](") {
+		return Span{}, false
+	}
+	start := 1 + n + len("](")
+	end := start + closingParen(s[start:])
+	if end < start || !IsAddress(s[start:end]) {
+		return Span{}, false
+	}
+	return Span{Kind: Link, Raw: s[:end+1], ID: s[start:end], Label: s[1 : 1+n]}, true
+}
+
+// closingParen returns the index of the parenthesis that ends the URL at the start of s, or -1. The URL
+// may contain pairs of parentheses. They cannot be nested, which keeps the cost of parsing linear.
+func closingParen(s string) int {
+	inPair := false
+	for i := range len(s) {
+		switch c := s[i]; {
+		case c == ')' && !inPair:
+			return i
+		case c == ')', c == '(' && !inPair:
+			inPair = !inPair
+		case c == '(', c == ' ', c == '\t', c == '\r', c == '\n':
+			return -1
+		}
+	}
+	return -1
 }
 
 // IsAddress reports whether s is a URL that may be rendered as a link.

@@ -28,31 +28,35 @@ func TestParse(t *testing.T) {
 		"a <https://x.org/?a=1&b=2|note> b": {
 			plain("a "), {Kind: markup.Link, Raw: "<https://x.org/?a=1&b=2|note>", ID: "https://x.org/?a=1&b=2", Label: "note"}, plain(" b"),
 		},
-		"<javascript:alert(1)|x>":   {plain("<javascript:alert(1)|x>")},
-		"see https://x.org/@bob/1.": {plain("see "), link("https://x.org/@bob/1"), plain(".")},
-		"(https://x.org/a)":         {plain("("), link("https://x.org/a"), plain(")")},
-		"https://x.org/a_(b)":       {link("https://x.org/a_(b)")},
-		"xhttps://y":                {plain("xhttps://y")},
-		"`@channel` x":              {code("`@channel`"), plain(" x")},
-		"```\n@bob\n```":            {code("```\n@bob\n```")},
-		"it`s, don`t":               {plain("it`s, don`t")},
-		"`foo' and `bar'":           {plain("`foo' and `bar'")},
-		"用`go`写":                    {plain("用"), code("`go`"), plain("写")},
-		"*see https://x.org/a_b*":   {plain("*see "), link("https://x.org/a_b"), plain("*")},
-		"it`s @bob":                 {plain("it`s "), name("@bob", "bob")},
-		"```@bob":                   {plain("```"), name("@bob", "bob")},
-		"@bob. yes":                 {name("@bob.", "bob.", "bob"), plain(" yes")},
-		"@a.b-c":                    {name("@a.b-c", "a.b-c", "a.b", "a")},
-		"me@example.org @@bob":      {plain("me@example.org @@bob")},
-		"请@bob看":                    {plain("请"), name("@bob看", "bob看", "bob")},
-		"@山田さん":                     {name("@山田さん", "山田さん", "山田さ", "山田", "山")},
-		"(@Foo)":                    {plain("("), name("@Foo", "Foo"), plain(")")},
-		"@Here.":                    {name("@Here.", "Here.", "Here")},
-		"@here/@bob":                {name("@here", "here"), plain("/"), name("@bob", "bob")},
-		"@here看":                    {name("@here看", "here看", "here")},
-		"@here-and-now":             {name("@here-and-now", "here-and-now", "here-and")},
-		"Https://x.org/文，@bob":      {{Kind: markup.Link, Raw: "Https://x.org/文", ID: "Https://x.org/文"}, plain("，"), name("@bob", "bob")},
-		"npm i @everyone/maps":      {plain("npm i @everyone/maps")},
+		"<javascript:alert(1)|x>":       {plain("<javascript:alert(1)|x>")},
+		"see https://x.org/@bob/1.":     {plain("see "), link("https://x.org/@bob/1"), plain(".")},
+		"(https://x.org/a)":             {plain("("), link("https://x.org/a"), plain(")")},
+		"https://x.org/a_(b)":           {link("https://x.org/a_(b)")},
+		"[@here](https://x.org/a_(b))!": {{Kind: markup.Link, Raw: "[@here](https://x.org/a_(b))", ID: "https://x.org/a_(b)", Label: "@here"}, plain("!")},
+		"[@bob](javascript:x)":          {plain("["), name("@bob", "bob"), plain("](javascript:x)")},
+		"[a](https://x.org b)":          {plain("[a]("), link("https://x.org"), plain(" b)")},
+		"**@bob**":                      {plain("**"), name("@bob", "bob"), plain("**")},
+		"xhttps://y":                    {plain("xhttps://y")},
+		"`@channel` x":                  {code("`@channel`"), plain(" x")},
+		"```\n@bob\n```":                {code("```\n@bob\n```")},
+		"it`s, don`t":                   {plain("it`s, don`t")},
+		"`foo' and `bar'":               {plain("`foo' and `bar'")},
+		"用`go`写":                        {plain("用"), code("`go`"), plain("写")},
+		"*see https://x.org/a_b*":       {plain("*see "), link("https://x.org/a_b"), plain("*")},
+		"it`s @bob":                     {plain("it`s "), name("@bob", "bob")},
+		"```@bob":                       {plain("```"), name("@bob", "bob")},
+		"@bob. yes":                     {name("@bob.", "bob.", "bob"), plain(" yes")},
+		"@a.b-c":                        {name("@a.b-c", "a.b-c", "a.b", "a")},
+		"me@example.org @@bob":          {plain("me@example.org @@bob")},
+		"请@bob看":                        {plain("请"), name("@bob看", "bob看", "bob")},
+		"@山田さん":                         {name("@山田さん", "山田さん", "山田さ", "山田", "山")},
+		"(@Foo)":                        {plain("("), name("@Foo", "Foo"), plain(")")},
+		"@Here.":                        {name("@Here.", "Here.", "Here")},
+		"@here/@bob":                    {name("@here", "here"), plain("/"), name("@bob", "bob")},
+		"@here看":                        {name("@here看", "here看", "here")},
+		"@here-and-now":                 {name("@here-and-now", "here-and-now", "here-and")},
+		"Https://x.org/文，@bob":          {{Kind: markup.Link, Raw: "Https://x.org/文", ID: "Https://x.org/文"}, plain("，"), name("@bob", "bob")},
+		"npm i @everyone/maps":          {plain("npm i @everyone/maps")},
 	} {
 		got := markup.Parse(text)
 		if d := cmp.Diff(want, got); d != "" {
@@ -70,7 +74,7 @@ func TestIsEveryone(t *testing.T) {
 }
 
 func FuzzParse(f *testing.F) {
-	for _, s := range []string{"<@U1|a> `x` @bob看 https://x.org ```y``` <#C1>", "`", "<", "@", "<@", "h", "\xff@\xff", strings.Repeat("@a-", 50)} {
+	for _, s := range []string{"<@U1|a> `x` @bob看 https://x.org ```y``` <#C1>", "`", "<", "@", "<@", "h", "[a](https://b(c))", "\xff@\xff", strings.Repeat("@a-", 50)} {
 		f.Add(s)
 	}
 	f.Fuzz(func(t *testing.T, text string) {
