@@ -407,3 +407,49 @@ test('@channel and a retention period that deletes messages need confirmation', 
   await button('Save and delete').click()
   await page.getByRole('main').getByText('deleted after 30 days').waitFor()
 })
+
+/** Pastes into the composer. */
+const pasteText = (text: string, html = '') =>
+  composer().evaluate(
+    (field, content) => {
+      const clipboardData = new DataTransfer()
+      for (const [type, data] of Object.entries(content)) if (data) clipboardData.setData(type, data)
+      field.dispatchEvent(
+        new ClipboardEvent('paste', {
+          clipboardData,
+          bubbles: true,
+          cancelable: true,
+        }),
+      )
+    },
+    { 'text/plain': text, 'text/html': html },
+  )
+
+test('links and lists can be written with the keyboard, pasted and undone', async () => {
+  await open()
+  const hasText = (text: string) => expect.poll(() => composer().inputValue()).toBe(text)
+  await composer().pressSequentially('the plan')
+  await press('Control+a')
+  await pasteText('https://x.org/plan')
+  await hasText('[the plan](https://x.org/plan)')
+  await press('Control+z')
+  await hasText('the plan')
+
+  await press('Control+a')
+  await press('Control+Shift+U')
+  await page.keyboard.type('https://x.org')
+  await press('Control+Shift+Digit7')
+  await press('End')
+  await press('Shift+Enter')
+  await hasText('1. [the plan](https://x.org)\n2. ')
+  await press('Shift+Enter')
+  await hasText('1. [the plan](https://x.org)\n')
+  await press('Control+z')
+  await hasText('1. [the plan](https://x.org)\n2. ')
+
+  await composer().fill('Buy')
+  await pasteText('Tea\nMilk', '<ul><li>Tea<li><a href="https://x.org/milk">Milk</a></ul>')
+  await hasText('Buy\n- Tea\n- <https://x.org/milk|Milk>')
+  await press('Enter')
+  await expect.poll(() => row('Buy').getByRole('listitem').allInnerTexts()).toEqual(['Tea', 'Milk'])
+})

@@ -83,6 +83,11 @@ export function formatShort(time: number, now = nowByDay()): string {
   return sameYear(time, now) ? day(time) : dayWithYear(time)
 }
 
+/** Returns the date and the time, for a message that has no date heading above it. */
+export function formatDated(time: number): string {
+  return `${dayOf(time) === dayOf(nowByDay()) ? dayName(time) : formatShort(time)}, ${clock(time)}`
+}
+
 /** Formats the end of a snooze or status. It includes the date unless that is today. */
 export function formatDeadline(time: number): string {
   return dayOf(time) === dayOf(nowByDay()) ? clock(time) : `${formatShort(time)}, ${clock(time)}`

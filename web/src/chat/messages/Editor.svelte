@@ -1,17 +1,42 @@
+<script lang="ts" module>
+  let formatPaste: typeof import('./paste').formatPaste | undefined
+
+  /** Loads the conversion of pasted content. If that fails, the editor pastes plain text. */
+  async function loadPaste() {
+    formatPaste ??= (await import('./paste').catch(() => undefined))?.formatPaste
+  }
+</script>
+
 <script lang="ts">
-  import { AtSign, Bold, Code, Italic, List, Paperclip, Smile, SquareCode, Strikethrough, TextQuote } from 'lucide'
+  import {
+    AtSign,
+    Bold,
+    Code,
+    Italic,
+    Link,
+    List,
+    ListOrdered,
+    Paperclip,
+    Smile,
+    SquareCode,
+    Strikethrough,
+    TextQuote,
+    Type,
+  } from 'lucide'
   import type { Snippet } from 'svelte'
   import Button from '../../ui/Button.svelte'
   import { emojiText } from '../emoji/lookup'
   import { isComposing, shortcutKey } from '../keyboard'
   import { getNavigation } from '../navigation.svelte'
+  import { listMarker } from '../model/lists'
   import type { Workspace } from '../model/types'
   import { t } from '../t'
   import { findTrigger, findSuggestions, type Trigger, type Suggestion } from './complete'
   import { maxLength } from './edit.svelte'
   import EmojiPopover from './EmojiPopover.svelte'
-  import { startMention, toggleFence, toggleInline } from './format'
-  import { formatPaste } from './paste'
+  import { startMention, toggleFence, toggleInline, type Replacement } from './format'
+  import { linkSelection, startLink } from './format-link'
+  import { continueList, toggleList } from './format-list'
   import { PickedNames } from './picked.svelte'
   import Suggestions from './Suggestions.svelte'
 
@@ -56,6 +81,8 @@
   let emojiButton = $state<HTMLButtonElement>()
   let picker = $state<HTMLInputElement>()
   let picking = $state(false)
+  /** Whether a narrow editor shows the formatting buttons. A wide one always does. */
+  let formatting = $state(false)
   let trigger = $state.raw<Trigger>()
   let suggestions = $state.raw<readonly Suggestion[]>([])
   let chosen = $state(0)
@@ -77,7 +104,7 @@
     field.focus()
     field.setSelectionRange(from, to)
     // Only execCommand preserves the undo history. Set the text directly if the browser does not support it.
-    if (!document.execCommand('insertText', false, text)) {
+    if (!document.execCommand(text || from === to ? 'insertText' : 'delete', false, text)) {
       field.setRangeText(text, from, to, 'end')
       setValue(field.value)
     }
@@ -113,14 +140,19 @@
     suggestions = []
   }
 
-  /** Adds or removes formatting markers around the selection. */
-  function toggleFormat(marker: string) {
-    if (!field) return
-    const selection = [field.value, field.selectionStart, field.selectionEnd] as const
-    const change = marker === '```' ? toggleFence(...selection) : toggleInline(...selection, marker)
+  /** Applies a command to the selection, and reports whether it changed anything. */
+  function format(command: (value: string, from: number, to: number) => Replacement | undefined): boolean {
+    const change = field && command(field.value, field.selectionStart, field.selectionEnd)
+    if (!change) return false
     insert(change.text, change.from, change.to)
-    field.setSelectionRange(change.start, change.end)
+    field?.setSelectionRange(change.start, change.end)
+    return true
   }
+
+  /** Adds or removes formatting markers around the selection. */
+  const toggleFormat = (marker: string) =>
+    format(marker === '```' ? toggleFence : (...selection) => toggleInline(...selection, marker))
+  const formatList = (numbered: boolean) => format((...selection) => toggleList(...selection, numbered))
 
   /** Adds a prefix to each selected line. */
   function prefixLines(prefix: string) {
@@ -153,6 +185,10 @@
     const key = shortcutKey(event)
     if (key === 'b') toggleFormat('*')
     else if (key === 'i') toggleFormat('_')
+    else if (event.shiftKey && key === 'u') format(startLink)
+    // On a German keyboard, Shift+7 is the slash of the shortcut that lists all shortcuts.
+    else if (event.shiftKey && event.code === 'Digit7' && key !== '/') formatList(true)
+    else if (event.shiftKey && event.code === 'Digit8') formatList(false)
     else if (key === 'u' && picker) picker.click()
     else if (event.shiftKey && key === 'x') toggleFormat('~')
     else if (event.shiftKey && key === 'c') toggleFormat('`')
@@ -176,7 +212,8 @@
       event.preventDefault()
       acceptSuggestion(undefined)
       onsubmit()
-    } else onkeydown(event)
+    } else if (event.key === 'Enter' && !inCode() && format(continueList)) event.preventDefault()
+    else onkeydown(event)
   }
 
   function paste(event: ClipboardEvent) {
@@ -188,16 +225,24 @@
       return onfiles([...data.files])
     }
     if (!data || plainPaste || inCode()) return
-    const text = formatPaste({
-      text: data.getData('text/plain'),
-      html: data.getData('text/html'),
-      fromEditor: data.types.includes('vscode-editor-data'),
-    })
-    if (text === undefined || !field) return
+    const text = data.getData('text/plain')
+    const html = data.getData('text/html')
+    if (format((...selection) => linkSelection(...selection, text))) return event.preventDefault()
+    if (!html && !/[\n\t]/.test(text)) return
+    const clipboard = { text, html, fromEditor: data.types.includes('vscode-editor-data') }
+    if (formatPaste) {
+      const converted = formatPaste(clipboard)
+      if (converted === undefined) return
+      insertPasted(converted)
+    } else void loadPaste().then(() => insertPasted(formatPaste?.(clipboard) ?? text))
     event.preventDefault()
-    if (!text.startsWith('```')) return insert(text)
-    const before = beforeCaret()
-    insert(`${before && !before.endsWith('\n') ? '\n' : ''}${text}\n`)
+  }
+
+  /** Inserts pasted text. A code block or a list starts on its own line. */
+  function insertPasted(text: string) {
+    const isCode = text.startsWith('```')
+    const needsBreak = (isCode || listMarker.test(text)) && /[^\n]$/.test(beforeCaret())
+    insert(`${needsBreak ? '\n' : ''}${text}${isCode ? '\n' : ''}`)
   }
 
   function picked({ currentTarget: input }: { currentTarget: HTMLInputElement }) {
@@ -232,6 +277,7 @@
           oninput?.()
           void suggest()
         }}
+        onfocus={loadPaste}
         onclick={suggest}
         onblur={() => (suggestions = [])}
         onpaste={paste}></textarea>
@@ -242,14 +288,26 @@
         <Button kind="plain" small icon={Paperclip} label={t.attachFiles} onclick={() => picker?.click()} />
         <input bind:this={picker} type="file" multiple hidden onchange={picked} />
       {/if}
-      <div class="marks">
+      <div class="toggle">
+        <Button
+          kind="plain"
+          small
+          icon={Type}
+          label={t.formatting}
+          aria-pressed={formatting}
+          onclick={() => (formatting = !formatting)}
+        />
+      </div>
+      <div class={['marks', { formatting }]}>
         <Button kind="plain" small icon={Bold} label={t.bold} onclick={() => toggleFormat('*')} />
         <Button kind="plain" small icon={Italic} label={t.italic} onclick={() => toggleFormat('_')} />
         <Button kind="plain" small icon={Strikethrough} label={t.struck} onclick={() => toggleFormat('~')} />
+        <Button kind="plain" small icon={Link} label={t.addLink} onclick={() => format(startLink)} />
         <Button kind="plain" small icon={Code} label={t.code} onclick={() => toggleFormat('`')} />
         <Button kind="plain" small icon={SquareCode} label={t.codeBlock} onclick={() => toggleFormat('```')} />
         <Button kind="plain" small icon={TextQuote} label={t.quote} onclick={() => prefixLines('> ')} />
-        <Button kind="plain" small icon={List} label={t.list} onclick={() => prefixLines('- ')} />
+        <Button kind="plain" small icon={List} label={t.list} onclick={() => formatList(false)} />
+        <Button kind="plain" small icon={ListOrdered} label={t.numberedList} onclick={() => formatList(true)} />
       </div>
       <Button kind="plain" small icon={AtSign} label={t.mention} onclick={() => insert(startMention(beforeCaret()))} />
       <Button
@@ -359,17 +417,27 @@
     font-size: var(--small);
   }
 
-  @container (max-width: 22rem) {
+  .toggle {
+    display: none;
+  }
+
+  @container (max-width: 34rem) {
+    .toggle {
+      display: flex;
+    }
+
     .marks {
+      flex: 0 0 100%;
+      flex-wrap: wrap;
+      order: -1;
+    }
+
+    .marks:not(.formatting) {
       display: none;
     }
   }
 
   @media (max-width: 47.99rem) {
-    .marks {
-      display: none;
-    }
-
     /* Mobile browsers zoom in on inputs with a smaller font. */
     .copy,
     textarea {

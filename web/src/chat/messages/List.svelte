@@ -9,7 +9,13 @@
   const digits = $derived(list.items.reduce((most, item) => Math.max(most, `${item.number ?? ''}`.length), 0))
 </script>
 
-<svelte:element this={digits ? 'ol' : 'ul'} class="list" dir={nested ? undefined : 'auto'} style:--digits={digits}>
+<svelte:element
+  this={digits ? 'ol' : 'ul'}
+  class="list"
+  start={list.items[0]?.number}
+  dir={nested ? undefined : 'auto'}
+  style:--digits={digits}
+>
   {#each list.items as { number, content, lists }, i (i)}
     <!-- prettier-ignore -->
     <li value={number}><Line {content} />{#each lists as inner, n (n)}<List list={inner} nested />{/each}</li>

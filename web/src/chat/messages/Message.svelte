@@ -13,8 +13,9 @@
   import type { Message } from '../model/types'
   import StatusEmoji from '../people/StatusEmoji.svelte'
   import { t } from '../t'
-  import { clock, formatFull } from '../time'
+  import { clock, formatDated, formatFull } from '../time'
   import { canReact, messageActions, openThread } from './actions'
+  import Collapsible from './Collapsible.svelte'
   import Content from './Content.svelte'
   import EmojiPopover from './EmojiPopover.svelte'
   import Marks from './Marks.svelte'
@@ -57,6 +58,8 @@
   const name = $derived(message.rich?.username || message.author.label)
   const iconName = $derived(message.rich?.icon_emoji?.replace(/^:|:$/g, ''))
   const icon = $derived(iconName && isEmoji(nav.app, nav.workspace, iconName) ? iconName : '')
+  /** Most messages are too short to need collapsing at any width, and are not measured. */
+  const mayOverflow = $derived(!!message.rich || message.text.length > 400 || message.text.split('\n').length > 8)
   const session = $derived(nav.editing?.isFor(message, inThread) ? nav.editing : undefined)
 
   const onreact = (anchor: Element) => (pickerAnchor = anchor)
@@ -125,7 +128,7 @@
         {#if fromApp}<span class="app">{t.appBadge}</span>{/if}
         {#if message.author.status}<StatusEmoji status={message.author.status} />{/if}
         <time datetime={new Date(message.time).toISOString()} title={formatFull(message.time)}>
-          {clock(message.time)}
+          {inThread && !message.threadRoot ? formatDated(message.time) : clock(message.time)}
         </time>
       </header>
     {/if}
@@ -133,6 +136,8 @@
       <p class="tombstone">{t.deletedMessage}</p>
     {:else if session}
       {#key session}<MessageEditor {message} {session} />{/key}
+    {:else if mayOverflow}
+      <Collapsible><Content body={message.body} rich={message.rich} edited={message.edited} /></Collapsible>
     {:else}
       <Content body={message.body} rich={message.rich} edited={message.edited} />
     {/if}
@@ -270,7 +275,7 @@
     opacity: 1;
   }
 
-  .waits :global(p[dir]) {
+  .waits :global(:is(p, ul, ol)[dir]) {
     color: var(--quiet);
   }
 

@@ -42,6 +42,9 @@
   const minOverscan = 1.5
   const maxOverscan = 5
 
+  /** The height of the area that the sticky date covers. */
+  const stickyDatePx = 32
+
   /** Consecutive messages from one author within this time are grouped. */
   const groupWindowMs = 5 * 60_000
 
@@ -67,6 +70,8 @@
   let pointed = $state('')
   let active = $state('')
   let scrolledUp = $state(false)
+  /** The time of the top visible message, or 0 while no date needs to be shown above the list. */
+  let topTime = $state(0)
   let marked = ''
   let busy = false
   let placed = false
@@ -145,6 +150,7 @@
       frame = 0
       // A pane can hide the list, which then has no height. Its messages must stay unread.
       if (!box?.clientHeight || !anchor || !placed) return
+      updateTopTime(box)
       fill(box, drawn ? minOverscan : 0)
       markVisibleRead(box)
       if (!drawn) scheduleUpdate()
@@ -196,6 +202,17 @@
     timeline.markRead(id)
   }
 
+  /** Finds the top visible message. Its date sticks to the top unless a date heading is there. */
+  function updateTopTime(box: HTMLElement) {
+    if (!list) return
+    const edge = box.getBoundingClientRect().top
+    const at = firstBelow(list.children, edge + stickyDatePx)
+    const row = list.children[at]
+    const heading = row?.querySelector('.day span')
+    const covered = !!row && (heading ?? row).getBoundingClientRect().top < edge + (heading ? 0 : stickyDatePx)
+    topTime = (covered && rows[at]?.time) || 0
+  }
+
   function watch(element: HTMLElement) {
     anchor = new ScrollAnchor(element, () => (list ?? element).children)
     // Runs between layout and paint, for example when images or fonts load or the on-screen keyboard opens.
@@ -206,11 +223,14 @@
     })
     size.observe(element)
     for (const part of element.children) size.observe(part)
+    const toggled = () => anchor?.reset(complete)
+    element.addEventListener('messagetoggle', toggled)
     const back = () => scheduleUpdate()
     addEventListener('focus', back)
     document.addEventListener('visibilitychange', back)
     return () => {
       size.disconnect()
+      element.removeEventListener('messagetoggle', toggled)
       removeEventListener('focus', back)
       document.removeEventListener('visibilitychange', back)
       cancelAnimationFrame(frame)
@@ -358,6 +378,10 @@
     {/if}
     <div class="end"></div>
   </section>
+  {#if topTime && items.length > 0}
+    <!-- Screen readers have the headings, and the date in each message's label. -->
+    <div class="date" aria-hidden="true" data-date={dayName(topTime)}></div>
+  {/if}
   {#if scrolledUp && items.length > 0}
     <div class="jump">
       <Button icon={ArrowDown} onclick={() => toastOnError(toEnd())}>
@@ -421,6 +445,25 @@
     height: 1px;
     background: var(--line);
     content: '';
+  }
+
+  .date {
+    position: absolute;
+    inset: var(--s1) auto auto 50%;
+    padding: 2px var(--s3);
+    border: 1px solid var(--line);
+    border-radius: 1em;
+    background: var(--raised);
+    font-size: var(--small);
+    font-weight: var(--strong);
+    white-space: nowrap;
+    translate: -50%;
+    pointer-events: none;
+  }
+
+  /* Generated content, so that the browser's search does not find each date twice. */
+  .date::before {
+    content: attr(data-date);
   }
 
   .new {

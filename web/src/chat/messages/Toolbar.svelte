@@ -26,50 +26,62 @@
   )
 </script>
 
-<div class="tools" role="group" aria-label={t.messageActions}>
-  {#if canReact(nav, message)}
-    {#each quickReactions as [name, symbol] (name)}
-      <Button kind="plain" small label={t.reactWith(name)} onclick={() => toggleReaction(message, name)}>
-        {symbol}
-      </Button>
-    {/each}
-    <Button
-      kind="plain"
-      small
-      icon={SmilePlus}
-      label={t.addReaction}
-      aria-haspopup="dialog"
-      onclick={(event) => onreact(event.currentTarget)}
-    />
-  {/if}
-  {#if !inThread}
-    <Button
-      kind="plain"
-      small
-      icon={MessageSquareText}
-      label={t.replyInThread}
-      onclick={() => openThread(nav, message)}
-    />
-  {/if}
-  {#if !message.deleted && !nav.phone}
-    <Button
-      kind="plain"
-      small
-      icon={Bookmark}
-      label={t.saveForLater}
-      aria-pressed={message.saved}
-      onclick={() => toastOnError(message.save(!message.saved))}
-    />
-  {/if}
-  <Menu small icon={EllipsisVertical} label={t.moreActions} align="end" {items} />
+<div class="track">
+  <div class="tools" role="group" aria-label={t.messageActions}>
+    {#if canReact(nav, message)}
+      {#each quickReactions as [name, symbol] (name)}
+        <Button kind="plain" small label={t.reactWith(name)} onclick={() => toggleReaction(message, name)}>
+          {symbol}
+        </Button>
+      {/each}
+      <Button
+        kind="plain"
+        small
+        icon={SmilePlus}
+        label={t.addReaction}
+        aria-haspopup="dialog"
+        onclick={(event) => onreact(event.currentTarget)}
+      />
+    {/if}
+    {#if !inThread}
+      <Button
+        kind="plain"
+        small
+        icon={MessageSquareText}
+        label={t.replyInThread}
+        onclick={() => openThread(nav, message)}
+      />
+    {/if}
+    {#if !message.deleted && !nav.phone}
+      <Button
+        kind="plain"
+        small
+        icon={Bookmark}
+        label={t.saveForLater}
+        aria-pressed={message.saved}
+        onclick={() => toastOnError(message.save(!message.saved))}
+      />
+    {/if}
+    <Menu small icon={EllipsisVertical} label={t.moreActions} align="end" {items} />
+  </div>
 </div>
 
 <style>
-  .tools {
+  .track {
     position: absolute;
-    inset-block-start: calc(1.25rem - var(--control));
+    inset-block: calc(1.25rem - var(--control)) 0;
     inset-inline-end: var(--s4);
+    pointer-events: none;
+  }
+
+  /* The toolbar stays in view while any part of its message is. The margin lets it extend below the message. */
+  .tools {
+    position: sticky;
+    inset-block-start: 2px;
+    z-index: 2;
     display: flex;
+    margin-block-end: calc(-1 * var(--control));
+    pointer-events: auto;
     padding: 1px;
     border-radius: var(--round);
     background: var(--raised);

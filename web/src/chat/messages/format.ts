@@ -31,7 +31,7 @@ export function toggleInline(value: string, from: number, to: number, marker: st
 
 /** Separates a line's content from its quote or list prefix and the surrounding white space. */
 function splitLine(line: string) {
-  const prefix = /^\s*(?:[>•-] +)*/.exec(line)?.[0] ?? ''
+  const prefix = /^\s*(?:(?:[>•*-]|\d+[.)]) +)*/.exec(line)?.[0] ?? ''
   const content = line.slice(prefix.length).trimEnd()
   return { prefix, content, suffix: line.slice(prefix.length + content.length) }
 }

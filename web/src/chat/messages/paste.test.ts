@@ -76,3 +76,24 @@ test.each([
 ])('the links in %j are kept', (text, html, want) => {
   expect(paste(text, html)).toBe(want)
 })
+
+test.each([
+  ['Tea\nMilk', '<ul><li>Tea<li>Milk</ul>', '- Tea\n- Milk'],
+  [
+    'Steps\nPlan\nDraft\nShip',
+    '<p>Steps<ol start=3><li>Plan <ul><li>Draft</ul><li>Ship</ol>',
+    'Steps\n3. Plan\n  - Draft\n4. Ship',
+  ],
+  ['a\nb\nc', '<ol><li><p>a</li><ol><li><p>b</ol><li><p>c</ol>', '1. a\n  1. b\n2. c'],
+  ['    1. 1 egg\n    2. Milk', '<ol><li>1 egg<li>Milk</ol>', '1. 1 egg\n2. Milk'],
+  [
+    'A. Lincoln\ndocs',
+    '<ul><li>A. Lincoln<li><a href="https://x.org">docs</a></ul>',
+    '- A. Lincoln\n- <https://x.org|docs>',
+  ],
+  ['a();\nb();\nc();', '<ul><li>a();<li>b();<li>c();</ul>', '- a();\n- b();\n- c();'],
+  ['\uf0b7\tTea\n\uf0b7\tMilk', '', '• Tea\n• Milk'],
+  ['Tea', '<ul><li>Tea</ul>', undefined],
+])('the list items of %j get markers', (text, html, want) => {
+  expect(paste(text, html)).toBe(want)
+})

@@ -1,11 +1,11 @@
-import { isAddress } from '../model/spans'
+import { withMarkup } from './paste-markup'
 import { formatTable, parseHtmlTable, parseSheet, type Table } from './paste-table'
 
 /** Larger clipboard HTML is ignored. It would be slow to parse, and its text would not fit in a message. */
 const htmlMax = 2_000_000
 
 /**
- * Converts clipboard content to message text: tables and code become code blocks, and links keep their URLs. It returns
+ * Converts clipboard content to message text: tables and code become code blocks, and links and lists are kept. It returns
  * undefined if the plain text should be pasted unchanged, which is also the fallback if a conversion would lose content.
  */
 export function formatPaste(data: { text: string; html: string; fromEditor: boolean }): string | undefined {
@@ -13,8 +13,9 @@ export function formatPaste(data: { text: string; html: string; fromEditor: bool
   if (text.includes('```')) return undefined
   if (data.fromEditor) return text.includes('\n') ? fenced(text) : undefined
   const page = parseHtml(data.html)
-  const linked = withLinks(text, page)
-  if (isList(text)) return linked.replace(listItem, '$1 ')
+  const { text: linked, hasList } = withMarkup(text, page)
+  if (hasList) return linked
+  if (isList(text)) return linked.replace(listItem, '$1 ').replace(otherBullet, '$1• ')
   const table = page.querySelector('table')
   if (text.includes('\n') && table && isCodeViewer(table)) return fenced(text)
   if (linked !== text && !looksLikeCode(text)) return linked // a code block cannot hold links
@@ -55,47 +56,13 @@ function isCodeViewer(table: HTMLTableElement): boolean {
 /** A bullet or number and a tab, as word processors copy list items. U+F0B7 and U+F0A7 are symbol font bullets. */
 const listItem = /^([ \t]*(?:[•◦▪‣·●○■§o*–\uf0b7\uf0a7-]|\(?(?:\d+(?:\.\d+)*|[a-z]|[ivx]+)[.)]))\t(?!.*\t)/gimu
 
+/** The bullets of word processors that message text does not have. */
+const otherBullet = /^([ \t]*)[·●○■§o–\uf0b7\uf0a7] /gm
+
 function isList(text: string): boolean {
   const tabbed = text.split('\n').filter((line) => line.includes('\t'))
   return tabbed.length > 0 && tabbed.length === text.match(listItem)?.length
 }
-
-/**
- * Adds the URLs of the HTML's links to the plain text. It follows the HTML's words through the text, because the text
- * has the better line breaks and list numbers.
- */
-function withLinks(text: string, page: Element): string {
-  let out = ''
-  let copied = 0
-  let at = 0
-  const skip = (node: Node): number | undefined => {
-    let start: number | undefined
-    for (const word of node.textContent?.match(/\S+/g) ?? []) {
-      const offset = text.slice(at, at + word.length + wordGapMax).indexOf(word)
-      if (offset < 0) continue
-      start ??= at + offset
-      at += offset + word.length
-    }
-    return start
-  }
-  const visit = (node: Node): number | undefined => {
-    if (node instanceof Text) return skip(node)
-    const start = [...node.childNodes].map(visit).find((index) => index !== undefined)
-    const href =
-      (node instanceof HTMLAnchorElement && node.getAttribute('href')?.replace(/[| ]/g, encodeURIComponent)) || ''
-    if (start === undefined || start < copied || !isAddress(href)) return start
-    const label = text.slice(start, at)
-    if (href.replace(/^mailto:|\/$/g, '') === label.replace(/\/$/, '') || text.trim() === href) return start
-    out += text.slice(copied, start) + (/[<>\n]/.test(label) ? `${label} (${href})` : `<${href}|${label}>`)
-    copied = at
-    return start
-  }
-  if (page.querySelector('a[href]')) visit(page)
-  return out + text.slice(copied)
-}
-
-/** The most text that may separate two words of the HTML in the plain text, such as indentation and a list number. */
-const wordGapMax = 200
 
 /** Reports whether most lines start or end like source code. */
 function looksLikeCode(text: string): boolean {

@@ -119,6 +119,12 @@ export class FakeMessage implements T.Message {
   get mine() {
     return this.author === this.channel.me
   }
+  get participants(): T.User[] {
+    return [...new Set(this.replies.map((reply) => reply.author).reverse())].slice(0, 5)
+  }
+  get broadcastRoot(): T.Message | undefined {
+    return this.channel.all.find((m) => m.id === this.broadcastOf?.rootId)
+  }
   get body(): T.Block[] {
     return parseBody(this.text)
   }

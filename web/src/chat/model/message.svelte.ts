@@ -6,6 +6,7 @@ import type { Inbox } from './inbox.svelte'
 import { hasKeyword } from './keywords'
 import type { Lookup } from './lookup'
 import { Optimistic } from './optimistic.svelte'
+import type { ParticipantLoader } from './participants'
 import { messagePath } from './paths'
 import { toApiError } from './problem'
 import type { Threads } from './threads.svelte'
@@ -14,6 +15,8 @@ import type { Block, Message, MessageState, Reaction, Workspace } from './types'
 import type { UserCache } from './users.svelte'
 import type { Posted, WireMessage } from './wire'
 
+/** The server's limit on participants per thread. */
+const participantsMax = 5
 const noFiles: Message['files'] = []
 
 /** The parts of the workspace that a message reads and updates. */
@@ -23,7 +26,11 @@ export interface MessageDeps extends Pick<Workspace, 'api' | 'me' | 'user' | 'ch
   readonly lookup: Pick<Lookup, 'linkChannels'>
   readonly threads: Pick<Threads, 'get' | 'isFollowing' | 'follow'>
   readonly userCache: Pick<UserCache, 'get' | 'groups' | 'namesVersion' | 'resolveUser' | 'resolveOrLoad'>
-  readonly messages: { fetch(channelId: string, id: string): Promise<unknown> }
+  readonly messages: {
+    readonly participants: Pick<ParticipantLoader, 'load'>
+    get(channelId: string, id: string): MessageModel | undefined
+    fetch(channelId: string, id: string): Promise<MessageModel>
+  }
   readonly readState: { markUnread(m: MessageModel): Promise<void> }
 }
 
@@ -45,6 +52,12 @@ export class MessageModel implements Message {
   readonly #ws: MessageDeps
   readonly #reacting = new Optimistic<boolean>()
   #parsed?: { text: string; names: number; body: Block[] }
+  #participantIds = $state.raw<readonly string[]>([])
+  /** The `#threadVersion` that `#participantIds` reflects, or for which it is loading. */
+  #participantsVersion = 0
+  #loadingParticipants = false
+  #broadcastRoot = $state.raw<MessageModel>()
+  #rootRequested = false
 
   constructor(ws: MessageDeps, m: WireMessage) {
     this.#ws = ws
@@ -91,6 +104,15 @@ export class MessageModel implements Message {
   get lastReply() {
     return Date.parse(this.wire.last_reply_ts ?? '') || 0
   }
+  /** Increases with each reply and each deletion of a reply. */
+  get #threadVersion() {
+    return this.wire.reply_count + (this.wire.deleted_reply_count ?? 0)
+  }
+  get participants() {
+    const version = this.#threadVersion
+    if (version !== this.#participantsVersion) void this.#loadParticipants(version)
+    return this.#participantIds.map((id) => this.#ws.user(id))
+  }
   get newReplies() {
     return (this.replyCount && this.#ws.threads.get(this.id)?.unread_count) ?? 0
   }
@@ -112,6 +134,10 @@ export class MessageModel implements Message {
   get broadcastOf() {
     const reply = this.wire.broadcast_of
     return reply && { rootId: reply.thread_root, replyId: reply.message_id }
+  }
+  get broadcastRoot(): Message | undefined {
+    if (this.broadcastOf && !this.#rootRequested) void this.#loadRoot()
+    return this.#broadcastRoot
   }
   get #rootId() {
     return this.threadRoot || this.broadcastOf?.rootId || this.id
@@ -161,6 +187,33 @@ export class MessageModel implements Message {
       all.set(name, { name, count: was.count + (mine ? 1 : -1), userIds, mine })
     }
     return [...all.values()].filter((r) => r.count > 0)
+  }
+
+  /** Records the author of a reply before `wire` counts it, so that a new reply causes no request. */
+  replied({ seq, user_id }: WireMessage): void {
+    if (seq !== this.wire.reply_count + 1 || this.#participantsVersion !== this.#threadVersion) return
+    if (this.#loadingParticipants) return
+    this.#participantsVersion++
+    this.#participantIds = [user_id, ...this.#participantIds.filter((id) => id !== user_id)].slice(0, participantsMax)
+  }
+
+  async #loadParticipants(version: number): Promise<void> {
+    this.#participantsVersion = version
+    this.#loadingParticipants = true
+    const ids = await this.#ws.messages.participants.load(this.channelId, this.id).catch(() => undefined)
+    if (this.#participantsVersion !== version) return
+    this.#loadingParticipants = false
+    if (ids) this.#participantIds = ids
+    else this.#participantsVersion = -1 // the next read retries
+  }
+
+  async #loadRoot(): Promise<void> {
+    const { messages } = this.#ws
+    const known = messages.get(this.channelId, this.#rootId)
+    this.#rootRequested = true
+    const request = known && !known.stale ? known : messages.fetch(this.channelId, this.#rootId).catch(() => undefined)
+    this.#broadcastRoot = await request
+    this.#rootRequested = !!this.#broadcastRoot
   }
 
   acked({ message_id, seq, ts }: Posted): void {

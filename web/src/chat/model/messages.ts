@@ -2,6 +2,7 @@ import { applyChange, mergeCopies, targetOf, tombstone } from './amend'
 import { Journal } from './journal'
 import { MessageModel, type MessageDeps } from './message.svelte'
 import type { Outbox } from './outbox.svelte'
+import { ParticipantLoader } from './participants'
 import { messagePath } from './paths'
 import type { MessageChange, WireMessage } from './wire'
 
@@ -20,7 +21,11 @@ export class Messages {
     if (!this.get(channelId, id)) this.#byChannel.get(channelId)?.delete(id)
   })
 
-  constructor(readonly ws: Deps) {}
+  readonly participants: ParticipantLoader
+
+  constructor(readonly ws: Deps) {
+    this.participants = new ParticipantLoader(ws)
+  }
 
   get(channelId: string, id: string): MessageModel | undefined {
     return this.#byChannel.get(channelId)?.get(id)?.deref()
@@ -75,6 +80,7 @@ export class Messages {
   /** Applies a change from the stream to its message and to the root of its thread. */
   apply(e: MessageChange): void {
     this.#journal.record(e, e.channel_id)
+    if (e.type === 'message') this.get(e.channel_id, e.message.thread_root ?? '')?.replied(e.message)
     for (const id of Object.values(targetOf(e))) {
       const m = this.get(e.channel_id, id)
       if (m) m.wire = applyChange(m.wire, e, this.ws.me.id)

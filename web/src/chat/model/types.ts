@@ -457,6 +457,8 @@ export interface Message {
   /** The number of unread replies, if the user follows the thread. */
   readonly newReplies: number
   readonly lastReply: number
+  /** The users who last replied, most recent first. Reading it may send a request. */
+  readonly participants: readonly User[]
   readonly mentionsMe: boolean
   readonly imported: boolean
   /** `retry` and `discard` apply only to `failed` messages. */
@@ -480,6 +482,8 @@ export interface Message {
   readonly broadcast: boolean
   /** Set on the channel's copy of such a reply. */
   readonly broadcastOf: { readonly rootId: string; readonly replyId: string } | undefined
+  /** The root of that reply's thread, once it has loaded. Reading it may send a request. */
+  readonly broadcastRoot: Message | undefined
   readonly canEdit: boolean
   readonly canDelete: boolean
 

@@ -344,7 +344,11 @@ export const chat: typeof en.chat = {
   code: 'Code',
   codeBlock: 'Codeblock',
   quote: 'Zitat',
-  list: 'Liste',
+  list: 'Aufzählung',
+  numberedList: 'Nummerierte Liste',
+  addLink: 'Link',
+  showMore: 'Mehr anzeigen',
+  showLess: 'Weniger anzeigen',
   mention: 'Jemanden erwähnen',
   emoji: 'Emoji',
   emojiGroups: {

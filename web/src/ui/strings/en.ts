@@ -339,7 +339,11 @@ export const chat = {
   code: 'Code',
   codeBlock: 'Code block',
   quote: 'Quote',
-  list: 'List',
+  list: 'Bulleted list',
+  numberedList: 'Numbered list',
+  addLink: 'Link',
+  showMore: 'Show more',
+  showLess: 'Show less',
   mention: 'Mention someone',
   emoji: 'Emoji',
   /** Translations of the emoji table's English category names. */

@@ -340,6 +340,7 @@ export class Server {
     // A deleted message keeps its files here, because the server removes them in the background.
     if (part === 'files') return { files: room.messages.flatMap((m) => m.files?.map((f) => ({ ...m, ...f })) ?? []) }
     if (!messageId && method === 'POST') return this.#postFiles(id, userId, body)
+    if (part === 'thread_participants') return this.#participants(room, q.get('ids')?.split(',') ?? [])
     if (!messageId)
       return page(
         room.messages.filter((m) => this.messages.has(m.message_id)),
@@ -351,6 +352,11 @@ export class Server {
       return replies ? page(room.replies.get(messageId) ?? [], new URLSearchParams([...q, ['after', '0']])) : m
     if (this.rejectWith) return { kind: 'invalid', detail: this.rejectWith }
     return this.amend.handle(method, m, parts.slice(4), userId, body)
+  }
+
+  #participants(room: Room, roots: string[]): object {
+    const authors = (root: string) => (room.replies.get(root) ?? []).flatMap((m) => (m.deleted ? [] : m.user_id))
+    return { user_ids: Object.fromEntries(roots.map((id) => [id, [...new Set(authors(id).reverse())].slice(0, 5)])) }
   }
 
   #pins(room: Room, from: number): object {
