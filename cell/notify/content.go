@@ -102,7 +102,7 @@ func (s *Service) body(ctx context.Context, ch topology.ChannelRef, m *history.M
 			return span.Raw
 		}
 	})
-	text = truncate(strings.TrimSpace(text), bodyRunesMax)
+	text = truncate(strings.TrimSpace(markup.WithoutEmphasis(text)), bodyRunesMax)
 	if len(m.Files) > 0 {
 		names := make([]string, len(m.Files))
 		for i, f := range m.Files {

@@ -227,6 +227,7 @@ func TestContent(t *testing.T) {
 	}{
 		{ch, channel.Post{Text: "<@bob> see <#merger> and <https://example.com|this>"}, false, "Ann in #general", "@bob see #private-channel and this"},
 		{ch, channel.Post{Text: "<@bob> <@U0OLD> see <#C0OLD>"}, false, "Ann in #general", "@bob @U0OLD see #C0OLD"},
+		{ch, channel.Post{Text: "**<@bob>** _see_ [this](https://example.com)"}, false, "Ann in #general", "@bob see this"},
 		{dm.ID, channel.Post{Files: files}, false, "Ann", "Attached: payroll.pdf"},
 		{dm.ID, channel.Post{Text: "salaries", Files: files}, true, "Ann", "New message"},
 	} {

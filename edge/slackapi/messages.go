@@ -150,7 +150,11 @@ func (b *bot) slackMessage(m chat.Message, refs references) object {
 func addContent(out object, m chat.Message, refs references) {
 	rich := m.Rich
 	if rich == nil {
-		out["text"] = mrkdwn.ForBot(m.Text, refs.userID)
+		text := m.Text
+		if !refs.authors[m.UserID].Bot { // a bot reads its text as it sent it
+			text = mrkdwn.WithoutMarkdown(text)
+		}
+		out["text"] = mrkdwn.ForBot(text, refs.userID)
 		return
 	}
 	out["text"] = rich.Text

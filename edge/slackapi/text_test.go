@@ -140,3 +140,17 @@ func TestText_UnresolvedMentionsGiveAWarning(t *testing.T) {
 		}
 	}
 }
+
+func TestText_UsersMarkdownBecomesMrkdwn(t *testing.T) {
+	w := newWorkspace(t)
+	b := w.newBot("deploy")
+	const text = "**Fix** [the bug](https://a.example)"
+	w.say(w.general, text)
+	if got, want := b.newestText(), "*Fix* <https://a.example|the bug>"; got != want {
+		t.Errorf("the bot reads %q, want %q", got, want)
+	}
+	b.wantResult("", "chat.postMessage", "channel", string(w.general), "text", text)
+	if got := b.newestText(); got != text {
+		t.Errorf("the bot's own text reads back as %q", got)
+	}
+}
