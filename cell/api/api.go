@@ -30,6 +30,7 @@ import (
 	"parley/cell/internal/previewsapi"
 	"parley/cell/internal/route"
 	"parley/cell/internal/sidebarapi"
+	"parley/cell/internal/threadsapi"
 	"parley/cell/internal/uploadsapi"
 	"parley/cell/internal/workspaceapi"
 	"parley/cell/notify"
@@ -190,6 +191,7 @@ func Handler(d Deps) http.Handler {
 	uploadsapi.Register(r, d.Files)
 	emojiapi.Register(r, d.Files)
 	previewsapi.Register(r, d.Previews, d.Channels)
+	threadsapi.Register(r, d.Channels)
 	botsapi.Register(r, d.Bots)
 	notifyapi.Register(r, d.Notify)
 	sidebarapi.Register(r, d.Inbox, a.inboxUser)

@@ -33,7 +33,7 @@ func guestRules() map[string]int {
 			list-messages get-message list-replies edit-message delete-message add-reaction remove-reaction pin-message unpin-message
 			list-emoji list-user-groups
 			get-link-previews remove-link-preview
-			mark-read mark-unread get-thread-state follow-thread unfollow-thread mark-thread-read`,
+			mark-read mark-unread list-thread-participants get-thread-state follow-thread unfollow-thread mark-thread-read`,
 		201: `post-message create-link`,
 		204: `dismiss-channel-notices mark-all-read mute-channel unmute-channel save-message unsave-message`,
 		400: `create-section delete-section run-command set-avatar add-device change-password confirm-totp approve-terminal`, // the requests are invalid for any user

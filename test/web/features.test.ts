@@ -151,7 +151,7 @@ test('threads, mentions and broadcast replies', async () => {
 
   await ann.pane.getByRole('checkbox', { name: 'Also send to #general' }).check()
   await reply(ann, 'ships Monday')
-  await button(row(bob.messages, 'ships Monday'), 'Replied to a thread').waitFor()
+  await button(row(bob.messages, 'ships Monday'), /^Replied to a thread: who can review/).waitFor()
   await edit(ann, row(ann.pane, 'ships Monday'), 'ships Friday')
   for (const scope of [bob.messages, bob.pane]) await row(scope, 'ships Friday').waitFor()
   await remove(bob, row(bob.pane, 'I can'))

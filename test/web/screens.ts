@@ -34,7 +34,7 @@ const account = (entry: string) => async (page: Page) => {
 }
 
 const messageMenu = (text: string, entry?: string) => async (page: Page) => {
-  const row = page.getByRole('article').filter({ hasText: text })
+  const row = page.getByRole('article').filter({ hasText: text }).first()
   await row.getByText(text).click()
   await row.getByRole('button', { name: 'More actions' }).click()
   if (entry) await page.getByRole('menuitem', { name: entry }).click()

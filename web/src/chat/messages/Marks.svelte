@@ -3,12 +3,17 @@
   import Icon from '../../ui/Icon.svelte'
   import type { Message } from '../model/types'
   import { getNavigation } from '../navigation.svelte'
+  import { plain } from '../plain'
   import { t } from '../t'
   import { openThread } from './actions'
 
   /** The labels above a message that is pinned, saved or shared between a thread and its channel. */
   let { message }: { message: Message } = $props()
   const nav = getNavigation()
+
+  const excerptMax = 200
+  const root = $derived(message.broadcastRoot)
+  const excerpt = $derived(root?.deleted ? t.deletedMessage : root && plain(root, nav.workspace).slice(0, excerptMax))
 </script>
 
 <div>
@@ -16,7 +21,8 @@
   {#if message.saved}<span><Icon icon={Bookmark} size={12} />{t.savedMark}</span>{/if}
   {#if message.broadcastOf}
     <button class="bare" onclick={() => openThread(nav, message)}>
-      <Icon icon={CornerDownRight} size={12} />{t.repliedToThread}
+      <Icon icon={CornerDownRight} size={12} />{t.repliedToThread}{#if excerpt}:
+        <bdi class="cut">{excerpt}</bdi>{/if}
     </button>
   {:else if message.broadcast}
     <span>
@@ -46,7 +52,13 @@
   }
 
   button {
+    min-width: 0;
     color: var(--accent);
+    white-space: nowrap;
+  }
+
+  bdi {
+    color: var(--quiet);
   }
 
   button:hover {

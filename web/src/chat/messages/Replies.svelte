@@ -1,6 +1,7 @@
 <script lang="ts">
   import { MessageSquareText } from 'lucide'
   import Icon from '../../ui/Icon.svelte'
+  import Avatar from '../Avatar.svelte'
   import type { Message } from '../model/types'
   import { getNavigation } from '../navigation.svelte'
   import { t } from '../t'
@@ -9,20 +10,28 @@
   /** The summary of a message's thread, which opens it. */
   let { message }: { message: Message } = $props()
   const nav = getNavigation()
+  const participants = $derived(message.participants)
 </script>
 
 <button class="replies" onclick={() => nav.openThread(message.channelId, message.id)}>
-  <Icon icon={MessageSquareText} size={15} />
+  <span class="participants" title={participants.map((user) => user.label).join(', ')} aria-hidden="true">
+    {#each participants as user (user.id)}
+      <Avatar {user} size={20} />
+    {:else}
+      <Icon icon={MessageSquareText} size={15} />
+    {/each}
+  </span>
   {t.replies(message.replyCount)}
   {#if message.newReplies > 0}<b>{t.newReplies(message.newReplies)}</b>{/if}
-  {#if message.lastReply}<span>{formatShort(message.lastReply)}</span>{/if}
+  {#if message.lastReply}<span class="last">{formatShort(message.lastReply)}</span>{/if}
 </button>
 
 <style>
   .replies {
     display: inline-flex;
     align-items: center;
-    gap: var(--s2);
+    flex-wrap: wrap;
+    gap: 0 var(--s2);
     min-height: 1.75rem;
     margin: 2px 0 2px calc(-1 * var(--s2));
     padding: 0 var(--s2);
@@ -47,7 +56,13 @@
     font-size: var(--tiny);
   }
 
-  .replies span {
+  .participants {
+    display: flex;
+    gap: 2px;
+    min-width: 20px;
+  }
+
+  .last {
     color: var(--quiet);
     font-weight: 400;
   }
