@@ -259,6 +259,23 @@ test('a mention leads to its reply, and a reply can also go to the channel', asy
   await button('Follow thread').waitFor()
 })
 
+test('Unreads shows ten conversations at a time, and Esc in a pane does not mark a channel as read', async () => {
+  await open()
+  await page.goto(`${server.origin}/w/acme?view=unreads&channels=1000&people=16&messages=1`)
+  const conversations = page.getByRole('main').locator('section')
+  await expect.poll(() => conversations.count()).toBe(10)
+  await button('Show more').last().click()
+  await expect.poll(() => conversations.count()).toBe(20)
+
+  await page.goto(`${server.origin}/w/acme/C0006?channels=7&people=16&messages=130&pins=`)
+  await pane().press('Escape')
+  await pane().waitFor({ state: 'detached' })
+  await button(/^lunch, \d+ unread/).waitFor()
+  await composer().press('Escape')
+  await button('lunch').first().waitFor()
+  expect(await button(/^lunch, \d+ unread/).count()).toBe(0)
+})
+
 test('a channel that a pane hides stays unread', async () => {
   await open({ viewport: { width: 900, height: 800 } })
   await page.goto(`${server.origin}/w/acme/C0003?messages=20&search=release`)

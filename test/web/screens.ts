@@ -99,7 +99,11 @@ export const screens: readonly Screen[] = [
   {
     name: 'unreads',
     path: '/w/acme?view=unreads&messages=3&channels=4',
-    steps: (page) => page.getByText('Mark as read').first().waitFor(),
+    steps: (page) =>
+      page
+        .getByRole('button', { name: /^Mark as read/ })
+        .first()
+        .waitFor(),
   },
   { name: 'drafts-empty', path: '/w/acme?view=drafts&messages=1', steps: shows('No drafts'), phoneOnly: true },
   { name: 'channel', path: general },

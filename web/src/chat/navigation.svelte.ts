@@ -51,7 +51,6 @@ export type Overlay =
   | { readonly kind: 'bookmark'; readonly channel: Channel; readonly bookmark?: Bookmark }
   | { readonly kind: 'retention'; readonly channelId: string; readonly period: RetentionPeriod }
   | { readonly kind: 'time'; readonly reminder: boolean; readonly submit: (when: When) => Promise<void> }
-  | { readonly kind: 'sidebar'; readonly anchor: HTMLElement }
   | { readonly kind: 'section'; readonly sectionId?: string; readonly channelId?: string }
   | { readonly kind: 'user'; readonly user: User; readonly anchor: Element }
   | { readonly kind: 'group'; readonly group: UserGroup; readonly anchor: Element }
@@ -131,7 +130,7 @@ export class Navigation {
 
   #go(workspace: Workspace, route: Omit<Route, 'slug'>, replace = false) {
     this.#workspaceId = workspace.id
-    if (this.overlay && 'anchor' in this.overlay) this.overlay = undefined
+    if (this.overlay?.kind === 'user') this.overlay = undefined
     this.route = { ...route, slug: workspace.slug }
     this.visit++
     localStorage.setItem(lastWorkspace, workspace.id)

@@ -80,10 +80,6 @@
     {#await import('../scheduled/ChooseTime.svelte') then { default: ChooseTime }}
       <ChooseTime {workspace} reminder={overlay.reminder} submit={overlay.submit} onclose={closeOverlay} />
     {/await}
-  {:else if overlay?.kind === 'sidebar'}
-    {#await import('../sidebar/ItemMenu.svelte') then { default: ItemMenu }}
-      <ItemMenu {workspace} anchor={overlay.anchor} onclose={closeOverlay} />
-    {/await}
   {:else if overlay?.kind === 'section'}
     {#await import('../sidebar/SectionName.svelte') then { default: SectionName }}
       <SectionName {workspace} sectionId={overlay.sectionId} channelId={overlay.channelId} onclose={closeOverlay} />

@@ -27,6 +27,8 @@
   }
 </script>
 
+{#snippet caption()}{s.markRead}{/snippet}
+
 <section bind:this={section} aria-busy={feed.loading}>
   <header>
     <h2>
@@ -35,9 +37,13 @@
       </button>
     </h2>
     <small>{t.unreadCount(channel.unread)}</small>
-    <Button small icon={Check} aria-label={s.markReadIn(channel.name)} onclick={() => toastOnError(markRead())}>
-      {s.markRead}
-    </Button>
+    <Button
+      small
+      icon={Check}
+      label={s.markReadIn(channel.name)}
+      children={nav.phone ? undefined : caption}
+      onclick={() => toastOnError(markRead())}
+    />
   </header>
   {#if feed.problem}
     <Notice kind="bad">

@@ -16,12 +16,13 @@
   interface Props {
     workspace: Workspace
     section: ListedSection
+    onmenu: (heading: HTMLElement) => void
     /** The button next to the title. */
     children: Snippet
   }
 
   /** A list of conversations. When collapsed, it shows only the unread ones and the current one. */
-  let { workspace, section, children }: Props = $props()
+  let { workspace, section, onmenu, children }: Props = $props()
   const nav = getNavigation()
 
   const { id, title, channels, collapsed: stored } = $derived(section)
@@ -72,7 +73,7 @@
       icon={Ellipsis}
       label={t.sectionOptions}
       aria-haspopup="menu"
-      onclick={() => heading && (nav.overlay = { kind: 'sidebar', anchor: heading })}
+      onclick={() => heading && onmenu(heading)}
     />
     {@render children()}
   </div>

@@ -27,10 +27,9 @@
   let list = $state<HTMLElement>()
   const sections = $derived(listSections(workspace))
   const unreadDirect = $derived(sections.flatMap((s) => s.channels).findLast((c) => c.direct && isUnread(c)))
-  const menus = contextMenu('[data-channel], [data-section]', (anchor) => {
-    // Android also sends a contextmenu event during a long press.
-    if (nav.overlay?.kind !== 'sidebar' || nav.overlay.anchor !== anchor) nav.overlay = { kind: 'sidebar', anchor }
-  })
+  /** The row or heading whose menu is open. */
+  let anchor = $state<HTMLElement>()
+  const openMenu = (element: HTMLElement) => (anchor = element)
 
   const { admin, guest } = $derived(workspace.me)
   const browse = $derived({ label: t.browseChannels, onselect: () => (nav.dialog = 'browse') })
@@ -82,10 +81,10 @@
 
   {#if nav.phone}<Status {workspace} />{/if}
 
-  <div class="lists" bind:this={list} {@attach menus}>
+  <div class="lists" bind:this={list} {@attach contextMenu('[data-channel], [data-section]', openMenu)}>
     <Views {workspace} />
     {#each sections as section (section.id)}
-      <Section {workspace} {section}>
+      <Section {workspace} {section} onmenu={openMenu}>
         {#if section.id === 'directs'}
           <Button kind="plain" small icon={Plus} label={t.startConversation} onclick={() => (nav.dialog = 'direct')} />
         {:else if section.id === 'channels' && !guest}
@@ -116,6 +115,14 @@
         channelId={unreadDirect.id}
       />{/key}{/if}
   <AccountMenu {workspace} />
+  {#key anchor}
+    {const opened = anchor}
+    {#if opened}
+      {#await import('./ItemMenu.svelte') then { default: ItemMenu }}
+        <ItemMenu {workspace} anchor={opened} onclose={() => (anchor = undefined)} />
+      {/await}
+    {/if}
+  {/key}
 </section>
 
 <style>
