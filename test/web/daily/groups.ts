@@ -16,7 +16,7 @@ export default {
   use: {
     async 'an admin creates a group, and a taken handle is refused'(team) {
       const { cluster, ann } = team
-      await cluster.request('ann', 'admin/users', { users: [{ name: 'cdiaz', display_name: 'Carla Diaz' }] })
+      await cluster.admin('users', { users: [{ name: 'cdiaz', display_name: 'Carla Diaz' }] })
       await openNewChannel(team, channel)
       await ann.page.goto(new URL('/w/acme/admin/groups', ann.page.url()).href)
       await button(ann.page, 'New group').click()
