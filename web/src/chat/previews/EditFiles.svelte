@@ -9,7 +9,8 @@
   let { files, onremove }: { files: readonly StoredFile[]; onremove: (id: string) => void } = $props()
 </script>
 
-<ul>
+<!-- The list loads after the editor has scrolled into view. -->
+<ul {@attach (list) => void list.scrollIntoView({ block: 'nearest' })}>
   {#each files as { id, name } (id)}
     <li>
       <Icon icon={Paperclip} size={15} />
@@ -26,6 +27,7 @@
     gap: var(--s2);
     margin: 0;
     padding: var(--s2) 0 0;
+    scroll-margin: var(--s2);
   }
 
   li {
