@@ -40,7 +40,6 @@
   }
 
   label {
-    font-size: var(--small);
     font-weight: var(--strong);
   }
 

@@ -152,6 +152,7 @@
     display: flex;
     flex-wrap: wrap;
     gap: var(--s2);
+    padding-top: var(--s1); /* room for the focus ring */
   }
 
   .quiet {

@@ -22,6 +22,6 @@
 <style>
   div {
     position: relative;
-    aspect-ratio: 3 / 2;
+    aspect-ratio: 16 / 9;
   }
 </style>
