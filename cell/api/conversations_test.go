@@ -106,6 +106,9 @@ func TestDMs_AreHiddenOnEveryRoute(t *testing.T) {
 				if method == "post" || method == "patch" || strings.HasSuffix(path, "/retention") && method == "put" {
 					body = bodies[path[strings.LastIndex(path, "/")+1:]]
 				}
+				if body == nil {
+					body = allRights()[strings.ToUpper(method)+" "+path].body
+				}
 				call := func(id string) answered {
 					fill := strings.NewReplacer("{channel_id}", id, "{message_id}", m, "{user_id}", "Ubob", "{name}", "smile", "{preview_id}", "0a1b2c3d")
 					return c.as(who[0], strings.ToUpper(method), fill.Replace(path), body, cellapi.HeaderPlain, who[1])

@@ -103,7 +103,7 @@ func TestJournal_InvalidatesTheStandbysCaches(t *testing.T) {
 	}
 }
 
-// Adding members changes three rows per user: the user, the user's change and the membership.
+// Adding members changes four rows per user: the user, the user's change, the membership and the notice.
 func TestJournal_AddingMembersCompilesNothingAndWritesEachRowOnce(t *testing.T) {
 	const members = 50
 	ctx, primary, standby := t.Context(), migrated.Open(t, time.Now), migrated.Open(t, time.Now)
@@ -144,7 +144,7 @@ func TestJournal_AddingMembersCompilesNothingAndWritesEachRowOnce(t *testing.T) 
 		_, _, err := primary.CreateChannel(ctx, place, directory.Channel{ID: ch, Name: string(ch)}, nil)
 		replicate(err)
 		e, err := primary.AddMembers(ctx, place, ch, ids, "U1", time.Now())
-		if n := replicate(err); n > 3*members+10 {
+		if n := replicate(err); n > 4*members+10 {
 			t.Errorf("the standby wrote %d rows for %d new members", n, members)
 		}
 		if n := replicate(primary.OutboxDone(ctx, e, 2, 0)); n > members+10 {
