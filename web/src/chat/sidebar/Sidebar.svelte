@@ -115,14 +115,11 @@
         channelId={unreadDirect.id}
       />{/key}{/if}
   <AccountMenu {workspace} />
-  {#key anchor}
-    {const opened = anchor}
-    {#if opened}
-      {#await import('./ItemMenu.svelte') then { default: ItemMenu }}
-        <ItemMenu {workspace} anchor={opened} onclose={() => (anchor = undefined)} />
-      {/await}
-    {/if}
-  {/key}
+  {#each anchor ? [anchor] : [] as opened (opened)}
+    {#await import('./ItemMenu.svelte') then { default: ItemMenu }}
+      <ItemMenu {workspace} anchor={opened} onclose={() => (anchor = undefined)} />
+    {/await}
+  {/each}
 </section>
 
 <style>
