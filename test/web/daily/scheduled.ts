@@ -1,4 +1,5 @@
 import { expect } from 'vitest'
+import { until } from '../cluster'
 import type { User } from '../user'
 import { act, button, dialog, gone, openNewChannel, row, shot, type Feature } from './feature'
 
@@ -77,10 +78,11 @@ export default {
     await button(ann.page, 'Open the message').click()
     await ann.sees('Please review the budget')
 
-    await cluster.request('ann', 'scheduled', {
-      kind: 'reminder',
-      text: 'walk',
-      at: new Date(Date.now() + 4_000),
+    // On a slow machine, the time can pass before the request arrives.
+    await until('the reminder is set', 30_000, async () => {
+      const at = new Date(Date.now() + 1_000)
+      await cluster.request('ann', 'scheduled', { kind: 'reminder', text: 'walk', at, client_msg_id: 'walk' })
+      return true
     })
     await ann.page.getByRole('button', { name: /^Parleybot/ }).click()
     await ann.sees('Reminder: walk')
