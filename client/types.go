@@ -135,6 +135,7 @@ type (
 	ReadStateEvent              = chat.ReadStateEvent
 	RebuildResponse             = chat.RebuildResponse
 	RegionID                    = topology.RegionID
+	ReminderSubject             = chat.ReminderSubject
 	ResetEvent                  = chat.ResetEvent
 	ResetLink                   = chat.ResetLink
 	ResumedEvent                = chat.ResumedEvent
@@ -152,6 +153,8 @@ type (
 	SSOStart                    = chat.SSOStart
 	SaveDraftRequest            = chat.SaveDraftRequest
 	SavedDraft                  = chat.SavedDraft
+	ScheduleRequest             = chat.ScheduleRequest
+	Scheduled                   = chat.Scheduled
 	SearchPage                  = chat.SearchPage
 	Section                     = chat.Section
 	SectionChange               = chat.SectionChange
@@ -174,6 +177,7 @@ type (
 	UnfinishedUpload            = chat.UnfinishedUpload
 	UnreadResponse              = chat.UnreadResponse
 	UpdateChannelRequest        = chat.UpdateChannelRequest
+	UpdateScheduledRequest      = chat.UpdateScheduledRequest
 	UploadPage                  = chat.UploadPage
 	User                        = chat.User
 	UserGroup                   = chat.UserGroup

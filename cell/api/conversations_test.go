@@ -96,13 +96,18 @@ func TestDMs_AreHiddenOnEveryRoute(t *testing.T) {
 		"commands": `{"command":"/deploy"}`, "ephemeral": `{"user_id":"Uann","text":"x"}`,
 		"import": chat.ImportRequest{AtRev: 2, Messages: []chat.ImportMessage{{UserID: "Uann", TS: 1e15, Text: "x"}}},
 	}
+	bodies["bookmarks"] = `{"title":"x","url":"https://example.com"}`
+	putBodies := map[string]any{
+		"/api/v1/channels/{channel_id}/bookmarks/{bookmark_id}": bodies["bookmarks"],
+		"/api/v1/drafts/{channel_id}":                           `{"text":"x"}`, "/api/v1/sidebar/channels/{channel_id}": `{"section_id":"starred"}`,
+	}
 	for _, who := range [][2]string{{"Ucid", "1"}, {"Uroot", "1"}, {"Uroot", ""}, {"", "1"}, {"", ""}} { // "" is a legacy token
 		for path, methods := range c.doc.Paths {
 			for method := range methods {
 				if !strings.Contains(path, "{channel_id}") {
 					continue
 				}
-				var body any
+				body := map[string]any{"put": putBodies[path]}[method]
 				if method == "post" || method == "patch" || strings.HasSuffix(path, "/retention") && method == "put" {
 					body = bodies[path[strings.LastIndex(path, "/")+1:]]
 				}
