@@ -43,7 +43,7 @@ func drawChange(t *rapid.T) change.Change {
 	}).Draw(t, "expiry")
 	return change.Change{
 		Removed: rapid.SampledFrom([][]string{nil, {""}, {"F1", "F2"}}).Draw(t, "removed"),
-		Files: files, Expiry: expiry, Rich: rapid.SampledFrom([]string{"", `{"username":"a"}`}).Draw(t, "rich"),
+		Files:   files, Expiry: expiry, Rich: rapid.SampledFrom([]string{"", `{"username":"a"}`}).Draw(t, "rich"),
 		Rev: topology.Rev(rapid.Uint64().Draw(t, "rev")), Kind: change.Kind(rapid.ByteMax(byte(change.PreviewRemoved)).Draw(t, "kind")),
 		Flags: change.Flags(rapid.Byte().Draw(t, "flags")), Target: target, Emoji: id("emoji"), Count: rapid.Uint64().Draw(t, "count"),
 		Seq: topology.Seq(rapid.Uint64().Draw(t, "seq")), TS: rapid.Int64().Draw(t, "ts"),
