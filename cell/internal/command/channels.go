@@ -30,7 +30,7 @@ func (s standard) parseInvite(ctx context.Context, in Invocation) (ch directory.
 	ch, rest := in.Channel, in.Text
 	for ; rest != "" && !StartsWithChannel(rest); rest = strings.TrimLeft(rest, ", ") {
 		if len(users) == inviteesMax {
-			return ch, nil, problem.Field("text", "/invite adds at most %d users at a time", inviteesMax)
+			return ch, nil, problem.Field("text", "the command /invite adds at most %d users at a time", inviteesMax)
 		}
 		var u directory.User
 		if u, rest, err = CutUser(ctx, s.router, in.Caller, rest); err != nil {

@@ -116,7 +116,7 @@ func (s *Set) Run(ctx context.Context, b Builtin, in Invocation) (chat.CommandRu
 	case in.Caller.Guest && !b.Guests:
 		return chat.CommandRun{}, problem.New(problem.Denied, "guests cannot use /%s; ask a workspace admin", b.Name)
 	case in.ThreadRoot != "" && b.ChannelOnly:
-		return chat.CommandRun{}, problem.Field("thread_root", "/%s affects the whole channel; run it outside the thread", b.Name)
+		return chat.CommandRun{}, problem.Field("thread_root", "the command /%s affects the whole channel; run it outside the thread", b.Name)
 	}
 	in.builtin, in.runs, in.Text = b, s.runs, strings.TrimSpace(in.Text)
 	in.Key = botevents.RunID(string(in.Caller.User), string(in.Channel.ID), string(in.ThreadRoot), b.Name, in.Text, in.Key)

@@ -16,7 +16,7 @@ interface Strings {
 
 const en: Strings = {
   unknown: (name) =>
-    `/${name} isn’t a command, so nothing was sent. Type / to see the commands, or start with a space to send it as a message.`,
+    `Nothing was sent, because /${name} isn’t a command. Type / to see the commands, or start with a space to send it as a message.`,
   usage: (syntax) => `Usage: ${syntax}`,
   commands: {},
   results: { dnd_on: (until) => `Paused your notifications until ${formatDeadline(Date.parse(until))}.` },
@@ -24,7 +24,7 @@ const en: Strings = {
 
 const de: Strings = {
   unknown: (name) =>
-    `/${name} ist kein Befehl, deshalb wurde nichts gesendet. Tippe /, um die Befehle zu sehen, oder beginne mit einem Leerzeichen, um den Text als Nachricht zu senden.`,
+    `Es wurde nichts gesendet, weil /${name} kein Befehl ist. Tippe /, um die Befehle zu sehen, oder beginne mit einem Leerzeichen, um den Text als Nachricht zu senden.`,
   usage: (syntax) => `Verwendung: ${syntax}`,
   commands: {
     active: ['', 'Nicht mehr als abwesend erscheinen'],
