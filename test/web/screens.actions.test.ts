@@ -267,13 +267,15 @@ test('Unreads shows ten conversations at a time, and Esc in a pane does not mark
   await button('Show more').last().click()
   await expect.poll(() => conversations.count()).toBe(20)
 
-  await page.goto(`${server.origin}/w/acme/C0006?channels=7&people=16&messages=130&pins=`)
+  // The channel stays unread only while its 14 unread messages do not fit in the window.
+  await page.setViewportSize({ width: 1280, height: 450 })
+  await page.goto(`${server.origin}/w/acme/C0003?channels=7&people=16&messages=20&pins=`)
   await pane().press('Escape')
-  await pane().waitFor({ state: 'detached' })
-  await button(/^lunch, \d+ unread/).waitFor()
+  await gone(pane())
+  const unread = button(/^design, .*\d+ unread/)
+  await unread.waitFor()
   await composer().press('Escape')
-  await button('lunch').first().waitFor()
-  expect(await button(/^lunch, \d+ unread/).count()).toBe(0)
+  await gone(unread)
 })
 
 test('a channel that a pane hides stays unread', async () => {
@@ -318,7 +320,7 @@ test('channel settings keep concurrent changes, and archiving removes the compos
   await page.evaluate(() => demo.workspaces[0]!.updateChannel('C0001', { topic: 'Set by Bob' }))
   await press('Enter')
   await gone(dialog())
-  await button('water-cooler Set by Bob').waitFor()
+  await page.getByRole('main').locator('header', { hasText: 'water-cooler' }).getByText('Set by Bob').waitFor()
   await button('Archive').click()
   await button('Archive', dialog()).click()
   await gone(composer())
