@@ -4,6 +4,7 @@ import (
 	"testing"
 
 	"parley/cell/directory"
+	"parley/internal/testutil"
 	"parley/internal/wire/chat"
 )
 
@@ -15,5 +16,5 @@ func TestEmoji_ChangesReachOpenSessions(t *testing.T) {
 	a.awaitStatus(t, a.user, "online")
 	_, err := c.Cache.AddEmoji(c.ctx(), place, directory.Emoji{Name: "yay", AliasFor: "tada"}, nil)
 	c.Must(err)
-	a.see("emoji_changed", func() bool { return len(a.got(chat.TypeEmojiChanged)) > 0 })
+	testutil.Eventually(t, "the session receives emoji_changed", func() bool { return len(a.got(chat.TypeEmojiChanged)) > 0 })
 }
