@@ -38,6 +38,7 @@ export async function openNewChannel({ cluster, ann, bob }: Team, name: string):
   const { id } = await cluster.request<{ id: string }>('ann', 'channels', { name })
   await cluster.request('bob', `channels/${id}/join`, {})
   await Promise.all([ann.open(name), bob.open(name)])
+  await button(bob.messages, '2 members').waitFor()
   return id
 }
 

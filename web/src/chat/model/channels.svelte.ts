@@ -164,7 +164,9 @@ export class Channels {
     if (this.ws.me.guest && (e.event === 'member_joined' || e.event === 'gained')) this.ws.userCache.retry()
     if (e.event === 'member_joined' || e.event === 'member_left') {
       const count = e.user_ids?.length ?? 0
-      if (!c.direct) this.#patch(c, { member_count: c.memberCount + (e.event === 'member_joined' ? count : -count) })
+      // The user's own join follows a `gained` event, whose count already includes it.
+      const counted = e.event === 'member_joined' && e.user_ids?.includes(this.ws.me.id)
+      if (!c.direct && !counted) this.#patch(c, { member_count: c.memberCount + (e.event === 'member_joined' ? count : -count) })
       return
     }
     this.#journal.record(e, c.id)
