@@ -80,6 +80,10 @@ func (w Scheduled) Run(ctx context.Context, e *Env) ([]Row, error) {
 			return nil, err
 		}
 	}
+	return w.rows(quiet, busy, late), nil
+}
+
+func (w Scheduled) rows(quiet, busy [2][]runResult, late []float64) []Row {
 	name := fmt.Sprintf("%d scheduled messages due within %s", w.Messages, w.Within)
 	var rows []Row
 	for i, where := range []string{"the same workspace", "another workspace"} {
@@ -89,7 +93,7 @@ func (w Scheduled) Run(ctx context.Context, e *Env) ([]Row, error) {
 	}
 	r := Row{Workload: name, Measure: "time from the last due time until all are posted, s"}
 	r.set(late, nil)
-	return append(rows, r), nil
+	return append(rows, r)
 }
 
 func (w Scheduled) quietPeriod() time.Duration { return min(w.Within, 20*time.Second) }

@@ -129,7 +129,7 @@ func (op *amendOp) run(ctx context.Context, s *Server) (res result, err error) {
 	}
 	switch op.Kind {
 	case change.Edited, change.MessageDeleted, change.PreviewRemoved:
-		err = op.prepareContentChange(ctx, s)
+		err = op.prepareContentChange(ctx)
 	case change.Pinned:
 		err = op.loadPins(ctx)
 	default:
@@ -164,7 +164,7 @@ func (op *amendOp) load(ctx context.Context, id topology.MessageID) (*messageSta
 
 // prepareContentChange authorizes an edit, a deletion or the removal of a preview, and loads the other
 // messages that it affects.
-func (op *amendOp) prepareContentChange(ctx context.Context, s *Server) (err error) {
+func (op *amendOp) prepareContentChange(ctx context.Context) (err error) {
 	switch {
 	case op.message.target.Author == op.User || op.Admin:
 	case op.Kind == change.Edited:

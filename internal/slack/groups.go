@@ -41,11 +41,7 @@ func (r *reader) readGroups() error {
 				r.warnings.add("no-entry", 1, at, in.Name)
 				return nil
 			}
-			for _, u := range in.Users {
-				if _, listed := r.users.byID[u]; listed {
-					g.Members = append(g.Members, u)
-				}
-			}
+			g.Members = r.listedUsers(in.Users)
 			if r.groupHandles[g.ID] = "@" + escaper.Replace(sanitizeLabel(g.Handle)); in.Disabled == 0 {
 				r.export.Groups = append(r.export.Groups, g)
 			}
@@ -56,6 +52,16 @@ func (r *reader) readGroups() error {
 		}
 	}
 	return nil
+}
+
+// listedUsers returns those of the IDs that are in the export's list of users.
+func (r *reader) listedUsers(ids []string) (listed []string) {
+	for _, id := range ids {
+		if _, ok := r.users.byID[id]; ok {
+			listed = append(listed, id)
+		}
+	}
+	return listed
 }
 
 // labelGroup gives a group mention without a label the handle from the list of groups or from an earlier

@@ -2,6 +2,7 @@ package directorytest
 
 import (
 	"fmt"
+	"strings"
 	"testing"
 
 	"parley/cell/directory"
@@ -19,12 +20,12 @@ func customEmoji(t *testing.T, w *fixture) {
 	}
 	want := func(want string, got []directory.Emoji, err error) {
 		t.Helper()
-		text := ""
+		var text strings.Builder
 		for _, e := range got {
-			text += fmt.Sprintf("(%s %s %s)", e.Name, e.File, e.AliasFor)
+			fmt.Fprintf(&text, "(%s %s %s)", e.Name, e.File, e.AliasFor)
 		}
-		if text != want || err != nil {
-			t.Errorf("emoji = %s, %v; want %s", text, err, want)
+		if text.String() != want || err != nil {
+			t.Errorf("emoji = %s, %v; want %s", &text, err, want)
 		}
 	}
 	for _, e := range []directory.Emoji{

@@ -25,12 +25,13 @@ func scheduledItems(t *testing.T, w *fixture) {
 		testutil.Must(t, err)
 		c := directory.ScheduledClaim{Now: at(seconds), Items: 10, Runes: runes, Delay: func(int) time.Duration { return time.Minute }}
 		items, more, err := w.Directory().ClaimScheduled(bg(), w.place, c)
-		got := fmt.Sprint(len(places), " ", more)
+		var got strings.Builder
+		fmt.Fprint(&got, len(places), " ", more)
 		for _, s := range items {
-			got += fmt.Sprintf(" %s/%d@%.0f", s.ID, s.Attempts, time.UnixMicro(s.Claimed).Sub(start).Seconds())
+			fmt.Fprintf(&got, " %s/%d@%.0f", s.ID, s.Attempts, time.UnixMicro(s.Claimed).Sub(start).Seconds())
 		}
-		if err != nil || got != want {
-			t.Fatalf("the claim at %d s returned %q, %v; want %q", seconds, got, err, want)
+		if err != nil || got.String() != want {
+			t.Fatalf("the claim at %d s returned %q, %v; want %q", seconds, &got, err, want)
 		}
 		return items
 	}
@@ -43,8 +44,11 @@ func scheduledItems(t *testing.T, w *fixture) {
 	}
 	items := claim(66, 100, "1 false sent/2@5 recurs/2@5 fails/2@6")
 	testutil.Must(t, w.Directory().FinishScheduled(bg(), w.place, []directory.ScheduledResult{
-		{Item: items[0]}, {Item: items[1], Next: at(1000).UnixMicro()}, {Item: items[2], Failure: "current"},
-		{Item: items[1]}, {Item: first[0], Failure: "outdated"},
+		{Item: items[0]},
+		{Item: items[1], Next: at(1000).UnixMicro()},
+		{Item: items[2], Failure: "current"},
+		{Item: items[1]},
+		{Item: first[0], Failure: "outdated"},
 	}))
 	claim(999, 100, "0 false")
 	if s, err := w.Directory().ScheduledItem(bg(), w.place, "U1", "fails"); err != nil || s.Failure != "current" || s.Text != "äöü" || !s.Broadcast {

@@ -14,6 +14,7 @@ import (
 )
 
 func userGroups(t *testing.T, w *fixture) {
+	t.Helper()
 	d := w.Directory()
 	w.addUsers(t, w.place, "U1", "U2", "U3")
 	g, err := d.PutUserGroup(bg(), w.place, "", chat.UserGroupRequest{Handle: new("OnCall"), SlackID: new("S1"), AddUserIDs: []topology.UserID{"U1", "U2"}})
@@ -50,6 +51,7 @@ func userGroups(t *testing.T, w *fixture) {
 
 // mentionIndexIsCached checks that posts share one index until a group or a keyword changes, in any process.
 func mentionIndexIsCached(t *testing.T, w *fixture) {
+	t.Helper()
 	servers, ok := directory.ForChannels(directory.NewCache(w.Directory(), directory.CacheConfig{}).Fresh()).(channel.GroupDirectory)
 	if !ok {
 		t.Fatal("the directory of channel servers has no groups")

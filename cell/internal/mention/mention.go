@@ -83,7 +83,7 @@ func Split(s string) (entries []topology.UserID) {
 	return entries
 }
 
-// Audiences maps the audiences that a user belongs to to the time, in Unix ms, since when.
+// Audiences maps each of a user's audiences to the time, in Unix ms, at which the user joined it.
 type Audiences map[topology.UserID]int64
 
 // Include reports whether the user belonged to one of the entries when a message was posted.

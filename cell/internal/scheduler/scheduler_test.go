@@ -3,6 +3,7 @@ package scheduler_test
 import (
 	"fmt"
 	"slices"
+	"strconv"
 	"strings"
 	"testing"
 	"time"
@@ -63,6 +64,7 @@ func TestRun_SendsTheEditedItemsInOrder(t *testing.T) {
 }
 
 func TestRun_RecoversFromACrashDuringAnAttempt(t *testing.T) {
+	t.Parallel()
 	for _, posted := range []bool{false, true} {
 		for _, outage := range []time.Duration{0, 30 * time.Hour} {
 			t.Run(fmt.Sprintf("posted=%t,outage=%s", posted, outage), func(t *testing.T) {
@@ -138,6 +140,7 @@ func TestRun_GivesUpAfterTooManyAttempts(t *testing.T) {
 }
 
 func TestRun_KeepsAnItemWhoseAuthorLostAccess(t *testing.T) {
+	t.Parallel()
 	for reason, lose := range map[string]func(f *fixture){
 		"no such channel": (*fixture).removeBob,
 		"deactivated":     (*fixture).deactivateBob,
@@ -246,6 +249,7 @@ func TestReminder_ArrivesAsADirectMessage(t *testing.T) {
 }
 
 func TestReminder_RecursAcrossClockChanges(t *testing.T) {
+	t.Parallel()
 	for name, c := range map[string]struct {
 		repeat, first string
 		want          []string // in UTC; ann is in Berlin
@@ -309,7 +313,7 @@ func TestCreate_RefusesBadInput(t *testing.T) {
 		f.refused(try("gus", func(*chat.ScheduleRequest) {}), problem.NotFound, "no such channel")
 		f.refused(try("gus", about("")), problem.NotFound, "no such channel")
 		for i := range chat.ScheduledPerUserMax {
-			f.Must(try("ann", func(r *chat.ScheduleRequest) { r.ClientMsgID = fmt.Sprint(i) }))
+			f.Must(try("ann", func(r *chat.ScheduleRequest) { r.ClientMsgID = strconv.Itoa(i) }))
 		}
 		f.refused(try("ann", func(r *chat.ScheduleRequest) { r.ClientMsgID, r.Text = "0", "other" }), problem.Conflict, "already used")
 		f.refused(try("ann", func(*chat.ScheduleRequest) {}), problem.Conflict, "limit of 200")
