@@ -195,4 +195,10 @@ test('uploads, images and downloads work after failover to another edge', async 
   await button(bob, 'Download call.wav').waitFor()
   await button(ann, 'Play call.wav').click()
   await expect.poll(() => ann.messages.locator('audio').evaluate((a: HTMLAudioElement) => a.duration)).toBe(1)
+
+  // Views and panes that load on demand work too.
+  await ann.page.getByTitle('Channel details').click()
+  await ann.pane.getByRole('heading', { name: /members$/ }).waitFor()
+  await button(ann, 'People').click()
+  await ann.page.getByLabel('Search people').waitFor()
 })

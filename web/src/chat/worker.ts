@@ -51,7 +51,7 @@ const page = '/'
 const networkTimeoutMs = 2_000
 const registerTimeoutMs = 20_000
 /** Enough for the assets of several client versions. */
-const filesMax = 150
+const filesMax = 500
 
 const scope = self as unknown as {
   addEventListener(type: string, listen: (e: never) => void): void

@@ -79,12 +79,7 @@ export class AppModel implements T.App {
     await this.#publicApi.discoverEdges().catch(() => undefined)
     await sleep(workerDelayMs)
     if (!import.meta.env?.PROD) return
-    // Scripts load only from the page's own edge, and uploads and players must also work after it has failed.
-    await Promise.allSettled([
-      import('tus-js-client'),
-      import('../files/media/MediaCard.svelte'),
-      import('../files/media/AnimationBadge.svelte'),
-    ])
+    await import('../preload').then(({ preload }) => preload()).catch(() => undefined)
     // Without a service worker, as in a private window, the client cannot start offline.
     if ('serviceWorker' in navigator) await navigator.serviceWorker.register('/worker.js').catch(() => undefined)
   }

@@ -1,0 +1,41 @@
+import { viewInfo } from './views'
+
+/**
+ * Loads the parts of the chat that are not in the initial download. Scripts load only from the page's own edge, and
+ * these must also work after it has failed. The admin pages, the sign-in pages and highlighting are left out.
+ */
+export async function preload(): Promise<void> {
+  await Promise.allSettled([
+    ...Object.values(viewInfo).map((view) => view.load()),
+    import('tus-js-client'),
+    import('./calls/start'),
+    import('./channel/Bookmarks.svelte'),
+    import('./channel/EditBookmark.svelte'),
+    import('./channel/Notices.svelte'),
+    import('./channel/make-private'),
+    import('./commands/Usage.svelte'),
+    import('./commands/describe'),
+    import('./commands/run'),
+    import('./dialogs/Keys.svelte'),
+    import('./dialogs/NotificationSettings.svelte'),
+    import('./dialogs/Preferences.svelte'),
+    import('./dialogs/WhyNotified.svelte'),
+    import('./emoji/ManageEmoji.svelte'),
+    import('./files/media/AnimationBadge.svelte'),
+    import('./files/media/MediaCard.svelte'),
+    import('./groups/GroupCard.svelte'),
+    import('./messages/EphemeralMessage.svelte'),
+    import('./messages/RichMessage.svelte'),
+    import('./panes/About.svelte'),
+    import('./people/Contact.svelte'),
+    import('./people/ContactFields.svelte'),
+    import('./previews/EditFiles.svelte'),
+    import('./previews/Forward.svelte'),
+    import('./previews/Previews.svelte'),
+    import('./scheduled/ChooseTime.svelte'),
+    import('./scheduled/schedule'),
+    import('./sidebar/ItemMenu.svelte'),
+    import('./sidebar/SectionName.svelte'),
+    import('./sound'),
+  ])
+}
