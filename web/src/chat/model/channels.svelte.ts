@@ -166,7 +166,8 @@ export class Channels {
       const count = e.user_ids?.length ?? 0
       // The user's own join follows a `gained` event, whose count already includes it.
       const counted = e.event === 'member_joined' && e.user_ids?.includes(this.ws.me.id)
-      if (!c.direct && !counted) this.#patch(c, { member_count: c.memberCount + (e.event === 'member_joined' ? count : -count) })
+      if (!c.direct && !counted)
+        this.#patch(c, { member_count: c.memberCount + (e.event === 'member_joined' ? count : -count) })
       return
     }
     this.#journal.record(e, c.id)

@@ -28,7 +28,6 @@ export class CustomEmojiModel implements CustomEmojiTable {
   #completeVersion = -1
   #listing: Promise<void> = Promise.resolve()
   #lookups: Promise<void> = Promise.resolve()
-  /* eslint-disable svelte/prefer-svelte-reactivity -- reading an emoji changes these, which must not cause a render */
   readonly #requested = new Set<string>()
   #queue: string[] = []
 

@@ -9,7 +9,8 @@ export class FakeSections implements T.Sections {
   }
   async change(id: string, { position, ...change }: T.SectionChange) {
     const at = this.all.findIndex((s) => s.id === id)
-    this.all = this.all.toSpliced(at, 1).toSpliced(position ?? at, 0, { ...this.all[at]!, ...change })
+    const section = this.all[at]
+    if (section) this.all = this.all.toSpliced(at, 1).toSpliced(position ?? at, 0, { ...section, ...change })
   }
   async delete(id: string) {
     this.all = this.all.filter((s) => s.id !== id)

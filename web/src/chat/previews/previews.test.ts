@@ -48,10 +48,11 @@ describe('a link to a message', () => {
 
 it('warns when a message leaves a private channel', async () => {
   const { ws } = await visit()
-  const [general, plans] = ['gen', 'plans'].map((name) => recipients(ws, name, [])[0]!)
-  expect(accessWarning(plans!.channel!, general!)).toContain('Only members of #plans')
-  expect(accessWarning(plans!.channel!, plans!)).toBe('')
-  expect(accessWarning(general!.channel!, plans!)).toBe('')
+  const [general, plans] = ['gen', 'plans'].map((name) => recipients(ws, name, [])[0])
+  if (!general?.channel || !plans?.channel) throw new Error('a channel is missing')
+  expect(accessWarning(plans.channel, general)).toContain('Only members of #plans')
+  expect(accessWarning(plans.channel, plans)).toBe('')
+  expect(accessWarning(general.channel, plans)).toBe('')
 })
 
 it('applies the removal of a preview without marking the message as edited', () => {

@@ -36,7 +36,8 @@ const path = '/api/v1/scheduled'
 export const changes = $state({ count: 0 })
 
 /** The idempotency key of each request that is running or may have been applied. */
-const keys: Record<string, string> = {}
+// eslint-disable-next-line svelte/prefer-svelte-reactivity -- nothing renders them
+const keys = new Map<string, string>()
 
 /** Returns the zone in which the user enters times. */
 export function timeZoneOf(workspace: Workspace): string {
@@ -50,15 +51,16 @@ export async function ensureTimeZone(workspace: Workspace): Promise<void> {
 
 export async function create(workspace: Workspace, item: NewItem & When): Promise<Item> {
   const request = JSON.stringify([workspace.id, item])
-  const client_msg_id = (keys[request] ??= crypto.getRandomValues(new Uint32Array(4)).join('-'))
+  const client_msg_id = keys.get(request) ?? crypto.getRandomValues(new Uint32Array(4)).join('-')
+  keys.set(request, client_msg_id)
   try {
     await ensureTimeZone(workspace)
     const created = await workspace.api.post<Item>(path, { ...item, client_msg_id })
-    delete keys[request]
+    keys.delete(request)
     changes.count++
     return created
   } catch (err) {
-    if (!toApiError(err).retryable) delete keys[request]
+    if (!toApiError(err).retryable) keys.delete(request)
     throw err
   }
 }
