@@ -1,0 +1,1 @@
+async function e(e){try{let t=await createImageBitmap(e),n=Math.min(1,800/Math.max(t.width,t.height)),r=new OffscreenCanvas(Math.ceil(t.width*n),Math.ceil(t.height*n)),i=r.getContext(`2d`);return i?(i.imageSmoothingQuality=`high`,i.drawImage(t,0,0,r.width,r.height),new File([await r.convertToBlob()],`${e.name}.png`)):e}catch{return e}}export{e as toPng};

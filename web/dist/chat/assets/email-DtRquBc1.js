@@ -1,0 +1,1 @@
+async function e({api:e,me:t},n){if(!(n.bot||t.guest&&n.id!==t.id))return e.get(`/api/v1/users/${encodeURIComponent(n.id)}/email`).catch(()=>void 0)}export{e as t};
