@@ -7,8 +7,8 @@ import type { Feature, Team } from './daily/feature'
 import { openBrowser, User } from './user'
 
 /**
- * Two users use the features in `daily/` on a workspace with a standby. The workspace then fails over, and new sessions
- * must find everything. FEATURE=search,sidebar selects files.
+ * Two users use the features in `daily/` on a workspace with a standby. The workspace then fails over and moves, and
+ * new sessions must find everything. FEATURE=search,sidebar selects files.
  */
 const only = process.env.FEATURE?.split(',')
 const names = readdirSync(join(import.meta.dirname, 'daily'))
@@ -76,12 +76,14 @@ describe.for([...features])('%s', ([, feature]) => {
   for (const [name, use] of Object.entries(feature.use)) test(name, () => use(team))
 })
 
-describe('after a failover', () => {
+describe('after a failover and a move', () => {
   beforeAll(async () => {
     const before = await primary()
     await cluster.run('workspace', 'update', 'acme', '--standby', 'auto') // waits if a busy machine degraded the standby
     await cluster.run('workspace', 'failover', 'acme')
-    expect(await primary()).not.toBe(before)
+    const promoted = await primary()
+    expect(promoted).not.toBe(before)
+    await cluster.move(['eu-2', 'us-2', 'eu-1'].find((cell) => cell !== before && cell !== promoted) ?? '')
     await startSessions()
   })
   for (const [name, feature] of features)
