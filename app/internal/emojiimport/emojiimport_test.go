@@ -58,6 +58,11 @@ func files(contents map[string]string) fstest.MapFS {
 	return out
 }
 
+// utf16 encodes ASCII text as a redirection in Windows PowerShell does.
+func utf16(text string) string {
+	return "\xff\xfe" + strings.Join(strings.Split(text, ""), "\x00") + "\x00"
+}
+
 func TestRun_FolderArchiveAndList(t *testing.T) {
 	dir := t.TempDir()
 	var archive bytes.Buffer
@@ -67,8 +72,8 @@ func TestRun_FolderArchiveAndList(t *testing.T) {
 	testutil.Must(t, os.CopyFS(dir, files(map[string]string{
 		"images/Ship It.PNG": "ship", "images/big.gif": strings.Repeat("x", chat.EmojiBytesMax+1), "images/logo.svg": "x", "images/old.png": "new",
 		"emoji.zip": archive.String(), "outage.png": "x",
-		"list.json": `{"ok":true,"emoji":{"partyparrot":"https://emoji.example/T1/partyparrot/9f2c.gif","pp":"alias:partyparrot",
-			"lost":"https://emoji.example/T1/lost/1.png","thumbsup":"alias:+1"}}`,
+		"list.json": utf16(`{"ok":true,"emoji":{"partyparrot":"https://emoji.example/T1/partyparrot/9f2c.gif","pp":"alias:partyparrot",
+			"lost":"https://emoji.example/T1/lost/1.png","thumbsup":"alias:+1"}}`),
 	})))
 	paths := []string{filepath.Join(dir, "images"), filepath.Join(dir, "emoji.zip"), filepath.Join(dir, "list.json")}
 	w := workspace{"old": "old"}

@@ -13,6 +13,7 @@ import (
 	"strings"
 
 	"parley/internal/bytesize"
+	"parley/internal/textfile"
 )
 
 // listBytesMax is the size of the largest emoji list.
@@ -96,7 +97,7 @@ func readList(f file) (map[string]string, error) {
 	var response struct {
 		Emoji map[string]string `json:"emoji"`
 	}
-	if json.Unmarshal([]byte(strings.TrimPrefix(string(data), "\ufeff")), &response) != nil || response.Emoji == nil {
+	if data, err = textfile.Decode(data); err != nil || json.Unmarshal(data, &response) != nil || response.Emoji == nil {
 		return nil, errors.New("the file is not a successful response of Slack's emoji.list")
 	}
 	return response.Emoji, nil
