@@ -1,14 +1,17 @@
 package slackapi_test
 
 import (
+	"context"
 	"fmt"
 	"net/http"
 	"net/url"
 	"strings"
 	"testing"
+	"time"
 
 	"golang.org/x/sync/errgroup"
 
+	"parley/internal/sleep"
 	"parley/internal/topology"
 	"parley/internal/wire/chat"
 )
@@ -102,6 +105,22 @@ func TestWebhook_Channels(t *testing.T) {
 	}
 }
 
+// postAlert retries only if the cell sheds load, as it may on a slow machine. A refusal by the webhook's
+// own rate limit is an error.
+func postAlert(ctx context.Context, address, payload string) error {
+	for attempt := 1; ; attempt++ {
+		r := send(http.MethodPost, address, payload, "Content-Type", "application/json")
+		if r.status == http.StatusOK {
+			return nil
+		}
+		cause := r.header.Get("X-Parley-Error")
+		shed := strings.Contains(cause, "in progress") || strings.Contains(cause, "is busy")
+		if !shed || attempt == 30 || sleep.For(ctx, time.Second) != nil {
+			return fmt.Errorf("%s: %d %s (%s)", payload, r.status, r.body, cause)
+		}
+	}
+}
+
 func TestWebhook_AlertStormIsNotLimited(t *testing.T) {
 	w := newWorkspace(t)
 	_, address := w.newWebhook(chat.CreateWebhookRequest{ChannelID: w.general})
@@ -109,9 +128,11 @@ func TestWebhook_AlertStormIsNotLimited(t *testing.T) {
 	var g errgroup.Group
 	g.SetLimit(20)
 	for i := range alerts {
-		g.Go(func() error { wantReply(t, address, fmt.Sprintf(`{"text":"alert %d"}`, i), "200 ok"); return nil })
+		g.Go(func() error { return postAlert(t.Context(), address, fmt.Sprintf(`{"text":"alert %d"}`, i)) })
 	}
-	_ = g.Wait()
+	if err := g.Wait(); err != nil {
+		t.Fatal(err)
+	}
 	if got := w.newest(w.general).Seq; got != alerts {
 		t.Errorf("%d messages, want %d", got, alerts)
 	}
