@@ -148,7 +148,9 @@ func applyAmendment(msg *chat.Message, e chat.AmendmentEvent) bool {
 	case chat.TypeMessageEdited:
 		ts := e.TS
 		msg.Text, msg.Version, msg.EditedTS = e.Text, e.Rev, &ts
-		msg.Files = slices.DeleteFunc(slices.Clone(msg.Files), func(f chat.File) bool { return slices.Contains(e.RemovedFileIDs, string(f.ID)) })
+		if removed := e.RemovedFileIDs; removed != nil {
+			msg.Files = slices.DeleteFunc(slices.Clone(msg.Files), func(f chat.File) bool { return slices.Contains(*removed, string(f.ID)) })
+		}
 	case chat.TypeMessageDeleted:
 		clearContent(msg)
 	default:

@@ -137,7 +137,7 @@ func (a *API) commitPost(ctx context.Context, p channel.Post, ids []topology.Fil
 
 // commitAmendment commits an amendment. It also deletes the files that a deletion or an edit removes.
 func (a *API) commitAmendment(ctx context.Context, req channel.Amendment) (channel.Amended, error) {
-	removesFiles := req.Kind == change.MessageDeleted || req.Kind == change.Edited && len(req.Remove) > 0
+	removesFiles := req.Kind == change.MessageDeleted || req.Kind == change.Edited && len(req.Removals()) > 0
 	if !removesFiles || a.files == nil {
 		return a.channels.Amend(ctx, req)
 	}

@@ -54,8 +54,11 @@ func (a *API) editMessage(ctx context.Context, in *editIn) (*route.Body[chat.Ame
 		return nil, err
 	}
 	req := channel.Amendment{Kind: change.Edited, Message: in.Message, Key: in.Key, Text: text, Rich: rich, Version: in.Body.Version}
-	for _, id := range in.Body.RemoveFileIDs {
-		req.Remove = append(req.Remove, string(id))
+	if in.Body.RemoveFileIDs != nil {
+		req.Remove = new([]string)
+		for _, id := range *in.Body.RemoveFileIDs {
+			*req.Remove = append(*req.Remove, string(id))
+		}
 	}
 	return a.amend(ctx, in.Channel, req)
 }

@@ -185,7 +185,7 @@ func TestEdit_RemovesAFile(t *testing.T) {
 	c.postFiles("Uann", ch, "key", a.ID, b.ID).into(201, &posted)
 	path := pathOfMessage(ch, posted.MessageID)
 	edit := func(user, text string, ids ...topology.FileID) answered {
-		return c.as(user, "PATCH", path, chat.EditRequest{Text: text, RemoveFileIDs: ids})
+		return c.as(user, "PATCH", path, chat.EditRequest{Text: text, RemoveFileIDs: &ids})
 	}
 	c.as("Ubob", "POST", "/api/v1/channels/"+string(ch)+"/join", nil)
 	edit("Ubob", "", a.ID).fails(403, problem.Denied, "")

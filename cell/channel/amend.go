@@ -86,10 +86,10 @@ func (a *Amendment) normalize() error {
 		return problem.New(problem.Denied, "cannot edit, react or pin with a service token; use a user's token")
 	case a.Kind == change.Edited:
 		a.Text, a.Rich, a.Remove = text, rich, remove
-		return cmp.Or(checkCaption("text", text), checkRich(rich), checkFilesToRemove(remove)) // checkEdit rejects blank text for a message without files
+		return cmp.Or(checkCaption("text", text), checkRich(rich), checkFilesToRemove(a.Removals())) // checkEdit rejects blank text for a message without files
 	case a.Kind == change.PreviewRemoved:
 		a.Remove = remove
-		return checkPreviewToRemove(remove)
+		return checkPreviewToRemove(a.Removals())
 	case a.Kind == change.Reacted || a.Kind == change.Unreacted:
 		var ok bool
 		if a.Emoji, ok = emoji.Name(name); !ok {
@@ -142,7 +142,7 @@ func (op *amendOp) run(ctx context.Context, s *Server) (res result, err error) {
 
 // checkDuplicate returns the original change for a retry, or Conflict if the requests differ.
 func (op *amendOp) checkDuplicate(c *change.Change) (result, error) {
-	if c.Kind != op.Kind || c.Target.ID != op.Message || c.Emoji != op.Emoji || !containsAll(c.Removed, op.Remove) ||
+	if c.Kind != op.Kind || c.Target.ID != op.Message || c.Emoji != op.Emoji || !containsAll(c.Removed, op.Removals()) ||
 		c.Flags&change.Redacted == 0 && (c.Text != op.Text || c.Rich != op.Rich) {
 		return result{}, problem.New(problem.Conflict, "the Idempotency-Key was already used for a different request; use a new key for each request")
 	}

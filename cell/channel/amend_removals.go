@@ -34,13 +34,13 @@ func (op *amendOp) checkEdit(m *messageState) error {
 	if op.Kind != change.Edited {
 		return nil
 	}
-	for _, id := range op.Remove {
+	for _, id := range op.Removals() {
 		attached := slices.ContainsFunc(m.files, func(f change.File) bool { return string(f.ID) == id })
 		if !attached && !slices.Contains(m.removedFiles, id) {
 			return problem.Field("remove_file_ids", "%.40q is not a file of this message", id)
 		}
 	}
-	return checkMessageText(op.Text, change.WithoutFiles(m.files, union(m.removedFiles, op.Remove)))
+	return checkMessageText(op.Text, change.WithoutFiles(m.files, union(m.removedFiles, op.Removals())))
 }
 
 func containsAll(ids, wanted []string) bool {

@@ -74,9 +74,9 @@ func (op *amendOp) stageChanges(ctx context.Context, d *draft) result {
 func (op *amendOp) changes(m *messageState) bool {
 	switch op.Kind {
 	case change.Edited:
-		return !m.deleted && (m.text != op.Text || m.rich != op.Rich || !containsAll(m.removedFiles, op.Remove))
+		return !m.deleted && (m.text != op.Text || m.rich != op.Rich || !containsAll(m.removedFiles, op.Removals()))
 	case change.PreviewRemoved:
-		return !m.deleted && !containsAll(m.removedPreviews, op.Remove)
+		return !m.deleted && !containsAll(m.removedPreviews, op.Removals())
 	case change.Reacted, change.Unreacted:
 		set, _ := m.reaction(reactionKey{op.Emoji, op.User})
 		return set != (op.Kind == change.Reacted)
@@ -129,10 +129,10 @@ func (op *amendOp) add(d *draft, m *messageState, key string) change.Change {
 	c := change.Change{Kind: op.Kind, Author: op.User, ClientMsgID: key, Target: m.target, Text: op.Text, Rich: op.Rich, Emoji: op.Emoji}
 	switch op.Kind {
 	case change.PreviewRemoved:
-		c.Removed = op.Remove
+		c.Removed = op.Removals()
 	case change.Edited:
-		c.Removed = union(m.removedFiles, op.Remove) // history keeps only the latest edit
-		if m.copyOf == nil {                         // the reply carries the mentions of a broadcast
+		c.Removed = union(m.removedFiles, op.Removals()) // history keeps only the latest edit
+		if m.copyOf == nil {                             // the reply carries the mentions of a broadcast
 			c.Mentions, c.Subjects = op.mentions, m.mentions
 		}
 	case change.MessageDeleted:

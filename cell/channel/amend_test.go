@@ -7,6 +7,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"reflect"
 	"slices"
 	"strconv"
 	"strings"
@@ -329,5 +330,13 @@ func BenchmarkReaction(b *testing.B) {
 				c.amend(ref, m.ID, channel.Amendment{Kind: []change.Kind{change.Unreacted, change.Reacted}[i%2], Emoji: "tada"})
 			}
 		})
+	}
+}
+
+// Released programs may compare an Amendment, so it cannot gain a slice or a map.
+func TestAmendment_IsComparable(t *testing.T) {
+	t.Parallel()
+	if !reflect.TypeFor[channel.Amendment]().Comparable() {
+		t.Error("Amendment is not comparable")
 	}
 }

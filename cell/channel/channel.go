@@ -45,7 +45,16 @@ type Amendment struct {
 	Emoji   string       // Reacted, Unreacted: a name or an alias
 	Key     string       // idempotency key; may be empty
 	// Remove lists the IDs of the files to remove for Edited, and of one link preview for PreviewRemoved.
-	Remove []string
+	// It is a pointer so that an Amendment is comparable.
+	Remove *[]string
+}
+
+// Removals returns the IDs in Remove.
+func (a *Amendment) Removals() []string {
+	if a.Remove == nil {
+		return nil
+	}
+	return *a.Remove
 }
 
 // Amended is the result of an Amendment.

@@ -55,9 +55,11 @@ func amendmentPayload(ch topology.ChannelID, c *change.Change) []byte {
 	case change.MessageDeleted:
 		e.DeletedReplyCount = c.Count
 	case change.Edited:
-		e.RemovedFileIDs = c.Removed
+		if len(c.Removed) > 0 {
+			e.RemovedFileIDs = &c.Removed
+		}
 	case change.PreviewRemoved:
-		e.RemovedPreviews = c.Removed
+		e.RemovedPreviews = &c.Removed
 	default:
 		e.Count = c.Count
 	}

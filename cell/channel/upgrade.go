@@ -114,7 +114,7 @@ func (im *Import) level() (level Level) {
 
 // level is like Post.level.
 func (a *Amendment) level() Level {
-	if len(a.Remove) > 0 {
+	if len(a.Removals()) > 0 {
 		return LevelRemovals
 	}
 	if a.Rich != "" {

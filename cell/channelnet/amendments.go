@@ -14,7 +14,7 @@ import (
 // Amend implements channel.Peer.
 func (s *peer) Amend(ctx context.Context, in channel.Amendment) (channel.Amended, error) {
 	var remove [][]byte
-	for _, id := range in.Remove {
+	for _, id := range in.Removals() {
 		remove = append(remove, []byte(id))
 	}
 	a, err := s.roundTrip(ctx, &cellv1.Call{Ask: &cellv1.Call_Amend{Amend: &cellv1.Amend{
@@ -35,7 +35,7 @@ func (v *serverStream) amend(ctx context.Context, s *channel.Server, m *cellv1.A
 	}
 	out, err := s.Amend(ctx, channel.Amendment{ // Amend checks the workspace, kind and user
 		Channel: ref, Kind: change.Kind(min(m.GetKind(), math.MaxUint8)), Message: topology.MessageID(m.GetMessage()),
-		User: topology.UserID(m.GetUser()), Admin: m.GetAdmin(), Remove: remove,
+		User: topology.UserID(m.GetUser()), Admin: m.GetAdmin(), Remove: &remove,
 		Text: string(m.GetText()), Rich: string(m.GetRich()), Version: topology.Rev(m.GetVersion()), Emoji: string(m.GetEmoji()), Key: string(m.GetKey()),
 	})
 	return &cellv1.Answer{Rev: uint64(out.Rev), Amended: out.Changed}, err

@@ -20,8 +20,8 @@ func TestRemovals_CrossTheNetworkAfterTheLastUpgrade(t *testing.T) {
 	posted, err := gateway.cluster.Post(ctx, channel.Post{Channel: ref, Author: "U1", Text: "text", Files: []change.File{{ID: "F1"}}})
 	testutil.Must(t, err)
 	removals := []channel.Amendment{
-		{Channel: ref, Kind: change.Edited, Message: posted.ID, User: "U1", Text: "text", Remove: []string{"F1"}},
-		{Channel: ref, Kind: change.PreviewRemoved, Message: posted.ID, User: "U1", Remove: []string{"0a1b"}},
+		{Channel: ref, Kind: change.Edited, Message: posted.ID, User: "U1", Text: "text", Remove: &[]string{"F1"}},
+		{Channel: ref, Kind: change.PreviewRemoved, Message: posted.ID, User: "U1", Remove: &[]string{"0a1b"}},
 	}
 	for _, a := range removals {
 		_, err = gateway.cluster.Amend(ctx, a)

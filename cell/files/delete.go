@@ -73,7 +73,7 @@ func (s *Service) scheduleCheck(ctx context.Context, a channel.Amendment) (files
 	}
 	ids := change.FileIDs(m.Files)
 	if a.Kind == change.Edited {
-		ids = slices.DeleteFunc(ids, func(id topology.FileID) bool { return !slices.Contains(a.Remove, string(id)) })
+		ids = slices.DeleteFunc(ids, func(id topology.FileID) bool { return !slices.Contains(a.Removals(), string(id)) })
 	}
 	for _, id := range ids {
 		f, err := s.dir.File(ctx, a.Channel.Place, id)

@@ -79,7 +79,7 @@ func cases() map[change.Kind]kindCase {
 		change.Deleted:   {write: func(f fixture) error { return f.Roster.Delete(f.t.Context(), f.ref, 0, "ann") }},
 		change.Forgotten: {}, // written only by a move from a trimmed log
 		change.Edited: {
-			write:  amend(channel.Amendment{Kind: change.Edited, Text: secret + ", edited", Remove: []string{"F1"}}),
+			write:  amend(channel.Amendment{Kind: change.Edited, Text: secret + ", edited", Remove: &[]string{"F1"}}),
 			effect: func(m history.Message) bool { return strings.HasSuffix(m.Text, "edited") && len(m.Files) == 1 },
 		},
 		change.MessageDeleted: {
@@ -103,7 +103,7 @@ func cases() map[change.Kind]kindCase {
 			effect: func(m history.Message) bool { return m.PinnedBy == "" },
 		},
 		change.PreviewRemoved: {
-			write: amend(channel.Amendment{Kind: change.PreviewRemoved, Remove: []string{"0a1b2c3d"}}),
+			write: amend(channel.Amendment{Kind: change.PreviewRemoved, Remove: &[]string{"0a1b2c3d"}}),
 			effect: func(m history.Message) bool {
 				return slices.Equal(m.RemovedPreviews, []string{"0a1b2c3d"}) && m.EditedRev == 0
 			},

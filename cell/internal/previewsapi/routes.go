@@ -61,7 +61,7 @@ func (h *handlers) remove(ctx context.Context, in *removeIn) (*route.Body[chat.A
 	c := route.CallerOf(ctx)
 	ch := topology.ChannelRef{Place: c.Place, Channel: in.Channel}
 	done, err := h.channels.Amend(ctx, channel.Amendment{
-		Channel: ch, Kind: change.PreviewRemoved, Message: in.Message, User: c.User, Key: in.Key, Remove: []string{in.Preview},
+		Channel: ch, Kind: change.PreviewRemoved, Message: in.Message, User: c.User, Key: in.Key, Remove: &[]string{in.Preview},
 	})
 	if err != nil {
 		return nil, err

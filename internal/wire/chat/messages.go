@@ -85,7 +85,8 @@ type EditRequest struct {
 	Version topology.Rev `json:"version,omitempty" doc:"expected version of the message; a mismatch returns a conflict"`
 	Rich    *Rich        `json:"rich,omitempty" doc:"the new rich content; only for bots; an edit without it removes the message's rich content"`
 
-	RemoveFileIDs []topology.FileID `json:"remove_file_ids,omitempty" doc:"files to remove from the message and delete"`
+	// The list is a pointer so that the struct is comparable.
+	RemoveFileIDs *[]topology.FileID `json:"remove_file_ids,omitempty" doc:"files to remove from the message and delete"`
 }
 
 // Amended is the response to an edit, deletion, reaction or pin.
@@ -111,8 +112,9 @@ type AmendmentEvent struct {
 
 	DeletedReplyCount uint64 `json:"deleted_reply_count,omitempty" doc:"after the deletion of a reply, the number of deleted replies in its thread"`
 
-	RemovedFileIDs  []string `json:"removed_file_ids,omitempty" doc:"after an edit, the files that it or an earlier edit removed"`
-	RemovedPreviews []string `json:"removed_previews,omitempty" doc:"the IDs that preview_removed adds to the message's removed_previews"`
+	// The lists are pointers so that the struct is comparable.
+	RemovedFileIDs  *[]string `json:"removed_file_ids,omitempty" doc:"after an edit, the files that it or an earlier edit removed"`
+	RemovedPreviews *[]string `json:"removed_previews,omitempty" doc:"the IDs that preview_removed adds to the message's removed_previews"`
 }
 
 // MessageEvent delivers a new message. Clients use Rev to detect gaps.
