@@ -98,6 +98,8 @@ type BotIdentity struct {
 	// Issued is the issue time for the bot's claims. Revoking the bot, rotating its tokens or changing
 	// its scopes invalidates these claims and closes the sockets that use them.
 	Issued chat.Timestamp `json:"issued"`
+	// App is nil unless the bot was created from a manifest.
+	App *chat.AppSettings `json:"app,omitempty"`
 
 	Channel topology.ChannelID `json:"channel,omitempty"` // a webhook's channel
 	Locked  bool               `json:"locked,omitempty"`  // the webhook posts only to Channel

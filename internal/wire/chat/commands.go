@@ -46,6 +46,7 @@ type RunCommandRequest struct {
 	ClientMsgID string              `json:"client_msg_id,omitempty" maxLength:"128" doc:"idempotency key; a retry within 30 minutes does not run the command again"`
 	Broadcast   bool                `json:"broadcast,omitempty" doc:"also send the reply that a built-in command posts to the channel"`
 	Builtin     bool                `json:"builtin,omitempty" doc:"run the built-in command even if a bot has registered its name"`
+	ClientID    string              `json:"client_id,omitempty" maxLength:"64" doc:"identifies the browser tab that shows a modal that an app opens in response"`
 }
 
 // CommandRun is the response to a built-in command, or to a command that its bot has acknowledged.

@@ -166,7 +166,7 @@ func Events() map[string]any {
 		TypeEmojiChanged: EmojiChangedEvent{}, TypeMentionsChanged: MentionsChangedEvent{},
 		TypeMessageEdited: AmendmentEvent{}, TypeMessageDeleted: AmendmentEvent{}, TypeReactionAdded: AmendmentEvent{},
 		TypeReactionRemoved: AmendmentEvent{}, TypePinAdded: AmendmentEvent{}, TypePinRemoved: AmendmentEvent{},
-		TypePreviewRemoved: AmendmentEvent{},
+		TypePreviewRemoved: AmendmentEvent{}, TypeModals: ModalsEvent{}, TypeAppHome: AppHomeEvent{},
 	}
 }
 
