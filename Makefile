@@ -354,6 +354,10 @@ generate: ## Generate the control API's code from proto/, and the Go client's ty
 config-docs: ## Generate docs/operations/configuration.md from the config structs
 	$(GO) run ./app/roles/configdoc > docs/operations/configuration.md
 
+.PHONY: slack-docs
+slack-docs: ## Generate the table of methods in docs/api/slack.md from edge/slackapi/method_table.go
+	$(GO) test ./edge/slackapi -run '^TestMethodTable_IsDocumented$$' -update
+
 .PHONY: clean
 clean: ## Remove bin/, keeping the data directory
 	rm -rf bin

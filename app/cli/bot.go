@@ -25,14 +25,15 @@ func botCreate() *cobra.Command {
 		Use: "create NAME", Short: "Create a bot and print its tokens", Args: exactArgs("NAME"),
 		Long: "Create a bot and print its tokens, which cannot be shown again.\n\n" +
 			"The bot token (xoxb-) calls the Web API, and the app token (xapp-) opens Socket Mode connections.\n" +
-			"A bot has every scope unless you pass --scope. Members can add it to their channels.",
+			"Without --scope, a bot has every scope except users:read.email and usergroups:write.\n" +
+			"Members can add it to their channels.",
 		Example: "  parley bot create deploybot --workspace acme --channel general --command deploy\n" +
 			"  parley bot create grafana --workspace acme --scope chat:write,chat:write.public,files:write -o json",
 	}
 	var r chat.CreateBotRequest
 	workspace := addWorkspaceFlag(cmd)
 	cmd.Flags().StringVar(&r.DisplayName, "display-name", "", "name shown with the bot's messages")
-	cmd.Flags().StringSliceVar(&r.Scopes, "scope", nil, "scope to grant; repeat or separate with commas (default: all)")
+	cmd.Flags().StringSliceVar(&r.Scopes, "scope", nil, "scope to grant; repeat or separate with commas (default: all but users:read.email and usergroups:write)")
 	channels := cmd.Flags().StringSlice("channel", nil, "name or ID of a channel to add the bot to; repeatable")
 	commands := cmd.Flags().StringSlice("command", nil, "slash command that the bot handles; repeatable")
 	cmd.RunE = withAdminClient(workspace, func(cmd *cobra.Command, c *client.Client, args []string) error {
@@ -103,6 +104,8 @@ func botTable(bots ...chat.Bot) table {
 		}
 		if slices.Equal(b.Scopes, chat.BotScopes()) {
 			scopes = "all"
+		} else if slices.Equal(b.Scopes, chat.DefaultBotScopes()) {
+			scopes = "default"
 		}
 		t.add(b.Name, string(b.ID), status, formatTime(int64(b.CreatedTS)), orDash(scopes))
 	}

@@ -34,7 +34,7 @@ func New(d *directory.Cache, r Roster) *Service { return &Service{directory: d, 
 
 // Create creates a bot. It returns Conflict if any user has the name, including a revoked bot.
 func (s *Service) Create(ctx context.Context, p topology.Place, by topology.UserID, r chat.CreateBotRequest) (chat.BotTokens, error) {
-	scopes := chat.BotScopes()
+	scopes := chat.DefaultBotScopes()
 	var err error
 	if len(r.Scopes) > 0 {
 		if scopes, err = normalizeScopes(r.Scopes); err != nil {

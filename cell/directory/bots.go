@@ -2,6 +2,7 @@ package directory
 
 import (
 	"context"
+	"slices"
 	"strings"
 
 	"parley/internal/problem"
@@ -201,6 +202,9 @@ func checkRoom(ctx context.Context, tx *txn, p topology.Place, rows, noun string
 func describeScopes(scopes []string) string {
 	if len(scopes) == len(chat.BotScopes()) {
 		return "all scopes"
+	}
+	if slices.Equal(scopes, chat.DefaultBotScopes()) {
+		return "default scopes"
 	}
 	return strings.Join(scopes, ", ")
 }

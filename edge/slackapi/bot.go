@@ -74,3 +74,11 @@ func (b *bot) require(scope string) error {
 		fields: object{"needed": scope, "provided": strings.Join(b.Scopes, ",")},
 	}
 }
+
+// requireAny returns missing_scope, for the first of the scopes, unless the bot has one of them.
+func (b *bot) requireAny(scopes ...string) error {
+	if slices.ContainsFunc(scopes, b.can) {
+		return nil
+	}
+	return b.require(scopes[0])
+}

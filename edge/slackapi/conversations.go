@@ -166,7 +166,8 @@ func conversationsJoin(ctx context.Context, r *request) (object, error) {
 		return nil, err
 	}
 	if ch.IsMember {
-		return withWarning(object{"channel": r.slackConversation(ch)}, "already_in_channel"), nil
+		r.warn("already_in_channel", "the bot was already a member of #%s", ch.Name)
+		return object{"channel": r.slackConversation(ch)}, nil
 	}
 	if _, err := r.client.Join(ctx, ch.ID); err != nil {
 		return nil, rename(err, problem.NotFound, "channel_not_found")
@@ -174,11 +175,6 @@ func conversationsJoin(ctx context.Context, r *request) (object, error) {
 	ch.IsMember = true
 	ch.MemberCount++
 	return object{"channel": r.slackConversation(ch)}, nil
-}
-
-func withWarning(out object, warning string) object {
-	out["warning"], out["response_metadata"] = warning, object{"warnings": []string{warning}}
-	return out
 }
 
 func conversationsOpen(ctx context.Context, r *request) (object, error) {

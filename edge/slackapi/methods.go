@@ -8,8 +8,6 @@ import (
 	"strconv"
 	"strings"
 	"time"
-
-	"parley/internal/wire/cellapi"
 )
 
 // requestTimeout limits a request, including retries. It is below the 30 s timeout of Slack's SDKs,
@@ -19,51 +17,13 @@ const requestTimeout = 25 * time.Second
 // object is a JSON object in a response or an event.
 type object = map[string]any
 
-// method is a Web API method.
-type method struct {
-	token cellapi.BotCredentialKind // empty if the method needs no token
-	scope string                    // empty if the method needs none, or if it depends on the channel
-	// handle returns the members of a successful response, other than ok.
-	handle func(ctx context.Context, r *request) (object, error)
-}
-
 // request is a call of a Web API method.
 type request struct {
 	*bot // nil if the method needs no token
 	args args
 	sent content // the message that the call posted or updated, for its warnings
-}
 
-func (a *Adapter) methodTable() map[string]method {
-	const token = cellapi.BotToken
-	table := map[string]method{
-		"api.test":                     {handle: apiTest},
-		"auth.test":                    {token, "", authTest},
-		"bots.info":                    {token, "users:read", botsInfo},
-		"chat.delete":                  {token, "chat:write", chatDelete},
-		"chat.meMessage":               {token, "chat:write", chatMeMessage},
-		"chat.postMessage":             {token, "chat:write", withWarnings(chatPostMessage)},
-		"chat.update":                  {token, "chat:write", withWarnings(chatUpdate)},
-		"conversations.history":        {token, "", conversationsHistory},
-		"conversations.info":           {token, "", conversationsInfo},
-		"conversations.join":           {token, "channels:join", conversationsJoin},
-		"conversations.list":           {token, "", conversationsList},
-		"conversations.members":        {token, "", conversationsMembers},
-		"conversations.open":           {token, "", conversationsOpen},
-		"conversations.replies":        {token, "", conversationsReplies},
-		"conversations.setTopic":       {token, "", conversationsSetTopic},
-		"emoji.list":                   {token, "emoji:read", emojiList},
-		"files.completeUploadExternal": {token, "files:write", withWarnings(filesCompleteUpload)},
-		"files.getUploadURLExternal":   {token, "files:write", filesGetUploadURL},
-		"reactions.add":                {token, "reactions:write", reactionsAdd},
-		"reactions.remove":             {token, "reactions:write", reactionsRemove},
-		"usergroups.list":              {token, "users:read", usergroupsList},
-		"usergroups.users.list":        {token, "users:read", usergroupsUsersList},
-		"users.info":                   {token, "users:read", usersInfo},
-		"users.list":                   {token, "users:read", usersList},
-	}
-	maps.Copy(table, a.sockets.methods())
-	return table
+	warned []warning
 }
 
 func (a *Adapter) serveMethod(w http.ResponseWriter, r *http.Request) {
@@ -96,15 +56,21 @@ func (a *Adapter) call(w http.ResponseWriter, r *http.Request, m method) (object
 	}
 	defer b.close()
 	w.Header().Set("X-OAuth-Scopes", strings.Join(b.Scopes, ","))
-	if m.scope != "" {
-		if err := b.require(m.scope); err != nil {
+	if len(m.scopes) > 0 && !strings.HasPrefix(m.scopes[0], "*:") {
+		if err := b.requireAny(m.scopes...); err != nil {
 			return nil, err
 		}
 	}
 	if err := b.resolveImported(r.Context(), arguments.rewriteIDs); err != nil {
 		return nil, err
 	}
-	return m.handle(r.Context(), &request{bot: b, args: arguments})
+	call := &request{bot: b, args: arguments}
+	call.warnUnsupported(m.args)
+	out, err := m.handle(r.Context(), call)
+	if err != nil {
+		return nil, err
+	}
+	return addWarnings(out, call.warnings(r.Context())), nil
 }
 
 // tokenOf returns the bearer token or, as slack-go sends it, the token argument.

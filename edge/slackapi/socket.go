@@ -43,13 +43,6 @@ func (m *socketMode) route(mux *http.ServeMux) {
 	mux.HandleFunc("POST "+responsePath+"{token}", m.serveResponse)
 }
 
-func (m *socketMode) methods() map[string]method {
-	return map[string]method{
-		"apps.connections.open": {cellapi.AppToken, "", m.connectionsOpen},
-		"chat.postEphemeral":    {cellapi.BotToken, "chat:write", withWarnings(chatPostEphemeral)},
-	}
-}
-
 // connectionsOpen returns a single-use URL that any edge accepts.
 func (m *socketMode) connectionsOpen(ctx context.Context, r *request) (object, error) {
 	t := cellapi.SocketTicket{Secret: rand.Text(), App: cellapi.SocketApp{Bot: r.BotIdentity, BaseURL: r.baseURL}}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 	"time"
@@ -25,8 +26,14 @@ const (
 // warning describes a problem with a request that succeeded.
 type warning struct{ name, detail string }
 
-// warnings returns the problems with the message that the request sent, if it sent one.
-func (r *request) warnings(ctx context.Context) (out []warning) {
+// warn adds a warning to the response, if the request succeeds. The formatted text explains it.
+func (r *request) warn(name, format string, args ...any) {
+	r.warned = append(r.warned, warning{name, fmt.Sprintf(format, args...)})
+}
+
+// warnings returns the request's warnings, and the problems with the message that it sent, if any.
+func (r *request) warnings(ctx context.Context) []warning {
+	out := slices.Clone(r.warned)
 	if r.sent.truncated {
 		out = append(out, warning{"message_truncated", fmt.Sprintf(
 			"the text was shortened to fit the limit of %d characters; split the message or upload a file", chat.TextRunesMax)})
@@ -109,20 +116,25 @@ func hasName(err error, name string) bool {
 	return ok && e.name == name
 }
 
-// withWarnings adds the warnings to the response of a Web API method that sends a message.
-func withWarnings(handle func(context.Context, *request) (object, error)) func(context.Context, *request) (object, error) {
-	return func(ctx context.Context, r *request) (object, error) {
-		out, err := handle(ctx, r)
-		if err != nil {
-			return nil, err
-		}
-		var names, messages []string
-		for _, w := range r.warnings(ctx) {
-			names, messages = append(names, w.name), append(messages, "[WARN] "+w.detail)
-		}
-		if len(names) > 0 {
-			out["warning"], out["response_metadata"] = strings.Join(names, ","), object{"warnings": names, "messages": messages}
-		}
-		return out, nil
+// addWarnings adds warnings to the response of a Web API method, which may be nil.
+func addWarnings(out object, warnings []warning) object {
+	if len(warnings) == 0 {
+		return out
 	}
+	var names, messages []string
+	for _, w := range warnings {
+		if !slices.Contains(names, w.name) {
+			names = append(names, w.name)
+		}
+		messages = append(messages, "[WARN] "+w.detail)
+	}
+	if out == nil {
+		out = object{}
+	}
+	metadata := object{"warnings": names, "messages": messages}
+	if page, ok := out["response_metadata"].(object); ok {
+		maps.Copy(metadata, page)
+	}
+	out["warning"], out["response_metadata"] = strings.Join(names, ","), metadata
+	return out
 }

@@ -71,6 +71,7 @@ func (a *Adapter) receiveWebhook(reply http.Header, r *http.Request) error {
 		return err
 	}
 	call := &request{bot: b, args: payload}
+	call.warnUnsupported(strings.Fields(postArgs))
 	c, err := call.content()
 	if err != nil {
 		return err

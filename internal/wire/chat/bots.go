@@ -1,6 +1,10 @@
 package chat
 
-import "parley/internal/topology"
+import (
+	"slices"
+
+	"parley/internal/topology"
+)
 
 // Paths at an edge for software written for Slack.
 const (
@@ -20,11 +24,26 @@ const DefaultWebhookName = "incoming-webhook"
 // BotScopes returns the scopes that a bot can have, sorted. The names are Slack's.
 func BotScopes() []string {
 	return []string{
-		"app_mentions:read", "channels:history", "channels:join", "channels:manage", "channels:read",
-		"chat:write", "chat:write.customize", "chat:write.public", "commands", "emoji:read", "files:read", "files:write",
-		"groups:history", "groups:read", "groups:write", "im:history", "im:read", "im:write",
-		"mpim:history", "mpim:read", "mpim:write", "reactions:read", "reactions:write", "users:read",
+		"app_mentions:read", "assistant:write", "channels:history", "channels:join", "channels:manage", "channels:read",
+		"channels:write.invites", "channels:write.topic", "chat:write", "chat:write.customize", "chat:write.public",
+		"commands", "emoji:read", "files:read", "files:write",
+		"groups:history", "groups:read", "groups:write", "groups:write.invites", "groups:write.topic",
+		"im:history", "im:read", "im:write", "mpim:history", "mpim:read", "mpim:write",
+		"pins:read", "pins:write", "reactions:read", "reactions:write", "team:read", "usergroups:read", ScopeWriteUserGroups,
+		"users.profile:read", "users:read", ScopeReadEmail,
 	}
+}
+
+// Scopes that let a bot do what a member may be unable to do.
+const (
+	ScopeReadEmail       = "users:read.email"
+	ScopeWriteUserGroups = "usergroups:write"
+)
+
+// DefaultBotScopes returns the scopes of a bot that is created without any, sorted. It omits those that
+// an admin must grant by name.
+func DefaultBotScopes() []string {
+	return slices.DeleteFunc(BotScopes(), func(s string) bool { return s == ScopeReadEmail || s == ScopeWriteUserGroups })
 }
 
 // Bot is a user that a program controls through the Slack-compatible API. All routes for bots and
@@ -52,7 +71,7 @@ type BotList struct {
 type CreateBotRequest struct {
 	Name        string               `json:"name" minLength:"1" maxLength:"80" doc:"the name by which users mention the bot"`
 	DisplayName string               `json:"display_name,omitempty" maxLength:"80"`
-	Scopes      []string             `json:"scopes,omitempty" maxItems:"100" doc:"defaults to all scopes"`
+	Scopes      []string             `json:"scopes,omitempty" maxItems:"100" doc:"defaults to all scopes except users:read.email and usergroups:write"`
 	ChannelIDs  []topology.ChannelID `json:"channel_ids,omitempty" maxItems:"100" doc:"channels to add the bot to"`
 }
 

@@ -21,7 +21,9 @@
   let { workspace, scopes, oncreated, onclose }: Props = $props()
 
   let displayName = $state('')
-  let granted = $state.raw(untrack(() => scopes))
+  // These scopes let a bot do more than a member, so the admin has to select them.
+  const privileged = ['users:read.email', 'usergroups:write']
+  let granted = $state.raw<readonly string[]>(untrack(() => scopes.filter((scope) => !privileged.includes(scope))))
   let channels = $state.raw<readonly PickedChannel[]>([])
   const name = $derived(normalizeName(displayName.replace(/^\s*@/, '')))
 

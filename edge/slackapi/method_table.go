@@ -1,0 +1,102 @@
+package slackapi
+
+import (
+	"context"
+	"strings"
+
+	"parley/internal/wire/cellapi"
+)
+
+// handler serves a Web API method. It returns the members of a successful response, other than ok.
+type handler func(ctx context.Context, r *request) (object, error)
+
+// method is a Web API method. "make slack-docs" lists the methods in docs/api/slack.md.
+type method struct {
+	handle handler
+	token  cellapi.BotCredentialKind // empty if the method needs no token
+	// scopes has the scopes of which the bot needs one. If the first starts with "*:", the scope depends
+	// on the type of the channel, and the handler checks it.
+	scopes []string
+	// args has the supported arguments. NAME=VALUE is an argument that is supported only with this value.
+	// Any other argument gives a warning, unless it is empty or false. "*" accepts every argument.
+	args []string
+	note string // Markdown for the documentation, without a final period
+}
+
+// botMethod returns a method that needs a bot token. Spaces separate the items of scopes and args.
+func botMethod(handle handler, scopes, args, note string) method {
+	return method{handle: handle, token: cellapi.BotToken, scopes: strings.Fields(scopes), args: strings.Fields(args), note: note}
+}
+
+// Arguments that several methods share. Each list ends with a space.
+const (
+	// contentArgs are the arguments that args.compose reads.
+	contentArgs = "text blocks attachments markdown_text mrkdwn link_names parse unfurl_links "
+	// authorArgs are the arguments that request.content adds.
+	authorArgs = "username icon_emoji icon_url "
+	// postArgs are the arguments of a new message, also in a webhook's payload.
+	postArgs = "channel thread_ts reply_broadcast " + contentArgs + authorArgs
+	pageArgs = "cursor limit "
+)
+
+// methodTable returns the Web API methods by name.
+func (a *Adapter) methodTable() map[string]method {
+	return map[string]method{
+		"api.test": {handle: apiTest, args: []string{"*"}, note: "Needs no token"},
+
+		"apps.connections.open": {handle: a.sockets.connectionsOpen, token: cellapi.AppToken, note: "Needs the app token; see [Socket Mode](socket-mode.md)"},
+
+		"auth.test": botMethod(authTest, "", "", ""),
+
+		"bots.info": botMethod(botsInfo, "users:read", "bot", ""),
+
+		"chat.delete": botMethod(chatDelete, "chat:write", "channel ts", "Only the bot's own messages"),
+
+		"chat.meMessage": botMethod(chatMeMessage, "chat:write", "channel text", "Posts `text` in italics, without a subtype"),
+
+		"chat.postEphemeral": botMethod(chatPostEphemeral, "chat:write", "channel user thread_ts "+contentArgs+authorArgs, "See [Socket Mode](socket-mode.md)"),
+
+		"chat.postMessage": botMethod(chatPostMessage, "chat:write", postArgs, "`channel` is an ID, a name, a user ID or an `@name`"),
+
+		"chat.update": botMethod(chatUpdate, "chat:write", "channel ts "+contentArgs,
+			"Omitted content is kept, except that new `text` without `blocks` removes the blocks. `[]` removes blocks or attachments"),
+
+		"conversations.history": botMethod(conversationsHistory, "*:history", "channel oldest latest inclusive "+pageArgs,
+			"The bot must be a member. A page has at most 200 messages"),
+
+		"conversations.replies": botMethod(conversationsReplies, "*:history", "channel ts oldest latest inclusive "+pageArgs,
+			"The bot must be a member. A page has at most 200 messages"),
+
+		"conversations.info": botMethod(conversationsInfo, "*:read", "channel include_num_members", ""),
+
+		"conversations.join": botMethod(conversationsJoin, "channels:join", "channel", ""),
+
+		"conversations.list": botMethod(conversationsList, "*:read", "types exclude_archived "+pageArgs,
+			"As in Slack, a filtered page can be short although more follow"),
+
+		"conversations.members": botMethod(conversationsMembers, "*:read", "channel "+pageArgs, ""),
+
+		"conversations.open": botMethod(conversationsOpen, "im:write mpim:write", "channel users return_im", "A group needs `mpim:write`"),
+
+		"conversations.setTopic": botMethod(conversationsSetTopic, "channels:manage groups:write", "channel topic", "Direct conversations have no topic"),
+
+		"emoji.list": botMethod(emojiList, "emoji:read", "", "An image's URL needs the bot token and `files:read`"),
+
+		"files.completeUploadExternal": botMethod(filesCompleteUpload, "files:write", "files channel_id channels thread_ts initial_comment blocks "+authorArgs,
+			"See [Files](#files)"),
+
+		"files.getUploadURLExternal": botMethod(filesGetUploadURL, "files:write", "filename length", "See [Files](#files)"),
+
+		"reactions.add": botMethod(reactionsAdd, "reactions:write", "channel timestamp name", "Standard and custom emoji"),
+
+		"reactions.remove": botMethod(reactionsRemove, "reactions:write", "channel timestamp name", ""),
+
+		"usergroups.list": botMethod(usergroupsList, "usergroups:read users:read", "include_users include_count include_disabled", ""),
+
+		"usergroups.users.list": botMethod(usergroupsUsersList, "usergroups:read users:read", "usergroup include_disabled", ""),
+
+		"users.info": botMethod(usersInfo, "users:read", "user users", ""),
+
+		"users.list": botMethod(usersList, "users:read", pageArgs, ""),
+	}
+}
