@@ -84,6 +84,7 @@ func tables() []table {
 		{"emoji", "name", "", replicated, noCredentials, withWorkspace},
 		{"settings", "name, channel", "", replicated, noCredentials, withWorkspace | withChannel},
 		{"link_previews", "channel, message, id", "", replicated, noCredentials, withWorkspace | withChannel | onExpiry},
+		{"message_streams", "channel, message", "", replicated, noCredentials, withWorkspace | withChannel | onExpiry},
 		{"looks", "channel, since, person", "", replicated, noCredentials, withWorkspace | withChannel},
 		{"members", "channel, member", "", replicated, noCredentials, withWorkspace | withChannel},
 		{"audit_log", "id", "", replicated, noCredentials, withWorkspace},

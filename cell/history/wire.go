@@ -31,7 +31,7 @@ func ToWireFor(ch topology.ChannelID, m *Message, viewer topology.UserID) chat.M
 		ts := chat.Timestamp(m.LastReplyTS)
 		out.LastReplyTS = &ts
 	}
-	if m.EditedRev != 0 {
+	if m.EditedRev != 0 && (out.Rich == nil || out.Rich.Stream == "") { // the edits of a stream only add text
 		ts := chat.Timestamp(m.EditedTS)
 		out.EditedTS = &ts
 	}

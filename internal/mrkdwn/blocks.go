@@ -3,6 +3,7 @@ package mrkdwn
 import (
 	"fmt"
 	"regexp"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -26,8 +27,8 @@ func (b Block) links() (out []string) {
 		return []string{Link(b.ImageURL, Escape(b.AltText))}
 	case b.Accessory != nil:
 		return b.Accessory.links()
-	case b.Type == "actions":
-		for _, e := range b.Elements {
+	case b.Type == "actions", b.Type == "card":
+		for _, e := range slices.Concat(b.Elements, b.Actions) {
 			out = append(out, e.links()...)
 		}
 	}
@@ -107,14 +108,19 @@ func (b Block) paragraphs() (out []string) {
 	if b.TitleURL != "" && title != "" {
 		title = Link(b.TitleURL, title)
 	}
-	out = []string{title, b.Label.markup(), b.Text.markup(), b.Description.markup()}
+	out = []string{title, b.Subtitle.markup(), b.Label.markup(), b.Text.markup(), b.Body.markup(), b.Description.markup()}
 	for _, f := range b.Fields {
 		out = append(out, f.markup())
 	}
 	if b.Type == "image" && title == "" {
 		out = append(out, escaper.Replace(b.AltText))
 	}
-	return append(out, Paragraphs(b.Elements)...)
+	for _, part := range []*Block{b.Details, b.Output} {
+		if part != nil {
+			out = append(out, part.richText())
+		}
+	}
+	return slices.Concat(out, Paragraphs(b.Elements), Paragraphs(b.Tasks))
 }
 
 // richText converts a rich text block to mrkdwn.

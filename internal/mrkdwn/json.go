@@ -21,6 +21,18 @@ type Block struct {
 	Elements    []Block      `json:"elements"`
 	Rows        [][]Block    `json:"rows"` // table blocks only
 
+	SlackFile    SlackFile `json:"slack_file"`
+	ThumbnailURL string    `json:"thumbnail_url"`
+
+	// Fields of cards, plans and tasks.
+	Subtitle  textObject `json:"subtitle"`
+	Body      textObject `json:"body"`
+	HeroImage *Block     `json:"hero_image"`
+	Actions   []Block    `json:"actions"`
+	Tasks     []Block    `json:"tasks"`
+	Details   *Block     `json:"details"`
+	Output    *Block     `json:"output"`
+
 	// Rich text fields.
 	Style     textStyle `json:"style"`
 	Indent    int       `json:"indent"`

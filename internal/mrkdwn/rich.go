@@ -30,7 +30,7 @@ func Compose(in chat.Rich, o Options) (text string, rich *chat.Rich, err error) 
 // needsRich reports whether in has content or options that text, the conversion of in.Text, cannot
 // express.
 func needsRich(in *chat.Rich, text string) bool {
-	return len(in.Blocks)+len(in.Attachments)+len(in.Username)+len(in.IconEmoji)+len(in.IconURL) > 0 ||
+	return len(in.Blocks)+len(in.Attachments)+len(in.Username)+len(in.IconEmoji)+len(in.IconURL)+len(in.Metadata)+len(in.FileTitles) > 0 ||
 		in.NoPreviews && hasLink(text) || text != Convert(in.Text, noNames{})
 }
 
@@ -98,6 +98,9 @@ func source(r *chat.Rich) string {
 	w.addBlocks(blocks)
 	for i := range attachments {
 		w.Add(attachments[i].content())
+	}
+	if w.IsEmpty() && r.Stream != "" {
+		return emptyStream
 	}
 	if w.IsEmpty() && len(blocks) > 0 {
 		return textlessBlocks

@@ -21,11 +21,11 @@ const iconURLBytesMax = 3000
 // and its Field names the element, such as blocks[2].text or attachments[0].fields. It accepts
 // unknown block types and fields, because Slack keeps adding them.
 func Validate(r *chat.Rich) error {
-	if n := len(r.Text) + len(r.Blocks) + len(r.Attachments); n > chat.BodyBytesMax {
+	if n := len(r.Text) + len(r.Blocks) + len(r.Attachments) + len(r.Metadata); n > chat.BodyBytesMax {
 		return errTooLarge(n)
 	}
 	err := cmp.Or(checkName("username", r.Username), checkName("icon_emoji", r.IconEmoji),
-		checkJSON("blocks", r.Blocks, checkBlocks), checkJSON("attachments", r.Attachments, checkAttachments))
+		checkJSON("blocks", r.Blocks, checkBlocks), checkJSON("attachments", r.Attachments, checkAttachments), checkJSON("metadata", r.Metadata, checkMetadata))
 	switch {
 	case err != nil:
 		return err
@@ -93,10 +93,15 @@ func checkJSON(path string, raw json.RawMessage, check checker) error {
 
 // parse decodes JSON without rounding its numbers.
 func parse(raw json.RawMessage) (v any, err error) {
+	err = decodeExact(raw, &v)
+	return v, err
+}
+
+// decodeExact is like json.Unmarshal, but does not round numbers.
+func decodeExact(raw json.RawMessage, v any) error {
 	d := json.NewDecoder(bytes.NewReader(raw))
 	d.UseNumber()
-	err = d.Decode(&v)
-	return v, err
+	return d.Decode(v)
 }
 
 func depth(v any) (n int) {
@@ -224,6 +229,18 @@ func checkString(path string, v any) error {
 		return nil
 	}
 	return problem.Field(path, "must be a string")
+}
+
+func checkMetadata(path string, v any) error {
+	o, err := asObject(path, v)
+	if err != nil {
+		return err
+	}
+	if name, _ := o.fields["event_type"].(string); name == "" {
+		return problem.Field(path+".event_type", "must be a string such as task_created")
+	}
+	_, err = asObject(path+".event_payload", o.fields["event_payload"])
+	return err
 }
 
 func checkAttachments(path string, v any) error {

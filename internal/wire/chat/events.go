@@ -167,6 +167,7 @@ func Events() map[string]any {
 		TypeMessageEdited: AmendmentEvent{}, TypeMessageDeleted: AmendmentEvent{}, TypeReactionAdded: AmendmentEvent{},
 		TypeReactionRemoved: AmendmentEvent{}, TypePinAdded: AmendmentEvent{}, TypePinRemoved: AmendmentEvent{},
 		TypePreviewRemoved: AmendmentEvent{}, TypeModals: ModalsEvent{}, TypeAppHome: AppHomeEvent{},
+		TypeThreadStatus: ThreadStatusEvent{},
 	}
 }
 

@@ -27,6 +27,7 @@ type PreviewImage struct {
 // LinkPreviews is the response of GET …/messages/{message_id}/previews.
 type LinkPreviews struct {
 	Previews []LinkPreview `json:"previews" maxItems:"3" doc:"in the order of the links"`
+	Images   []LinkPreview `json:"images,omitempty" maxItems:"3" doc:"copies of the images that a bot's blocks and attachments refer to by URL"`
 	Pending  bool          `json:"pending,omitempty" doc:"true if a page is still being fetched; ask again after a second"`
 }
 

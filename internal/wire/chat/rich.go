@@ -1,6 +1,10 @@
 package chat
 
-import "encoding/json"
+import (
+	"encoding/json"
+
+	"parley/internal/topology"
+)
 
 // Limits on rich content.
 const (
@@ -23,4 +27,8 @@ type Rich struct {
 	Literal     bool            `json:"literal,omitempty" doc:"text has no formatting, as with Slack's mrkdwn: false"`
 	LinkNames   bool            `json:"link_names,omitempty" doc:"a typed @name or @here is a mention, as with Slack's link_names"`
 	NoPreviews  bool            `json:"no_previews,omitempty" doc:"links get no previews, as with Slack's unfurl_links: false"`
+
+	Metadata   json.RawMessage            `json:"metadata,omitempty" doc:"Slack's message metadata, with event_type and event_payload; it is not shown"`
+	FileTitles map[topology.FileID]string `json:"file_titles,omitempty" doc:"the titles of the message's files, where they differ from the names"`
+	Stream     string                     `json:"stream,omitempty" enum:"open,stopped" doc:"set if the bot streams the message; open while it is writing; clients do not mark such a message as edited"`
 }
