@@ -2,6 +2,7 @@ package directory
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 	"time"
 
@@ -98,7 +99,7 @@ const (
 	CommandCanceled     CommandState = "canceled" // no edge claimed it in time
 )
 
-// CommandRun is one use of a slash command.
+// CommandRun is one use of a slash command, or one interaction with an app.
 type CommandRun struct {
 	ID         string
 	Bot, User  topology.UserID
@@ -111,6 +112,24 @@ type CommandRun struct {
 	Hash      string // of the secret in the response URL
 	App       string // the bot's identity at the time of the claim
 	Responses string // space-separated IDs of the responses so far
+	Details   RunDetails
+}
+
+// RunDetails is the part of a CommandRun that apps need.
+type RunDetails struct {
+	Kind     string        `json:"kind,omitempty"` // of an interaction; empty for a command
+	ClientID string        `json:"client_id,omitempty"`
+	Move     topology.Move `json:"move,omitempty"` // the workspace's latest move when the run started
+
+	// The source of an interaction.
+	Message   topology.MessageID `json:"message,omitempty"`
+	Ephemeral string             `json:"ephemeral,omitempty"` // a response that replaces the message changes this
+	Replaced  string             `json:"replaced,omitempty"`  // the previous value of Ephemeral
+	View      string             `json:"view,omitempty"`
+	Action    string             `json:"action,omitempty"`
+
+	Exchanged string `json:"exchanged,omitempty"` // the ID of the request that used the run's trigger
+	Answer    string `json:"answer,omitempty"`    // JSON for the user's request
 }
 
 // HasSecret reports whether the run was claimed with the secret.
@@ -122,7 +141,7 @@ func (r *CommandRun) Claim(secret, app string, now time.Time) {
 }
 
 const (
-	selectCommandRun = `SELECT id, bot, person, channel, thread_root, state, started, claimed, hash, app, responses
+	selectCommandRun = `SELECT id, bot, person, channel, thread_root, state, started, claimed, hash, app, responses, details
 		FROM command_runs WHERE workspace = $1 AND generation = $2 AND id = $3`
 	noCommandRun = "no such command run"
 	// commandRunsTrimmed is how many expired runs each new run deletes.
@@ -130,7 +149,11 @@ const (
 )
 
 func scanCommandRun(s scanner) (r CommandRun, err error) {
-	err = s.Scan(&r.ID, &r.Bot, &r.User, &r.Channel, &r.ThreadRoot, &r.State, &r.Started, &r.Claimed, &r.Hash, &r.App, &r.Responses)
+	var details string
+	err = s.Scan(&r.ID, &r.Bot, &r.User, &r.Channel, &r.ThreadRoot, &r.State, &r.Started, &r.Claimed, &r.Hash, &r.App, &r.Responses, &details)
+	if err == nil && details != "" {
+		err = json.Unmarshal([]byte(details), &r.Details)
+	}
 	return r, err
 }
 
@@ -152,9 +175,9 @@ func (d *Directory) StartCommandRun(ctx context.Context, p topology.Place, r Com
 		if err != nil {
 			return err
 		}
-		_, err = tx.ExecContext(ctx, `INSERT INTO command_runs (workspace, generation, id, bot, person, channel, thread_root, state, started, claimed, hash, app, responses)
-			VALUES ($1, $2, $3, $4, $5, $6, $7, $8, $9, 0, '', '', '') ON CONFLICT (workspace, generation, id) DO NOTHING`,
-			p.Workspace, p.Generation, r.ID, r.Bot, r.User, r.Channel, r.ThreadRoot, CommandPending, r.Started)
+		_, err = tx.ExecContext(ctx, `INSERT INTO command_runs (workspace, generation, id, bot, person, channel, thread_root, state, started, claimed, hash, app, responses, details)
+			VALUES ($1, $2, $3, $4, $5, $6, $7, $8, $9, 0, '', '', '', $10) ON CONFLICT (workspace, generation, id) DO NOTHING`,
+			p.Workspace, p.Generation, r.ID, r.Bot, r.User, r.Channel, r.ThreadRoot, CommandPending, r.Started, string(chat.Encode(r.Details)))
 		return err
 	})
 }
@@ -180,8 +203,9 @@ func (d *Directory) UpdateCommandRun(ctx context.Context, p topology.Place, id s
 		if err := edit(&r); err != nil {
 			return err
 		}
-		_, err = tx.ExecContext(ctx, `UPDATE command_runs SET state = $4, claimed = $5, hash = $6, app = $7, responses = $8
-			WHERE workspace = $1 AND generation = $2 AND id = $3`, p.Workspace, p.Generation, id, r.State, r.Claimed, r.Hash, r.App, r.Responses)
+		_, err = tx.ExecContext(ctx, `UPDATE command_runs SET state = $4, claimed = $5, hash = $6, app = $7, responses = $8, details = $9
+			WHERE workspace = $1 AND generation = $2 AND id = $3`,
+			p.Workspace, p.Generation, id, r.State, r.Claimed, r.Hash, r.App, r.Responses, string(chat.Encode(r.Details)))
 		return err
 	})
 	return r, err

@@ -104,6 +104,11 @@ func tables() []table {
 		{"bot_sockets", "bot, edge", "", replicated, revokeByDelete, withWorkspace},
 		{"bot_tickets", "hash", "", replicated, revokeByDelete, withWorkspace},
 
+		{"app_views", "id", "", replicated, noCredentials, withWorkspace | withBot | onExpiry},
+		{"modal_stacks", "person", "", replicated, noCredentials, withWorkspace | onExpiry},
+		{"ephemeral_messages", "person, id", "", replicated, noCredentials, withWorkspace | withChannel | withBot | onExpiry},
+		{"offered_options", "bot, person", "", replicated, noCredentials, withWorkspace | withBot | onExpiry},
+
 		{mailTable, "id", "", replicated, revokeByDelete, withWorkspace | onExpiry}, // messages contain links
 		{"scheduled_items", "id", "", replicated, noCredentials, withWorkspace},
 		{"scheduled_queues", "name", "", replicated, noCredentials, withWorkspace},

@@ -116,6 +116,8 @@ func Run(t *testing.T, h Harness) {
 		{"BotTickets", botTickets},
 		{"BotCommands", botCommands},
 		{"CommandRuns", commandRuns},
+		{"AppViews", appViews},
+		{"AppControls", appControls},
 		{"ScheduledItems", scheduledItems},
 		{"C19_LongRowsAreCopiedInPages", longRowsAreCopiedInPages},
 		{"C22_Files", files},

@@ -15,7 +15,7 @@ const (
 	PathSocketOpen     = "/internal/v1/bot_events/open"     // takes a SocketOpen and returns a SocketGrant
 	PathSocketSync     = "/internal/v1/bot_events/sync"     // takes a SocketSync and returns a SocketLease
 	PathCommandClaim   = "/internal/v1/bot_events/claim"    // takes a CommandClaim
-	PathCommandAck     = "/internal/v1/bot_events/ack"      // takes a CommandSecret
+	PathCommandAck     = "/internal/v1/bot_events/ack"      // takes a CommandAck
 	PathCommandRespond = "/internal/v1/bot_events/response" // takes a CommandResponse and returns a CommandOrigin
 )
 
@@ -101,6 +101,7 @@ type CommandResponse struct {
 	Text      string     `json:"text,omitempty"`
 	Rich      *chat.Rich `json:"rich,omitempty"`
 	Replace   bool       `json:"replace,omitempty"`
+	Keep      bool       `json:"keep,omitempty"` // replace_original is false, which overrides the default of a legacy action
 }
 
 // CommandOrigin tells an edge where to post a response that is not ephemeral.
@@ -108,4 +109,8 @@ type CommandOrigin struct {
 	App        SocketApp          `json:"app"`
 	Channel    topology.ChannelID `json:"channel"`
 	ThreadRoot topology.MessageID `json:"thread_root,omitempty"`
+	// Source is set if the response replaces or deletes this message. The cell has then sent nothing.
+	Source topology.MessageID `json:"source,omitempty"`
+	// Done is set if the response has replaced an ephemeral source, so the edge must not post it.
+	Done bool `json:"done,omitempty"`
 }

@@ -87,7 +87,7 @@ type EphemeralRequest struct {
 	ThreadRoot *topology.MessageID `json:"thread_root,omitempty" nullable:"true"`
 }
 
-// EphemeralEvent is a bot's message to one user. It is not stored.
+// EphemeralEvent is a bot's message to one user. It cannot be read again.
 type EphemeralEvent struct {
 	Type        string             `json:"type"`
 	EphemeralID string             `json:"ephemeral_id"`
@@ -99,4 +99,5 @@ type EphemeralEvent struct {
 	Rich        *Rich              `json:"rich,omitempty"`
 	CommandID   string             `json:"command_id,omitempty" doc:"the command that the message responds to"`
 	Replace     bool               `json:"replace,omitempty" doc:"remove the earlier responses to the same command"`
+	Replaces    string             `json:"replaces,omitempty" doc:"the ephemeral_id of a message to remove"`
 }
