@@ -30,13 +30,13 @@ func (c *Client) UserGroupMembers(ctx context.Context, id, after string) (out ch
 	return out, err
 }
 
-// CreateUserGroup creates a user group. It requires an admin.
+// CreateUserGroup creates a user group. It requires an admin, or a bot with the scope usergroups:write.
 func (c *Client) CreateUserGroup(ctx context.Context, r chat.UserGroupRequest) (out chat.UserGroup, err error) {
 	err = c.do(ctx, call{method: http.MethodPost, path: adminUserGroupsPath, body: r}, &out)
 	return out, err
 }
 
-// UpdateUserGroup changes a user group or its members. It requires an admin.
+// UpdateUserGroup changes a user group or its members. It requires the same rights as CreateUserGroup.
 func (c *Client) UpdateUserGroup(ctx context.Context, id string, r chat.UserGroupRequest) (out chat.UserGroup, err error) {
 	err = c.do(ctx, call{method: http.MethodPatch, path: adminUserGroupsPath + "/" + url.PathEscape(id), body: r, idempotent: true}, &out)
 	return out, err

@@ -23,6 +23,9 @@ func (a *API) updateChannel(ctx context.Context, in *updateChannelIn) (*route.Bo
 	}
 	row, err := a.roster.Update(ctx, topology.ChannelRef{Place: c.Place, Channel: in.Channel}, c.User, func(old directory.Channel) (directory.Channel, error) {
 		row, err := applySettings(old, in.Body)
+		if err == nil && in.Body.Purpose != nil {
+			err = checkPurpose(c, old, *in.Body.Purpose)
+		}
 		if err != nil {
 			return row, err
 		}
@@ -32,6 +35,10 @@ func (a *API) updateChannel(ctx context.Context, in *updateChannelIn) (*route.Bo
 		return nil, err
 	}
 	out, err := a.describeChannel(ctx, c, row)
+	if err == nil && in.Body.Purpose != nil {
+		out.Purpose = *in.Body.Purpose
+		err = a.router.Cache.PutSetting(ctx, c.Place, purposeKey(row.ID), out.Purpose)
+	}
 	if err != nil {
 		return nil, err
 	}

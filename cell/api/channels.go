@@ -54,6 +54,14 @@ type channelsIn struct {
 	All   bool   `query:"all" doc:"admins only: include private channels that the caller is not a member of"`
 	Mine  bool   `query:"mine" doc:"return only channels that the caller is a member of"`
 	Query string `query:"q" maxLength:"80" doc:"return only channels whose name contains this text"`
+
+	Member  topology.UserID `query:"member" doc:"return only channels that this user is a member of"`
+	Purpose bool            `query:"purpose" doc:"include each channel's purpose"`
+}
+
+type getChannelIn struct {
+	Channel topology.ChannelID `path:"channel_id"`
+	Purpose bool               `query:"purpose" doc:"include the channel's purpose"`
 }
 
 type channelIn struct {
@@ -74,7 +82,8 @@ func (a *API) registerChannels(r *route.Router) {
 
 func (a *API) listChannels(ctx context.Context, in *channelsIn) (*route.Body[chat.ChannelPage], error) {
 	c := route.CallerOf(ctx)
-	rows, err := a.directory.FindChannels(ctx, c.Place, c.User, directory.ChannelFilter{All: c.Reads || c.Admin && in.All, Mine: in.Mine || c.Guest, Name: in.Query}, in.After, in.Limit+1)
+	filter := directory.ChannelFilter{All: c.Reads || c.Admin && in.All, Mine: in.Mine || c.Guest, Name: in.Query, Member: in.Member}
+	rows, err := a.directory.FindChannels(ctx, c.Place, c.User, filter, in.After, in.Limit+1)
 	if err != nil {
 		return nil, err
 	}
@@ -90,17 +99,25 @@ func (a *API) listChannels(ctx context.Context, in *channelsIn) (*route.Body[cha
 		}
 		out.Channels = append(out.Channels, ch)
 	}
+	if in.Purpose {
+		if err := a.addPurposes(ctx, c.Place, out.Channels); err != nil {
+			return nil, err
+		}
+	}
 	out.Channels, out.Next, out.HasMore = paging.Trim(out.Channels, out.Next, func(ch *chat.Channel) string { return ch.Name })
 	return route.Respond(out), nil
 }
 
-func (a *API) getChannel(ctx context.Context, in *channelIn) (*route.Body[chat.Channel], error) {
+func (a *API) getChannel(ctx context.Context, in *getChannelIn) (*route.Body[chat.Channel], error) {
 	c := route.CallerOf(ctx)
 	row, err := a.router.ReadableChannel(ctx, c, in.Channel)
 	if err != nil {
 		return nil, err
 	}
 	ch, err := a.describeChannel(ctx, c, row)
+	if err == nil && in.Purpose {
+		ch.Purpose, err = a.router.Cache.Setting(ctx, c.Place, purposeKey(row.ID))
+	}
 	if err != nil {
 		return nil, err
 	}

@@ -84,7 +84,7 @@ func (a *API) closeDM(ctx context.Context, in *channelIn) (*route.Body[chat.Chan
 	if err := a.roster.CloseConversation(ctx, topology.ChannelRef{Place: c.Place, Channel: row.ID}, c.User); err != nil {
 		return nil, err
 	}
-	return a.getChannel(ctx, in)
+	return a.getChannel(ctx, &getChannelIn{Channel: in.Channel})
 }
 
 // describeConversation returns a direct conversation as one of its members sees it.

@@ -14,6 +14,7 @@ func workspaceRights() rights {
 	return rights{
 		"GET /api/v1/admin/workspace/name":        {nil, [5]int{403, 403, 200, 200, 401}},
 		"PUT /api/v1/admin/workspace/name":        {`{"name":"Acme {n}"}`, [5]int{403, 403, 200, 200, 401}},
+		"GET /api/v1/admin/user_emails":           {nil, [5]int{403, 403, 200, 200, 401}},
 		"GET /api/v1/users/directory":             {nil, [5]int{200, 200, 200, 200, 401}},
 		"GET /api/v1/users/{user_id}/email":       {nil, [5]int{200, 200, 200, 200, 401}},
 		"GET /api/v1/channels/{channel_id}/users": {nil, [5]int{200, 404, 200, 200, 401}},

@@ -147,6 +147,8 @@ type ChannelFilter struct {
 	All  bool   // include private channels that the user is not a member of
 	Mine bool   // only channels that the user is a member of
 	Name string // only channels whose name contains this string
+
+	Member topology.UserID // only channels that this other user is a member of
 }
 
 // ListChannels returns a page of the channels visible to a user, sorted by name: public channels
@@ -172,6 +174,12 @@ func (d *Directory) FindChannels(ctx context.Context, p topology.Place, u topolo
 		which += ` AND (name LIKE $7 ESCAPE '!' OR normalized LIKE $8 ESCAPE '!')`
 		pattern := "%" + likeEscaper.Replace(strings.ToLower(f.Name)) + "%"
 		args = append(args, pattern, norm.NFC.String(pattern))
+	}
+	if f.Member != "" {
+		if !storable(string(f.Member)) {
+			return nil, nil
+		}
+		which += ` AND ` + strings.Replace(own, `$5`, placeholders(&args, []topology.UserID{f.Member}), 1)
 	}
 	return queryAll(ctx, d, scanChannel,
 		`SELECT `+channelColumns+` FROM channels c WHERE workspace = $1 AND generation = $2 AND participants = '' AND name > $3 AND importing = 0`+which+` ORDER BY name LIMIT $6`, args...)

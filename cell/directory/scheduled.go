@@ -25,6 +25,7 @@ type Scheduled struct {
 	Created     int64
 
 	Text    string
+	Rich    string // see change.Change.Rich
 	Repeat  string
 	Wall    int64 // the first occurrence on the author's clock, written as UTC
 	Due     int64
@@ -35,7 +36,7 @@ type Scheduled struct {
 }
 
 const (
-	scheduledColumns = `id, person, kind, target, thread_root, broadcast, link, link_channel, created, body, recurrence, wall, due, failure, claimed, attempts`
+	scheduledColumns = `id, person, kind, target, thread_root, broadcast, link, link_channel, created, body, recurrence, wall, due, failure, claimed, attempts, rich`
 	inScheduled      = ` FROM scheduled_items WHERE workspace = $1 AND generation = $2`
 	// neverWake is the wake time of a failed item.
 	neverWake = int64(math.MaxInt64)
@@ -43,7 +44,7 @@ const (
 
 func scanScheduled(r scanner) (s Scheduled, err error) {
 	err = r.Scan(&s.ID, &s.Author, &s.Kind, &s.Channel, &s.Root, &s.Broadcast, &s.Link, &s.LinkChannel, &s.Created,
-		&s.Text, &s.Repeat, &s.Wall, &s.Due, &s.Failure, &s.Claimed, &s.Attempts)
+		&s.Text, &s.Repeat, &s.Wall, &s.Due, &s.Failure, &s.Claimed, &s.Attempts, &s.Rich)
 	return s, err
 }
 
@@ -77,7 +78,7 @@ func loadScheduled(ctx context.Context, db querier, p topology.Place, u topology
 
 // CreateScheduled stores a new item and returns it. If the ID exists, it returns that item unchanged.
 func (d *Directory) CreateScheduled(ctx context.Context, p topology.Place, s Scheduled) (stored Scheduled, err error) {
-	if err := cmp.Or(validateKey("id", s.ID), validateText("text", s.Text), validateText("link", s.Link)); err != nil {
+	if err := cmp.Or(validateKey("id", s.ID), validateText("text", s.Text), validateText("rich", s.Rich), validateText("link", s.Link)); err != nil {
 		return stored, err
 	}
 	s.Created = d.now().UnixMicro()
@@ -94,14 +95,14 @@ func (d *Directory) CreateScheduled(ctx context.Context, p topology.Place, s Sch
 		}
 		stored = s
 		_, err = tx.ExecContext(ctx, `INSERT INTO scheduled_items (workspace, generation, `+scheduledColumns+`, wake)
-			VALUES ($1, $2, $3, $4, $5, $6, $7, $8, $9, $10, $11, $12, $13, $14, $15, '', 0, 0, $15)`, p.Workspace, p.Generation,
-			s.ID, s.Author, s.Kind, s.Channel, s.Root, boolToInt(s.Broadcast), s.Link, s.LinkChannel, s.Created, s.Text, s.Repeat, s.Wall, s.Due)
+			VALUES ($1, $2, $3, $4, $5, $6, $7, $8, $9, $10, $11, $12, $13, $14, $15, '', 0, 0, $16, $15)`, p.Workspace, p.Generation,
+			s.ID, s.Author, s.Kind, s.Channel, s.Root, boolToInt(s.Broadcast), s.Link, s.LinkChannel, s.Created, s.Text, s.Repeat, s.Wall, s.Due, s.Rich)
 		return err
 	})
 	return stored, err
 }
 
-// UpdateScheduled stores the Text, Repeat, Wall, Due and Failure that edit leaves in a user's item. It
+// UpdateScheduled stores the Text, Rich, Repeat, Wall, Due and Failure that edit leaves in a user's item. It
 // returns Conflict for a claimed item, which may have been posted already.
 func (d *Directory) UpdateScheduled(ctx context.Context, p topology.Place, u topology.UserID, id string, edit func(*Scheduled) error) (s Scheduled, err error) {
 	err = d.scheduledTx(ctx, p, func(tx *txn) (err error) {
@@ -118,8 +119,8 @@ func (d *Directory) UpdateScheduled(ctx context.Context, p topology.Place, u top
 		if s.Failure != "" {
 			wake = neverWake
 		}
-		_, err = tx.ExecContext(ctx, `UPDATE scheduled_items SET body = $4, recurrence = $5, wall = $6, due = $7, failure = $8, wake = $9
-			WHERE workspace = $1 AND generation = $2 AND id = $3`, p.Workspace, p.Generation, id, s.Text, s.Repeat, s.Wall, s.Due, s.Failure, wake)
+		_, err = tx.ExecContext(ctx, `UPDATE scheduled_items SET body = $4, recurrence = $5, wall = $6, due = $7, failure = $8, wake = $9, rich = $10
+			WHERE workspace = $1 AND generation = $2 AND id = $3`, p.Workspace, p.Generation, id, s.Text, s.Repeat, s.Wall, s.Due, s.Failure, wake, s.Rich)
 		return err
 	})
 	return s, err
@@ -218,7 +219,7 @@ func dueScheduled(ctx context.Context, tx *txn, p topology.Place, c ScheduledCla
 		attempts, runes int
 	}
 	scan := func(s scanner) (r candidate, err error) { err = s.Scan(&r.id, &r.attempts, &r.runes); return r, err }
-	due, err := queryRows(ctx, tx, scan, `SELECT id, attempts, LENGTH(body)`+inScheduled+` AND wake <= $3 ORDER BY wake, created LIMIT $4`,
+	due, err := queryRows(ctx, tx, scan, `SELECT id, attempts, LENGTH(body) + LENGTH(rich)`+inScheduled+` AND wake <= $3 ORDER BY wake, created LIMIT $4`,
 		p.Workspace, p.Generation, c.Now.UnixMicro(), c.Items)
 	byAttempt = map[int][]string{}
 	for i, r := range due {

@@ -94,6 +94,9 @@ func channelSettings(t *testing.T, w *fixture) {
 	want(t, "row", []any{row, nil}, []any{got, err})
 	got, err = w.Directory().ChannelByName(bg(), w.place, "caf\u00e9")
 	want(t, "row by its composed name", []any{row, nil}, []any{got, err})
+	if none, err := w.Directory().FindChannels(bg(), w.place, "U1", directory.ChannelFilter{Name: "f", Member: "Unone"}, "", 10); err != nil || len(none) > 0 {
+		t.Errorf("the channels of an unknown user are %+v, %v", none, err)
+	}
 	found, err := w.Directory().FindChannels(bg(), w.place, "U1", directory.ChannelFilter{Name: "f\u00e9"}, "", 10)
 	want(t, "rows by a part of the name", []any{1, nil}, []any{len(found), err})
 	_, e, err = update("C1", "cafe\u0301")

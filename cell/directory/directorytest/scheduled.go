@@ -19,6 +19,14 @@ func scheduledItems(t *testing.T, w *fixture) {
 		testutil.Must(t, err)
 	}
 	testutil.Must(t, w.Directory().CancelScheduled(bg(), w.place, "U1", "canceled"))
+	const rich = `{"text":"x"}`
+	if _, err := w.Directory().CreateScheduled(bg(), w.place, directory.Scheduled{ID: "rich", Author: "U2", Rich: rich}); err != nil {
+		t.Fatal(err)
+	}
+	if s, err := w.Directory().ScheduledItem(bg(), w.place, "U2", "rich"); err != nil || s.Rich != rich {
+		t.Errorf("the rich content is %q, %v", s.Rich, err)
+	}
+	testutil.Must(t, w.Directory().CancelScheduled(bg(), w.place, "U2", "rich"))
 	claim := func(seconds, runes int, want string) []directory.Scheduled {
 		t.Helper()
 		places, err := w.Directory().PlacesWithDueItems(bg(), at(seconds))

@@ -43,8 +43,8 @@ func Register(r *route.Router, bus router.Bus) {
 	const groups, admin = "/api/v1/user_groups", "/api/v1/admin/user_groups"
 	route.Add(r, route.Guests, http.MethodGet, groups, "list-user-groups", "List the user groups", http.StatusOK, 0, h.list)
 	route.Add(r, route.Members, http.MethodGet, groups+"/{group_id}/members", "list-user-group-members", "List the members of a user group", http.StatusOK, 0, h.members)
-	route.Add(r, route.Admins, http.MethodPost, admin, "create-user-group", "Create a user group", http.StatusCreated, chat.BodyBytesMax, h.create)
-	route.Add(r, route.Admins, http.MethodPatch, admin+"/{group_id}", "update-user-group", "Change a user group or its members", http.StatusOK, chat.BodyBytesMax, h.update)
+	route.Add(r, route.Members, http.MethodPost, admin, "create-user-group", "Create a user group", http.StatusCreated, chat.BodyBytesMax, h.create)
+	route.Add(r, route.Members, http.MethodPatch, admin+"/{group_id}", "update-user-group", "Change a user group or its members", http.StatusOK, chat.BodyBytesMax, h.update)
 	route.Add(r, route.Admins, http.MethodDelete, admin+"/{group_id}", "delete-user-group", "Delete a user group", http.StatusNoContent, 0, h.remove)
 }
 
@@ -86,6 +86,9 @@ func (h *handlers) create(ctx context.Context, in *route.Body[chat.UserGroupRequ
 }
 
 func (h *handlers) update(ctx context.Context, in *updateIn) (*route.Body[chat.UserGroup], error) {
+	if err := h.router.CheckAdminOrScope(ctx, chat.ScopeWriteUserGroups); err != nil {
+		return nil, err
+	}
 	c := route.CallerOf(ctx)
 	g, err := h.router.Cache.PutUserGroup(ctx, c.Place, in.Group, in.Body)
 	if err != nil || h.bus == nil {

@@ -13,6 +13,7 @@ import (
 	"unicode/utf8"
 
 	"parley/cell/directory"
+	"parley/internal/mrkdwn"
 	"parley/internal/problem"
 	"parley/internal/topology"
 	"parley/internal/wire/chat"
@@ -36,11 +37,14 @@ func (s *Service) Create(ctx context.Context, p topology.Place, u topology.UserI
 	if err != nil {
 		return chat.Scheduled{}, err
 	}
+	if err := setRich(&item, author, r.Rich); err != nil {
+		return chat.Scheduled{}, err
+	}
 	stored, err := s.deps.Directory.ScheduledItem(ctx, p, u, item.ID)
 	if problem.Is(err, problem.NotFound) {
 		stored, err = s.store(ctx, p, author, item, r)
 	}
-	if err == nil && (stored.Kind != item.Kind || stored.Text != item.Text || r.ChannelID != "" && stored.Channel != r.ChannelID) {
+	if err == nil && (stored.Kind != item.Kind || stored.Text != item.Text || stored.Rich != item.Rich || r.ChannelID != "" && stored.Channel != r.ChannelID) {
 		err = problem.New(problem.Conflict, "client_msg_id: already used for a different item; use a new ID for each")
 	}
 	return describe(stored, s.zoneOf(author)), err
@@ -70,6 +74,23 @@ func newItem(u topology.UserID, r chat.ScheduleRequest) (directory.Scheduled, er
 		return item, problem.Field("about", "applies only to a personal reminder")
 	}
 	return item, nil
+}
+
+// setRich gives an item rich content, if there is any, and derives the text from it as a post does.
+func setRich(item *directory.Scheduled, author directory.User, rich *chat.Rich) error {
+	switch {
+	case rich == nil:
+		return nil
+	case !author.Bot:
+		return &problem.Error{Kind: problem.Denied, Field: "rich", Msg: "rich: only a bot can send it; send text"}
+	case item.Kind != kindMessage:
+		return problem.Field("rich", "applies only to a message")
+	}
+	if err := mrkdwn.Validate(rich); err != nil {
+		return err
+	}
+	item.Text, item.Rich = mrkdwn.Fallback(rich), string(chat.Encode(rich))
+	return nil
 }
 
 func (s *Service) store(ctx context.Context, p topology.Place, author directory.User, item directory.Scheduled, r chat.ScheduleRequest) (_ directory.Scheduled, err error) {
@@ -206,7 +227,7 @@ func (s *Service) Update(ctx context.Context, p topology.Place, u topology.UserI
 	item, err = s.deps.Directory.UpdateScheduled(ctx, p, u, id, func(item *directory.Scheduled) error {
 		at := r.At
 		if r.Text != nil {
-			item.Text = *r.Text
+			item.Text, item.Rich = *r.Text, ""
 		}
 		if r.Repeat != "" && r.Repeat != item.Repeat {
 			item.Repeat = r.Repeat
@@ -231,7 +252,7 @@ func describe(item directory.Scheduled, zone *time.Location) chat.Scheduled {
 	out := chat.Scheduled{
 		ID: item.ID, Kind: chat.ScheduledReminder, ChannelID: item.Channel, ThreadRoot: item.Root, Broadcast: item.Broadcast, Text: item.Text, Link: item.Link,
 		At: chat.Timestamp(item.Due), LocalTime: time.UnixMicro(item.Due).In(zone).Format(chat.LocalTimeLayout), TimeZone: zone.String(),
-		Repeat: item.Repeat, State: chat.ScheduledPending, Reason: item.Failure,
+		Repeat: item.Repeat, State: chat.ScheduledPending, Reason: item.Failure, CreatedTS: chat.Timestamp(item.Created),
 	}
 	switch item.Kind {
 	case kindMessage:

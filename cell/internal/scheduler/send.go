@@ -137,7 +137,7 @@ func (b *batch) checkAccess(ctx context.Context, author directory.User, item dir
 func (b *batch) postOf(item directory.Scheduled) channel.Post {
 	post := channel.Post{
 		Channel: topology.ChannelRef{Place: b.place, Channel: item.Channel}, Author: item.Author, Root: item.Root, Broadcast: item.Broadcast,
-		Text: item.Text, Key: keyOf(item),
+		Text: item.Text, Rich: item.Rich, Key: keyOf(item),
 	}
 	if item.Kind != kindMessage {
 		post.Text = "Reminder: " + strings.TrimSpace(item.Text+"\n"+item.Link)

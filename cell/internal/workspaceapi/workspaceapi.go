@@ -21,6 +21,7 @@ func Register(r *route.Router) {
 	route.Add(r, route.Guests, http.MethodGet, "/api/v1/users/directory", "list-user-directory", "List the active users by display name", http.StatusOK, 0, h.listUsers)
 	route.Add(r, route.Guests, http.MethodGet, "/api/v1/channels/{channel_id}/users", "list-channel-users", "List a channel's members by display name", http.StatusOK, 0, h.listMembers)
 	route.Add(r, route.Guests, http.MethodGet, "/api/v1/users/{user_id}/email", "get-profile-email", "Get the email address of a user's profile", http.StatusOK, 0, h.getEmail)
+	route.Add(r, route.Members, http.MethodGet, "/api/v1/admin/user_emails", "look-up-user-emails", "Look up email addresses by user, or users by address", http.StatusOK, 0, h.lookUpEmails)
 }
 
 func (h *handlers) getName(ctx context.Context, _ *struct{}) (*route.Body[chat.WorkspaceName], error) {

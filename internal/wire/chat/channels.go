@@ -22,6 +22,8 @@ type Channel struct {
 	Closed       bool              `json:"closed,omitempty" doc:"the direct conversation is closed for the caller"`
 
 	BookmarksVersion int64 `json:"bookmarks_version,omitempty" doc:"changes with the bookmarks; omitted if the channel has none"`
+
+	Purpose string `json:"purpose,omitempty" doc:"what the channel is for; returned only for purpose=true, and after a change of it"`
 }
 
 // Limits of direct conversations and channel settings.
@@ -53,6 +55,7 @@ type UpdateChannelRequest struct {
 	Default      *bool              `json:"default,omitempty" doc:"new users join this channel automatically"`
 	Announcement *bool              `json:"announcement,omitempty" doc:"only admins and the users in posters may post top-level messages"`
 	Posters      *[]topology.UserID `json:"posters,omitempty" maxItems:"100" doc:"replaces the list of posters"`
+	Purpose      *string            `json:"purpose,omitempty" maxLength:"250" doc:"what the channel is for; the change has no event"`
 }
 
 // CreateChannelRequest is the body of POST /api/v1/channels.

@@ -49,6 +49,7 @@ type Scheduled struct {
 	Repeat     string             `json:"repeat" enum:"never,daily,weekdays,weekly,monthly"`
 	State      string             `json:"state" enum:"pending,sending,failed"`
 	Reason     string             `json:"reason,omitempty" doc:"why it failed"`
+	CreatedTS  Timestamp          `json:"created_ts,omitempty" format:"date-time"`
 }
 
 // ScheduleRequest schedules a message or a reminder. It needs either At or LocalTime.
@@ -58,6 +59,7 @@ type ScheduleRequest struct {
 	ThreadRoot  topology.MessageID `json:"thread_root,omitempty"`
 	Broadcast   bool               `json:"broadcast,omitempty" doc:"also show the reply in the channel"`
 	Text        string             `json:"text,omitempty"`
+	Rich        *Rich              `json:"rich,omitempty" doc:"only for a bot's message; replaces text, and a later change of text removes it"`
 	About       *ReminderSubject   `json:"about,omitempty" doc:"the message that a personal reminder links to"`
 	At          *Timestamp         `json:"at,omitempty" format:"date-time"`
 	LocalTime   string             `json:"local_time,omitempty" doc:"a time in the time zone of the caller's profile, such as 2027-03-01T09:00"`

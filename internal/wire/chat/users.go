@@ -50,3 +50,8 @@ type UserPage struct {
 	Next    string `json:"next,omitempty"`
 	HasMore bool   `json:"has_more"`
 }
+
+// UserEmails is the response to GET /api/v1/admin/user_emails.
+type UserEmails struct {
+	Emails map[topology.UserID]string `json:"emails" doc:"by user ID; omits an address that its user entered and has not confirmed"`
+}
