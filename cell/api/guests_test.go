@@ -31,7 +31,7 @@ func guestRules() map[string]int {
 			list-bookmarks list-channel-notices list-user-directory list-channel-users
 			get-channel leave-channel list-members list-files list-pins get-channel-retention get-channel-notifications set-channel-notifications
 			list-messages get-message list-replies edit-message delete-message add-reaction remove-reaction pin-message unpin-message
-			list-emoji list-user-groups
+			list-emoji list-user-groups list-apps
 			get-link-previews remove-link-preview
 			mark-read mark-unread list-thread-participants get-thread-state follow-thread unfollow-thread mark-thread-read`,
 		201: `post-message create-link`,

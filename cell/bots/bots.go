@@ -1,4 +1,4 @@
-// Package bots manages a workspace's bots and incoming webhooks, and verifies their credentials for
+// Package bots manages a workspace's bots, apps and incoming webhooks, and verifies their credentials for
 // the edge's Slack adapter.
 //
 // Creating either takes three steps: find or create the user, add it to its channels, and store the
@@ -52,7 +52,7 @@ func (s *Service) Create(ctx context.Context, p topology.Place, by topology.User
 	if err := s.join(ctx, p, id, by, r.ChannelIDs); err != nil {
 		return chat.BotTokens{}, err
 	}
-	return issueTokens(p, id, func(h directory.BotHashes) (directory.Bot, error) {
+	return issueTokens(p, id, func(h directory.BotHashes, _ string) (directory.Bot, error) {
 		return s.directory.CreateBot(ctx, p, id, by, scopes, h)
 	})
 }
@@ -117,14 +117,20 @@ func normalizeScopes(in []string) ([]string, error) {
 	return scopes, nil
 }
 
-// issueTokens generates a bot's tokens, and calls store with their hashes.
-func issueTokens(p topology.Place, id topology.UserID, store func(directory.BotHashes) (directory.Bot, error)) (chat.BotTokens, error) {
+// issueTokens generates a bot's tokens, and calls store with their hashes and a signing secret, which
+// only an app keeps.
+func issueTokens(p topology.Place, id topology.UserID, store func(directory.BotHashes, string) (directory.Bot, error)) (chat.BotTokens, error) {
 	token, appToken := newCredential(cellapi.BotToken, p, string(id)), newCredential(cellapi.AppToken, p, string(id))
-	bot, err := store(directory.BotHashes{Token: token.Hash(), AppToken: appToken.Hash()})
+	signingSecret := newSigningSecret()
+	bot, err := store(directory.BotHashes{Token: token.Hash(), AppToken: appToken.Hash()}, signingSecret)
 	if err != nil {
 		return chat.BotTokens{}, err
 	}
-	return chat.BotTokens{Bot: describeBot(bot), Token: token.Token(), AppToken: appToken.Token()}, nil
+	out := chat.BotTokens{Bot: describeBot(bot), Token: token.Token(), AppToken: appToken.Token()}
+	if bot.App != nil {
+		out.SigningSecret = signingSecret
+	}
+	return out, nil
 }
 
 func newCredential(kind cellapi.BotCredentialKind, p topology.Place, id string) cellapi.BotCredential {
@@ -175,9 +181,11 @@ func (s *Service) SetScopes(ctx context.Context, p topology.Place, id topology.U
 	return describeBot(bot), err
 }
 
-// Rotate replaces a bot's tokens and closes its sockets.
+// Rotate replaces a bot's tokens and an app's signing secret, and closes its sockets.
 func (s *Service) Rotate(ctx context.Context, p topology.Place, id topology.UserID) (chat.BotTokens, error) {
-	return issueTokens(p, id, func(h directory.BotHashes) (directory.Bot, error) { return s.directory.RotateBot(ctx, p, id, h) })
+	return issueTokens(p, id, func(h directory.BotHashes, signingSecret string) (directory.Bot, error) {
+		return s.directory.RotateApp(ctx, p, id, h, signingSecret)
+	})
 }
 
 // Revoke revokes a bot's tokens and webhooks, deletes its slash commands, closes its sockets and
@@ -189,6 +197,6 @@ func (s *Service) Revoke(ctx context.Context, p topology.Place, id topology.User
 func describeBot(b directory.Bot) chat.Bot {
 	return chat.Bot{
 		ID: b.ID, Name: b.Name, DisplayName: b.DisplayName, Scopes: append([]string{}, b.Scopes...), Inactive: b.Inactive,
-		CreatedBy: b.CreatedBy, CreatedTS: chat.Timestamp(b.Created),
+		App: b.App != nil, CreatedBy: b.CreatedBy, CreatedTS: chat.Timestamp(b.Created),
 	}
 }

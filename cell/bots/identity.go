@@ -39,7 +39,7 @@ func (s *Service) identifyBot(ctx context.Context, p topology.Place, c cellapi.B
 		c.Kind == cellapi.AppToken && equal(c.Hash(), bot.Hashes.AppToken) ||
 		c.Kind == cellapi.UploadToken && equal(c.Secret, cellapi.UploadSecret(bot.Hashes.Token, c.File))
 	id := identityOf(bot.BotUser, valid)
-	if id.Scopes = bot.Scopes; valid && bot.Revoked > 0 {
+	if id.Scopes, id.App = bot.Scopes, bot.App; valid && bot.Revoked > 0 {
 		id.Refused = cellapi.RefusedRevoked
 	}
 	return id, nil

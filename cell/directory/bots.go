@@ -2,6 +2,7 @@ package directory
 
 import (
 	"context"
+	"encoding/json"
 	"slices"
 	"strings"
 
@@ -30,6 +31,8 @@ type Bot struct {
 	CreatedBy topology.UserID
 	Created   int64 // µs
 	Revoked   int64 // µs, or 0; also set while the bot is reserved
+
+	App *chat.AppSettings // nil unless the bot was created from a manifest
 }
 
 // reserved reports whether the row is from ReserveBot and has never had tokens.
@@ -37,16 +40,19 @@ func (b Bot) reserved() bool { return b.Revoked > 0 && b.Hashes.Token == "" }
 
 const (
 	botUserColumns = `u.id, u.name, u.display_name, u.inactive, u.signed_out`
-	selectBots     = `SELECT ` + botUserColumns + `, b.scopes, b.token_hash, b.app_hash, b.created_by, b.created, b.revoked
+	selectBots     = `SELECT ` + botUserColumns + `, b.scopes, b.token_hash, b.app_hash, b.created_by, b.created, b.revoked, COALESCE(a.settings, '')
 		FROM bots b JOIN users u ON u.workspace = b.workspace AND u.generation = b.generation AND u.id = b.id
+		LEFT JOIN apps a ON a.workspace = b.workspace AND a.generation = b.generation AND a.bot = b.id
 		WHERE b.workspace = $1 AND b.generation = $2`
 )
 
 func scanBot(s scanner) (b Bot, err error) {
-	var scopes string
+	var scopes, settings string
 	err = s.Scan(&b.ID, &b.Name, &b.DisplayName, &b.Inactive, &b.SignedOut,
-		&scopes, &b.Hashes.Token, &b.Hashes.AppToken, &b.CreatedBy, &b.Created, &b.Revoked)
-	b.Scopes = strings.Fields(scopes)
+		&scopes, &b.Hashes.Token, &b.Hashes.AppToken, &b.CreatedBy, &b.Created, &b.Revoked, &settings)
+	if b.Scopes = strings.Fields(scopes); err == nil && settings != "" {
+		err = json.Unmarshal([]byte(settings), &b.App)
+	}
 	return b, err
 }
 
@@ -91,22 +97,26 @@ func (d *Directory) ReserveBot(ctx context.Context, p topology.Place, name, disp
 		if err := lockForWrite(ctx, tx, p); err != nil {
 			return err
 		}
-		u, err := findBotUser(ctx, tx, p, name)
-		if err != nil {
-			return err
-		}
-		if id = u.ID; id != "" {
-			return checkReserved(ctx, tx, p, u)
-		}
-		if u, err = d.createUser(ctx, tx, p, newUser{User: User{Name: name, DisplayName: displayName, Bot: true}}); err != nil {
-			return err
-		}
-		id = u.ID
-		_, err = tx.ExecContext(ctx, `INSERT INTO bots (workspace, generation, id, scopes, token_hash, app_hash, created_by, created, revoked)
-			VALUES ($1, $2, $3, '', '', '', '', 0, 1)`, p.Workspace, p.Generation, id)
+		id, err = d.reserveBot(ctx, tx, p, name, displayName)
 		return err
 	})
 	return id, err
+}
+
+func (d *Directory) reserveBot(ctx context.Context, tx *txn, p topology.Place, name, displayName string) (topology.UserID, error) {
+	u, err := findBotUser(ctx, tx, p, name)
+	if err != nil {
+		return "", err
+	}
+	if u.ID != "" {
+		return u.ID, checkReserved(ctx, tx, p, u)
+	}
+	if u, err = d.createUser(ctx, tx, p, newUser{User: User{Name: name, DisplayName: displayName, Bot: true}}); err != nil {
+		return "", err
+	}
+	_, err = tx.ExecContext(ctx, `INSERT INTO bots (workspace, generation, id, scopes, token_hash, app_hash, created_by, created, revoked)
+		VALUES ($1, $2, $3, '', '', '', '', 0, 1)`, p.Workspace, p.Generation, u.ID)
+	return u.ID, err
 }
 
 // findBotUser returns the bot user with this name, in any letter case, or the zero User.
@@ -164,28 +174,36 @@ func errBotDeactivated(name string) error {
 
 // CreateBot gives scopes and tokens to a user from ReserveBot.
 func (d *Directory) CreateBot(ctx context.Context, p topology.Place, id, by topology.UserID, scopes []string, h BotHashes) (bot Bot, err error) {
-	err = d.tx(ctx, func(tx *txn) error {
-		if err := lockForWrite(ctx, tx, p); err != nil {
-			return err
-		}
-		if err := checkRoom(ctx, tx, p, `bots WHERE revoked = 0 AND`, "bots", chat.BotsMax); err != nil {
-			return err
-		}
-		created, err := exists(ctx, tx, `UPDATE bots SET scopes = $4, token_hash = $5, app_hash = $6, created_by = $7, created = $8, revoked = 0
-			WHERE workspace = $1 AND generation = $2 AND id = $3 AND revoked > 0 AND token_hash = '' RETURNING 1`,
-			p.Workspace, p.Generation, id, strings.Join(scopes, " "), h.Token, h.AppToken, by, tx.now().UnixMicro())
-		if err != nil {
-			return err
-		}
-		if !created {
-			return errBotExists()
-		}
-		if bot, err = loadBot(ctx, tx, p, id); err != nil {
+	err = d.tx(ctx, func(tx *txn) (err error) {
+		if bot, err = createBot(ctx, tx, p, id, by, scopes, h); err != nil {
 			return err
 		}
 		return insertAudit(ctx, tx, p, AuditEntry{Action: "bot.create", Target: string(id), Detail: bot.Name + " with " + describeScopes(scopes)})
 	})
 	return bot, err
+}
+
+func createBot(ctx context.Context, tx *txn, p topology.Place, id, by topology.UserID, scopes []string, h BotHashes) (Bot, error) {
+	if err := lockForWrite(ctx, tx, p); err != nil {
+		return Bot{}, err
+	}
+	if err := checkBotRoom(ctx, tx, p); err != nil {
+		return Bot{}, err
+	}
+	created, err := exists(ctx, tx, `UPDATE bots SET scopes = $4, token_hash = $5, app_hash = $6, created_by = $7, created = $8, revoked = 0
+		WHERE workspace = $1 AND generation = $2 AND id = $3 AND revoked > 0 AND token_hash = '' RETURNING 1`,
+		p.Workspace, p.Generation, id, strings.Join(scopes, " "), h.Token, h.AppToken, by, tx.now().UnixMicro())
+	if err != nil {
+		return Bot{}, err
+	}
+	if !created {
+		return Bot{}, errBotExists()
+	}
+	return loadBot(ctx, tx, p, id)
+}
+
+func checkBotRoom(ctx context.Context, tx *txn, p topology.Place) error {
+	return checkRoom(ctx, tx, p, `bots WHERE revoked = 0 AND`, "bots", chat.BotsMax)
 }
 
 // checkRoom returns Conflict if the workspace has most rows. rows is a table name followed by the
@@ -200,13 +218,16 @@ func checkRoom(ctx context.Context, tx *txn, p topology.Place, rows, noun string
 }
 
 func describeScopes(scopes []string) string {
-	if len(scopes) == len(chat.BotScopes()) {
+	switch {
+	case len(scopes) == 0:
+		return "no scopes"
+	case len(scopes) == len(chat.BotScopes()):
 		return "all scopes"
-	}
-	if slices.Equal(scopes, chat.DefaultBotScopes()) {
+	case slices.Equal(scopes, chat.DefaultBotScopes()):
 		return "default scopes"
+	default:
+		return strings.Join(scopes, ", ")
 	}
-	return strings.Join(scopes, ", ")
 }
 
 // SetBotScopes replaces a bot's scopes and revokes its current claims.

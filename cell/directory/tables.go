@@ -97,6 +97,7 @@ func tables() []table {
 		{"sso_identities", "issuer, subject", "", replicated, keepCredentials, withWorkspace},
 
 		{"bots", "id", "", replicated, keepCredentials, withWorkspace},
+		{"apps", "bot", "", replicated, keepCredentials, withWorkspace | withBot},
 		{"webhooks", "id", "", replicated, keepCredentials, withWorkspace | withChannel | withBot},
 		{"command_runs", "id", "", replicated, revokeByDelete, withWorkspace},
 		{"bot_commands", "name", "", replicated, noCredentials, withWorkspace | withBot},

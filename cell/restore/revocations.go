@@ -16,6 +16,7 @@ import (
 // integrations holds the bots and webhooks of a restore point.
 type integrations struct {
 	bots     map[topology.UserID]bot
+	secrets  map[topology.UserID]string // the signing secrets of apps
 	webhooks map[string]webhook
 	channels map[topology.ChannelID]string // their names
 	audited  map[string]bool               // the webhooks whose revocation is in the audit log
@@ -32,7 +33,7 @@ type webhook struct {
 }
 
 func newIntegrations() integrations {
-	return integrations{map[topology.UserID]bot{}, map[string]webhook{}, map[topology.ChannelID]string{}, map[string]bool{}}
+	return integrations{map[topology.UserID]bot{}, map[topology.UserID]string{}, map[string]webhook{}, map[topology.ChannelID]string{}, map[string]bool{}}
 }
 
 func (in integrations) addPage(page directory.TablePage) {
@@ -41,6 +42,10 @@ func (in integrations) addPage(page directory.TablePage) {
 		track(in.bots, page, func(row []any) bot {
 			return bot{directory.BotHashes{Token: column(page, row, "token_hash"), AppToken: column(page, row, "app_hash")}, column(page, row, "revoked") != "0"}
 		})
+	case "apps":
+		for _, row := range page.Rows { // a row is deleted only with its bot
+			in.secrets[topology.UserID(column(page, row, "bot"))] = column(page, row, "signing_secret")
+		}
 	case "webhooks":
 		track(in.webhooks, page, func(row []any) webhook {
 			return webhook{topology.UserID(column(page, row, "bot")), topology.ChannelID(column(page, row, "channel"))}
@@ -62,6 +67,8 @@ type revocation struct {
 	Bot     topology.UserID `json:"bot,omitempty"`
 	// Rotated holds the hashes of the bot's later tokens. If it is nil, the bot was revoked.
 	Rotated *directory.BotHashes `json:"rotated,omitempty"`
+	// SigningSecret is the later secret of a rotated app.
+	SigningSecret string `json:"signing_secret,omitempty"`
 }
 
 // addLaterRevocations compares the credentials of a later point with those of the plan's. A revocation
@@ -74,7 +81,7 @@ func (p *Plan) addLaterRevocations(later integrations) {
 		case now.revoked:
 			p.revocations[string(id)] = revocation{Bot: id}
 		case now.hashes != then.hashes:
-			p.revocations[string(id)] = revocation{Bot: id, Rotated: &now.hashes}
+			p.revocations[string(id)] = revocation{Bot: id, Rotated: &now.hashes, SigningSecret: later.secrets[id]}
 		}
 	}
 	for id, w := range p.integrations.webhooks {
@@ -125,6 +132,8 @@ func (r *Receiver) revoke(ctx context.Context, p topology.Place, v revocation) e
 	switch dir := r.target.Directory; {
 	case v.Webhook != "":
 		return dir.RevokeRestoredWebhook(ctx, p, v.Webhook)
+	case v.SigningSecret != "" && v.Rotated != nil:
+		return dir.RotateRestoredApp(ctx, p, v.Bot, *v.Rotated, v.SigningSecret)
 	case v.Rotated != nil:
 		return dir.RotateRestoredBot(ctx, p, v.Bot, *v.Rotated)
 	default:

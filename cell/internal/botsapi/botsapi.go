@@ -1,4 +1,4 @@
-// Package botsapi serves the chat API's routes for the administration of bots and incoming webhooks.
+// Package botsapi serves the chat API's routes for the administration of bots, apps and incoming webhooks.
 package botsapi
 
 import (
@@ -57,6 +57,7 @@ func Register(r *route.Router, s *bots.Service) {
 		http.StatusOK, chat.BodyBytesMax, h.rotateWebhook)
 	route.Add(r, route.Admins, http.MethodGet, "/api/v1/admin/users/{user_id}/integrations", "admin-list-user-integrations",
 		"List the bots and webhooks whose current secrets a user created or rotated", http.StatusOK, 0, h.listIssued)
+	h.registerApps(r)
 	route.AddInternal(r, route.Internal{Path: cellapi.PathBotIdentity, Locked: problem.Unavailable}, h.bots.Identify)
 }
 

@@ -36,16 +36,35 @@ type AppShortcut struct {
 	Description string `json:"description,omitempty"`
 }
 
+// ManifestBytesMax is the maximum size of an app's manifest.
+const ManifestBytesMax = 64 << 10
+
 // CreateAppRequest is the body of POST /api/v1/admin/apps, which responds with NewApp.
 type CreateAppRequest struct {
-	Manifest string `json:"manifest" doc:"a Slack app manifest in JSON or YAML"`
+	Manifest   string               `json:"manifest" doc:"a Slack app manifest in JSON or YAML, of at most 64 KiB"`
+	Name       string               `json:"name,omitempty" maxLength:"80" doc:"the name by which users mention the bot; defaults to its display name in lower case, with underscores for spaces"`
+	ChannelIDs []topology.ChannelID `json:"channel_ids,omitempty" maxItems:"100" doc:"channels to add the bot to"`
+	DryRun     bool                 `json:"dry_run,omitempty" doc:"preview the result without making changes; the response has no ID and no secrets"`
 }
 
 // NewApp is an app with its secrets, which cannot be read again.
 type NewApp struct {
 	BotTokens
-	SigningSecret string   `json:"signing_secret" doc:"verifies the requests to the app's URLs"`
-	Unsupported   []string `json:"unsupported" doc:"the parts of the manifest that have no effect, each with its path and the reason"`
+	Settings    AppSettings `json:"settings"`
+	Unsupported []string    `json:"unsupported" doc:"the parts of the manifest that have no effect, each with its path and the reason"`
+}
+
+// UpdateAppRequest is the body of PUT /api/v1/admin/apps/{bot_id}, which responds with the App.
+type UpdateAppRequest struct {
+	Manifest string `json:"manifest" doc:"replaces the app's settings, scopes and slash commands"`
+	DryRun   bool   `json:"dry_run,omitempty" doc:"preview the result without making changes"`
+}
+
+// App is the response to GET /api/v1/admin/apps/{bot_id}. The routes for bots list, rotate and revoke apps.
+type App struct {
+	Bot
+	Settings    AppSettings `json:"settings"`
+	Unsupported []string    `json:"unsupported" doc:"the parts of the manifest that have no effect, each with its path and the reason"`
 }
 
 // AppSummary is what a member can know about an app.

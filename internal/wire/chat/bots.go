@@ -53,6 +53,7 @@ type Bot struct {
 	Name        string          `json:"name"`
 	DisplayName string          `json:"display_name"`
 	Scopes      []string        `json:"scopes"`
+	App         bool            `json:"app,omitempty" doc:"true if the bot was created from a manifest"`
 	Inactive    bool            `json:"inactive,omitempty" doc:"true if an admin has deactivated the bot's user, which suspends its tokens"`
 	CreatedBy   topology.UserID `json:"created_by,omitempty" doc:"omitted if a service token created the bot"`
 	CreatedTS   Timestamp       `json:"created_ts" format:"date-time"`
@@ -81,11 +82,13 @@ type UpdateBotRequest struct {
 }
 
 // BotTokens is a bot with its new tokens, which cannot be read again. POST
-// /api/v1/admin/bots/{bot_id}/rotate replaces both tokens and also responds with it.
+// /api/v1/admin/bots/{bot_id}/rotate replaces both tokens and an app's signing secret, and also responds with it.
 type BotTokens struct {
 	Bot
 	Token    string `json:"token" doc:"bot token (xoxb-) for the Web API"`
 	AppToken string `json:"app_token" doc:"app token (xapp-) for Socket Mode"`
+
+	SigningSecret string `json:"signing_secret,omitempty" doc:"set for an app, which verifies the requests to its URLs with it"`
 }
 
 // Webhook is an incoming webhook.
