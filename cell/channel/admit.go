@@ -23,7 +23,7 @@ const (
 // admit checks that the author may post to the channel and returns the channel's row. The caller
 // must pass the row to checkStillMember when it stages the post.
 func (s *Server) admit(ctx context.Context, sh *shard, p Post) (Info, error) {
-	info, err := s.admitAmendment(ctx, sh, p.Channel, p.Author, false)
+	info, err := s.admitAmendment(ctx, sh, p.Channel, p.Author, membersAndApps)
 	switch {
 	case err != nil || info.refusal != nil || s.admission.mutable == nil:
 	case s.recipientDeactivated(ctx, p, info):
@@ -54,15 +54,52 @@ func (s *Server) recipientDeactivated(ctx context.Context, p Post, info Info) bo
 	return ok && accounts.IsDeactivated(ctx, p.Channel.Place, other)
 }
 
-// admitAmendment is like admit for a change to an existing message. A moderator need not be a
-// member, except in a direct conversation.
-func (s *Server) admitAmendment(ctx context.Context, sh *shard, ref topology.ChannelRef, u topology.UserID, moderator bool) (Info, error) {
+// writers states who may make a write.
+type writers uint8
+
+const (
+	membersOnly    writers = iota
+	membersAndApps         // in a public channel, also the users for whom AppDirectory allows it
+	moderators             // need not be members, except in a direct conversation
+)
+
+func (a *Amendment) writers() writers {
+	switch {
+	case a.Admin:
+		return moderators
+	case a.Kind == change.Edited, a.Kind == change.MessageDeleted: // prepareContentChange requires the author
+		return membersAndApps
+	default:
+		return membersOnly
+	}
+}
+
+// checkWriter returns an error unless u may write to the channel. publicOnly means that u is not a
+// member, and may write only while the channel is public.
+func (s *Server) checkWriter(ctx context.Context, sh *shard, ref topology.ChannelRef, info Info, u topology.UserID, who writers) (publicOnly bool, err error) {
+	if who == moderators && !info.Direct {
+		return false, nil
+	}
+	refusal := sh.checkMember(ctx, ref, info, u)
+	apps, ok := s.admission.mutable.(AppDirectory)
+	if !ok || who != membersAndApps || info.Private || info.Direct || !problem.Is(refusal, problem.Denied) {
+		return false, refusal
+	}
+	if allowed, err := apps.PostsWithoutJoining(ctx, ref.Place, u); allowed || err != nil {
+		return allowed, err
+	}
+	return false, refusal
+}
+
+// admitAmendment is like admit for a change to an existing message.
+func (s *Server) admitAmendment(ctx context.Context, sh *shard, ref topology.ChannelRef, u topology.UserID, who writers) (Info, error) {
 	if err := s.admission.checkOpen(ctx, ref.Place); err != nil {
 		return Info{}, err
 	}
 	info, err := s.admission.writableInfo(ctx, ref)
-	if err == nil && (!moderator || info.Direct) {
-		err = sh.checkMember(ctx, ref, info, u)
+	var publicOnly bool
+	if err == nil {
+		publicOnly, err = s.checkWriter(ctx, sh, ref, info, u, who)
 	}
 	for polls := 0; err == nil && info.Blocked; polls++ {
 		if polls == blockedPolls || sleep.For(ctx, blockedPollInterval) != nil {
@@ -73,6 +110,8 @@ func (s *Server) admitAmendment(ctx context.Context, sh *shard, ref topology.Cha
 	switch {
 	case err != nil:
 		return Info{}, err
+	case publicOnly && info.Private: // it was made private while the write waited
+		return Info{}, info.notMemberError()
 	case info.Importing:
 		return Info{}, problem.New(problem.Conflict, "the channel is being imported; post when the import is finished")
 	case info.Archived:

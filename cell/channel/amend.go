@@ -53,7 +53,7 @@ func (s *Server) amend(ctx context.Context, a Amendment) (Amended, error) {
 		return Amended{}, err
 	}
 	op := &amendOp{Amendment: a, removals: sh.members.removals.Load(), shutCount: s.admission.shutCount.Load()}
-	if op.info, err = s.admitAmendment(ctx, sh, a.Channel, a.User, a.Admin); err != nil {
+	if op.info, err = s.admitAmendment(ctx, sh, a.Channel, a.User, a.writers()); err != nil {
 		return Amended{}, err
 	}
 	if err := s.checkLag(a.Channel.Workspace, len(a.Text)); err != nil {

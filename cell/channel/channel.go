@@ -16,7 +16,7 @@ import (
 // is a member. It uses the channel's cached member list, which is reloaded after ten minutes.
 // Without a list it queries the directory and caches a positive result for one minute (KnownMax). A
 // removal still takes effect immediately, because it passes through the same server, which
-// invalidates the cached membership.
+// invalidates the cached membership. AppDirectory has the exception for apps.
 type Post struct {
 	Channel topology.ChannelRef
 	Author  topology.UserID

@@ -49,6 +49,14 @@ type AccountDirectory interface {
 	IsDeactivated(ctx context.Context, p topology.Place, u topology.UserID) bool
 }
 
+// AppDirectory is a Directory that knows which apps may post without joining. ForChannels in package
+// directory returns one.
+type AppDirectory interface {
+	// PostsWithoutJoining reports whether a user may post in public channels without being a member,
+	// and edit and delete those posts. The server calls it only for a user who is not a member.
+	PostsWithoutJoining(ctx context.Context, p topology.Place, u topology.UserID) (bool, error)
+}
+
 // admitted is the part of an admission that is enforced when the write is staged. That happens
 // after deduplication, so the retry of a committed write succeeds even if the rules have changed.
 type admitted struct {

@@ -2,6 +2,7 @@ package directory
 
 import (
 	"context"
+	"slices"
 
 	"parley/cell/channel"
 	"parley/internal/problem"
@@ -26,6 +27,7 @@ type channelAdapter struct{ Rows }
 var (
 	_ channel.MutableDirectory = channelAdapter{}
 	_ channel.AccountDirectory = channelAdapter{}
+	_ channel.AppDirectory     = channelAdapter{}
 )
 
 // ForChannels adapts r for channel servers. They cache results themselves for the maximum allowed
@@ -111,6 +113,22 @@ func (f channelAdapter) IsDeactivated(ctx context.Context, p topology.Place, u t
 	}
 	user, err := lookup(ctx, p, u)
 	return err == nil && user.Inactive
+}
+
+// PostsWithoutJoining implements channel.AppDirectory. It reads a bot from the database, so that a
+// change of scopes applies to the next write.
+func (f channelAdapter) PostsWithoutJoining(ctx context.Context, p topology.Place, u topology.UserID) (bool, error) {
+	bots, ok := f.Rows.(interface {
+		Bot(ctx context.Context, p topology.Place, id topology.UserID) (Bot, error)
+	})
+	if !ok {
+		return false, nil
+	}
+	bot, err := bots.Bot(ctx, p, u)
+	if problem.Is(err, problem.NotFound) {
+		return false, nil
+	}
+	return err == nil && bot.App != nil && !bot.Inactive && slices.Contains(bot.Scopes, "chat:write.public"), err
 }
 
 // Reopen implements channel.MutableDirectory.
