@@ -101,3 +101,13 @@ func TestRun_FolderArchiveAndList(t *testing.T) {
 		}
 	}
 }
+
+func TestRun_NamesTheLineOfASyntaxError(t *testing.T) {
+	t.Parallel()
+	list := filepath.Join(t.TempDir(), "list.json")
+	testutil.Must(t, os.WriteFile(list, []byte("{\"emoji\": {\n\"a\": \"alias:tada\",\n}}"), 0o600))
+	report, err := emojiimport.Run(t.Context(), workspace{}, []string{list})
+	if err != nil || len(report.Failed) != 1 || !strings.Contains(report.Failed[0].Reason, "not valid JSON at line 3") {
+		t.Errorf("failures: %v, %v", report.Failed, err)
+	}
+}

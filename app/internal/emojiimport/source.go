@@ -2,6 +2,7 @@ package emojiimport
 
 import (
 	"archive/zip"
+	"bytes"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -97,7 +98,14 @@ func readList(f file) (map[string]string, error) {
 	var response struct {
 		Emoji map[string]string `json:"emoji"`
 	}
-	if data, err = textfile.Decode(data); err != nil || json.Unmarshal(data, &response) != nil || response.Emoji == nil {
+	if data, err = textfile.Decode(data); err != nil {
+		return nil, err
+	}
+	err = json.Unmarshal(data, &response)
+	if syntax, ok := errors.AsType[*json.SyntaxError](err); ok {
+		return nil, fmt.Errorf("the file is not valid JSON at line %d: %w", 1+bytes.Count(data[:syntax.Offset], []byte("\n")), err)
+	}
+	if err != nil || response.Emoji == nil {
 		return nil, errors.New("the file is not a successful response of Slack's emoji.list")
 	}
 	return response.Emoji, nil
