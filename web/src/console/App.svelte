@@ -2,7 +2,6 @@
   import Notice from '../ui/Notice.svelte'
   import Progress from '../ui/Progress.svelte'
   import Toasts from '../ui/Toasts.svelte'
-  import { client } from './api/client'
   import { change } from './model/change.svelte'
   import { alertsOf, fleet, type Alert } from './model/fleet.svelte'
   import { route } from './model/route.svelte'
@@ -91,7 +90,7 @@
     <Settings />
   </header>
   <main id="main" class="page" tabindex="-1">
-    {#if fleet.error || fleet.stale || client.failoverNode || alerts.length}
+    {#if fleet.error || fleet.stale || all?.failedOver || alerts.length}
       <div class="notices">
         {#if fleet.error?.kind === 'unreachable'}
           <Notice kind="bad">
@@ -102,7 +101,7 @@
           <Notice kind="bad">{fleet.error.message}</Notice>
         {:else if fleet.stale}
           <Notice kind="bad">{t.state.noLeader(all?.node ?? '')}</Notice>
-        {:else if client.failoverNode}
+        {:else if all?.failedOver}
           <Notice kind="warn">{t.state.failover(all?.node ?? '')}</Notice>
         {/if}
         {#each alerts as a (a.kind + a.subject)}

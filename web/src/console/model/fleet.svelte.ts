@@ -17,6 +17,8 @@ export interface Fleet {
   /** The node that responded, and the current leader. */
   node: string
   leader: string
+  /** The node that served the page is not the one that answered. */
+  failedOver: boolean
 }
 
 /** The ID of the node that served the page. */
@@ -55,6 +57,7 @@ export const fleet = new Poller<Fleet>(async (rpc) => {
     peers: peers.peers ?? [],
     node: status.node ?? '',
     leader: status.leader ?? '',
+    failedOver: client.failoverNode !== '',
   }
 }, pollIntervalMs)
 
