@@ -122,11 +122,10 @@ type RunDetails struct {
 	Move     topology.Move `json:"move,omitempty"` // the workspace's latest move when the run started
 
 	// The source of an interaction.
-	Message   topology.MessageID `json:"message,omitempty"`
-	Ephemeral string             `json:"ephemeral,omitempty"` // a response that replaces the message changes this
-	Replaced  string             `json:"replaced,omitempty"`  // the previous value of Ephemeral
-	View      string             `json:"view,omitempty"`
-	Action    string             `json:"action,omitempty"`
+	Message   chat.Timestamp `json:"message,omitempty"` // only if the app is its author
+	Ephemeral string         `json:"ephemeral,omitempty"`
+	View      string         `json:"view,omitempty"`
+	Action    string         `json:"action,omitempty"`
 
 	Exchanged string `json:"exchanged,omitempty"` // the ID of the request that used the run's trigger
 	Answer    string `json:"answer,omitempty"`    // JSON for the user's request

@@ -100,8 +100,7 @@ type CommandResponse struct {
 	Ephemeral bool       `json:"ephemeral,omitempty"`
 	Text      string     `json:"text,omitempty"`
 	Rich      *chat.Rich `json:"rich,omitempty"`
-	Replace   bool       `json:"replace,omitempty"`
-	Keep      bool       `json:"keep,omitempty"` // replace_original is false, which overrides the default of a legacy action
+	Replace   bool       `json:"replace,omitempty"` // the earlier responses to a command, or the ephemeral source of an interaction
 }
 
 // CommandOrigin tells an edge where to post a response that is not ephemeral.
@@ -109,8 +108,9 @@ type CommandOrigin struct {
 	App        SocketApp          `json:"app"`
 	Channel    topology.ChannelID `json:"channel"`
 	ThreadRoot topology.MessageID `json:"thread_root,omitempty"`
-	// Source is set if the response replaces or deletes this message. The cell has then sent nothing.
-	Source topology.MessageID `json:"source,omitempty"`
-	// Done is set if the response has replaced an ephemeral source, so the edge must not post it.
-	Done bool `json:"done,omitempty"`
+
+	// The app's own message in which an interaction began, which a response can replace.
+	Source          chat.Timestamp `json:"source,omitempty"`
+	EphemeralSource bool           `json:"ephemeral_source,omitempty"`
+	Legacy          bool           `json:"legacy,omitempty"` // the control was a legacy action
 }
