@@ -422,6 +422,7 @@ func (w *cell) wireServices() error {
 	deps.Lost = &recovery.LostReader{Directory: w.cached.Directory, Channels: w.servers, Log: source}
 	deps.Restores = restore.NewReceiver(moves.Target(), w.servers, time.Now)
 	w.wireScheduler(&deps)
+	w.add(lifecycle.Part{Name: "streams", Run: api.NewStreams(deps).Run})
 	w.handler = api.Handler(deps)
 	w.wireUpgrade()
 	return w.wirePurger()

@@ -30,6 +30,7 @@ import (
 	"parley/cell/internal/previewsapi"
 	"parley/cell/internal/route"
 	"parley/cell/internal/sidebarapi"
+	"parley/cell/internal/streamsapi"
 	"parley/cell/internal/threadsapi"
 	"parley/cell/internal/uploadsapi"
 	"parley/cell/internal/workspaceapi"
@@ -135,6 +136,7 @@ type API struct {
 	inbox     *inbox.Service
 	files     *files.Service
 	previews  *LinkPreviews
+	streams   *streamsapi.Service
 	retention Retention
 	roles     *directory.Cache
 	accounts  *accounts.Service
@@ -160,7 +162,7 @@ func Handler(d Deps) http.Handler {
 	root := http.NewServeMux()
 	r := route.New(root, route.Deps{Cell: d.Cell, Directory: d.Directory, Cache: d.Roles, Now: d.Now, Log: d.Log, Admission: d.Admission})
 	a := &API{
-		router: r, cell: d.Cell, directory: d.Directory, roster: d.Roster, channels: d.Channels, presence: d.Presence, previews: d.Previews,
+		router: r, cell: d.Cell, directory: d.Directory, roster: d.Roster, channels: d.Channels, presence: d.Presence, previews: d.Previews, streams: NewStreams(d),
 		files: d.Files, retention: d.Retention, accounts: d.Accounts, sso: d.SSO, botEvents: d.BotEvents, exports: d.Exports, roles: d.Roles,
 		unread: d.Unread, inbox: d.Inbox, marks: d.Marks, search: d.Search, rebuild: d.Rebuild, keys: d.Keys, now: d.Now, log: d.Log, tracer: d.Tracer,
 	}
@@ -192,6 +194,7 @@ func Handler(d Deps) http.Handler {
 	emojiapi.Register(r, d.Files)
 	previewsapi.Register(r, d.Previews, d.Channels)
 	threadsapi.Register(r, d.Channels)
+	streamsapi.Register(r, a.streams, d.Bus)
 	botsapi.Register(r, d.Bots)
 	notifyapi.Register(r, d.Notify)
 	sidebarapi.Register(r, d.Inbox, a.inboxUser)

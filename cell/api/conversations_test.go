@@ -111,7 +111,7 @@ func TestDMs_AreHiddenOnEveryRoute(t *testing.T) {
 				if method == "post" || method == "patch" || strings.HasSuffix(path, "/retention") && method == "put" {
 					body = bodies[path[strings.LastIndex(path, "/")+1:]]
 				}
-				if body == nil {
+				if body == nil || strings.Contains(path, "/streams/") {
 					body = allRights()[strings.ToUpper(method)+" "+path].body
 				}
 				call := func(id string) answered {

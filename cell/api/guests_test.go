@@ -41,6 +41,7 @@ func guestRules() map[string]int {
 		409: `close-dm delete-file disable-totp replace-recovery-codes send-email-confirmation`,
 		403: `add-bookmark edit-bookmark remove-bookmark get-profile-email
 			add-emoji delete-emoji list-user-group-members
+			append-to-message set-thread-status
 			create-channel update-channel join-channel add-members remove-member list-looks create-session-key
 			post-ephemeral`,
 		// The edge serves these. An upload belongs to its uploader, and a download of an export calls get-export.

@@ -71,6 +71,9 @@ func (a *API) post(ctx context.Context, in *postIn) (*route.Body[chat.Posted], e
 	p.Trace = a.tracer.Join("gateway", c.Trace)
 	done, err := a.commitPost(ctx, p, in.Body.FileIDs)
 	p.Trace.End(err)
+	if err == nil && in.Body.Rich != nil && in.Body.Rich.Stream == chat.StreamOpen {
+		a.streams.Open(ctx, directory.StreamRef{Channel: p.Channel, Message: done.ID}, done.TS, rich)
+	}
 	if err != nil {
 		return nil, err
 	}

@@ -8,6 +8,7 @@ import (
 
 	"parley/cell/change"
 	"parley/cell/channel"
+	"parley/cell/directory"
 	"parley/cell/history"
 	"parley/cell/internal/emojiapi"
 	"parley/cell/internal/route"
@@ -99,6 +100,9 @@ func (a *API) amend(ctx context.Context, ch topology.ChannelID, req channel.Amen
 	}
 	if req.Kind.ChangesText() {
 		a.previews.DeleteUnused(ctx, req.Channel, req.Message)
+	}
+	if req.Kind == change.MessageDeleted {
+		a.streams.Discard(ctx, directory.StreamRef{Channel: req.Channel, Message: req.Message})
 	}
 	return route.Respond(chat.Amended{Rev: done.Rev, Changed: done.Changed}), nil
 }

@@ -17,7 +17,7 @@ import (
 func classOf(r *http.Request) admission.Class {
 	path := r.URL.Path
 	switch {
-	case isMessageWrite(r):
+	case isMessageWrite(r), strings.HasPrefix(path, "/api/v1/channels/") && strings.Contains(path, "/streams/"):
 		return admission.Post
 	case path == "/api/v1/search":
 		return admission.Search
