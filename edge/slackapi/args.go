@@ -81,7 +81,7 @@ const (
 
 // countItems returns an error if an argument that holds a list has too many items.
 func (a args) countItems() error {
-	for _, name := range []string{"blocks", "attachments"} {
+	for _, name := range []string{"blocks", "attachments", "chunks", "metadata"} {
 		if err := mrkdwn.CountItems(name, []byte(a[name])); err != nil {
 			return contentError(err)
 		}

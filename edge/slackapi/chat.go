@@ -2,6 +2,8 @@ package slackapi
 
 import (
 	"context"
+	"crypto/rand"
+	"slices"
 	"strings"
 	"time"
 
@@ -9,6 +11,7 @@ import (
 	"parley/internal/mrkdwn"
 	"parley/internal/problem"
 	"parley/internal/topology"
+	"parley/internal/wire/cellapi"
 	"parley/internal/wire/chat"
 	"parley/internal/wire/emoji"
 	"parley/internal/wire/markup"
@@ -44,7 +47,14 @@ func (r *request) post(ctx context.Context, ch chat.Channel, c content, files []
 	if err := requireWritable(ch); err != nil {
 		return nil, err
 	}
+	files, err := r.withReferencedFiles(ctx, ch, c, files)
+	if err != nil {
+		return nil, err
+	}
 	p := chat.PostRequest{Text: c.text, Rich: c.rich, FileIDs: files}
+	if r.credential.Kind == cellapi.WebhookToken {
+		p.ClientMsgID = webhookKeyPrefix + rand.Text()
+	}
 	refs := references{authors: map[topology.UserID]chat.User{r.User: r.self()}}
 	if ts := r.args["thread_ts"]; ts != "" {
 		root, err := r.threadRoot(ctx, ch, ts)
@@ -58,18 +68,23 @@ func (r *request) post(ctx context.Context, ch chat.Channel, c content, files []
 		return nil, err
 	}
 	posted, err := r.client.Post(ctx, ch.ID, p)
-	// A cell that has failed is reported with the minimum delay, possibly after an attempt of the client that was
-	// applied, so an SDK must not retry. A cell that is busy asks for a longer one, and has applied nothing.
-	if problem.Is(err, problem.Unavailable) && client.RetryAfter(err) <= time.Second {
-		err = problem.Wrap(err, problem.Unknown, "the workspace did not confirm the post: %s", problem.Show(err))
-	}
 	if err != nil {
-		return nil, rename(contentError(err), problem.NotFound, "channel_not_found")
+		return nil, rename(contentError(unconfirmed(err)), problem.NotFound, "channel_not_found")
 	}
-	r.sent = c
-	return r.slackMessage(chat.Message{
-		MessageID: posted.MessageID, TS: posted.TS, UserID: r.User, Text: p.Text, Rich: p.Rich, ThreadRoot: p.ThreadRoot, Broadcast: p.Broadcast,
-	}, refs), nil
+	r.sent, r.posted = c, chat.Message{
+		MessageID: posted.MessageID, ChannelID: ch.ID, TS: posted.TS, UserID: r.User, Text: p.Text, Rich: p.Rich, ThreadRoot: p.ThreadRoot, Broadcast: p.Broadcast,
+	}
+	return r.slackMessage(r.posted, refs), nil
+}
+
+// unconfirmed changes the error of a write to Unknown if an SDK must not retry it. A cell that has failed is
+// reported with the minimum delay, possibly after an attempt of the client that was applied. A cell that is busy
+// asks for a longer one, and has applied nothing.
+func unconfirmed(err error) error {
+	if problem.Is(err, problem.Unavailable) && client.RetryAfter(err) <= time.Second {
+		return problem.Wrap(err, problem.Unknown, "the workspace did not confirm the post: %s", problem.Show(err))
+	}
+	return err
 }
 
 // joinToPost makes the bot a member of a public channel, because only members can post.
@@ -109,27 +124,50 @@ func chatUpdate(ctx context.Context, r *request) (object, error) {
 	if m.UserID != r.User {
 		return nil, fail("cant_update_message", "a bot can update only its own messages")
 	}
-	if r.args["text"]+r.args["markdown_text"]+r.args["blocks"]+r.args["attachments"] == "" {
-		return nil, errNoText()
+	if isStreaming(m) {
+		return nil, fail("streaming_state_conflict", "the message is being streamed; call chat.stopStream first")
 	}
-	previous := chat.Rich{Text: mrkdwn.ForBot(m.Text, nil)}
-	if m.Rich != nil {
-		previous = *m.Rich
-	}
-	c, err := r.args.compose(previous)
+	c, err := r.updatedContent(m)
 	if err != nil {
 		return nil, err
+	}
+	r.warnOfUnsharedImages(ctx, ch, c.rich)
+	if r.args.flag("reply_broadcast") && m.ThreadRoot != nil && !m.Broadcast {
+		r.warn("not_broadcast", "an existing reply cannot be sent to the channel; post a new reply with reply_broadcast")
+	}
+	edit := chat.EditRequest{Text: c.text, Rich: c.rich, RemoveFileIDs: r.filesToRemove(m)}
+	if edit.RemoveFileIDs != nil {
+		m.Files = slices.DeleteFunc(m.Files, func(f chat.File) bool { return slices.Contains(*edit.RemoveFileIDs, f.ID) })
 	}
 	m.Text, m.Rich = c.text, c.rich
 	messages, err := r.slackMessages(ctx, m) // before the edit, so that no failure follows it
 	if err != nil {
 		return nil, err
 	}
-	if _, err := r.client.Edit(ctx, ch.ID, m.MessageID, chat.EditRequest{Text: c.text, Rich: c.rich}); err != nil {
+	if _, err := r.client.Edit(ctx, ch.ID, m.MessageID, edit); err != nil {
 		return nil, rename(rename(contentError(err), problem.NotFound, "message_not_found"), problem.Conflict, "cant_update_message")
 	}
 	r.sent = c
 	return object{"channel": conversationID(ch), "ts": formatTS(m.TS), "text": messages[0]["text"], "message": messages[0]}, nil
+}
+
+// updatedContent applies the arguments of chat.update to the content of m.
+func (r *request) updatedContent(m chat.Message) (content, error) {
+	isGiven := func(name string) bool { return r.args[name] != "" }
+	if !slices.ContainsFunc([]string{"text", "markdown_text", "blocks", "attachments", "metadata", "file_ids", "reply_broadcast"}, isGiven) {
+		return content{}, errNoText()
+	}
+	in := chat.Rich{Text: mrkdwn.ForBot(m.Text, nil)}
+	if m.Rich != nil {
+		in = *m.Rich
+		in.Text, in.Stream = slackText(m.Rich), ""
+	}
+	in.Metadata = r.metadata(in.Metadata)
+	c, err := r.args.compose(in)
+	if hasName(err, "no_text") && len(m.Files) > 0 { // files need no text
+		return c, nil
+	}
+	return c, err
 }
 
 func chatDelete(ctx context.Context, r *request) (object, error) {

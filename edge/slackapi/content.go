@@ -19,13 +19,19 @@ type content struct {
 	truncated bool // the text that the bot sent was too long
 }
 
-// content converts the arguments of a new message. Without the scope chat:write.customize it ignores
-// the name and icon, as Slack does.
-func (r *request) content() (content, error) {
-	var in chat.Rich
-	if r.can("chat:write.customize") {
-		in = chat.Rich{Username: r.args["username"], IconEmoji: strings.Trim(r.args["icon_emoji"], ":"), IconURL: r.args["icon_url"]}
+// author converts the name and icon of a new message. Without the scope chat:write.customize it ignores
+// them, as Slack does.
+func (r *request) author() chat.Rich {
+	if !r.can("chat:write.customize") {
+		return chat.Rich{}
 	}
+	return chat.Rich{Username: r.args["username"], IconEmoji: strings.Trim(r.args["icon_emoji"], ":"), IconURL: r.args["icon_url"]}
+}
+
+// content converts the arguments of a new message.
+func (r *request) content() (content, error) {
+	in := r.author()
+	in.Metadata = r.metadata(nil)
 	return r.args.compose(in)
 }
 
@@ -106,6 +112,8 @@ func contentError(err error) error {
 		return rename(err, problem.Invalid, "invalid_blocks")
 	case strings.HasPrefix(e.Field, "attachments"):
 		return rename(err, problem.Invalid, "invalid_attachments")
+	case strings.HasPrefix(e.Field, "metadata"):
+		return rename(err, problem.Invalid, "invalid_metadata_format")
 	case e.Field == "text":
 		return rename(err, problem.Invalid, "no_text")
 	case e.Field == "thread_root":

@@ -47,14 +47,14 @@ type sharedFile struct {
 	Title string          `json:"title"`
 }
 
-// filesCompleteUpload posts uploaded files. Parley's files have no title, so the message shows the
-// titles that differ from the file names.
+// filesCompleteUpload posts uploaded files. Clients show a file by its name, so the message's text has the
+// titles that differ from the names.
 func filesCompleteUpload(ctx context.Context, r *request) (object, error) {
 	var shared []sharedFile
 	if json.Unmarshal([]byte(r.args["files"]), &shared) != nil || len(shared) == 0 || len(shared) > chat.FilesPerMessageMax {
 		return nil, fail("invalid_arguments", `files must be a JSON array of 1 to %d objects such as {"id":"F123"}`, chat.FilesPerMessageMax)
 	}
-	text := r.args["initial_comment"]
+	text, titles := r.args["initial_comment"], map[topology.FileID]string{}
 	files, fileIDs := make([]object, len(shared)), make([]topology.FileID, len(shared))
 	for i, f := range shared {
 		info, err := r.file(ctx, string(f.ID))
@@ -66,15 +66,21 @@ func filesCompleteUpload(ctx context.Context, r *request) (object, error) {
 		}
 		files[i], fileIDs[i] = r.slackFile(info.File, info.UserID, info.TS), f.ID
 		if f.Title != "" && f.Title != info.Name {
-			files[i]["title"], text = f.Title, text+"\n"+mrkdwn.Escape(f.Title)
+			files[i]["title"], titles[f.ID], text = f.Title, f.Title, text+"\n"+mrkdwn.Escape(f.Title)
 		}
 	}
 	r.args["text"] = strings.TrimPrefix(text, "\n")
-	return object{"files": files}, r.shareFiles(ctx, fileIDs)
+	if err := r.shareFiles(ctx, fileIDs, titles); err != nil || r.posted.MessageID == "" {
+		return object{"files": files}, err
+	}
+	for _, f := range files {
+		f["permalink"] = r.messageLink(r.posted)
+	}
+	return object{"files": files}, nil
 }
 
 // shareFiles posts files to the channel that the request names, if any.
-func (r *request) shareFiles(ctx context.Context, files []topology.FileID) (err error) {
+func (r *request) shareFiles(ctx context.Context, files []topology.FileID, titles map[topology.FileID]string) (err error) {
 	refs := slices.Compact(append(r.args.list("channel_id"), r.args.list("channels")...))
 	switch {
 	case len(refs) == 0:
@@ -84,7 +90,9 @@ func (r *request) shareFiles(ctx context.Context, files []topology.FileID) (err 
 	}
 	var c content
 	if strings.TrimSpace(r.args["text"]) != "" || r.args["blocks"] != "" {
-		if c, err = r.content(); err != nil {
+		in := r.author()
+		in.FileTitles = titles
+		if c, err = r.args.compose(in); err != nil {
 			return err
 		}
 	}

@@ -75,8 +75,17 @@ func conversationsHistory(ctx context.Context, r *request) (object, error) {
 		read = r.client.OldestBetween
 	}
 	found, kind, next, err := q.fill(func(between client.TimeRange, limit int) (chat.MessagePage, error) {
-		return read(ctx, q.channel.ID, between, limit)
+		wider := between
+		if wider.Latest != 0 {
+			wider.Latest += broadcastDelay
+		}
+		page, err := read(ctx, q.channel.ID, wider, min(limit+1, chat.PageMax))
+		page.Messages = atReplyTimes(page.Messages, between)
+		return page, err
 	})
+	if err == nil {
+		err = r.replaceBroadcasts(ctx, found)
+	}
 	if err != nil {
 		return nil, rename(err, problem.NotFound, "channel_not_found")
 	}
@@ -84,7 +93,38 @@ func conversationsHistory(ctx context.Context, r *request) (object, error) {
 		slices.Reverse(found) // a page of history always starts with its newest message
 	}
 	messages, err := r.slackMessages(ctx, found...)
-	return withCursor(object{"messages": messages, "has_more": next != ""}, kind, next), err
+	return withCursor(object{"messages": r.withRequestedMetadata(messages), "has_more": next != ""}, kind, next), err
+}
+
+// broadcastDelay is the time from a reply to the message that shows it in the channel.
+const broadcastDelay chat.Timestamp = 1
+
+// atReplyTimes gives each broadcast the time of its reply, because Slack has one message for both. It returns
+// the messages that are then in r.
+func atReplyTimes(messages []chat.Message, r client.TimeRange) []chat.Message {
+	for i := range messages {
+		if messages[i].BroadcastOf != nil {
+			messages[i].TS -= broadcastDelay
+		}
+	}
+	return slices.DeleteFunc(messages, func(m chat.Message) bool { return m.TS < r.Oldest || r.Latest != 0 && m.TS > r.Latest })
+}
+
+// replaceBroadcasts replaces each broadcast with its reply, which has the reactions that bots add and the
+// exact ts.
+func (b *bot) replaceBroadcasts(ctx context.Context, messages []chat.Message) error {
+	for i, m := range messages {
+		if m.BroadcastOf == nil {
+			continue
+		}
+		reply, err := b.client.Message(ctx, m.ChannelID, m.BroadcastOf.MessageID)
+		if err == nil {
+			messages[i] = reply
+		} else if !problem.Is(err, problem.NotFound) { // the thread may have expired
+			return err
+		}
+	}
+	return nil
 }
 
 // conversationsReplies returns a thread's root followed by a page of its replies.
@@ -114,7 +154,7 @@ func conversationsReplies(ctx context.Context, r *request) (object, error) {
 	if q.resumed {
 		messages = messages[1:]
 	}
-	return withCursor(object{"messages": messages, "has_more": next != ""}, kind, next), nil
+	return withCursor(object{"messages": r.withRequestedMetadata(messages), "has_more": next != ""}, kind, next), nil
 }
 
 // fill reads a page without the deleted messages, which Slack omits unless they have replies. It

@@ -67,7 +67,7 @@ func (a args) rewriteIDs(w slackref.Rewriter) {
 			}
 		case "text", "markdown_text", "initial_comment", "topic":
 			a[name] = w.Text(value)
-		case "blocks", "attachments":
+		case "blocks", "attachments", "chunks":
 			a[name] = string(w.JSON(escapeControls([]byte(value))))
 		}
 	}

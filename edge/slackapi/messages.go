@@ -1,6 +1,7 @@
 package slackapi
 
 import (
+	"cmp"
 	"context"
 	"maps"
 	"net/url"
@@ -18,11 +19,17 @@ import (
 // typedNamesMax limits the typed @names that one conversion resolves.
 const typedNamesMax = 5 * chat.UserIDsMax
 
+// webhookKeyPrefix starts the idempotency key of a webhook's post. A bot and a webhook can share a user, so
+// only the key tells their messages apart.
+const webhookKeyPrefix = "webhook:"
+
 // references holds what Slack's form of some messages needs in addition to the messages.
 type references struct {
 	authors map[topology.UserID]chat.User
 	names   map[string]topology.UserID // users by name and by folded name
 	roots   map[topology.MessageID]chat.Message
+	// repliers has the users who last replied in each thread. It may be nil.
+	repliers map[topology.MessageID][]topology.UserID
 }
 
 // slackMessages converts messages of one channel to Slack's form, without the channel member. It
@@ -37,6 +44,9 @@ func (b *bot) slackMessages(ctx context.Context, messages ...chat.Message) ([]ob
 		return nil, err
 	}
 	if refs.roots, err = b.rootsOf(ctx, messages); err != nil {
+		return nil, err
+	}
+	if refs.repliers, err = b.repliersTo(ctx, messages); err != nil {
 		return nil, err
 	}
 	out := make([]object, len(messages))
@@ -115,6 +125,25 @@ func (b *bot) rootsOf(ctx context.Context, messages []chat.Message) (map[topolog
 	return out, nil
 }
 
+func (b *bot) repliersTo(ctx context.Context, messages []chat.Message) (map[topology.MessageID][]topology.UserID, error) {
+	const threadsPerRequest = 25
+	var roots []topology.MessageID
+	for _, m := range messages {
+		if hasReplies(m) {
+			roots = append(roots, m.MessageID)
+		}
+	}
+	out := map[topology.MessageID][]topology.UserID{}
+	for part := range slices.Chunk(roots, threadsPerRequest) {
+		found, err := b.client.ThreadParticipants(ctx, messages[0].ChannelID, part...)
+		if err != nil {
+			return nil, err
+		}
+		maps.Copy(out, found)
+	}
+	return out, nil
+}
+
 func (r references) userID(name string) string {
 	if id, ok := r.names[name]; ok {
 		return string(id)
@@ -127,10 +156,16 @@ func (b *bot) slackMessage(m chat.Message, refs references) object {
 	out := object{"type": "message", "ts": formatTS(m.TS), "user": m.UserID, "team": team}
 	if author := refs.authors[m.UserID]; author.Bot {
 		out["bot_id"], out["app_id"], out["bot_profile"] = botID(author.ID), appID(author.ID), slackBot(author, team)
+		if strings.HasPrefix(m.ClientMsgID, webhookKeyPrefix) {
+			out["subtype"], out["username"] = "bot_message", author.Name
+		}
 	}
 	addContent(out, m, refs)
 	addThread(out, m, refs.roots[rootOf(m)])
-	if m.EditedTS != nil {
+	if users := refs.repliers[m.MessageID]; len(users) > 0 {
+		out["reply_users"], out["reply_users_count"] = users, len(users)
+	}
+	if m.EditedTS != nil && (m.Rich == nil || m.Rich.Stream == "") {
 		out["edited"] = object{"user": m.UserID, "ts": formatTS(*m.EditedTS)}
 	}
 	for _, r := range m.Reactions {
@@ -139,7 +174,7 @@ func (b *bot) slackMessage(m chat.Message, refs references) object {
 	}
 	for _, f := range m.Files {
 		files, _ := out["files"].([]object)
-		out["files"] = append(files, b.slackFile(f, m.UserID, m.TS))
+		out["files"] = append(files, b.postedFile(f, m))
 	}
 	if m.Deleted {
 		out["subtype"], out["hidden"], out["text"] = "tombstone", true, "This message was deleted."
@@ -157,7 +192,10 @@ func addContent(out object, m chat.Message, refs references) {
 		out["text"] = mrkdwn.ForBot(text, refs.userID)
 		return
 	}
-	out["text"] = rich.Text
+	out["text"] = slackText(rich)
+	if len(rich.Metadata) > 0 {
+		out["metadata"] = rich.Metadata
+	}
 	if len(rich.Blocks) > 0 {
 		out["blocks"] = rich.Blocks
 	}
@@ -172,6 +210,15 @@ func addContent(out object, m chat.Message, refs references) {
 	} else if rich.IconURL != "" {
 		out["icons"] = object{"image_48": rich.IconURL}
 	}
+}
+
+// slackText returns the field text of a message with rich content. A streamed message stores its text only
+// in its blocks.
+func slackText(rich *chat.Rich) string {
+	if rich.Stream != "" {
+		return mrkdwn.Escape(mrkdwn.StreamedText(rich))
+	}
+	return rich.Text
 }
 
 // addThread adds a message's thread fields. root is zero unless the message is a reply.
@@ -192,6 +239,25 @@ func addThread(out object, m, root chat.Message) {
 
 func hasReplies(m chat.Message) bool { return m.ReplyCount > m.DeletedReplyCount }
 
+// messageLink returns the address of a message in the web client.
+func (b *bot) messageLink(m chat.Message) string {
+	link := b.baseURL + "/w/" + url.PathEscape(cmp.Or(b.Workspace.Slug, string(b.Workspace.ID))) + "/" + string(m.ChannelID)
+	if m.ThreadRoot != nil {
+		return link + "?thread=" + string(*m.ThreadRoot) + "&reply=" + string(m.MessageID)
+	}
+	return link + "/" + string(m.MessageID)
+}
+
+// postedFile converts a file of m to Slack's form. Its permalink opens m in the web client.
+func (b *bot) postedFile(f chat.File, m chat.Message) object {
+	out := b.slackFile(f, m.UserID, m.TS)
+	out["permalink"] = b.messageLink(m)
+	if m.Rich != nil && m.Rich.FileTitles[f.ID] != "" {
+		out["title"] = m.Rich.FileTitles[f.ID]
+	}
+	return out
+}
+
 // slackFile converts a file to Slack's form. Its URLs need the bot's token.
 func (b *bot) slackFile(f chat.File, owner topology.UserID, ts chat.Timestamp) object {
 	address := b.baseURL + downloadPath + string(f.ID) + "/" + url.PathEscape(f.Name)
@@ -199,7 +265,7 @@ func (b *bot) slackFile(f chat.File, owner topology.UserID, ts chat.Timestamp) o
 	out := object{
 		"id": f.ID, "name": f.Name, "title": f.Name, "mimetype": mediaType, "size": f.Size, "user": owner, "mode": "hosted",
 		"filetype": strings.ToLower(strings.TrimPrefix(path.Ext(f.Name), ".")), "created": ts.Time().Unix(), "timestamp": ts.Time().Unix(),
-		"url_private": address, "url_private_download": address, "is_external": false,
+		"permalink": address, "url_private": address, "url_private_download": address, "is_external": false,
 	}
 	if f.Width > 0 {
 		out["original_w"], out["original_h"] = f.Width, f.Height

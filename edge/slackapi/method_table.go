@@ -35,7 +35,7 @@ const (
 	// authorArgs are the arguments that request.content adds.
 	authorArgs = "username icon_emoji icon_url "
 	// postArgs are the arguments of a new message, also in a webhook's payload.
-	postArgs = "channel thread_ts reply_broadcast " + contentArgs + authorArgs
+	postArgs = "channel thread_ts reply_broadcast metadata " + contentArgs + authorArgs
 	pageArgs = "cursor limit "
 )
 
@@ -46,9 +46,18 @@ func (a *Adapter) methodTable() map[string]method {
 
 		"apps.connections.open": {handle: a.sockets.connectionsOpen, token: cellapi.AppToken, note: "Needs the app token; see [Socket Mode](socket-mode.md)"},
 
+		"assistant.threads.setStatus": botMethod(assistantSetStatus, "chat:write", "channel_id thread_ts status", "See [Streaming replies](#streaming-replies)"),
+
+		"assistant.threads.setSuggestedPrompts": botMethod(withoutEffect("Parley does not show suggested prompts; post them as buttons"), "chat:write", "*",
+			"Has no effect, and returns the warning `no_effect`"),
+
+		"assistant.threads.setTitle": botMethod(withoutEffect("threads have no title in Parley"), "chat:write", "*", "Has no effect, and returns the warning `no_effect`"),
+
 		"auth.test": botMethod(authTest, "", "", ""),
 
 		"bots.info": botMethod(botsInfo, "users:read", "bot", ""),
+
+		"chat.appendStream": botMethod(chatAppendStream, "chat:write", "channel ts markdown_text chunks", "See [Streaming replies](#streaming-replies)"),
 
 		"chat.delete": botMethod(chatDelete, "chat:write", "channel ts", "Only the bot's own messages"),
 
@@ -58,13 +67,18 @@ func (a *Adapter) methodTable() map[string]method {
 
 		"chat.postMessage": botMethod(chatPostMessage, "chat:write", postArgs, "`channel` is an ID, a name, a user ID or an `@name`"),
 
-		"chat.update": botMethod(chatUpdate, "chat:write", "channel ts "+contentArgs,
+		"chat.startStream": botMethod(chatStartStream, "chat:write",
+			"channel thread_ts markdown_text chunks recipient_user_id recipient_team_id task_display_mode=timeline "+authorArgs, "See [Streaming replies](#streaming-replies)"),
+
+		"chat.stopStream": botMethod(chatStopStream, "chat:write", "channel ts markdown_text chunks blocks metadata", "See [Streaming replies](#streaming-replies)"),
+
+		"chat.update": botMethod(chatUpdate, "chat:write", "channel ts metadata file_ids reply_broadcast "+contentArgs,
 			"Omitted content is kept, except that new `text` without `blocks` removes the blocks. `[]` removes blocks or attachments"),
 
-		"conversations.history": botMethod(conversationsHistory, "*:history", "channel oldest latest inclusive "+pageArgs,
+		"conversations.history": botMethod(conversationsHistory, "*:history", "channel oldest latest inclusive include_all_metadata "+pageArgs,
 			"The bot must be a member. A page has at most 200 messages"),
 
-		"conversations.replies": botMethod(conversationsReplies, "*:history", "channel ts oldest latest inclusive "+pageArgs,
+		"conversations.replies": botMethod(conversationsReplies, "*:history", "channel ts oldest latest inclusive include_all_metadata "+pageArgs,
 			"The bot must be a member. A page has at most 200 messages"),
 
 		"conversations.info": botMethod(conversationsInfo, "*:read", "channel include_num_members", ""),

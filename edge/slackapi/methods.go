@@ -8,6 +8,8 @@ import (
 	"strconv"
 	"strings"
 	"time"
+
+	"parley/internal/wire/chat"
 )
 
 // requestTimeout limits a request, including retries. It is below the 30 s timeout of Slack's SDKs,
@@ -23,6 +25,7 @@ type request struct {
 	args args
 	sent content // the message that the call posted or updated, for its warnings
 
+	posted chat.Message // the message that the call posted
 	warned []warning
 }
 
