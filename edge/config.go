@@ -10,6 +10,7 @@ import (
 
 	"parley/internal/link"
 	"parley/internal/network"
+	"parley/internal/outbound"
 	"parley/internal/problem"
 	"parley/internal/token"
 	"parley/internal/topology"
@@ -48,6 +49,10 @@ type Config struct {
 	// PROXY protocol. A TLS socket from such a listener needs a reader goroutine. The edge closes
 	// them at shutdown [none].
 	Listeners []net.Listener
+
+	// AppDialer connects to the request URLs of Slack apps, and must refuse the addresses that users may
+	// not choose. Without it or PublicURL, the edge leaves such apps to other edges [none].
+	AppDialer outbound.Dialer
 
 	// RelayListen is the TCP host:port at which the edge relays for other edges [none].
 	RelayListen string

@@ -186,6 +186,7 @@ func (e *Edge) Run(ctx context.Context, ready func()) error {
 	for _, l := range append([]net.Listener{e.local}, e.cfg.Listeners...) {
 		e.wg.Go(func() { _ = srv.Serve(l) }) // returns only at shutdown
 	}
+	e.wg.Go(func() { e.deliverToHTTPApps(workCtx) })
 	e.serving.Store(true)
 	e.log.Info("edge started", "region", string(e.cfg.Region), "addr", e.addr, "server", e.cfg.PublicURL)
 	if ready != nil {

@@ -37,6 +37,7 @@ func devCommand() *cobra.Command {
 	f.DurationVar(&c.RoundTrip, "round-trip", c.RoundTrip, "simulated round-trip time between regions, e.g. 90ms for a transatlantic link")
 	addNotificationFlags(f, &c.Notifications)
 	settings.AddFlags(f, &c.LinkPreviews)
+	f.StringSliceVar(&c.Apps.Networks, "app-networks", nil, "private networks in CIDR notation that may contain the request URLs of apps, in addition to the loopback addresses")
 	ephemeral := f.Bool("ephemeral", false, "use a temporary data directory and remove it on exit")
 	level := f.String("log", "warn", "log level: debug, info, warn or error")
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {

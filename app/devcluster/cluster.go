@@ -205,6 +205,7 @@ func (w *cluster) edgeParts() []oneprocess.Runner {
 				return roles.RunEdge(ctx, ready, roles.Edge{
 					Process: process, ID: e.id, Region: r.id, Listen: e.addr, RelayAddr: e.relay,
 					URL: scheme + "://" + e.addr, PlainHTTP: !w.TLS, Etcd: []string{r.etcdClient}, ColdCells: w.seeds(), DrainSpread: drainTimeout / 2,
+					Apps: roles.Apps{Networks: append([]string{"127.0.0.0/8", "::1/128"}, w.Apps.Networks...)},
 				}, w.log)
 			})
 		}

@@ -37,6 +37,7 @@ type Config struct {
 	RoundTrip     time.Duration
 	Notifications Notifications
 	LinkPreviews  roles.LinkPreviews
+	Apps          roles.Apps // loopback addresses are always allowed, because the cluster listens only there
 }
 
 // Default returns a configuration of two regions, each with two cells and one edge.

@@ -45,7 +45,8 @@ type Edge struct {
 	TraceOneIn        int               `yaml:"trace_one_in" doc:"trace one in N posts if tracing is enabled, or none if 0; a lower N puts more load on the collector"`
 	ColdCells         []ColdCell        `yaml:"cold_cells" doc:"cells to query if the edge starts with no cached routes while etcd is unavailable"`
 
-	Outbound outbound.Config `yaml:",inline"` // for the files that an import downloads from Slack
+	Outbound outbound.Config `yaml:",inline"` // for requests to apps, and the files that an import downloads from Slack
+	Apps     Apps            `yaml:",inline"`
 
 	PublicCert PublicCert              `yaml:"-"` // a certificate that renews itself; replaces PublicCerts
 	Handlers   map[string]http.Handler `yaml:"-"` // see edge.Config
@@ -86,7 +87,8 @@ func (c Edge) Validate() error {
 	f.check(c.DrainSpread >= 0 && c.DrainSpread <= c.DrainMax, "drain_spread", "must be between 0 and drain_max (%s)", c.DrainMax)
 	f.check(c.SocketsMax >= 0 && c.SocketsMax <= 1_000_000, "sockets_max", "must be between 1 and 1000000, or 0 for the default")
 	f.check(c.TraceOneIn >= 0, "trace_one_in", "must be 0 or more")
-	f.list = append(f.list, c.Outbound.Validate())
+	_, appsErr := c.Apps.guard(nil)
+	f.list = append(f.list, c.Outbound.Validate(), appsErr)
 	f.prefixes("trusted_proxies", c.Proxies)
 	f.prefixes("proxy_protocol_from", c.ProxyProtocolFrom)
 	for _, cell := range c.ColdCells {
@@ -188,6 +190,9 @@ func (c Edge) wire(tracer *tracing.Tracer, log *slog.Logger) (*edge.Edge, *regio
 		Origins: c.Origins, DrainSpread: c.DrainSpread, SocketsMax: c.SocketsMax, ResetKey: reset, Net: c.Net,
 		Proxies: parsePrefixes(c.Proxies), ProxyProtocolFrom: parsePrefixes(c.ProxyProtocolFrom), Handlers: c.Handlers, Listeners: c.Listeners,
 		RelayListen: cmp.Or(c.RelayListen, c.RelayAddr),
+	}
+	if cfg.AppDialer, err = c.Apps.guard(proxy); err != nil {
+		return nil, nil, nil, nil, err
 	}
 	certs := certificatesOf(identity)
 	if !c.PlainHTTP {

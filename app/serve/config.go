@@ -57,6 +57,7 @@ type Config struct {
 
 	Outbound     outbound.Config    `yaml:",inline"`
 	LinkPreviews roles.LinkPreviews `yaml:",inline"`
+	Apps         roles.Apps         `yaml:",inline"`
 
 	Admin         string `yaml:"admin" doc:"listen address (host:port) for health checks, readiness, metrics and profiles; empty disables the admin server"`
 	MetricsListen string `yaml:"metrics_listen" doc:"listen address (host:port) of a read-only server for health checks, readiness and metrics, which other machines may reach; empty disables it"`

@@ -1,9 +1,9 @@
-// Package botevents is the cell's part of Socket Mode, slash commands and ephemeral messages.
+// Package botevents is the cell's part of Socket Mode, HTTP delivery, slash commands and ephemeral messages.
 //
 // A bot's sockets end at edges, and one of those edges delivers its events. This package grants that
 // edge a lease and stores its progress, so that another edge can continue where it stopped. All state
 // is in the workspace's directory, so any process of the cell can handle any request, also after a
-// move.
+// move. An HTTP app has no sockets, so edges ask for the apps whose lease is free and claim them.
 package botevents
 
 import (
@@ -27,6 +27,9 @@ type Service struct {
 
 // PutTicket stores a ticket for a socket. It returns Conflict if the bot cannot open another one.
 func (s *Service) PutTicket(ctx context.Context, p topology.Place, t cellapi.SocketTicket) error {
+	if cellapi.UsesHTTP(t.App.Bot.App) {
+		return problem.New(problem.Invalid, "the app has request URLs; set settings.socket_mode_enabled in its manifest to use Socket Mode")
+	}
 	bot := t.App.Bot.User
 	open, err := s.countSockets(ctx, p, bot, "")
 	if err != nil {
@@ -67,18 +70,33 @@ func (s *Service) Sync(ctx context.Context, p topology.Place, in cellapi.SocketS
 		}
 	}
 	held, progress, err := s.Directory.SyncBot(ctx, p, directory.BotSync{
-		Bot: in.User, Edge: in.Edge, Sockets: in.Sockets, Holding: in.Holding, Progress: string(in.Checkpoint), KeepFor: cellapi.BotReplayMax,
+		Bot: in.User, Edge: in.Edge, Sockets: in.Sockets, HTTP: in.HTTP, Holding: in.Holding, Progress: string(in.Checkpoint), KeepFor: cellapi.BotReplayMax,
 	}, s.Now())
-	return cellapi.SocketLease{Held: held, Checkpoint: json.RawMessage(progress)}, err
+	lease := cellapi.SocketLease{Held: held, Checkpoint: json.RawMessage(progress)}
+	if held && in.Status != nil {
+		err = s.Directory.PutAppStatus(ctx, p, in.User, *in.Status)
+	}
+	if held && err == nil && in.WorkspaceEvents {
+		lease.LastEvent, err = s.Directory.LastWorkspaceEvent(ctx, p)
+	}
+	return lease, err
 }
 
-// countSockets returns the number of a bot's sockets, without those on one edge.
+// countSockets returns the number of a bot's sockets, without those on one edge. An HTTP app always has
+// one, so that a command waits for the next edge while none has the lease.
 func (s *Service) countSockets(ctx context.Context, p topology.Place, bot topology.UserID, except topology.EdgeID) (n int, err error) {
 	byEdge, err := s.Directory.BotSockets(ctx, p, bot, s.Now())
 	for edge, sockets := range byEdge {
 		if edge != except {
 			n += sockets
 		}
+	}
+	if err != nil || n > 0 {
+		return n, err
+	}
+	apps, err := s.Directory.HTTPApps(ctx, p)
+	if _, ok := apps[bot]; ok {
+		n = 1
 	}
 	return n, err
 }

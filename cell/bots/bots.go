@@ -140,9 +140,16 @@ func newCredential(kind cellapi.BotCredentialKind, p topology.Place, id string) 
 // List returns the bots that are not revoked.
 func (s *Service) List(ctx context.Context, p topology.Place) (chat.BotList, error) {
 	rows, err := s.directory.Bots(ctx, p)
+	if err != nil {
+		return chat.BotList{}, err
+	}
+	deliveries, err := s.directory.HTTPApps(ctx, p)
 	out := chat.BotList{Bots: make([]chat.Bot, len(rows)), Scopes: chat.BotScopes()}
 	for i, row := range rows {
 		out.Bots[i] = describeBot(row)
+		if d, ok := deliveries[row.ID]; ok {
+			out.Bots[i].Delivery = &d
+		}
 	}
 	return out, err
 }

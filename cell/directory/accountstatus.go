@@ -89,7 +89,7 @@ func (d *Directory) changeStatus(ctx context.Context, p topology.Place, u topolo
 	return user, err
 }
 
-// beginStatusChange locks the workspace, checks that the change is allowed and audits it.
+// beginStatusChange locks the workspace, checks that the change is allowed, and records it for apps and the audit log.
 func beginStatusChange(ctx context.Context, tx *txn, p topology.Place, u topology.UserID, s StatusChange, byOwner bool) error {
 	if err := lockForWrite(ctx, tx, p); err != nil {
 		return err
@@ -105,6 +105,11 @@ func beginStatusChange(ctx context.Context, tx *txn, p topology.Place, u topolog
 		if err := checkNotLastOwner(ctx, tx, p, old, "deactivate"); err != nil {
 			return err
 		}
+	}
+	changed := old
+	changed.Inactive = s == Deactivate || old.Inactive && s == SignOut
+	if err := recordUserChange(ctx, tx, p, old, changed); err != nil {
+		return err
 	}
 	action := map[StatusChange]string{Deactivate: "user.deactivate", Restore: "user.restore", SignOut: "user.sign_out"}[s]
 	return insertAudit(ctx, tx, p, AuditEntry{Action: action, Target: string(u)})

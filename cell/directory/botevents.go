@@ -11,6 +11,8 @@ import (
 const (
 	// BotLeaseTTL is how long a bot's events wait for an edge that has failed.
 	BotLeaseTTL = 4 * time.Second
+	// httpLeaseTTL is the same for an HTTP app. It is longer, because such an app has a lease even while it is idle.
+	httpLeaseTTL = botSocketsTTL
 	// botSocketsTTL is how long the sockets of an edge that has failed count against the bot's limit.
 	botSocketsTTL = 10 * time.Second
 	// botLeaseRenewal is the age at which a sync renews a lease. Earlier syncs only read.
@@ -89,9 +91,18 @@ type BotSync struct {
 	Bot      topology.UserID
 	Edge     topology.EdgeID
 	Sockets  int           // 0 releases the lease
+	HTTP     bool          // the bot is an HTTP app, which counts as one socket
 	Holding  bool          // the edge believes that it has the lease
 	Progress string        // stored if the edge does have the lease; empty if unchanged
 	KeepFor  time.Duration // how long after the end of a lease its progress is passed on
+}
+
+// leaseTimes returns the duration of the bot's lease, and the age at which a sync renews it.
+func (s BotSync) leaseTimes() (ttl, renewal time.Duration) {
+	if s.HTTP {
+		return httpLeaseTTL, botSocketsRenewal
+	}
+	return BotLeaseTTL, botLeaseRenewal
 }
 
 // SyncBot records an edge's sockets, and acquires, renews or releases the bot's lease. At most one
@@ -152,8 +163,9 @@ func (b botSyncState) grants(s BotSync, now time.Time) bool {
 
 // current reports whether the sync needs no write.
 func (b botSyncState) current(s BotSync, held bool, now time.Time) bool {
+	ttl, renewal := s.leaseTimes()
 	return s.Sockets > 0 && s.Sockets == b.sockets && b.socketsExpires > now.Add(botSocketsTTL-botSocketsRenewal).UnixMicro() &&
-		(!held || s.Holding && s.Progress == "" && b.leaseExpires > now.Add(BotLeaseTTL-botLeaseRenewal).UnixMicro())
+		(!held || s.Holding && s.Progress == "" && b.leaseExpires > now.Add(ttl-renewal).UnixMicro())
 }
 
 func putBotSockets(ctx context.Context, tx *txn, p topology.Place, s BotSync, now time.Time) error {
@@ -169,7 +181,8 @@ func putBotSockets(ctx context.Context, tx *txn, p topology.Place, s BotSync, no
 
 // putBotLease updates the lease, and returns the stored progress if the edge has just acquired it.
 func putBotLease(ctx context.Context, tx *txn, p topology.Place, s BotSync, state botSyncState, now time.Time) (progress string, err error) {
-	expires := now.Add(BotLeaseTTL).UnixMicro()
+	ttl, _ := s.leaseTimes()
+	expires := now.Add(ttl).UnixMicro()
 	if s.Sockets == 0 {
 		expires = min(state.leaseExpires, now.UnixMicro())
 	}

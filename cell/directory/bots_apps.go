@@ -108,6 +108,9 @@ func (d *Directory) CreateApp(ctx context.Context, p topology.Place, id, by topo
 		if err := replaceCommands(ctx, tx, p, id, m.Commands); err != nil {
 			return err
 		}
+		if err := putAppDelivery(ctx, tx, p, id, m.Settings); err != nil {
+			return err
+		}
 		return insertAudit(ctx, tx, p, AuditEntry{Action: "app.create", Target: string(id), Detail: bot.Name + " with " + describeScopes(m.Scopes)})
 	})
 	return bot, err
@@ -130,6 +133,9 @@ func applyManifest(ctx context.Context, p topology.Place, m AppManifest) botEdit
 			p.Workspace, p.Generation, b.ID, string(chat.Encode(m.Settings)), string(chat.Encode(m.Unsupported)))
 		if err == nil {
 			err = replaceCommands(ctx, tx, p, b.ID, m.Commands)
+		}
+		if err == nil {
+			err = putAppDelivery(ctx, tx, p, b.ID, m.Settings)
 		}
 		return AuditEntry{Action: "app.update", Detail: b.Name + " with " + describeScopes(m.Scopes)}, err
 	}

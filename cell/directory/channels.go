@@ -72,6 +72,9 @@ func (d *Directory) CreateChannel(ctx context.Context, p topology.Place, ch Chan
 		if err := appendOutbox(ctx, tx, &e, Gained); err != nil {
 			return err
 		}
+		if err := recordChannelEvents(ctx, tx, p, ch.CreatedBy, Channel{}, ch); err != nil {
+			return err
+		}
 		return insertMembers(ctx, tx, e)
 	})
 	if err != nil {

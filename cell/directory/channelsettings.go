@@ -38,6 +38,9 @@ func (d *Directory) UpdateChannel(ctx context.Context, ref topology.ChannelRef, 
 		if e, err = storeSettings(ctx, tx, ref, by, old, row); err != nil {
 			return err
 		}
+		if err := recordChannelEvents(ctx, tx, ref.Place, by, old, row); err != nil {
+			return err
+		}
 		return recordAccessChange(ctx, tx, e, old, row)
 	})
 	if err != nil {

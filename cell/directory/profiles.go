@@ -77,7 +77,10 @@ func updateProfile(ctx context.Context, tx *txn, p topology.Place, id topology.U
 		return user, nil
 	}
 	user.Profile.Version = old.Profile.Version + 1
-	return user, storeProfile(ctx, tx, p, old, user)
+	if err := storeProfile(ctx, tx, p, old, user); err != nil {
+		return User{}, err
+	}
+	return user, recordUserChange(ctx, tx, p, old, user)
 }
 
 func storeProfile(ctx context.Context, tx *txn, p topology.Place, old, u User) error {

@@ -125,6 +125,9 @@ func setRole(ctx context.Context, tx *txn, p topology.Place, r RoleChange) (User
 	if err != nil {
 		return User{}, err
 	}
+	if err := recordUserChange(ctx, tx, p, old, user); err != nil {
+		return User{}, err
+	}
 	if err := afterDemotion(ctx, tx, p, old, user); err != nil {
 		return User{}, err
 	}

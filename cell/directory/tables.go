@@ -104,6 +104,8 @@ func tables() []table {
 		{"bot_leases", "bot", "", replicated, revokeByDelete, withWorkspace}, // holds cursors of the previous timeline
 		{"bot_sockets", "bot, edge", "", replicated, revokeByDelete, withWorkspace},
 		{"bot_tickets", "hash", "", replicated, revokeByDelete, withWorkspace},
+		{"app_deliveries", "bot", "", replicated, noCredentials, withWorkspace | withBot},
+		{"app_events", "seq", "", replicated, revokeByDelete, withWorkspace | withChannel | onExpiry}, // the cursors are in bot_leases
 
 		{"app_views", "id", "", replicated, noCredentials, withWorkspace | withBot | onExpiry},
 		{"modal_stacks", "person", "", replicated, noCredentials, withWorkspace | onExpiry},

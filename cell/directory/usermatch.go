@@ -449,6 +449,9 @@ func (c *userMatcher) store(ctx context.Context) error {
 	if err := insertAudit(ctx, c.tx, c.p, audit...); err != nil {
 		return err
 	}
+	if err := c.recordNewUsers(ctx); err != nil {
+		return err
+	}
 	return joinDefaultChannels(ctx, c.tx, c.p, c.added, c.tx.now())
 }
 

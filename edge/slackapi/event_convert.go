@@ -30,15 +30,18 @@ var errTooOld = errors.New("the event is too old to replay")
 // converter turns the changes in a bot's channels into Slack's events. It caches its lookups, because
 // each is a round trip to the cell. It is not safe for concurrent use.
 type converter struct {
-	bot      *bot
-	channels map[topology.ChannelID]chat.Channel
-	refs     references // roots holds only the ID, time and author of recent messages
-	since    time.Time
+	bot       *bot
+	notBefore chat.Timestamp // earlier changes are too old
+	channels  map[topology.ChannelID]chat.Channel
+	refs      references // roots holds only the ID, time and author of recent messages
+	since     time.Time
 }
 
-func newConverter(b *bot) *converter { return &converter{bot: b} }
+func newConverter(b *bot, notBefore chat.Timestamp) *converter {
+	return &converter{bot: b, notBefore: notBefore}
+}
 
-// convert returns the events for a change, leaving out those that the bot has no scope for.
+// convert returns the events for a change, leaving out those that the bot has no scope or no subscription for.
 func (c *converter) convert(ctx context.Context, e client.Event) ([]*queuedEvent, error) {
 	if time.Since(c.since) > lookupTTL || len(c.channels)+len(c.refs.authors)+len(c.refs.names)+len(c.refs.roots) > lookupsMax {
 		c.since, c.channels = time.Now(), map[topology.ChannelID]chat.Channel{}
@@ -51,6 +54,18 @@ func (c *converter) convert(ctx context.Context, e client.Event) ([]*queuedEvent
 	switch e.Type {
 	case chat.TypeChannel: // the channel may have become private, which needs other scopes
 		delete(c.channels, e.ChannelID)
+		err = decodeEvent(e, func(m chat.ChannelEvent) (err error) {
+			if events, err = c.membersChanged(ctx, m); len(events) > 0 {
+				at = *m.TS
+			}
+			return err
+		})
+	case chat.TypePinAdded, chat.TypePinRemoved:
+		err = decodeEvent(e, func(a chat.AmendmentEvent) (err error) {
+			at, content = a.TS, a.MessageID
+			events, err = c.pinChanged(ctx, a)
+			return err
+		})
 	case chat.TypeMessage:
 		err = decodeEvent(e, func(m chat.MessageEvent) (err error) {
 			at, content = m.Message.TS, m.Message.MessageID
@@ -71,7 +86,7 @@ func (c *converter) convert(ctx context.Context, e client.Event) ([]*queuedEvent
 	}
 	out := make([]*queuedEvent, len(events))
 	for i, event := range events {
-		if out[i], err = c.wrap(position{e.ChannelID, e.Rev}, at, event); err != nil {
+		if out[i], err = c.bot.wrap(position{e.ChannelID, e.Rev}, at, event); err != nil {
 			return nil, err
 		}
 		out[i].message = content
@@ -81,22 +96,30 @@ func (c *converter) convert(ctx context.Context, e client.Event) ([]*queuedEvent
 
 // wrap returns an event in its event_callback. The ID depends only on the bot and the change, so it is
 // the same on every edge and in every attempt.
-func (c *converter) wrap(p position, at chat.Timestamp, event object) (*queuedEvent, error) {
-	sum := sha256.Sum256(fmt.Appendf(nil, "%s %s %d %s", c.bot.User, p.Channel, p.Rev, event["type"]))
+func (b *bot) wrap(p position, at chat.Timestamp, event object) (*queuedEvent, error) {
+	key := fmt.Sprintf("%s %s %d %s", b.User, p.Channel, p.Rev, event["type"])
+	if strings.HasSuffix(key, "_channel") { // one change can add or remove several members
+		key += fmt.Sprint(" ", event["user"])
+	}
+	sum := sha256.Sum256([]byte(key))
 	id := "Ev" + base32.StdEncoding.EncodeToString(sum[:15])
-	team := teamID(c.bot.Workspace.ID)
+	team := teamID(b.Workspace.ID)
 	event["event_ts"] = formatTS(at)
 	payload, err := json.Marshal(object{
-		"type": "event_callback", "token": "", "team_id": team, "api_app_id": appID(c.bot.User), "is_ext_shared_channel": false,
+		"type": "event_callback", "token": "", "team_id": team, "api_app_id": appID(b.User), "is_ext_shared_channel": false,
 		"event_id": id, "event_time": at.Time().Unix(), "event": event,
-		"authorizations": []object{{"enterprise_id": nil, "team_id": team, "user_id": c.bot.User, "is_bot": true, "is_enterprise_install": false}},
+		"authorizations": []object{{"enterprise_id": nil, "team_id": team, "user_id": b.User, "is_bot": true, "is_enterprise_install": false}},
 	})
-	return &queuedEvent{unacked: unacked{position: p, ID: id}, payload: payload}, err
+	out := &queuedEvent{unacked: unacked{position: p, ID: id}, payload: payload}
+	if b.App != nil {
+		out.expires = at.Time().Add(cellapi.BotReplayMax)
+	}
+	return out, err
 }
 
 // channelOf returns the channel of a change, or errTooOld.
 func (c *converter) channelOf(ctx context.Context, id topology.ChannelID, at chat.Timestamp) (ch chat.Channel, err error) {
-	if time.Since(at.Time()) > cellapi.BotReplayMax {
+	if time.Since(at.Time()) > cellapi.BotReplayMax || at < c.notBefore {
 		return ch, errTooOld
 	}
 	ch, ok := c.channels[id]
@@ -118,8 +141,8 @@ func (c *converter) posted(ctx context.Context, m chat.Message) (events []object
 		return nil, err
 	}
 	c.remember(m)
-	wantsMessage := c.bot.can(channelScope(ch, "history"))
-	wantsMention := c.bot.can("app_mentions:read") && ch.Kind != chat.KindDM && m.UserID != c.bot.User && strings.Contains(m.Text, "@")
+	wantsMessage := c.bot.receivesMessages(ch)
+	wantsMention := c.bot.receives("app_mention", "app_mentions:read") && ch.Kind != chat.KindDM && m.UserID != c.bot.User && strings.Contains(m.Text, "@")
 	if !wantsMessage && !wantsMention {
 		return nil, nil
 	}
@@ -151,7 +174,7 @@ func (c *converter) amended(ctx context.Context, a chat.AmendmentEvent) ([]objec
 	if a.Type == chat.TypeReactionAdded || a.Type == chat.TypeReactionRemoved {
 		return c.reaction(ctx, ch, a)
 	}
-	if !c.bot.can(channelScope(ch, "history")) {
+	if !c.bot.receivesMessages(ch) {
 		return nil, nil
 	}
 	m, err := c.bot.client.Message(ctx, ch.ID, a.MessageID)
@@ -178,7 +201,7 @@ func (c *converter) amended(ctx context.Context, a chat.AmendmentEvent) ([]objec
 }
 
 func (c *converter) reaction(ctx context.Context, ch chat.Channel, a chat.AmendmentEvent) ([]object, error) {
-	if !c.bot.can("reactions:read") {
+	if !c.bot.receives(a.Type, "reactions:read") {
 		return nil, nil
 	}
 	m, ok := c.refs.roots[a.MessageID]

@@ -5,6 +5,7 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
+	"slices"
 	"sync"
 	"time"
 
@@ -12,6 +13,7 @@ import (
 	"parley/internal/backoff"
 	"parley/internal/problem"
 	"parley/internal/sleep"
+	"parley/internal/topology"
 	"parley/internal/wire/cellapi"
 	"parley/internal/wire/chat"
 )
@@ -32,22 +34,45 @@ var errReopen = errors.New("the session must be resumed")
 // an ordinary chat session, which the edge keeps open across gateway failures and moves, and sends
 // them to the bot. While the bot is too slow, it stops reading; it later resumes from its cursors.
 type delivery struct {
-	app   *app
-	queue *eventQueue
-	stop  func() // cancels the delivery and waits for it
+	app       *app
+	queue     *eventQueue
+	workspace *workspaceReader // nil unless the app subscribes to its events
+	notBefore chat.Timestamp   // see checkpoint.NotBefore
+	stop      func()           // cancels the delivery and waits for it
 
 	saved   []byte // the checkpoint in the cell; used only by app.run
 	savedAt time.Time
 }
 
-// newDelivery returns a delivery that continues from a stored checkpoint, if there is one.
-func newDelivery(a *app, stored json.RawMessage) *delivery {
+// newDelivery returns a delivery that continues from a stored checkpoint, if there is one. Otherwise
+// a bot starts with the latest events. An HTTP app, which cannot choose when it connects, starts where
+// it joined its channels.
+func newDelivery(a *app, lease cellapi.SocketLease) *delivery {
 	var from checkpoint
+	stored := lease.Checkpoint
 	if len(stored) > 0 && (json.Unmarshal(stored, &from) != nil || len(from.Cursors) > chat.CursorsMax) {
 		a.log.Warn("cannot resume a bot's events from its checkpoint; starting with the latest")
 		from, stored = checkpoint{}, nil
 	}
-	return &delivery{app: a, queue: newEventQueue(from, a.metrics.events), saved: stored}
+	if len(lease.Checkpoint) == 0 && a.http != nil {
+		from = checkpoint{Cursors: map[topology.ChannelID]topology.Rev{chat.UserCursor: a.http.timeline.Rev(0)}, NotBefore: a.bot.Issued}
+	}
+	d := &delivery{app: a, queue: newEventQueue(from, a.metrics.events), notBefore: from.NotBefore, saved: stored}
+	if len(cellapi.WorkspaceEventKinds(a.bot.App)) > 0 {
+		start := lease.LastEvent
+		if len(from.Cursors) > 0 {
+			start = 0 // the cell omits the events from before the app subscribed
+		}
+		d.workspace = newWorkspaceReader(a, from.Workspace, start)
+	}
+	return d
+}
+
+func (d *delivery) queues() []*eventQueue {
+	if d.workspace == nil {
+		return []*eventQueue{d.queue}
+	}
+	return []*eventQueue{d.queue, d.workspace.queue}
 }
 
 func (d *delivery) start(ctx context.Context) {
@@ -55,6 +80,9 @@ func (d *delivery) start(ctx context.Context) {
 	var wg sync.WaitGroup
 	wg.Go(func() { d.readLoop(ctx) })
 	wg.Go(func() { d.dispatchLoop(ctx) })
+	if d.workspace != nil {
+		wg.Go(func() { d.workspace.run(ctx) })
+	}
 	d.stop = func() {
 		cancel()
 		wg.Wait()
@@ -64,6 +92,9 @@ func (d *delivery) start(ctx context.Context) {
 // unsavedCheckpoint returns the current checkpoint, or nil if it need not or cannot be stored.
 func (d *delivery) unsavedCheckpoint() json.RawMessage {
 	c := d.queue.checkpoint(time.Now())
+	if c.NotBefore = d.notBefore; d.workspace != nil {
+		c.Workspace = new(d.workspace.queue.checkpoint(time.Now()))
+	}
 	b, err := json.Marshal(c)
 	if err != nil || len(c.Cursors) == 0 || len(b) > cellapi.BotCheckpointBytesMax || bytes.Equal(b, d.saved) {
 		return nil
@@ -74,8 +105,10 @@ func (d *delivery) unsavedCheckpoint() json.RawMessage {
 func (d *delivery) dispatchLoop(ctx context.Context) {
 	for {
 		var check <-chan time.Time
-		if d.queue.dispatch(d.app.allSockets(), time.Now()) {
-			check = time.After(dispatchInterval)
+		for _, q := range slices.Backward(d.queues()) { // the workspace's few events do not wait for a backlog of messages
+			if q.dispatch(d.app.allSockets(), time.Now()) {
+				check = time.After(dispatchInterval)
+			}
 		}
 		select {
 		case <-ctx.Done():
@@ -128,7 +161,7 @@ func (d *delivery) readSession(ctx context.Context) error {
 			_ = socket.Send(chat.ClientFrame{Type: chat.TypePing}) // the reader reports a broken socket
 		}
 	})
-	s := session{delivery: d, converter: newConverter(d.app.bot)}
+	s := session{delivery: d, converter: newConverter(d.app.bot, d.notBefore)}
 	for err == nil {
 		var e client.Event
 		if e.Raw, e.Envelope, err = socket.Read(); err == nil {

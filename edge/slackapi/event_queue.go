@@ -43,6 +43,12 @@ func retryDelay(attempt int) time.Duration {
 type checkpoint struct {
 	Cursors map[topology.ChannelID]topology.Rev `json:"cursors"`
 	Unacked []unacked                           `json:"unacked,omitempty"`
+
+	// NotBefore excludes earlier changes. A forced failover or a restore deletes the checkpoint and revokes
+	// the bot's claims, and an HTTP app must not get the events from before that again.
+	NotBefore chat.Timestamp `json:"not_before,omitempty"`
+	// Workspace is the checkpoint of the workspaceReader.
+	Workspace *checkpoint `json:"workspace,omitempty"`
 }
 
 // position identifies a change in a channel's log.
@@ -62,21 +68,24 @@ type queuedEvent struct {
 	unacked
 	payload json.RawMessage
 	message topology.MessageID // the message whose content is in the payload, if any
+	expires time.Time          // for an app's event, when it is too old for a first attempt
 	// The last attempt. socket is nil if the event is due.
 	socket *botSocket
 	number int       // position among all attempts
 	sentAt time.Time // the start of ackTimeout
+	failed string    // for an HTTP app, the retry reason once the request has failed
 }
 
 // ignored reports whether the bot was still connected after it should have acknowledged e. Such an
-// event can be abandoned. Any other may have been sent to a dead connection.
+// event can be abandoned. Any other may have been sent to a dead connection. For an HTTP app, it
+// reports whether the request has failed.
 func (e *queuedEvent) ignored() bool {
-	return e.socket != nil && e.socket.heardAfter(e.sentAt.Add(ackTimeout))
+	return e.socket != nil && (e.failed != "" || e.socket.heardAfter(e.sentAt.Add(ackTimeout)))
 }
 
-// inFlight reports whether the bot still has time to acknowledge e.
+// inFlight reports whether the bot still has time to acknowledge e. A request has its own timeout.
 func (e *queuedEvent) inFlight(now time.Time) bool {
-	return e.socket != nil && e.socket.open.Load() && now.Sub(e.sentAt) < ackTimeout
+	return e.socket != nil && e.socket.open.Load() && e.failed == "" && (e.socket.http != nil || now.Sub(e.sentAt) < ackTimeout)
 }
 
 // eventQueue tracks a bot's position in its channels and its unacknowledged events. It is safe for
@@ -269,6 +278,20 @@ func (q *eventQueue) acknowledge(envelopeID string, now time.Time) {
 	}
 }
 
+// fail records that the request for an event has failed, which starts the delay before its retry.
+func (q *eventQueue) fail(envelopeID string, f *requestFailure, now time.Time) {
+	id, _, _ := strings.Cut(envelopeID, "-")
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	switch i := slices.IndexFunc(q.events, func(e *queuedEvent) bool { return e.ID == id }); {
+	case i < 0:
+	case f.noRetry:
+		q.removeAt(i, "abandoned")
+	default:
+		q.events[i].failed, q.events[i].sentAt = f.reason, now.Add(-ackTimeout)
+	}
+}
+
 // erase removes the events that hold the content of a deleted message.
 func (q *eventQueue) erase(ch topology.ChannelID, m topology.MessageID) {
 	q.mu.Lock()
@@ -299,6 +322,7 @@ func (q *eventQueue) awaitsAck(now time.Time) bool {
 func (q *eventQueue) dispatch(sockets []*botSocket, now time.Time) bool {
 	q.mu.Lock()
 	defer q.mu.Unlock()
+	q.expire(now)
 	q.abandon()
 	window := inFlightMax
 	for _, e := range q.events {
@@ -315,11 +339,20 @@ func (q *eventQueue) dispatch(sockets []*botSocket, now time.Time) bool {
 			if window > 0 && q.send(e, sockets, now) {
 				window--
 			}
-		case e.Attempts < attemptsMax && now.Sub(e.sentAt) >= retryDelay(e.Attempts):
+		case e.Attempts < attemptsMax && !e.inFlight(now) && now.Sub(e.sentAt) >= retryDelay(e.Attempts):
 			q.send(e, sockets, now)
 		}
 	}
 	return len(q.events) > 0
+}
+
+// expire removes the events that have waited too long for their first attempt, as for a URL that is not verified.
+func (q *eventQueue) expire(now time.Time) {
+	for i, e := range slices.Backward(q.events) {
+		if e.Attempts == 0 && !e.expires.IsZero() && now.After(e.expires) {
+			q.removeAt(i, "expired")
+		}
+	}
 }
 
 // abandon removes the ignored events that have had all attempts and, if the queue is full, the oldest
@@ -341,7 +374,7 @@ func (q *eventQueue) send(e *queuedEvent, sockets []*botSocket, now time.Time) b
 	out := envelope{Type: "events_api", ID: e.ID + "-" + strconv.Itoa(e.Attempts), Payload: e.payload, RetryAttempt: e.Attempts}
 	result := "sent"
 	if e.Attempts > 0 {
-		out.RetryReason, result = "timeout", "retried"
+		out.RetryReason, result = cmp.Or(e.failed, "timeout"), "retried"
 	}
 	first := q.sent
 	if last := slices.Index(sockets, e.socket); last >= 0 {
@@ -349,7 +382,7 @@ func (q *eventQueue) send(e *queuedEvent, sockets []*botSocket, now time.Time) b
 	}
 	for i := range sockets {
 		if s := sockets[(first+i)%len(sockets)]; s.send(out) {
-			e.socket, e.number, e.sentAt = s, q.sent, now
+			e.socket, e.number, e.sentAt, e.failed = s, q.sent, now, ""
 			q.sent++
 			e.Attempts++
 			q.results.WithLabelValues(result).Inc()

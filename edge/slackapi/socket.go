@@ -11,6 +11,7 @@ import (
 
 	"github.com/gorilla/websocket"
 	"github.com/prometheus/client_golang/prometheus"
+	"golang.org/x/time/rate"
 
 	"parley/internal/problem"
 	"parley/internal/topology"
@@ -23,19 +24,25 @@ const (
 	openTimeout = 15 * time.Second
 )
 
-// socketMode serves Socket Mode. It has one app for each bot with sockets on this edge.
+// socketMode serves Socket Mode. It has one app for each bot with sockets on this edge, and for each
+// HTTP app whose lease the edge has.
 type socketMode struct {
-	adapter *Adapter
-	metrics *socketMetrics
+	adapter      *Adapter
+	metrics      *socketMetrics
+	claimWarning rate.Sometimes
 
-	mu      sync.Mutex
-	apps    map[topology.UserID]*app
-	stopped bool
-	running sync.WaitGroup
+	mu       sync.Mutex
+	apps     map[topology.UserID]*app
+	claiming map[topology.UserID]bool // HTTP apps with a claim in progress
+	stopped  bool
+	running  sync.WaitGroup
 }
 
 func newSocketMode(a *Adapter, r prometheus.Registerer) *socketMode {
-	return &socketMode{adapter: a, metrics: newSocketMetrics(r), apps: map[topology.UserID]*app{}}
+	return &socketMode{
+		adapter: a, metrics: newSocketMetrics(r), claimWarning: rate.Sometimes{Interval: time.Minute},
+		apps: map[topology.UserID]*app{}, claiming: map[topology.UserID]bool{},
+	}
 }
 
 func (m *socketMode) route(mux *http.ServeMux) {
@@ -200,13 +207,15 @@ type socketMetrics struct {
 	events   *prometheus.CounterVec
 	commands *prometheus.CounterVec
 	resets   prometheus.Counter
+	httpApps prometheus.Gauge
+	requests *prometheus.CounterVec
 }
 
 func newSocketMetrics(r prometheus.Registerer) *socketMetrics {
 	m := &socketMetrics{
 		sockets: prometheus.NewGauge(prometheus.GaugeOpts{Name: "parley_edge_slack_sockets", Help: "Open Socket Mode connections."}),
 		events: prometheus.NewCounterVec(prometheus.CounterOpts{
-			Name: "parley_edge_slack_events_total", Help: "Socket Mode events by result: sent, retried, acknowledged, abandoned (never acknowledged), expired (too old to send) or deleted (with their message).",
+			Name: "parley_edge_slack_events_total", Help: "Events for bots and apps by result: sent, retried, acknowledged, abandoned (never acknowledged), expired (too old to send) or deleted (with their message).",
 		}, []string{"result"}),
 		commands: prometheus.NewCounterVec(prometheus.CounterOpts{
 			Name: "parley_edge_slack_commands_total", Help: "Slash commands by result: sent or acknowledged.",
@@ -214,9 +223,13 @@ func newSocketMetrics(r prometheus.Registerer) *socketMetrics {
 		resets: prometheus.NewCounter(prometheus.CounterOpts{
 			Name: "parley_edge_slack_resets_total", Help: "Channels in which a bot's events were skipped because they could no longer be replayed.",
 		}),
+		httpApps: prometheus.NewGauge(prometheus.GaugeOpts{Name: "parley_edge_slack_http_apps", Help: "Apps with request URLs that this edge delivers to."}),
+		requests: prometheus.NewCounterVec(prometheus.CounterOpts{
+			Name: "parley_edge_slack_http_requests_total", Help: "Requests to apps' URLs by kind (event, command, interaction or verification) and result (ok or Slack's retry reason).",
+		}, []string{"kind", "result"}),
 	}
 	if r != nil {
-		for _, c := range []prometheus.Collector{m.sockets, m.events, m.commands, m.resets} {
+		for _, c := range []prometheus.Collector{m.sockets, m.events, m.commands, m.resets, m.httpApps, m.requests} {
 			_ = r.Register(c) // a second edge in the same process does not export its metrics
 		}
 	}

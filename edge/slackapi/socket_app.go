@@ -24,13 +24,16 @@ const (
 )
 
 // app is one bot's sockets on this edge. While it has the bot's lease, it delivers all of the bot's
-// events and commands through them. It stops with its last socket.
+// events and commands through them. It stops with its last socket. An HTTP app stops when it loses
+// the lease.
 type app struct {
 	edge     Edge
 	bot      *bot
 	metrics  *socketMetrics
 	log      *slog.Logger
 	commands *commands
+	http     *httpSender // nil for Socket Mode
+	syncedAt time.Time   // the start of the last successful sync; used only by run
 
 	ready     chan struct{} // closed when the position from which the bot gets events is stored
 	released  chan struct{} // closed when the app no longer uses the lease
@@ -132,13 +135,27 @@ func (a *app) acknowledge(envelopeID string, payload json.RawMessage) {
 	if a.commands.acknowledge(envelopeID, payload) {
 		return
 	}
-	a.mu.Lock()
-	d := a.holding
-	a.mu.Unlock()
-	if d != nil {
-		d.queue.acknowledge(envelopeID, time.Now())
-		signal(a.changed)
+	for _, q := range a.queues() {
+		q.acknowledge(envelopeID, time.Now())
 	}
+	signal(a.changed)
+}
+
+// fail handles the failure of the request that carried an envelope.
+func (a *app) fail(envelopeID string, f *requestFailure) {
+	for _, q := range a.queues() {
+		q.fail(envelopeID, f, time.Now())
+	}
+}
+
+// queues returns the queues of the current delivery, if there is one.
+func (a *app) queues() []*eventQueue {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	if a.holding == nil {
+		return nil
+	}
+	return a.holding.queues()
 }
 
 // run synchronizes with the cell until the app is stopped, and then closes its sockets.
@@ -173,7 +190,16 @@ func (a *app) run() {
 }
 
 func (a *app) syncRequest(sockets int) cellapi.SocketSync {
-	return cellapi.SocketSync{User: a.bot.User, Issued: a.bot.Issued, Edge: a.edge.ID(), Sockets: sockets, Holding: a.holding != nil}
+	in := cellapi.SocketSync{
+		User: a.bot.User, Issued: a.bot.Issued, Edge: a.edge.ID(), Sockets: sockets, Holding: a.holding != nil,
+		HTTP: a.http != nil, WorkspaceEvents: len(cellapi.WorkspaceEventKinds(a.bot.App)) > 0,
+	}
+	if a.http != nil {
+		if status := a.http.currentStatus(); status != a.http.saved {
+			in.Status = &status
+		}
+	}
+	return in
 }
 
 // sync reports the sockets and the progress, and starts or stops the delivery if the lease has changed.
@@ -182,25 +208,44 @@ func (a *app) sync(ctx context.Context) error {
 	if d != nil && time.Since(d.savedAt) >= time.Duration(len(d.saved))*time.Second/checkpointBytesPerS {
 		in.Checkpoint = d.unsavedCheckpoint()
 	}
+	now := time.Now()
+	if idle := in.Checkpoint == nil && in.Status == nil && !in.WorkspaceEvents; idle && in.HTTP && now.Sub(a.syncedAt) < httpSyncInterval {
+		return nil
+	}
 	var lease cellapi.SocketLease
 	if err := a.edge.CallCell(ctx, a.bot.Workspace.ID, cellapi.PathSocketSync, in, &lease); err != nil {
 		return err
 	}
+	if a.syncedAt = now; in.Status != nil {
+		a.http.saved = *in.Status
+	}
+	a.applyLease(ctx, lease, in.Checkpoint)
+	return nil
+}
+
+// applyLease handles the response to a sync that carried the given checkpoint, which may be nil.
+func (a *app) applyLease(ctx context.Context, lease cellapi.SocketLease, stored json.RawMessage) {
+	d := a.holding
 	switch {
 	case lease.Held && d == nil:
-		d = newDelivery(a, lease.Checkpoint)
+		d = newDelivery(a, lease)
 		a.setHolding(d)
 		d.start(ctx)
 	case !lease.Held && d != nil:
 		d.stop()
 		a.setHolding(nil)
-	case in.Checkpoint != nil:
-		d.saved, d.savedAt = in.Checkpoint, time.Now()
+	case stored != nil:
+		d.saved, d.savedAt = stored, time.Now()
+	}
+	if lease.Held && d.workspace != nil {
+		d.workspace.advanceTo(lease.LastEvent)
+	}
+	if !lease.Held && a.http != nil {
+		a.stop(reasonRefresh)
 	}
 	if !lease.Held || d.saved != nil {
 		a.markReady()
 	}
-	return nil
 }
 
 // release stores the progress and gives up the lease. It first waits briefly for the envelopes in
@@ -209,7 +254,7 @@ func (a *app) release() {
 	in := a.syncRequest(0)
 	if d := a.holding; d != nil {
 		d.stop()
-		a.awaitAcknowledgements(d.queue)
+		a.awaitAcknowledgements(d.queues())
 		in.Checkpoint = d.unsavedCheckpoint()
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), releaseTimeout)
@@ -219,9 +264,10 @@ func (a *app) release() {
 	}
 }
 
-func (a *app) awaitAcknowledgements(q *eventQueue) {
+func (a *app) awaitAcknowledgements(queues []*eventQueue) {
 	timeout := time.After(ackTimeout)
-	for len(a.allSockets()) > 0 && (q.awaitsAck(time.Now()) || a.commands.awaitsAck(time.Now())) {
+	awaitsAck := func(q *eventQueue) bool { return q.awaitsAck(time.Now()) }
+	for len(a.allSockets()) > 0 && (slices.ContainsFunc(queues, awaitsAck) || a.commands.awaitsAck(time.Now())) {
 		select {
 		case <-a.changed:
 		case <-timeout:

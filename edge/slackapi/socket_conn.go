@@ -37,10 +37,12 @@ type envelope struct {
 	RetryReason     string          `json:"retry_reason"`
 }
 
-// botSocket is one of a bot's WebSockets. It exists from before the upgrade.
+// botSocket is one of a bot's WebSockets. It exists from before the upgrade. An HTTP app has one
+// botSocket, whose envelopes become requests.
 type botSocket struct {
 	app     *app
-	ordinal int // the number of the bot's sockets when this one was added, including it
+	http    *httpSender // nil for a WebSocket
+	ordinal int         // the number of the bot's sockets when this one was added, including it
 	out     chan envelope
 	open    atomic.Bool  // the socket can send envelopes
 	heard   atomic.Int64 // when the last frame arrived, in Unix ns
@@ -61,6 +63,9 @@ func newBotSocket(a *app, ordinal int) *botSocket {
 // send queues an envelope without blocking. It returns false if the socket is not open or its queue
 // is full.
 func (s *botSocket) send(e envelope) bool {
+	if s.http != nil {
+		return s.http.send(e)
+	}
 	if !s.open.Load() {
 		return false
 	}

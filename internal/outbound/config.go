@@ -17,7 +17,7 @@ import (
 
 // Config holds the operator's settings. The zero value selects no proxy.
 type Config struct {
-	URL          string   `yaml:"outbound_proxy,omitempty" doc:"HTTP proxy for requests to push services, identity providers, linked pages, S3 and an ACME CA, as http://HOST:PORT or http://USER@HOST:PORT"`
+	URL          string   `yaml:"outbound_proxy,omitempty" doc:"HTTP proxy for requests to push services, identity providers, apps, linked pages, S3 and an ACME CA, as http://HOST:PORT or http://USER@HOST:PORT"`
 	PasswordFile string   `yaml:"outbound_proxy_password_file,omitempty" doc:"file containing the password of the user in outbound_proxy"`
 	Bypass       []string `yaml:"outbound_proxy_bypass,omitempty" doc:"domains (with their subdomains), IP addresses and CIDR ranges to connect to without the proxy, as in NO_PROXY; loopback addresses never use it"`
 	Resolves     []string `yaml:"outbound_proxy_resolves,omitempty" doc:"domains (with their subdomains) of trusted push services and identity providers, whose names the proxy resolves. Parley resolves any other host in a user's URL itself, checks the address, and gives the proxy that address"`

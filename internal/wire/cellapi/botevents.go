@@ -68,6 +68,10 @@ type SocketSync struct {
 	// Checkpoint is the edge's record of the delivered events, which the cell does not interpret. It
 	// is omitted if it has not changed.
 	Checkpoint json.RawMessage `json:"checkpoint,omitempty"`
+
+	HTTP            bool              `json:"http,omitempty"`             // the bot is an HTTP app, which counts as one socket
+	Status          *chat.AppDelivery `json:"status,omitempty"`           // of an HTTP app; omitted if it has not changed
+	WorkspaceEvents bool              `json:"workspace_events,omitempty"` // asks for SocketLease.LastEvent
 }
 
 // SocketLease is the response to a SocketSync.
@@ -76,6 +80,8 @@ type SocketLease struct {
 	// Checkpoint is set only for a new holder, and only if the previous lease ended less than
 	// BotReplayMax ago.
 	Checkpoint json.RawMessage `json:"checkpoint,omitempty"`
+	// LastEvent is the Seq of the latest WorkspaceEvent, or 0.
+	LastEvent chat.Timestamp `json:"last_event,omitempty"`
 }
 
 // CommandSecret identifies a run of a slash command. The edge that claims the run chooses the secret.

@@ -57,6 +57,8 @@ type Bot struct {
 	Inactive    bool            `json:"inactive,omitempty" doc:"true if an admin has deactivated the bot's user, which suspends its tokens"`
 	CreatedBy   topology.UserID `json:"created_by,omitempty" doc:"omitted if a service token created the bot"`
 	CreatedTS   Timestamp       `json:"created_ts" format:"date-time"`
+
+	Delivery *AppDelivery `json:"delivery,omitempty" doc:"set in a list of bots, for an app that has request URLs instead of sockets"`
 }
 
 // BotList is the response to GET /api/v1/admin/bots. DELETE /api/v1/admin/bots/{bot_id} revokes a

@@ -1,0 +1,37 @@
+package api
+
+import (
+	"encoding/json"
+	"net/http"
+	"strconv"
+	"time"
+
+	"parley/cell/internal/route"
+	"parley/internal/pki"
+	"parley/internal/problem"
+	"parley/internal/wire/cellapi"
+)
+
+// registerAppDelivery registers the routes with which edges deliver events to apps.
+func (a *API) registerAppDelivery(r *route.Router) {
+	claim := botEventsRoute(cellapi.PathAppClaim)
+	claim.Locked = problem.Unavailable // the grant is a credential
+	route.AddInternal(r, claim, a.botEvents.ClaimApp)
+	route.AddInternal(r, botEventsRoute(cellapi.PathWorkspaceEvents), a.botEvents.WorkspaceEvents)
+}
+
+// listUnclaimedApps serves cellapi.PathUnclaimedApps.
+func (a *API) listUnclaimedApps(w http.ResponseWriter, r *http.Request) {
+	var apps []cellapi.UnclaimedApp
+	err := route.RequireRole(r, pki.RoleEdge)
+	if err == nil && a.botEvents != nil {
+		ms, _ := strconv.ParseUint(r.URL.Query().Get("for_ms"), 10, 31) // 0 without the parameter
+		apps, err = a.botEvents.UnclaimedApps(r.Context(), time.Duration(ms)*time.Millisecond)
+	}
+	if err != nil {
+		problem.Write(w, err)
+		return
+	}
+	w.Header().Set("Content-Type", "application/json")
+	_ = json.NewEncoder(w).Encode(apps) // fails only if the peer has disconnected
+}
