@@ -87,8 +87,16 @@ func unconfirmed(err error) error {
 	return err
 }
 
-// joinToPost makes the bot a member of a public channel, because only members can post.
+// postsWithoutJoining reports whether the bot is an app that can post to a channel that it is not in.
+func (b *bot) postsWithoutJoining(ch chat.Channel) bool {
+	return b.App != nil && !ch.IsMember && !ch.Private && b.can("chat:write.public")
+}
+
+// joinToPost makes a bot that is not an app a member of a public channel, so that it can post.
 func (b *bot) joinToPost(ctx context.Context, ch chat.Channel) error {
+	if b.postsWithoutJoining(ch) {
+		return nil
+	}
 	if ch.IsMember || !b.can("chat:write.public") {
 		return requireMember(ch)
 	}
@@ -97,11 +105,14 @@ func (b *bot) joinToPost(ctx context.Context, ch chat.Channel) error {
 }
 
 // target returns the existing message that the arguments channel and tsName identify. For the
-// broadcast of a reply, it returns the reply.
+// broadcast of a reply, it returns the reply. Outside its channels, an app finds only its own messages.
 func (r *request) target(ctx context.Context, tsName string) (chat.Channel, chat.Message, error) {
 	ch, err := r.channel(ctx, r.args["channel"])
 	if err == nil {
-		err = requireWritableMember(ch)
+		err = requireWritable(ch)
+	}
+	if err == nil && !r.postsWithoutJoining(ch) {
+		err = requireMember(ch)
 	}
 	if err != nil {
 		return ch, chat.Message{}, err
@@ -109,6 +120,9 @@ func (r *request) target(ctx context.Context, tsName string) (chat.Channel, chat
 	m, err := r.messageAt(ctx, ch, r.args[tsName], "message_not_found")
 	if err == nil && m.BroadcastOf != nil {
 		m, err = r.client.Message(ctx, ch.ID, m.BroadcastOf.MessageID)
+	}
+	if err == nil && m.UserID != r.User {
+		err = requireMember(ch)
 	}
 	if err == nil && m.Deleted {
 		err = fail("message_not_found", "the message was deleted")
@@ -199,6 +213,9 @@ func (r *request) setReaction(ctx context.Context, on bool, unchanged error) err
 		return fail("invalid_name", "%.80q is not an emoji name such as thumbsup", r.args["name"])
 	}
 	ch, m, err := r.target(ctx, "timestamp")
+	if err == nil {
+		err = requireMember(ch)
+	}
 	if err != nil {
 		return err
 	}
