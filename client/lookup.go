@@ -19,12 +19,8 @@ const userEmailsPath = adminPath + "/user_emails"
 func (c *Client) UserEmails(ctx context.Context, us ...topology.UserID) (map[topology.UserID]string, error) {
 	all := map[topology.UserID]string{}
 	for part := range slices.Chunk(us, chat.UserIDsMax) {
-		list := make([]string, len(part))
-		for i, u := range part {
-			list[i] = string(u)
-		}
 		var out chat.UserEmails
-		if err := c.get(ctx, userEmailsPath, url.Values{"ids": {strings.Join(list, ",")}}, &out); err != nil {
+		if err := c.get(ctx, userEmailsPath, idsQuery(part), &out); err != nil {
 			return nil, err
 		}
 		maps.Copy(all, out.Emails)
@@ -61,4 +57,24 @@ func (c *Client) FindChannels(ctx context.Context, q ChannelQuery, after string,
 func (c *Client) ChannelWithPurpose(ctx context.Context, ch topology.ChannelID) (out chat.Channel, err error) {
 	err = c.get(ctx, channelPath(ch, ""), url.Values{"purpose": {"true"}}, &out)
 	return out, err
+}
+
+// MembersAmong returns those of the given users who are members of a channel.
+func (c *Client) MembersAmong(ctx context.Context, ch topology.ChannelID, us ...topology.UserID) (members []topology.UserID, _ error) {
+	for part := range slices.Chunk(us, chat.UserIDsMax) {
+		var out chat.MemberPage
+		if err := c.get(ctx, channelPath(ch, "/members"), idsQuery(part), &out); err != nil {
+			return nil, err
+		}
+		members = append(members, out.UserIDs...)
+	}
+	return members, nil
+}
+
+func idsQuery(us []topology.UserID) url.Values {
+	list := make([]string, len(us))
+	for i, u := range us {
+		list[i] = string(u)
+	}
+	return url.Values{"ids": {strings.Join(list, ",")}}
 }
