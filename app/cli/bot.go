@@ -10,11 +10,13 @@ import (
 
 	"parley/client"
 	"parley/internal/problem"
+	"parley/internal/topology"
 	"parley/internal/wire/chat"
 )
 
 func botCommands() []*cobra.Command {
 	return []*cobra.Command{
+		appCommands(),
 		group("bot", "Manage bots that use the Slack-compatible API", botCreate(), botList(), botScopes(), botRotate(), botRevoke(), botSlashCommands()),
 		group("webhook", "Manage Slack-compatible incoming webhooks", webhookCreate(), webhookList(), webhookRotate(), webhookRevoke()),
 	}
@@ -36,18 +38,14 @@ func botCreate() *cobra.Command {
 	cmd.Flags().StringSliceVar(&r.Scopes, "scope", nil, "scope to grant; repeat or separate with commas (default: all but users:read.email and usergroups:write)")
 	channels := cmd.Flags().StringSlice("channel", nil, "name or ID of a channel to add the bot to; repeatable")
 	commands := cmd.Flags().StringSlice("command", nil, "slash command that the bot handles; repeatable")
-	cmd.RunE = withAdminClient(workspace, func(cmd *cobra.Command, c *client.Client, args []string) error {
+	cmd.RunE = withAdminClient(workspace, func(cmd *cobra.Command, c *client.Client, args []string) (err error) {
 		ctx := cmd.Context()
 		if _, err := asJSON(cmd); err != nil { // before the tokens exist
 			return err
 		}
 		r.Name = args[0]
-		for _, name := range *channels {
-			ch, err := findChannel(ctx, c, name)
-			if err != nil {
-				return withContext(err, "channel "+name)
-			}
-			r.ChannelIDs = append(r.ChannelIDs, ch.ID)
+		if r.ChannelIDs, err = findChannelIDs(ctx, c, *channels); err != nil {
+			return err
 		}
 		bot, err := c.CreateBot(ctx, r)
 		if err != nil {
@@ -66,21 +64,40 @@ func botCreate() *cobra.Command {
 	return cmd
 }
 
+func findChannelIDs(ctx context.Context, c *client.Client, names []string) (ids []topology.ChannelID, err error) {
+	for _, name := range names {
+		ch, err := findChannel(ctx, c, name)
+		if err != nil {
+			return nil, withContext(err, "channel "+name)
+		}
+		ids = append(ids, ch.ID)
+	}
+	return ids, nil
+}
+
 // withContext prefixes an error's message and keeps its kind, which selects the exit code.
 func withContext(err error, prefix string) error {
 	return problem.New(problem.KindOf(err), "%s: %s", prefix, problem.Show(err))
 }
 
 func showTokens(cmd *cobra.Command, c *client.Client, bot chat.BotTokens) error {
+	return showJSON(cmd, struct {
+		chat.BotTokens
+		APIURL string `json:"api_url"`
+	}{bot, c.SlackAPIURL()}, revealTokens(cmd, c, bot))
+}
+
+// revealTokens reminds the user to store a bot's new secrets, and returns them as a table.
+func revealTokens(cmd *cobra.Command, c *client.Client, bot chat.BotTokens) table {
 	t := table{head: []string{"SETTING", "VALUE"}}
 	t.add("SLACK_API_URL", c.SlackAPIURL())
 	t.add("SLACK_BOT_TOKEN", bot.Token)
 	t.add("SLACK_APP_TOKEN", bot.AppToken)
+	if bot.SigningSecret != "" {
+		t.add("SLACK_SIGNING_SECRET", bot.SigningSecret)
+	}
 	printf(cmd.ErrOrStderr(), "store the tokens of @%s now; they cannot be shown again\n", bot.Name)
-	return showJSON(cmd, struct {
-		chat.BotTokens
-		APIURL string `json:"api_url"`
-	}{bot, c.SlackAPIURL()}, t)
+	return t
 }
 
 func botList() *cobra.Command {
@@ -175,16 +192,20 @@ func botRotate() *cobra.Command {
 		Example: "  parley bot rotate deploybot --workspace acme -o json",
 	}
 	withBot(cmd, func(cmd *cobra.Command, c *client.Client, bot chat.Bot, _ []string) error {
-		if _, err := asJSON(cmd); err != nil { // before the old tokens end
-			return err
-		}
-		tokens, err := c.RotateBotTokens(cmd.Context(), bot.ID)
-		if err != nil {
-			return err
-		}
-		return showTokens(cmd, c, tokens)
+		return rotateBot(cmd, c, bot)
 	})
 	return cmd
+}
+
+func rotateBot(cmd *cobra.Command, c *client.Client, bot chat.Bot) error {
+	if _, err := asJSON(cmd); err != nil { // before the old tokens end
+		return err
+	}
+	tokens, err := c.RotateBotTokens(cmd.Context(), bot.ID)
+	if err != nil {
+		return err
+	}
+	return showTokens(cmd, c, tokens)
 }
 
 func botRevoke() *cobra.Command {
@@ -194,12 +215,16 @@ func botRevoke() *cobra.Command {
 		Example: "  parley bot revoke deploybot --workspace acme",
 	}
 	withBot(cmd, func(cmd *cobra.Command, c *client.Client, bot chat.Bot, _ []string) error {
-		if err := c.RevokeBot(cmd.Context(), bot.ID); err != nil {
-			return err
-		}
-		printf(cmd.ErrOrStderr(), "revoked @%s\n", bot.Name)
-		bot.Inactive = true
-		return showJSON(cmd, bot)
+		return revokeBot(cmd, c, bot)
 	})
 	return cmd
+}
+
+func revokeBot(cmd *cobra.Command, c *client.Client, bot chat.Bot) error {
+	if err := c.RevokeBot(cmd.Context(), bot.ID); err != nil {
+		return err
+	}
+	printf(cmd.ErrOrStderr(), "revoked @%s\n", bot.Name)
+	bot.Inactive = true
+	return showJSON(cmd, bot)
 }

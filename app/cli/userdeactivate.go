@@ -90,6 +90,9 @@ func (d *deactivation) show(cmd *cobra.Command) error {
 	for _, b := range d.RotatedBots {
 		rotated.add("bot token", b.Name, b.Token)
 		rotated.add("app token", b.Name, b.AppToken)
+		if b.SigningSecret != "" {
+			rotated.add("signing secret", b.Name, b.SigningSecret)
+		}
 	}
 	for _, w := range d.RotatedWebhooks {
 		rotated.add("webhook URL", w.Name+" in #"+w.ChannelName, w.URL)

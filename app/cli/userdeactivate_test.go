@@ -22,7 +22,7 @@ func departingAdmin(t *testing.T) string {
 	respond("GET /api/v1/users", chat.UserPage{Users: []chat.User{{ID: "U1", Name: "ida"}}})
 	respond("POST /api/v1/admin/users/U1/standing", chat.User{ID: "U1", Name: "ida", Inactive: true})
 	respond("GET /api/v1/admin/users/U1/integrations", chat.UserIntegrations{Bots: []chat.Bot{bot}, Webhooks: []chat.Webhook{hook, {ID: "H2"}}})
-	respond("POST /api/v1/admin/bots/U9/rotate", chat.BotTokens{Bot: bot, Token: "xoxb-new", AppToken: "xapp-new"})
+	respond("POST /api/v1/admin/bots/U9/rotate", chat.BotTokens{Bot: bot, Token: "xoxb-new", AppToken: "xapp-new", SigningSecret: "signing-new"})
 	respond("POST /api/v1/admin/webhooks/H1/rotate", chat.NewWebhook{Webhook: hook, Path: "/hooks/new"})
 	mux.HandleFunc("POST /api/v1/admin/webhooks/H2/rotate", func(w http.ResponseWriter, _ *http.Request) {
 		problem.Write(w, problem.New(problem.NotFound, "no such webhook"))
@@ -46,7 +46,7 @@ func TestUserDeactivate_ListsAndRotatesSecrets(t *testing.T) {
 	for _, s := range []step{
 		{"user deactivate ida", 0, `(?s)deactivated.*NOT ROTATED.*bot +deploy +U9\nwebhook +alerts in #ops +H1\n`, `--rotate`},
 		{"user deactivate ida --rotate --dry-run -o json", 0, `(?s)"name": "ida".*"bots".*"webhooks"`, `^dry run`},
-		{"user deactivate ida --rotate", 3, `(?s)NOT ROTATED[^\n]*\nwebhook[^\n]*H2\n.*xoxb-new.*xapp-new.*/hooks/new`, `cannot rotate webhook H2`},
+		{"user deactivate ida --rotate", 3, `(?s)NOT ROTATED[^\n]*\nwebhook[^\n]*H2\n.*xoxb-new.*xapp-new.*signing-new.*/hooks/new`, `cannot rotate webhook H2`},
 		{"webhook rotate H1", 0, `H1 +#ops +http://.*/hooks/new`, `cannot be shown again`},
 		{"upload list", 0, `\nF2 +ida +100 B +1 B .*\nF1 +- `, `^$`},
 		{"upload cancel F2", 0, `^$`, `canceled upload F2`},

@@ -147,6 +147,26 @@ func TestSecrets_UpgradeAndChangeOfKey(t *testing.T) {
 	}
 }
 
+func TestSecrets_SigningSecretIsEncrypted(t *testing.T) {
+	t.Parallel()
+	ctx, d := t.Context(), newStored(t, 1)
+	testutil.Must(t, d.UseSecretKeys(ctx, newKeys(t)))
+	d.addWorkspace()
+	id, err := d.ReserveBot(ctx, d.place, "pager", "")
+	testutil.Must(t, err)
+	_, err = d.CreateApp(ctx, d.place, id, "", directory.AppManifest{}, directory.BotHashes{Token: "t"}, "SIGNING-FIRST")
+	testutil.Must(t, err)
+	_, err = directory.NewCache(d.Directory, directory.CacheConfig{}).RotateApp(ctx, d.place, id, directory.BotHashes{Token: "t2"}, "SIGNING-SECOND")
+	testutil.Must(t, err)
+	if n := d.occurrences("SIGNING-"); n > 0 {
+		t.Errorf("the files contain a signing secret %d times", n)
+	}
+	page, err := d.Table(ctx, d.place, "apps", nil, 100)
+	if err != nil || !strings.Contains(fmt.Sprint(page.Rows), "SIGNING-SECOND") {
+		t.Errorf("another cell would receive %v, %v", page.Rows, err)
+	}
+}
+
 func TestSecrets_AreCopiedBetweenCellsWithOtherKeys(t *testing.T) {
 	t.Parallel()
 	for _, c := range []struct{ sourceKey, targetKey bool }{{true, true}, {false, true}, {true, false}} {

@@ -17,6 +17,20 @@ func pointOf(channels, bots, webhooks, audit [][]any) records {
 	}
 }
 
+func TestPlan_RepeatsTheRotationOfASigningSecret(t *testing.T) {
+	t.Parallel()
+	withApp := func(secret string) records {
+		return append(pointOf(nil, [][]any{{"app", secret, secret, 0}}, nil, nil),
+			records{{Table: &directory.TablePage{Table: "apps", Columns: []string{"bot", "signing_secret"}, Rows: [][]any{{"app", secret}}}}}...)
+	}
+	plan, err := NewPlan(t.Context(), withApp("leaked"), func(int64) {})
+	testutil.Must(t, err)
+	testutil.Must(t, plan.AddLater(t.Context(), withApp("later"), func(int64) {}))
+	if got := plan.revocations["app"].SigningSecret; got != "later" {
+		t.Errorf("the restore sets the signing secret %q, want the later one", got)
+	}
+}
+
 func TestPlan_RepeatsLaterRevocations(t *testing.T) {
 	t.Parallel()
 	chosen := pointOf(

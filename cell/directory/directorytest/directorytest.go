@@ -111,6 +111,8 @@ func Run(t *testing.T, h Harness) {
 		{"UserGroups", userGroups},
 		{"UserGroups_MentionIndexIsCached", mentionIndexIsCached},
 		{"Bots", bots},
+		{"Apps", apps},
+		{"RestoreRepeatsAppRotation", restoreRepeatsAppRotation},
 		{"Webhooks", webhooks},
 		{"BotLeases", botLeases},
 		{"BotTickets", botTickets},

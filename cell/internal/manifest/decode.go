@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"encoding/json"
 	"errors"
+	"io"
 	"regexp"
 	"strings"
 
@@ -20,9 +21,13 @@ func decode(text string) (any, error) {
 		return nil, problem.Field("manifest", "has more than %d KiB", chat.ManifestBytesMax>>10)
 	}
 	data, err := textfile.Decode([]byte(text))
-	switch trimmed := bytes.TrimSpace(data); {
-	case err != nil:
+	if err != nil {
 		return nil, problem.Field("manifest", "is not text; use the JSON or YAML from the app's App Manifest page")
+	}
+	// Editors and web pages introduce indentation with tabs and no-break spaces, which YAML forbids.
+	spaces := strings.NewReplacer("\t", "  ", "\u00a0", " ")
+	data = regexp.MustCompile(`(?m)^[ \t\x{a0}]+`).ReplaceAllFunc(data, func(indent []byte) []byte { return []byte(spaces.Replace(string(indent))) })
+	switch trimmed := bytes.TrimSpace(data); {
 	case len(trimmed) == 0:
 		return nil, problem.Field("manifest", "is empty; use the JSON or YAML from the app's App Manifest page")
 	case trimmed[0] == '{':
@@ -45,18 +50,23 @@ func decodeJSON(data []byte) (v any, err error) {
 }
 
 // decodeYAML uses a library that limits nesting and the expansion of aliases, because the cell runs it.
-func decodeYAML(data []byte) (v any, err error) {
-	if err = yaml.Unmarshal(data, &v); err != nil {
-		// YAML forbids indentation with tabs or no-break spaces, which editors and web pages introduce.
-		spaces := strings.NewReplacer("\t", "  ", "\u00a0", " ")
-		v = nil
-		err = yaml.Unmarshal(regexp.MustCompile(`(?m)^[ \t\x{a0}]+`).ReplaceAllFunc(data, func(indent []byte) []byte {
-			return []byte(spaces.Replace(string(indent)))
-		}), &v)
+func decodeYAML(data []byte) (first any, err error) {
+	for documents := yaml.NewDecoder(bytes.NewReader(data)); ; {
+		var v any
+		switch err := documents.Decode(&v); {
+		case errors.Is(err, io.EOF):
+			return first, nil
+		case err != nil:
+			return nil, yamlError(err)
+		case first == nil:
+			first = v
+		case v != nil:
+			return nil, problem.Field("manifest", "has several YAML documents; keep only the app's")
+		}
 	}
-	if err == nil {
-		return v, nil
-	}
+}
+
+func yamlError(err error) error {
 	cause := strings.TrimPrefix(err.Error(), "yaml: ")
 	if list, ok := errors.AsType[*yaml.TypeError](err); ok && len(list.Errors) > 0 {
 		cause = list.Errors[0]
@@ -64,5 +74,5 @@ func decodeYAML(data []byte) (v any, err error) {
 	if strings.HasPrefix(cause, "invalid map key") {
 		cause = "replace the placeholders in {{ }}, or put them in quotes"
 	}
-	return nil, problem.Field("manifest", "is not valid YAML: %.200s", cause)
+	return problem.Field("manifest", "is not valid YAML: %.200s", cause)
 }
