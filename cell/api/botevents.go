@@ -10,6 +10,7 @@ import (
 	"parley/cell/botevents"
 	"parley/cell/directory"
 	"parley/cell/internal/command"
+	"parley/cell/internal/interactionsapi"
 	"parley/cell/internal/route"
 	"parley/internal/problem"
 	"parley/internal/topology"
@@ -61,8 +62,10 @@ func (a *API) registerBotEvents(r *route.Router) {
 	route.AddInternal(r, botEventsRoute(cellapi.PathSocketSync), s.Sync)
 	a.registerAppDelivery(r)
 	route.AddInternal(r, botEventsRoute(cellapi.PathCommandClaim), emptyResponse(s.Claim))
-	route.AddInternal(r, botEventsRoute(cellapi.PathCommandAck), emptyResponse(s.Acknowledge))
+	route.AddInternal(r, botEventsRoute(cellapi.PathCommandAck), emptyResponse(s.Answer))
 	route.AddInternal(r, botEventsRoute(cellapi.PathCommandRespond), s.Respond)
+	route.AddInternal(r, botEventsRoute(cellapi.PathViews), s.ChangeView)
+	interactionsapi.Register(r, s, a.channels)
 }
 
 // botEventsBodyBytesMax allows for a checkpoint, and for a message whose text is escaped as JSON.
@@ -133,7 +136,7 @@ func (a *API) runCommand(ctx context.Context, in *runCommandIn) (*route.Body[cha
 	if err != nil {
 		return nil, err
 	}
-	e := chat.CommandEvent{Text: in.Body.Text, ChannelID: in.Channel, ThreadRoot: root, UserID: c.User, UserName: user.Name, ChannelName: row.Name}
+	e := chat.CommandEvent{Text: in.Body.Text, ChannelID: in.Channel, ThreadRoot: root, UserID: c.User, UserName: user.Name, ClientID: in.Body.ClientID}
 	if e.Command, err = botevents.CommandName("command", in.Body.Command); err != nil {
 		return nil, err
 	}
@@ -147,12 +150,7 @@ func (a *API) runCommand(ctx context.Context, in *runCommandIn) (*route.Body[cha
 			Caller: c, User: user, Channel: row, ThreadRoot: root, Broadcast: in.Body.Broadcast, Text: in.Body.Text, Key: key,
 		}))
 	}
-	switch e.Direct = row.ToWire(true, 0).Kind == chat.KindDM; {
-	case e.Direct:
-		e.ChannelName = "directmessage"
-	case row.Private:
-		e.ChannelName = "privategroup"
-	}
+	e.ChannelName, e.Direct = botevents.ChannelName(row)
 	run, err := a.botEvents.Run(ctx, c.Place, key, e)
 	return route.Respond(run), err
 }

@@ -55,6 +55,16 @@ func (rt *Router) admit(g *guardedWriter, r *http.Request, class admission.Class
 	serve()
 }
 
+type admissionKey struct{}
+
+// EndAdmission frees the slots of the request that ctx belongs to. A handler calls it before it waits for an app, so
+// that a slow app does not delay other requests.
+func EndAdmission(ctx context.Context) {
+	if finish, ok := ctx.Value(admissionKey{}).(func()); ok {
+		finish()
+	}
+}
+
 // blockTimeSlice is the longest that a block of a download holds its slot while it is being sent, so
 // that slow clients do not occupy the slots.
 const blockTimeSlice = 10 * time.Millisecond

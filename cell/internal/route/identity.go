@@ -55,6 +55,7 @@ func (rt *Router) identify(next http.Handler) http.Handler {
 		g := &guardedWriter{ResponseWriter: w, rt: rt, ctx: r.Context(), place: c.Place, epoch: epoch, recheck: needsRecheck(r), confirm: needsConfirmation(r)}
 		ctx := directory.WithActor(r.Context(), c.User, c.Address)
 		rt.admit(g, r, classOf(r), admission.Request{User: c.User}, func() {
+			ctx := context.WithValue(ctx, admissionKey{}, g.finish)
 			next.ServeHTTP(g, r.WithContext(context.WithValue(ctx, callerKey{}, c)))
 		})
 	})

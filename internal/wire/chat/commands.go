@@ -76,6 +76,8 @@ type CommandEvent struct {
 	ChannelName string `json:"channel_name" doc:"the name of a public channel, otherwise privategroup or directmessage"`
 	Direct      bool   `json:"direct,omitempty" doc:"the channel is a direct conversation of two users"`
 	UserName    string `json:"user_name"`
+
+	ClientID string `json:"-"` // from the RunCommandRequest; stays in the cell
 }
 
 // EphemeralRequest is the body of POST /api/v1/channels/{id}/ephemeral, which only bots may call.
