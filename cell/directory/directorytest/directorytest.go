@@ -115,6 +115,8 @@ func Run(t *testing.T, h Harness) {
 		{"RestoreRepeatsAppRotation", restoreRepeatsAppRotation},
 		{"Webhooks", webhooks},
 		{"BotLeases", botLeases},
+		{"HTTPAppLeases", httpAppLeases},
+		{"WorkspaceEvents", workspaceEvents},
 		{"BotTickets", botTickets},
 		{"BotCommands", botCommands},
 		{"CommandRuns", commandRuns},
