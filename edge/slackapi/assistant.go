@@ -40,7 +40,10 @@ func withoutEffect(reason string) handler {
 func (r *request) assistantChannel(ctx context.Context) (chat.Channel, error) {
 	ch, err := r.channel(ctx, r.args["channel_id"])
 	if err == nil {
-		err = requireWritableMember(ch)
+		err = requireWritable(ch)
+	}
+	if err == nil && !r.postsWithoutJoining(ch) {
+		err = requireMember(ch)
 	}
 	return ch, err
 }

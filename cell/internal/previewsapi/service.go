@@ -1,4 +1,4 @@
-// Package previewsapi serves the previews of the web links in messages.
+// Package previewsapi serves the previews of the web links in messages, and copies of the images in bots' messages.
 //
 // The first reader who asks for a message's previews starts a background fetch, and polls for the result.
 // Posting never fetches anything. The directory caches each result under its message, so a preview is
@@ -20,6 +20,7 @@ import (
 	"parley/cell/files/media"
 	"parley/cell/history"
 	"parley/internal/linkpreview"
+	"parley/internal/mrkdwn"
 	"parley/internal/problem"
 	"parley/internal/topology"
 	"parley/internal/wire/chat"
@@ -100,7 +101,12 @@ func (s *Service) previews(ctx context.Context, ch topology.ChannelRef, m *histo
 		case !ok:
 			s.queue.add(job{channel: ch, message: originalID(m), link: link})
 			out.Pending = true
-		case json.Unmarshal([]byte(row.Content), &preview) == nil:
+		case json.Unmarshal([]byte(row.Content), &preview) != nil:
+		case hasLayout(m):
+			if preview.Image != nil {
+				out.Images = append(out.Images, chat.LinkPreview{ID: row.ID, URL: link, Image: preview.Image})
+			}
+		default:
 			preview.ID, preview.URL = row.ID, link
 			out.Previews = append(out.Previews, preview)
 		}
@@ -163,10 +169,29 @@ func (s *Service) enabledLinks(ctx context.Context, p topology.Place, m *history
 // channelLink matches a link into the web client, whose preview each reader's client loads itself.
 var channelLink = regexp.MustCompile(`^[^/]+//[^/]+/w/[^/]+/C[0-9A-Z]{26}\b`)
 
-// linksOf returns the first distinct links of m, except those whose preview the author has removed. A
-// bot's message with blocks or attachments has none, because it brings its own layout.
+// hasLayout reports whether m is a bot's message with blocks or attachments. It gets copies of its
+// images instead of previews of its links.
+func hasLayout(m *history.Message) bool {
+	r := history.RichToWire(m.Rich)
+	return r != nil && len(r.Blocks)+len(r.Attachments) > 0
+}
+
+// imageLinksOf returns the first distinct URLs of the images in r.
+func imageLinksOf(r *chat.Rich, accepts func(link string) bool) (links []string) {
+	for _, image := range mrkdwn.Images(r) {
+		if len(links) < chat.PreviewsPerMessageMax && accepts(image.URL) && !slices.Contains(links, image.URL) {
+			links = append(links, image.URL)
+		}
+	}
+	return links
+}
+
+// linksOf returns the first distinct links of m, except those whose preview the author has removed.
 func linksOf(m *history.Message, accepts func(link string) bool) (links []string) {
-	if r := history.RichToWire(m.Rich); r != nil && (r.NoPreviews || len(r.Blocks)+len(r.Attachments) > 0) {
+	switch r := history.RichToWire(m.Rich); {
+	case hasLayout(m):
+		return imageLinksOf(r, accepts)
+	case r != nil && r.NoPreviews:
 		return nil
 	}
 	for span := range markup.Spans(m.Text) {

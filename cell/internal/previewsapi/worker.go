@@ -58,7 +58,7 @@ func (s *Service) process(ctx context.Context, j job) error {
 		return err
 	}
 	ttl := failureTTL
-	if preview, ok := s.fetch(ctx, j.link); ok {
+	if preview, ok := s.fetch(ctx, j.link, hasLayout(&m)); ok {
 		row.Content, ttl = string(chat.Encode(preview)), previewTTL
 	}
 	row.Until = s.deps.Now().Add(ttl).UnixMicro()
@@ -70,20 +70,25 @@ func (s *Service) process(ctx context.Context, j job) error {
 
 // fetch returns a preview without its ID and URL. It logs no failure, because the error would quote a
 // part of the message.
-func (s *Service) fetch(ctx context.Context, link string) (chat.LinkPreview, bool) {
+func (s *Service) fetch(ctx context.Context, link string, inline bool) (chat.LinkPreview, bool) {
 	page, err := s.deps.Fetcher.Fetch(ctx, link)
 	if err != nil {
 		return chat.LinkPreview{}, false
 	}
-	return chat.LinkPreview{SiteName: page.SiteName, Title: page.Title, Description: page.Description, Image: s.scale(ctx, page.Image)}, true
+	sides := []int{240, 160, 96, 48}
+	if inline {
+		sides = append([]int{640, 480, 360}, sides...)
+	}
+	return chat.LinkPreview{SiteName: page.SiteName, Title: page.Title, Description: page.Description, Image: s.scale(ctx, page.Image, sides)}, true
 }
 
-// scale returns the largest copy of an image that fits into imageBytesMax, or nil if it is not a valid image.
-func (s *Service) scale(ctx context.Context, data []byte) *chat.PreviewImage {
+// scale returns a copy of an image with the first of the sides, in pixels, at which it fits into imageBytesMax.
+// It returns nil if data is not a valid image.
+func (s *Service) scale(ctx context.Context, data []byte, sides []int) *chat.PreviewImage {
 	if info, err := media.Inspect(data); err != nil || info.Width*info.Height > sourcePixelsMax {
 		return nil
 	}
-	for _, side := range []int{240, 160, 96, 48} {
+	for _, side := range sides {
 		t, err := s.deps.Thumbnails.Make(ctx, bytes.NewReader(data), int64(len(data)), side)
 		if err != nil {
 			return nil
