@@ -2,11 +2,12 @@ import { viewInfo } from './views'
 
 /**
  * Loads the parts of the chat that are not in the initial download. Scripts load only from the page's own edge, and
- * these must also work after it has failed. The admin pages, the sign-in pages and highlighting are left out.
+ * these must also work after it has failed. The admin pages, the sign-in pages and highlighting are left out. So is
+ * the code for apps, which `appsUi` loads as soon as a workspace has one.
  */
 export async function preload(): Promise<void> {
   await Promise.allSettled([
-    ...Object.values(viewInfo).map((view) => view.load()),
+    ...Object.values(viewInfo).map((view) => view !== viewInfo.apps && view.load()),
     import('tus-js-client'),
     import('./calls/start'),
     import('./channel/Bookmarks.svelte'),

@@ -5,7 +5,17 @@ export type Pane =
   | { readonly kind: 'about' | 'pins' | 'files' }
 
 /** The lists that replace the channel in the main area. */
-export const views = ['unreads', 'threads', 'mentions', 'reactions', 'drafts', 'saved', 'scheduled', 'people'] as const
+export const views = [
+  'unreads',
+  'threads',
+  'mentions',
+  'reactions',
+  'drafts',
+  'saved',
+  'scheduled',
+  'people',
+  'apps',
+] as const
 export type View = (typeof views)[number]
 
 /** The admin pages, in menu order. Each name is the last part of the page's URL. */

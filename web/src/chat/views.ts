@@ -1,4 +1,15 @@
-import { AtSign, Bookmark, Clock, Inbox, MessagesSquare, Pencil, SmilePlus, Users, type IconNode } from 'lucide'
+import {
+  AtSign,
+  Bookmark,
+  Clock,
+  Inbox,
+  LayoutGrid,
+  MessagesSquare,
+  Pencil,
+  SmilePlus,
+  Users,
+  type IconNode,
+} from 'lucide'
 import type { Component } from 'svelte'
 import type { Workspace } from './model/types'
 import type { View } from './route'
@@ -27,4 +38,9 @@ export const viewInfo: Record<View, ViewInfo> = {
   saved: { icon: Bookmark, load: () => import('./feeds/Saved.svelte') },
   scheduled: { icon: Clock, load: () => import('./scheduled/Scheduled.svelte') },
   people: { icon: Users, load: () => import('./people/Directory.svelte') },
+  apps: {
+    icon: LayoutGrid,
+    load: () => import('./apps/index').then((ui) => ({ default: ui.AppList })),
+    listed: (ws) => !!ws.apps?.list?.length,
+  },
 }

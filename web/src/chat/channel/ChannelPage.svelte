@@ -5,6 +5,7 @@
   import Empty from '../../ui/Empty.svelte'
   import Notice from '../../ui/Notice.svelte'
   import { toastOnError } from '../../ui/toasts.svelte'
+  import { appsUi } from '../apps/lazy.svelte'
   import ChannelIcon from '../ChannelIcon.svelte'
   import { channelLabel } from '../channels'
   import { getNavigation } from '../navigation.svelte'
@@ -28,6 +29,11 @@
   let composer = $state<Composer>()
   let target = $state.raw<{ messageId: string; visit: number }>()
   let visit = 0
+
+  const app = $derived(channel?.users.length === 1 ? workspace.apps?.of(channel.users[0]) : undefined)
+  const apps = $derived(app?.home_tab ? appsUi(workspace) : undefined)
+  /** True while the app's Home tab replaces the messages. */
+  let home = $state(false)
 
   /** Loads the messages around a target and scrolls to it. */
   async function jump(place: JumpTarget) {
@@ -92,6 +98,9 @@
     {#await import('./Bookmarks.svelte') then { default: Bookmarks }}<Bookmarks {workspace} {channel} />{/await}
   {/if}
   <Status {workspace} />
+  {#if app && apps}<apps.AppTabs {workspace} {app} bind:home />{/if}
+{/if}
+{#if room && !channel?.noAccess && !(home && apps)}
   {#if threadMentions > 0}
     <div class="banner">
       <Notice>

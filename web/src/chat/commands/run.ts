@@ -1,4 +1,5 @@
 import { toast } from '../../ui/toasts.svelte'
+import { clientId } from '../apps/client-id'
 import type { TypedCommand } from '../messages/command'
 import { commandText } from '../messages/command-strings'
 import { toMessageText } from '../messages/edit.svelte'
@@ -41,6 +42,7 @@ export async function runCommand(context: Context, { name, text }: TypedCommand)
     text: takesMessage.has(name) && (!known || known.builtin) ? toMessageText(text, workspace) : text,
     thread_root: (timeline instanceof TimelineModel && timeline.rootId) || undefined,
     broadcast: broadcast || undefined,
+    client_id: clientId(),
   }
   const headers = unconfirmedKeys.get(timeline) ?? idempotencyKey()
   unconfirmedKeys.delete(timeline)

@@ -1,4 +1,5 @@
 <script lang="ts">
+  import { appsUi } from '../apps/lazy.svelte'
   import Viewer from '../files/Viewer.svelte'
   import type { Workspace } from '../model/types'
   import { getNavigation } from '../navigation.svelte'
@@ -17,6 +18,8 @@
   /** Renders the open dialog and overlay. */
   let { workspace }: { workspace: Workspace } = $props()
   const nav = getNavigation()
+
+  const apps = $derived(appsUi(workspace))
 
   const onclose = () => (nav.dialog = undefined)
   const closeOverlay = () => (nav.overlay = undefined)
@@ -47,6 +50,8 @@
   {const Current = $derived(bundled[nav.dialog])}
   <Current {workspace} {onclose} />
 {/if}
+
+{#if apps}<apps.AppDialogs {workspace} />{/if}
 
 {#key nav.overlay}
   {const overlay = nav.overlay}

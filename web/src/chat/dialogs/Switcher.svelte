@@ -4,7 +4,9 @@
   import { modal } from '../../ui/focus'
   import Icon from '../../ui/Icon.svelte'
   import { uiStrings } from '../../ui/i18n'
+  import type { MenuItem } from '../../ui/Menu.svelte'
   import { toastOnError } from '../../ui/toasts.svelte'
+  import { appsUi } from '../apps/lazy.svelte'
   import Avatar from '../Avatar.svelte'
   import ChannelIcon from '../ChannelIcon.svelte'
   import { channelLabel, isVisible } from '../channels'
@@ -80,16 +82,20 @@
       .slice(0, 4)
   })
 
+  const shortcuts = $derived((query.trim() && appsUi(workspace)?.findShortcuts(workspace, query.trim())) || [])
+
   type Entry =
     | { key: string; kind: 'channel'; channel: ChannelInfo }
     | { key: string; kind: 'person'; user: User }
     | { key: string; kind: 'hit'; hit: SearchHit }
+    | { key: string; kind: 'shortcut'; item: MenuItem }
     | { key: string; kind: 'search' }
 
   const entries = $derived<Entry[]>([
     ...(query.trim() ? channels : recent).map((channel) => ({ key: channel.id, kind: 'channel' as const, channel })),
     ...users.map((user) => ({ key: user.id, kind: 'person' as const, user })),
     ...groups.map((channel) => ({ key: channel.id, kind: 'channel' as const, channel })),
+    ...shortcuts.map((item, i) => ({ key: `shortcut ${i}`, kind: 'shortcut' as const, item })),
     ...hits
       .filter((hit) => isVisible(hit, workspace))
       .map((hit) => ({ key: hit.message.id, kind: 'hit' as const, hit })),
@@ -109,6 +115,7 @@
     if (entry.kind === 'channel') nav.openChannel(entry.channel.id)
     else if (entry.kind === 'person') toastOnError(nav.openDirect([entry.user.id]))
     else if (entry.kind === 'hit') nav.openMessage(entry.hit.message)
+    else if (entry.kind === 'shortcut') entry.item.onselect()
     else nav.search(query.trim())
   }
 
@@ -180,6 +187,9 @@
               <Icon icon={MessageSquare} />
               <bdi class="cut">{entry.hit.message.author.label}: {plain(entry.hit.message, workspace)}</bdi>
               <span class="about cut">{channelLabel(entry.hit.channel)} · {formatShort(entry.hit.message.time)}</span>
+            {:else if entry.kind === 'shortcut'}
+              {#if entry.item.icon}<Icon icon={entry.item.icon} />{/if}
+              <bdi class="cut">{entry.item.label}</bdi>
             {:else}
               <Icon icon={Search} />
               <span class="cut">{t.searchFor(query.trim())}</span>

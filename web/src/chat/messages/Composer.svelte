@@ -5,6 +5,7 @@
   import Checkbox from '../../ui/Checkbox.svelte'
   import Notice from '../../ui/Notice.svelte'
   import { toast } from '../../ui/toasts.svelte'
+  import { appsUi } from '../apps/lazy.svelte'
   import { channelLabel } from '../channels'
   import DropTarget from '../files/DropTarget.svelte'
   import Uploads from '../files/Uploads.svelte'
@@ -46,6 +47,7 @@
   /** Why the last command failed. Typing or sending clears it. */
   let failure = $state('')
   const { attachments } = $derived(timeline)
+  const apps = $derived(appsUi(workspace))
   const command = $derived(parseCommand(timeline.draft))
   const blocked = $derived(attachments.items.some(({ state }) => state === 'failed' || state === 'interrupted'))
   const empty = $derived(timeline.draft.trim() === '' && attachments.items.length === 0)
@@ -164,6 +166,7 @@
       {#if attachments.items.length > 0}<Uploads uploads={attachments.items} onaction={focus} />{/if}
       {#if broadcastLabel}<div class="broadcast"><Checkbox label={broadcastLabel} bind:checked={broadcast} /></div>{/if}
     {/snippet}
+    {#if apps}<apps.ShortcutMenu {workspace} />{/if}
     <Button
       kind={sendable ? 'primary' : 'plain'}
       small

@@ -11,11 +11,19 @@
 </script>
 
 <script lang="ts">
-  import type { Block, Rich } from '../model/types'
+  import type { Block, Ephemeral, Message, Rich } from '../model/types'
   import Body from './Body.svelte'
 
+  interface Props {
+    body: readonly Block[]
+    rich?: Rich
+    edited?: number
+    /** Makes the controls work if an app wrote the message. */
+    message?: Message | Ephemeral
+  }
+
   /** Renders a message's rich content, or `body` if it has none or the renderer has not loaded yet. */
-  let { body, rich, edited = 0 }: { body: readonly Block[]; rich?: Rich; edited?: number } = $props()
+  let { body, rich, edited = 0, message }: Props = $props()
 
   // Only the renderer shows a date in the reader's time zone.
   const needsRenderer = $derived(
@@ -28,7 +36,7 @@
 </script>
 
 {#if rich && needsRenderer && Renderer}
-  <Renderer {rich} />
+  <Renderer {rich} {message} />
   <Body body={[]} {edited} />
 {:else}
   <Body {body} {edited} />

@@ -34,7 +34,7 @@
       {#if message.author}<span class="app">{t.appBadge}</span>{/if}
       <time datetime={new Date(message.time).toISOString()}>{clock(message.time)}</time>
     </div>
-    <Content body={message.body} rich={message.rich} />
+    <Content body={message.body} rich={message.rich} {message} />
   </div>
   <div class="dismiss"><Button kind="plain" small icon={X} label={t.dismiss} onclick={ondismiss} /></div>
 </div>

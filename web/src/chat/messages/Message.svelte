@@ -137,7 +137,7 @@
     {:else if session}
       {#key session}<MessageEditor {message} {session} />{/key}
     {:else if mayOverflow}
-      <Collapsible><Content body={message.body} rich={message.rich} edited={message.edited} /></Collapsible>
+      <Collapsible><Content body={message.body} rich={message.rich} edited={message.edited} {message} /></Collapsible>
     {:else}
       <Content body={message.body} rich={message.rich} edited={message.edited} />
     {/if}

@@ -1,18 +1,31 @@
 <script lang="ts">
+  import { appsUi } from '../apps/lazy.svelte'
   import CallCard from '../calls/CallCard.svelte'
   import { callLink } from '../calls/link'
   import { parseRich } from '../model/rich'
-  import type { Rich } from '../model/types'
+  import type { Ephemeral, Message, Rich } from '../model/types'
+  import { getNavigation } from '../navigation.svelte'
   import RichNodes from './RichNodes.svelte'
 
   /** Renders a bot's blocks and attachments. Load it with `import()`, as `Content` does. */
-  let { rich }: { rich: Rich } = $props()
+  let { rich, message }: { rich: Rich; message?: Message | Ephemeral } = $props()
+  const nav = getNavigation()
+
   const nodes = $derived(parseRich(rich))
   const call = $derived(callLink(rich))
+  const app = $derived(nav.workspace?.apps?.of(message?.author))
+  const ui = $derived(app?.interactive ? appsUi(nav.workspace) : undefined)
 </script>
 
 <div class="rich">
-  {#if call}<CallCard link={call} />{:else}<RichNodes {nodes} />{/if}
+  {#if call}<CallCard link={call} />
+  {:else if ui && app && message && nav.workspace}<ui.AppMessage
+      workspace={nav.workspace}
+      appId={app.id}
+      {message}
+      {nodes}
+    />
+  {:else}<RichNodes {nodes} />{/if}
 </div>
 
 <style>

@@ -4,11 +4,14 @@
   import type { RichNode } from '../model/rich-types'
   import Body from './Body.svelte'
   import Line from './Line.svelte'
+  import { getControlsRenderer } from './rich-context'
   import { s } from './rich-strings'
   import RichControls from './RichControls.svelte'
   import RichNodes from './RichNodes.svelte' // oxlint-disable-line import/no-cycle -- renders itself recursively
 
   let { nodes }: { nodes: readonly RichNode[] } = $props()
+
+  const renderControls = getControlsRenderer()
 
   /** Slack's limit for nested lists. */
   const indentMax = 8
@@ -38,6 +41,10 @@
         <div class="main"><RichNodes nodes={node.nodes} /></div>
         <div class="accessory"><RichNodes nodes={node.accessory} /></div>
       </div>
+    {:else if renderControls && (node.type === 'controls' || node.type === 'input')}
+      {@render renderControls(node.controls)}
+    {:else if node.type === 'input'}
+      <RichNodes nodes={node.nodes} />
     {:else if node.type === 'controls'}
       <RichControls controls={node.controls} />
     {:else if node.type === 'image'}

@@ -19,6 +19,7 @@ import {
 import { tick } from 'svelte'
 import type { MenuItem } from '../../ui/Menu.svelte'
 import { toast, toastOnError } from '../../ui/toasts.svelte'
+import { appsUi } from '../apps/lazy.svelte'
 import type { Message, Reaction, Workspace } from '../model/types'
 import type { Navigation } from '../navigation.svelte'
 import { t } from '../t'
@@ -94,6 +95,7 @@ export function messageActions(nav: Navigation, message: Message, inThread: bool
           onselect: () => (nav.overlay = { kind: 'why', message }),
         },
     ],
+    appsUi(nav.workspace)?.messageShortcuts(nav.workspace, message) ?? [],
     [
       message.canEdit && {
         label: t.editMessage,

@@ -60,6 +60,7 @@ export class CommandsModel implements Commands {
     const users = this.ws.userCache
     const message: Ephemeral = {
       id,
+      channelId: event.channel_id,
       text,
       rich,
       time: Date.parse(event.ts),
@@ -71,7 +72,10 @@ export class CommandsModel implements Commands {
       },
     }
     const kept = this.#ephemerals.filter(
-      ({ event: old }) => old.ephemeral_id !== id && !(event.replace && old.command_id === event.command_id),
+      ({ event: old }) =>
+        old.ephemeral_id !== id &&
+        old.ephemeral_id !== event.replaces &&
+        !(event.replace && old.command_id === event.command_id),
     )
     this.#ephemerals = text ? [...kept, { event, message }].slice(-ephemeralsMax) : kept
   }

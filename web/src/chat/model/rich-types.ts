@@ -1,5 +1,7 @@
 import type { Block, Inline } from './types'
 
+export type Json = Record<string, unknown>
+
 /** A part of a rich message, ready for display. Every `href` is an http, https or mailto URL. */
 export type RichNode =
   | { readonly type: 'text' | 'header'; readonly body: readonly Block[] }
@@ -9,6 +11,8 @@ export type RichNode =
   | { readonly type: 'fields'; readonly fields: readonly RichField[] }
   | { readonly type: 'section'; readonly nodes: readonly RichNode[]; readonly accessory: readonly RichNode[] }
   | { readonly type: 'controls'; readonly controls: readonly RichControl[] }
+  /** An input block. `nodes` shows it if its control does not work. */
+  | { readonly type: 'input'; readonly controls: readonly RichControl[]; readonly nodes: readonly RichNode[] }
   | { readonly type: 'image'; readonly label: string; readonly href: string }
   /** `start` is the first number of an ordered list. */
   | {
@@ -23,7 +27,13 @@ export type RichNode =
       readonly rows: readonly (readonly (readonly Block[])[])[]
       readonly align: readonly string[]
     }
-  | { readonly type: 'attachment'; readonly color: string; readonly nodes: readonly RichNode[] }
+  /** `position` counts the message's attachments from 1. */
+  | {
+      readonly type: 'attachment'
+      readonly position: number
+      readonly color: string
+      readonly nodes: readonly RichNode[]
+    }
   /** A notice that the client cannot fully display a block of this Slack type. */
   | { readonly type: 'unsupported'; readonly name: string }
 
@@ -34,9 +44,12 @@ export interface RichField {
   readonly short: boolean
 }
 
-/** A link button if `href` is set, and otherwise an interactive element, which is disabled. */
+/** A link button if `href` is set, and otherwise an interactive element, which works only for an app. */
 export interface RichControl {
   readonly label: readonly Inline[]
   readonly href: string
   readonly style: 'primary' | 'danger' | 'normal'
+  readonly element: Json
+  /** Undefined for a legacy action of an attachment. */
+  readonly block?: Json
 }

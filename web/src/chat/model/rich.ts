@@ -1,17 +1,15 @@
 /** Converts Slack's blocks and attachments to nodes for display. It accepts any JSON and never throws. */
 import { markdown } from './markdown'
 import { formatDate, link, literal, mrkdwn, plain, safeHref, unescape } from './mrkdwn'
-import type { RichControl, RichNode } from './rich-types'
+import type { Json, RichControl, RichNode } from './rich-types'
 import type { Block, Inline, Rich } from './types'
 
-type Json = Record<string, unknown>
-
-const object = (v: unknown): Json => (v && typeof v === 'object' ? (v as Json) : {})
-const array = (v: unknown): unknown[] => (Array.isArray(v) ? v : [])
-const objects = (v: unknown) => array(v).map(object)
-const string = (v: unknown) => (v === null || v === undefined || typeof v === 'object' ? '' : String(v))
+export const object = (v: unknown): Json => (v && typeof v === 'object' ? (v as Json) : {})
+export const array = (v: unknown): unknown[] => (Array.isArray(v) ? v : [])
+export const objects = (v: unknown) => array(v).map(object)
+export const string = (v: unknown) => (v === null || v === undefined || typeof v === 'object' ? '' : String(v))
 /** Returns the source of a text object or a bare string. */
-const source = (v: unknown) => string(v) || string(object(v).text)
+export const source = (v: unknown) => string(v) || string(object(v).text)
 
 const paragraph = (content: readonly Inline[]): Block[] => (content.length ? [{ type: 'paragraph', content }] : [])
 const bold = (content: Inline[]): Inline[] => (content.length ? [{ type: 'bold', content }] : [])
@@ -25,10 +23,10 @@ export function parseRich(rich: Rich): RichNode[] {
   const top = blocks.length
     ? blocks.flatMap(block)
     : textNode(rich.literal ? paragraph(literal(text)) : formatted(text, rich.link_names))
-  return [...top, ...objects(rich.attachments).flatMap((a) => attachment(a, rich.link_names))]
+  return [...top, ...objects(rich.attachments).flatMap((a, i) => attachment(a, i + 1, rich.link_names))]
 }
 
-function textObject(v: unknown): Block[] {
+export function textObject(v: unknown): Block[] {
   const { type, verbatim } = object(v)
   return type === 'plain_text' ? paragraph(plain(unescape(source(v)))) : formatted(source(v), !verbatim)
 }
@@ -46,9 +44,10 @@ function block(b: Json): RichNode[] {
     case 'image':
       return [...textNode(textObject(b.title)), image(b.image_url ?? object(b.slack_file).url, b.alt_text)]
     case 'actions':
-      return controls(objects(b.elements))
+    case 'context_actions':
+      return controls(objects(b.elements), b)
     case 'input':
-      return [...textNode(textObject(b.label)), ...controls([object(b.element)]), ...textNode(textObject(b.hint))]
+      return [input(b)]
     case 'rich_text':
       return objects(b.elements).flatMap(richText)
     case 'markdown':
@@ -66,7 +65,7 @@ function section(b: Json): RichNode[] {
   if (fields.length) nodes.push({ type: 'fields', fields })
   if (!b.accessory) return nodes
   const element = object(b.accessory)
-  return [{ type: 'section', nodes, accessory: element.type === 'image' ? block(element) : controls([element]) }]
+  return [{ type: 'section', nodes, accessory: element.type === 'image' ? block(element) : controls([element], b) }]
 }
 
 function context(b: Json): RichNode[] {
@@ -84,18 +83,28 @@ const image = (address: unknown, label: unknown): RichNode => ({
   href: safeHref(string(address)),
 })
 
-function controls(elements: Json[]): RichNode[] {
-  const control = (e: Json): RichControl => {
-    const options = objects(e.options).map((o) => source(o.text))
-    const chosen = object(e.initial_option).text ?? e.initial_date ?? e.initial_time ?? e.initial_value
-    const label = source(e.text) || source(chosen) || source(e.placeholder) || options.join(' / ')
-    return {
-      label: plain(unescape(label || string(e.name) || string(e.type).replaceAll('_', ' '))),
-      href: safeHref(string(e.url)),
-      style: e.style === 'primary' || e.style === 'danger' ? e.style : 'normal',
-    }
+function control(e: Json, block?: Json): RichControl {
+  const options = objects(e.options ?? [e.positive_button, e.negative_button].filter(Boolean)).map((o) =>
+    source(o.text),
+  )
+  const chosen = object(e.initial_option).text ?? e.initial_date ?? e.initial_time ?? e.initial_value
+  const label = source(e.text) || source(chosen) || source(e.placeholder) || options.join(' / ')
+  return {
+    label: plain(unescape(label || string(e.name) || string(e.type).replaceAll('_', ' '))),
+    href: safeHref(string(e.url)),
+    style: e.style === 'primary' || e.style === 'danger' ? e.style : 'normal',
+    element: e,
+    block,
   }
-  return elements.length ? [{ type: 'controls', controls: elements.map(control) }] : []
+}
+
+function controls(elements: Json[], block?: Json): RichNode[] {
+  return elements.length ? [{ type: 'controls', controls: elements.map((e) => control(e, block)) }] : []
+}
+
+function input(b: Json): RichNode {
+  const row = { type: 'controls', controls: [control(object(b.element), b)] } as const
+  return { ...row, type: 'input', nodes: [...textNode(textObject(b.label)), row, ...textNode(textObject(b.hint))] }
 }
 
 function table(b: Json): RichNode {
@@ -176,7 +185,7 @@ function color(value: string): string {
   return hex ? `#${hex}` : (namedColors.get(value.trim().toLowerCase()) ?? '')
 }
 
-function attachment(a: Json, linkNames?: boolean): RichNode[] {
+function attachment(a: Json, position: number, linkNames?: boolean): RichNode[] {
   const text = (v: unknown) => formatted(string(v), linkNames)
   const linked = (label: unknown, address: unknown) =>
     string(address) && string(label) ? link(string(address), unescape(string(label))) : literal(string(label))
@@ -202,6 +211,6 @@ function attachment(a: Json, linkNames?: boolean): RichNode[] {
   if (footer.length) nodes.push({ type: 'context', items: footer })
   return [
     ...textNode(pretext),
-    ...(nodes.length ? [{ type: 'attachment', color: color(string(a.color)), nodes } as const] : []),
+    ...(nodes.length ? [{ type: 'attachment', position, color: color(string(a.color)), nodes } as const] : []),
   ]
 }

@@ -1,5 +1,6 @@
 import type { AccountModel } from './account.svelte'
 import type { Api } from './api'
+import type { AppsModel } from './apps.svelte'
 import type { MessageCache } from './cache'
 import type { Channels } from './channels.svelte'
 import type { CommandsModel } from './commands.svelte'
@@ -37,6 +38,7 @@ const expiryBatchMs = 500
 interface Deps extends Pick<Workspace, 'me' | 'notifications' | 'retention'> {
   readonly api: Pick<Api, 'renewKey'>
   readonly account: Pick<AccountModel, 'apply'>
+  readonly apps: Pick<AppsModel, 'invalidate' | 'of' | 'onEvent'>
   readonly cache: Pick<MessageCache, 'revs' | 'drop' | 'erase' | 'recordChange'>
   readonly channelList: Pick<Channels, 'getOrPlaceholder' | 'load' | 'markDirty' | 'onEvent' | 'setMemberships'>
   readonly channelNotices: Pick<ChannelNotices, 'invalidate'>
@@ -157,6 +159,7 @@ export class Sync implements Listener {
     ws.channelNotices.invalidate()
     ws.threads.invalidate()
     ws.emoji.invalidate()
+    ws.apps.invalidate()
     ws.feeds.invalidate()
     ws.files.invalidate()
     // The user's keywords and groups decide which messages are mentions.
@@ -187,6 +190,9 @@ export class Sync implements Listener {
         return ws.notices.onThreadState(e.thread_root)
       case 'ephemeral':
         return ws.commands.onEphemeral(e)
+      case 'modals':
+      case 'app_home':
+        return ws.apps.onEvent(e.type)
       case 'emoji_changed':
         return ws.emoji.invalidate()
       case 'typing':
@@ -202,7 +208,7 @@ export class Sync implements Listener {
           ws.readState.scheduleRefetch(),
         )
       case 'user_updated':
-        return void ws.userCache.update([e.user])
+        return void ws.apps.of(ws.userCache.update([e.user])[0])
       case 'messages_expired':
         return this.#scheduleExpiry(e.channel_id, Date.parse(e.before_ts))
       case 'reset':

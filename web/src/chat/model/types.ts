@@ -6,6 +6,7 @@
  *
  * The model never marks messages as read on its own. The UI calls `markRead` when the user has seen them.
  */
+import type { Apps } from './app-types'
 import type { CustomEmojiTable } from './emoji-types'
 import type { Attachments, FileVariant, StoredFile } from './file-types'
 import type { ChannelNotices } from './notice-types'
@@ -108,6 +109,8 @@ export interface Workspace {
   readonly emoji?: CustomEmojiTable
   /** Missing in the demo, which has no bots. */
   readonly commands?: Commands
+  /** Missing in the demo. */
+  readonly apps?: Apps
   /** Missing in the demo. */
   readonly groups?: {
     readonly all: readonly UserGroup[]
@@ -685,6 +688,7 @@ export interface Command {
 /** A message that only this user sees. It is lost when the page reloads. */
 export interface Ephemeral {
   readonly id: string
+  readonly channelId: string
   readonly time: number
   /** A bot, or undefined for the result of a built-in command. */
   readonly author?: User

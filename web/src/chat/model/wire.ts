@@ -267,6 +267,8 @@ export interface EphemeralEvent {
   rich?: Rich
   command_id?: string
   replace?: boolean
+  /** The ID of an ephemeral message to remove. */
+  replaces?: string
 }
 
 /** The events that the stream passes to its listener. It handles all others itself. */
@@ -279,6 +281,8 @@ export type Change =
   | { type: 'presence_batch'; users: WirePresence[] }
   | ({ type: 'presence_settings' } & PresenceSettings)
   | { type: 'emoji_changed' }
+  | { type: 'modals'; version: number }
+  | { type: 'app_home'; app_id: string }
   | { type: 'mentions_changed' }
   | { type: 'user_updated'; user: WireUser }
   | ({ type: 'read_state' } & WireReadState)

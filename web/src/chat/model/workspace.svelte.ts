@@ -1,6 +1,7 @@
 import { untrack } from 'svelte'
 import { AccountModel } from './account.svelte'
 import type { Api } from './api'
+import { AppsModel } from './apps.svelte'
 import { MessageCache } from './cache'
 import type { ChannelModel } from './channel.svelte'
 import { ChannelNoticesModel } from './channel-notices.svelte'
@@ -48,6 +49,7 @@ export interface SessionInfo {
 /** The client-side state of one user's session in a workspace. It creates the model's parts and exposes them to the UI. */
 export class WorkspaceModel implements T.Workspace {
   readonly account: AccountModel = new AccountModel(this)
+  readonly apps: AppsModel = new AppsModel(this)
   readonly channelList: Channels = new Channels(this)
   readonly channelNotices: ChannelNoticesModel = new ChannelNoticesModel(this)
   readonly commands: CommandsModel = new CommandsModel(this)

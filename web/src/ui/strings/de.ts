@@ -242,6 +242,7 @@ export const chat: typeof en.chat = {
     saved: 'Gespeichert',
     scheduled: 'Geplant',
     people: 'Personen',
+    apps: 'Apps',
   },
   sendLater: 'Nachricht planen',
   sendLaterChoices: { tomorrow: 'Morgen um 9:00', monday: 'Montag um 9:00', custom: 'Anderer Zeitpunkt …' },

@@ -239,6 +239,7 @@ export const chat = {
     saved: 'Saved',
     scheduled: 'Scheduled',
     people: 'People',
+    apps: 'Apps',
   },
   sendLater: 'Schedule message',
   sendLaterChoices: { tomorrow: 'Tomorrow at 9:00', monday: 'Monday at 9:00', custom: 'Custom time…' },
