@@ -31,7 +31,8 @@ export interface Confirmation {
 
 type Details =
   | { kind: 'button'; text: string; style: RichControl['style']; href: string; icon: boolean; visibleTo: string[] }
-  | { kind: 'overflow' | 'feedback' | 'checkboxes' | 'radio'; options: readonly Option[] }
+  | { kind: 'overflow' | 'feedback'; options: readonly Option[] }
+  | { kind: 'checkboxes' | 'radio'; options: readonly Option[] }
   | {
       kind: 'select'
       from: DataSource
@@ -41,6 +42,7 @@ type Details =
       minQuery: number
       /** The kinds of conversations to offer. All are offered if it is empty. */
       include: readonly string[]
+      excludeBots: boolean
     }
   | { kind: 'date' | 'time' | 'datetime'; timeZone: string }
   | {
@@ -174,24 +176,26 @@ function parseDetails(e: Json, { href, style }: RichControl): Details {
   const format = textFormats.get(type)
   if (format) return text(e, format)
   const [, multiple, from = ''] = /^(multi_)?(\w+)_select$/.exec(type) ?? []
-  if (sources.test(from)) return select(e, from as DataSource, !!multiple, 3)
+  if (sources.test(from)) return select(e, from as DataSource, !!multiple)
   return { kind: 'unsupported', type: type.slice(0, 80) }
 }
 
 function legacySelect(e: Json): Details {
   const from = string(e.data_source)
-  return select(e, sources.test(from) ? (from as DataSource) : 'static', false, 1)
+  if (from === 'external') return { kind: 'unsupported', type: 'external select' }
+  return select(e, sources.test(from) ? (from as DataSource) : 'static', false)
 }
 
-function select(e: Json, from: DataSource, multiple: boolean, defaultMinQuery: number): Details {
+function select(e: Json, from: DataSource, multiple: boolean): Details {
   return {
     kind: 'select',
     from,
     options: options(e),
     multiple,
     maxSelected: number(e.max_selected_items, Infinity) || Infinity,
-    minQuery: from === 'external' ? number(e.min_query_length, defaultMinQuery) : 0,
+    minQuery: from === 'external' ? number(e.min_query_length, 3) : 0,
     include: from === 'channels' ? ['public'] : array(object(e.filter).include).map(string),
+    excludeBots: !!object(e.filter).exclude_bot_users,
   }
 }
 
@@ -229,6 +233,8 @@ function option(o: Json): Option {
 }
 
 function initialValue(e: Json): Option[] {
+  // The server compares a button's value with its own, to detect a click on an outdated button.
+  if (e.type === 'button' || e.type === 'icon_button') return string(e.value) ? [bare(string(e.value))] : []
   const chosen = e.initial_option ? [e.initial_option] : array(e.initial_options ?? e.selected_options)
   if (chosen.length > 0) return objects(chosen).map(option)
   const values = [

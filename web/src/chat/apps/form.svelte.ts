@@ -153,12 +153,10 @@ export class Form {
   #inputs(used?: Control): Input[] {
     const others = this.#controls.filter((c) => hasValue(c) && c.blockId && c.key !== used?.key)
     const controls = used && !used.blockId ? [used] : [...others, ...(used ? [used] : [])]
-    return controls
-      .filter((control) => control.kind !== 'button')
-      .map((control) => {
-        const value = invalid(control, this.value(control)) ? [] : this.value(control)
-        const labels = control.kind === 'select' && control.from === 'external' ? value.map((o) => o.text) : undefined
-        return { block_id: control.blockId, action_id: control.actionId, values: wireValues(control, value), labels }
-      })
+    return controls.map((control) => {
+      const value = invalid(control, this.value(control)) ? [] : this.value(control)
+      const labels = control.kind === 'select' && control.from === 'external' ? value.map((o) => o.text) : undefined
+      return { block_id: control.blockId, action_id: control.actionId, values: wireValues(control, value), labels }
+    })
   }
 }

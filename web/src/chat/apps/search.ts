@@ -2,7 +2,7 @@
 import { channelLabel } from '../channels'
 import { sleep } from '../model/api'
 import { fold } from '../model/spans'
-import type { ChannelInfo, Workspace } from '../model/types'
+import type { ChannelInfo, User, Workspace } from '../model/types'
 import { bare, type ControlOf, type Option } from './controls'
 import type { Form } from './form.svelte'
 
@@ -18,32 +18,44 @@ export async function findOptions(
   query: string,
   signal: AbortSignal,
 ): Promise<readonly Option[]> {
-  const matches = (text: string) => fold(text).includes(fold(query.replace(/^[@#]/, '')))
   if (control.from === 'static') return control.options.filter(({ text }) => fold(text).includes(fold(query)))
   if (control.from === 'external') {
     await sleep(debounceMs)
     return signal.aborted ? [] : form.suggest(control, query, signal)
   }
-  if (control.from === 'users') {
-    // Unlike find, this waits for the server however long it takes.
-    const { items } = await workspace.directory(query.replace(/^@/, ''))
-    return items.slice(0, optionsMax).map(({ id }) => bare(id))
-  }
-  const browsed = workspace.me.guest ? [] : (await workspace.browse({ query: query.replace(/^#/, '') })).items
-  const ids = [...workspace.channels, ...browsed, ...workspace.directs]
-    .filter((c) => !c.archived && matches(c.name) && (!control.include.length || control.include.includes(kindOf(c))))
-    .map(({ id }) => id)
-  return [...new Set(ids)].slice(0, optionsMax).map(bare)
+  const name = query.replace(/^[@#]/, '')
+  const offers = (kind: string) => control.include.length === 0 || control.include.includes(kind)
+  const [channels, users] = await Promise.all([
+    control.from === 'users' ? [] : findChannels(workspace, name),
+    // A user stands for the direct conversation with that user.
+    offers('im') ? findUsers(workspace, name) : [],
+  ])
+  const found = [...channels.filter((c) => offers(kindOf(c))), ...users.filter((u) => !(u.bot && control.excludeBots))]
+  return [...new Set(found.map(({ id }) => id))].slice(0, optionsMax).map(bare)
+}
+
+async function findUsers(workspace: Workspace, query: string): Promise<readonly User[]> {
+  return (await workspace.users({ query })).items.filter((user) => !user.inactive)
+}
+
+/** Returns the matching channels and group conversations, starting with the user's own. */
+async function findChannels(workspace: Workspace, query: string): Promise<ChannelInfo[]> {
+  const browsed = workspace.me.guest ? [] : (await workspace.browse({ query })).items
+  const groups = workspace.directs.filter(({ users }) => users.length > 1)
+  return [...workspace.channels, ...browsed, ...groups].filter((c) => !c.archived && fold(c.name).includes(fold(query)))
 }
 
 /** Returns Slack's name for the kind of a conversation. */
 function kindOf(c: ChannelInfo): string {
-  if (c.direct) return c.users.length > 1 ? 'mpim' : 'im'
+  if (c.direct) return 'mpim'
   return c.private ? 'private' : 'public'
 }
 
 export function optionText(workspace: Workspace, { from }: ControlOf<'select'>, { text, value }: Option): string {
   if (from === 'static' || from === 'external') return text || value
+  // In Slack's form, the ID of a direct conversation starts with D.
   const isUser = from === 'users' || value.startsWith('U')
-  return (isUser ? workspace.user(value).label : channelLabel(workspace.channel(value))) || text || value
+  return (
+    (isUser ? workspace.user(value).label : channelLabel(workspace.channel(value.replace(/^D/, 'C')))) || text || value
+  )
 }

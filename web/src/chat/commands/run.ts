@@ -42,7 +42,8 @@ export async function runCommand(context: Context, { name, text }: TypedCommand)
     text: takesMessage.has(name) && (!known || known.builtin) ? toMessageText(text, workspace) : text,
     thread_root: (timeline instanceof TimelineModel && timeline.rootId) || undefined,
     broadcast: broadcast || undefined,
-    client_id: clientId(),
+    // A cell of the previous release lists no apps, and rejects this field.
+    client_id: workspace.apps?.list && clientId(),
   }
   const headers = unconfirmedKeys.get(timeline) ?? idempotencyKey()
   unconfirmedKeys.delete(timeline)

@@ -38,9 +38,10 @@
   const query = $derived(typed?.trim() ?? '')
   const full = $derived(control.multiple && chosen.length >= control.maxSelected)
   const searchable = $derived(open && !full && query.length >= control.minQuery)
-  const options = $derived(
-    (searchable && found?.filter(({ value }) => !control.multiple || !chosen.some((c) => c.value === value))) || [],
-  )
+  const options = $derived.by(() => {
+    const isChosen = ({ value }: Option) => control.multiple && chosen.some((other) => other.value === value)
+    return searchable && found ? found.filter((option) => !isChosen(option)) : []
+  })
   const status = $derived.by(() => {
     if (full) return s.tooMany(control.maxSelected)
     if (!searchable) return s.typeMore(control.minQuery)
