@@ -72,6 +72,7 @@ func (e *Edge) handler() http.Handler {
 	e.routeFiles(mux)
 	e.routeAuth(mux)
 	mux.HandleFunc("POST "+chat.AuthPrefix+"/{workspace}/sso/finish", e.finishSSO)
+	e.slack.SetPublicURL(e.cfg.PublicURL)
 	e.slack.Route(mux)
 	e.routeExport(mux)
 	e.routeImport(mux)

@@ -16,6 +16,7 @@ type bot struct {
 	credential cellapi.BotCredential
 	client     *client.Client // acts as the bot's user
 	baseURL    string         // of the edge, without a trailing slash
+	publicURL  string         // see Adapter.SetPublicURL
 }
 
 // authenticate returns the bot that a token of the given kind belongs to. The caller must close it.
@@ -45,7 +46,7 @@ func (a *Adapter) authenticate(r *http.Request, token string, kind cellapi.BotCr
 	if err != nil {
 		return nil, err
 	}
-	return &bot{BotIdentity: id, credential: c, client: chatAPI, baseURL: a.edge.BaseURL(r)}, nil
+	return &bot{BotIdentity: id, credential: c, client: chatAPI, baseURL: a.edge.BaseURL(r), publicURL: a.publicURL}, nil
 }
 
 func errRefused(reason string) error {

@@ -1,9 +1,11 @@
 package slackapi
 
 import (
+	"cmp"
 	"context"
 	"slices"
 
+	"parley/client"
 	"parley/internal/mrkdwn"
 	"parley/internal/problem"
 	"parley/internal/topology"
@@ -20,7 +22,7 @@ func (b *bot) slackConversation(ch chat.Channel) object {
 		"is_shared": false, "is_ext_shared": false, "is_org_shared": false,
 	}
 	if kind == "im" {
-		out["user"], out["is_open"] = b.User, !ch.Closed
+		out["user"], out["is_open"], out["priority"] = b.User, !ch.Closed, 0
 		if i := slices.IndexFunc(ch.UserIDs, func(u topology.UserID) bool { return u != b.User }); i >= 0 {
 			out["user"] = ch.UserIDs[i]
 		}
@@ -32,7 +34,7 @@ func (b *bot) slackConversation(ch chat.Channel) object {
 	}
 	out["name"], out["name_normalized"], out["creator"], out["is_general"] = name, name, ch.CreatedBy, ch.Default && name == "general"
 	out["topic"] = object{"value": mrkdwn.ForBot(ch.Topic, nil), "creator": "", "last_set": 0}
-	out["purpose"] = object{"value": "", "creator": "", "last_set": 0}
+	out["purpose"] = object{"value": mrkdwn.ForBot(ch.Purpose, nil), "creator": "", "last_set": 0}
 	return out
 }
 
@@ -51,7 +53,10 @@ func (r *request) conversation(ctx context.Context, action string) (chat.Channel
 }
 
 func conversationsInfo(ctx context.Context, r *request) (object, error) {
-	ch, err := r.conversation(ctx, "read")
+	ch, err := r.describedChannel(ctx)
+	if err == nil {
+		err = r.require(channelScope(ch, "read"))
+	}
 	if err != nil {
 		return nil, err
 	}
@@ -81,9 +86,22 @@ func (r *request) listedTypes() (map[string]bool, error) {
 	return types, nil
 }
 
-// conversationsList lists channels and then direct conversations. As in Slack, it filters each page
-// after reading it, so a page can be short although more follow.
 func conversationsList(ctx context.Context, r *request) (object, error) {
+	return r.listConversations(ctx, "")
+}
+
+func usersConversations(ctx context.Context, r *request) (object, error) {
+	u, err := r.user(ctx, cmp.Or(r.args["user"], string(r.User)))
+	if err != nil {
+		return nil, err
+	}
+	return r.listConversations(ctx, u.ID)
+}
+
+// listConversations lists the channels and then the direct conversations that the bot can see, or only
+// those of a member. As in Slack, it filters each page after reading it, so a page can be short although
+// more follow.
+func (r *request) listConversations(ctx context.Context, member topology.UserID) (object, error) {
 	types, err := r.listedTypes()
 	if err != nil {
 		return nil, err
@@ -96,13 +114,14 @@ func conversationsList(ctx context.Context, r *request) (object, error) {
 	if err != nil {
 		return nil, err
 	}
-	found, next, err := r.conversationPage(ctx, types, kind, after, limit)
+	found, next, err := r.conversationPage(ctx, types, member, kind, after, limit)
 	if err != nil {
 		return nil, err
 	}
 	channels := []object{}
 	for _, ch := range found {
-		if types[channelType(ch)] && (!ch.Archived || !r.args.flag("exclude_archived")) {
+		hasMember := member == "" || ch.Kind == "" || slices.Contains(ch.UserIDs, member)
+		if hasMember && types[channelType(ch)] && (!ch.Archived || !r.args.flag("exclude_archived")) {
 			channels = append(channels, r.slackConversation(ch))
 		}
 	}
@@ -110,9 +129,9 @@ func conversationsList(ctx context.Context, r *request) (object, error) {
 }
 
 // conversationPage returns up to limit conversations after a cursor, and the next cursor.
-func (b *bot) conversationPage(ctx context.Context, types map[string]bool, kind, after string, limit int) (found []chat.Channel, next string, err error) {
+func (b *bot) conversationPage(ctx context.Context, types map[string]bool, member topology.UserID, kind, after string, limit int) (found []chat.Channel, next string, err error) {
 	if kind == "channel" && (types["channel"] || types["group"]) {
-		page, err := b.client.Channels(ctx, after, limit)
+		page, err := b.client.FindChannels(ctx, client.ChannelQuery{Member: member, Purpose: true}, after, limit)
 		if err != nil {
 			return nil, "", err
 		}
@@ -155,7 +174,7 @@ func conversationsMembers(ctx context.Context, r *request) (object, error) {
 }
 
 func conversationsJoin(ctx context.Context, r *request) (object, error) {
-	ch, err := r.channel(ctx, r.args["channel"])
+	ch, err := fetchChannel(ctx, r.args["channel"], r.client.ChannelWithPurpose)
 	if err != nil {
 		return nil, err
 	}
@@ -182,7 +201,7 @@ func conversationsOpen(ctx context.Context, r *request) (object, error) {
 	if err != nil {
 		return nil, err
 	}
-	users = slices.DeleteFunc(slices.Compact(slices.Sorted(slices.Values(users))), func(u topology.UserID) bool { return u == r.User })
+	users = without(distinct(users), []topology.UserID{r.User})
 	scope := "im:write"
 	if len(users) > 1 {
 		scope = "mpim:write"
@@ -213,24 +232,4 @@ func (r *request) usersToOpen(ctx context.Context) ([]topology.UserID, error) {
 		err = fail("method_not_supported_for_channel_type", "only a direct conversation can be opened")
 	}
 	return ch.UserIDs, err
-}
-
-func conversationsSetTopic(ctx context.Context, r *request) (object, error) {
-	ch, err := r.conversation(ctx, "write")
-	switch {
-	case err != nil:
-		return nil, err
-	case ch.Kind != "":
-		return nil, fail("method_not_supported_for_channel_type", "a direct conversation has no topic")
-	case !r.args.has("topic"):
-		return nil, fail("invalid_arguments", "missing required field: topic")
-	}
-	if err := requireWritableMember(ch); err != nil {
-		return nil, err
-	}
-	topic := mrkdwn.ToText(r.args["topic"], mrkdwn.Options{})
-	if ch, err = r.client.UpdateChannel(ctx, ch.ID, chat.UpdateChannelRequest{Topic: &topic}); err != nil {
-		return nil, rename(err, problem.Invalid, "too_long")
-	}
-	return object{"channel": r.slackConversation(ch)}, nil
 }

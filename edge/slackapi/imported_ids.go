@@ -65,7 +65,7 @@ func (a args) rewriteIDs(w slackref.Rewriter) {
 			if !slices.Equal(list, a.list(name)) {
 				a[name] = strings.Join(list, ",")
 			}
-		case "text", "markdown_text", "initial_comment", "topic":
+		case "text", "markdown_text", "initial_comment", "topic", "purpose":
 			a[name] = w.Text(value)
 		case "blocks", "attachments", "chunks":
 			a[name] = string(w.JSON(escapeControls([]byte(value))))

@@ -17,6 +17,19 @@ func errChannelNotFound(ref string) error {
 
 // channel returns the channel with an ID in Slack's or Parley's form.
 func (b *bot) channel(ctx context.Context, id string) (chat.Channel, error) {
+	return fetchChannel(ctx, id, b.client.Channel)
+}
+
+// describedChannel returns the channel in the channel argument, with its purpose.
+func (r *request) describedChannel(ctx context.Context) (chat.Channel, error) {
+	id, err := r.args.required("channel")
+	if err != nil {
+		return chat.Channel{}, err
+	}
+	return fetchChannel(ctx, id, r.client.ChannelWithPurpose)
+}
+
+func fetchChannel(ctx context.Context, id string, fetch func(context.Context, topology.ChannelID) (chat.Channel, error)) (chat.Channel, error) {
 	own := id
 	if rest, ok := strings.CutPrefix(id, "D"); ok {
 		own = "C" + rest
@@ -24,7 +37,7 @@ func (b *bot) channel(ctx context.Context, id string) (chat.Channel, error) {
 	if !ids.Valid(ids.Channel, own) {
 		return chat.Channel{}, errChannelNotFound(id)
 	}
-	ch, err := b.client.Channel(ctx, topology.ChannelID(own))
+	ch, err := fetch(ctx, topology.ChannelID(own))
 	if problem.Is(err, problem.NotFound) {
 		err = errChannelNotFound(id)
 	}
@@ -82,6 +95,22 @@ func (b *bot) user(ctx context.Context, id string) (chat.User, error) {
 		}
 	}
 	return chat.User{}, fail("user_not_found", "no user has the ID %.80q", id)
+}
+
+// usersByID returns the users that exist among any number of IDs.
+func (b *bot) usersByID(ctx context.Context, wanted []topology.UserID) (map[topology.UserID]chat.User, error) {
+	wanted = slices.DeleteFunc(slices.Clone(wanted), func(id topology.UserID) bool { return !ids.Valid(ids.User, string(id)) })
+	out := map[topology.UserID]chat.User{}
+	for part := range slices.Chunk(wanted, chat.UserIDsMax) {
+		users, err := b.client.UsersByID(ctx, part...)
+		if err != nil {
+			return nil, err
+		}
+		for _, u := range users {
+			out[u.ID] = u
+		}
+	}
+	return out, nil
 }
 
 // messageAt returns the message or reply with a Slack timestamp, which may be a tombstone. notFound

@@ -155,7 +155,7 @@ func (b *bot) slackMessage(m chat.Message, refs references) object {
 	team := teamID(b.Workspace.ID)
 	out := object{"type": "message", "ts": formatTS(m.TS), "user": m.UserID, "team": team}
 	if author := refs.authors[m.UserID]; author.Bot {
-		out["bot_id"], out["app_id"], out["bot_profile"] = botID(author.ID), appID(author.ID), slackBot(author, team)
+		out["bot_id"], out["app_id"], out["bot_profile"] = botID(author.ID), appID(author.ID), b.slackBot(author)
 		if strings.HasPrefix(m.ClientMsgID, webhookKeyPrefix) {
 			out["subtype"], out["username"] = "bot_message", author.Name
 		}

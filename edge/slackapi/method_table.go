@@ -92,7 +92,44 @@ func (a *Adapter) methodTable() map[string]method {
 
 		"conversations.open": botMethod(conversationsOpen, "im:write mpim:write", "channel users return_im", "A group needs `mpim:write`"),
 
-		"conversations.setTopic": botMethod(conversationsSetTopic, "channels:manage groups:write", "channel topic", "Direct conversations have no topic"),
+		"conversations.create": botMethod(conversationsCreate, manageScopes, "name is_private", "The bot becomes a member"),
+
+		"conversations.rename": botMethod(conversationsRename, manageScopes, "channel name", "Only a channel that the bot created"),
+
+		"conversations.archive": botMethod(conversationsArchive, manageScopes, "channel", "The bot must be a member. A default channel cannot be archived"),
+
+		"conversations.unarchive": botMethod(conversationsUnarchive, manageScopes, "channel", "The bot must be a member"),
+
+		"conversations.invite": botMethod(conversationsInvite, manageScopes+"channels:write.invites groups:write.invites", "channel users force",
+			"Up to 1,000 users, and no guests. If only some are already members, it adds the others"),
+
+		"conversations.kick": botMethod(conversationsKick, manageScopes, "channel user", "Like a member, only in a private channel, and not its creator"),
+
+		"conversations.leave": botMethod(conversationsLeave, manageScopes, "channel", ""),
+
+		"conversations.setPurpose": botMethod(conversationsSetPurpose, manageScopes+"channels:write.topic groups:write.topic", "channel purpose",
+			"Bots can read the purpose, but the web client shows only the topic"),
+
+		"conversations.setTopic": botMethod(conversationsSetTopic, manageScopes+"channels:write.topic groups:write.topic", "channel topic",
+			"Direct conversations have no topic"),
+
+		"chat.getPermalink": botMethod(chatGetPermalink, "", "channel message_ts", "The message's link in the web client"),
+
+		"chat.scheduleMessage": botMethod(chatScheduleMessage, "chat:write", "post_at "+postArgs,
+			"A bot can have 200 [scheduled messages](scheduled.md), up to 2 years ahead"),
+
+		"chat.deleteScheduledMessage": botMethod(chatDeleteScheduledMessage, "chat:write", "channel scheduled_message_id", ""),
+
+		"chat.scheduledMessages.list": botMethod(chatScheduledMessagesList, "", "channel oldest latest "+pageArgs,
+			"A message that could not be posted stays listed, with the cause in `failure`, until the bot deletes it"),
+
+		"pins.add": botMethod(pinsAdd, "pins:write", "channel timestamp", "A channel can have 100 pins"),
+
+		"pins.list": botMethod(pinsList, "pins:read", "channel", "The bot must be a member. Items have no `created`"),
+
+		"pins.remove": botMethod(pinsRemove, "pins:write", "channel timestamp", ""),
+
+		"team.info": botMethod(teamInfo, "team:read", "team", "`domain` is the workspace's slug"),
 
 		"emoji.list": botMethod(emojiList, "emoji:read", "", "An image's URL needs the bot token and `files:read`"),
 
@@ -109,8 +146,26 @@ func (a *Adapter) methodTable() map[string]method {
 
 		"usergroups.users.list": botMethod(usergroupsUsersList, "usergroups:read users:read", "usergroup include_disabled", ""),
 
-		"users.info": botMethod(usersInfo, "users:read", "user users", ""),
+		"usergroups.create": botMethod(usergroupsCreate, "usergroups:write", "name handle description include_count", "`handle` defaults to the words of `name`"),
 
-		"users.list": botMethod(usersList, "users:read", pageArgs, ""),
+		"usergroups.update": botMethod(usergroupsUpdate, "usergroups:write", "usergroup name handle description include_count", ""),
+
+		"usergroups.users.update": botMethod(usergroupsUsersUpdate, "usergroups:write", "usergroup users include_count", "Up to 1,000 users"),
+
+		"usergroups.disable": botMethod(usergroupsDisable, "usergroups:write", "usergroup include_count", "Removes all members. The group stays listed"),
+
+		"usergroups.enable": botMethod(usergroupsEnable, "usergroups:write", "usergroup include_count", "Changes nothing, and does not restore the members"),
+
+		"users.conversations": botMethod(usersConversations, "*:read", "user types exclude_archived "+pageArgs, "Only conversations that the bot can see"),
+
+		// slack-go always sends include_locale, so a warning would tell its users nothing.
+		"users.info": botMethod(usersInfo, "users:read", "user users include_locale", "Users have no `locale` or picture. `profile.email` needs `users:read.email`"),
+
+		"users.list": botMethod(usersList, "users:read", "include_locale "+pageArgs, "As for `users.info`"),
+
+		"users.lookupByEmail": botMethod(usersLookupByEmail, "users:read.email", "email",
+			"Like `profile.email`, it omits an address that its user entered and has not confirmed"),
+
+		"users.profile.get": botMethod(usersProfileGet, "users.profile:read", "user include_labels", "Profiles have no custom fields"),
 	}
 }

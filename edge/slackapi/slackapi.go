@@ -10,6 +10,7 @@ import (
 	"context"
 	"log/slog"
 	"net/http"
+	"strings"
 
 	"github.com/prometheus/client_golang/prometheus"
 
@@ -47,6 +48,8 @@ type Adapter struct {
 	metrics *metrics
 	log     *slog.Logger
 	sockets *socketMode
+
+	publicURL string
 }
 
 // New returns an adapter. A nil registerer disables metrics.
@@ -57,6 +60,10 @@ func New(edge Edge, registerer prometheus.Registerer, log *slog.Logger) *Adapter
 	return a
 }
 
+// SetPublicURL sets the address of the links that bots get for users. The default is the address by which
+// the bot reaches the edge. Call it before Route.
+func (a *Adapter) SetPublicURL(address string) { a.publicURL = strings.TrimSuffix(address, "/") }
+
 // Route registers the adapter's endpoints.
 func (a *Adapter) Route(mux *http.ServeMux) {
 	mux.HandleFunc(chat.SlackAPIPath+"{method...}", a.serveMethod)
@@ -64,5 +71,8 @@ func (a *Adapter) Route(mux *http.ServeMux) {
 	mux.HandleFunc("PUT "+uploadPath+"{token}", a.serveUpload)
 	mux.HandleFunc("GET "+downloadPath+"{id}/{name...}", a.serveDownload)
 	mux.HandleFunc(chat.WebhookPath+"{token...}", a.serveWebhook)
+	// Slack's own paths, for programs whose URL is fixed. A method is one segment, so /api/v1/ is not affected.
+	mux.HandleFunc("/api/{method}", a.serveMethod)
+	mux.HandleFunc("/services/{token...}", a.serveWebhook)
 	a.sockets.route(mux)
 }

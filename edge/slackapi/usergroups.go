@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 
+	"parley/internal/ids"
 	"parley/internal/problem"
 	"parley/internal/slackref"
 	"parley/internal/topology"
@@ -19,11 +20,8 @@ func usergroupsList(ctx context.Context, r *request) (object, error) {
 	}
 	list := make([]object, len(groups))
 	for i, g := range groups {
-		list[i] = object{
-			"id": g.ID, "is_usergroup": true, "handle": g.Handle, "name": g.Name, "description": g.Description,
-			"date_delete": 0, "user_count": g.MemberCount,
-		}
-		if include := r.args["include_users"]; include == "true" || include == "1" {
+		list[i] = r.slackGroup(g)
+		if r.args.flag("include_users") {
 			if list[i]["users"], err = r.groupMembers(ctx, g.ID); err != nil {
 				return nil, err
 			}
@@ -32,14 +30,31 @@ func usergroupsList(ctx context.Context, r *request) (object, error) {
 	return object{"usergroups": list}, nil
 }
 
-func usergroupsUsersList(ctx context.Context, r *request) (object, error) {
+// slackGroup converts a user group to Slack's form. Only the audit log has the authors and times of changes.
+func (b *bot) slackGroup(g chat.UserGroup) object {
+	created := createdAt(ids.UserGroup, g.ID)
+	return object{
+		"id": g.ID, "team_id": teamID(b.Workspace.ID), "handle": g.Handle, "name": g.Name, "description": g.Description, "user_count": g.MemberCount,
+		"is_usergroup": true, "is_subteam": true, "is_external": false, "auto_type": nil, "auto_provision": false, "enterprise_subteam_id": "",
+		"date_create": created, "date_update": created, "date_delete": 0, "created_by": "", "updated_by": "", "deleted_by": nil,
+		"prefs": object{"channels": []string{}, "groups": []string{}},
+	}
+}
+
+// group returns the user group in the usergroup argument.
+func (r *request) group(ctx context.Context) (chat.UserGroup, error) {
 	groups, err := r.client.UserGroups(ctx)
+	g, ok := findGroup(groups, slackref.Ref{ID: r.args["usergroup"]})
+	if err == nil && !ok {
+		err = fail("no_such_subteam", "no such user group; use an ID from usergroups.list")
+	}
+	return g, err
+}
+
+func usergroupsUsersList(ctx context.Context, r *request) (object, error) {
+	g, err := r.group(ctx)
 	if err != nil {
 		return nil, err
-	}
-	g, ok := findGroup(groups, slackref.Ref{ID: r.args["usergroup"]})
-	if !ok {
-		return nil, &apiError{name: "no_such_subteam", detail: "no such user group; use an ID from usergroups.list"}
 	}
 	users, err := r.groupMembers(ctx, g.ID)
 	return object{"users": users}, err

@@ -58,7 +58,7 @@ func (a *Adapter) receiveWebhook(reply http.Header, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	b, err := a.authenticate(r, strings.Trim(r.PathValue("token"), "/"), cellapi.WebhookToken)
+	b, err := a.authenticate(r, webhookToken(r), cellapi.WebhookToken)
 	if err != nil {
 		return err
 	}
@@ -87,6 +87,19 @@ func (a *Adapter) receiveWebhook(reply http.Header, r *http.Request) error {
 		reply.Add(headerWarning, headerValue(w.name+": "+w.detail))
 	}
 	return nil
+}
+
+// webhookToken returns the token in a webhook's URL. Slack's URLs have two IDs before it, which some
+// programs require, and its oldest ones have it in the query.
+func webhookToken(r *http.Request) string {
+	rest := strings.Trim(r.PathValue("token"), "/")
+	if rest == "hooks/incoming-webhook" {
+		return r.URL.Query().Get("token")
+	}
+	if strings.HasPrefix(r.URL.Path, chat.WebhookPath) {
+		return rest
+	}
+	return rest[strings.LastIndexByte(rest, '/')+1:]
 }
 
 // parsePayload parses a webhook's body: JSON, or a form with the JSON in its payload field.
