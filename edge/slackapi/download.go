@@ -37,18 +37,9 @@ func (a *Adapter) sendFile(out *downloadWriter, r *http.Request) error {
 	if err := b.require("files:read"); err != nil {
 		return err
 	}
-	info, err := b.file(ctx, r.PathValue("id"))
+	info, err := b.readableFile(ctx, r.PathValue("id"))
 	if err != nil {
 		return err
-	}
-	if info.UserID != b.User && info.ChannelID != "" {
-		ch, err := b.channel(ctx, string(info.ChannelID))
-		if err != nil {
-			return err
-		}
-		if err := requireMember(ch); err != nil {
-			return err
-		}
 	}
 	if out.file = info.File; r.Method == http.MethodHead {
 		return nil

@@ -126,11 +126,12 @@ func (b *bot) changedUsers(ctx context.Context, events []cellapi.WorkspaceEvent)
 	if err != nil {
 		return nil, err
 	}
+	converted, err := b.slackUsers(ctx, users...)
 	out := map[topology.UserID]object{}
-	for i, u := range b.slackUsers(users) {
+	for i, u := range converted {
 		out[users[i].ID] = u
 	}
-	return out, nil
+	return out, err
 }
 
 // channelEvent returns Slack's event for a change to a channel, or nil if the app does not receive it.

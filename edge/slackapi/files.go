@@ -3,7 +3,6 @@ package slackapi
 import (
 	"context"
 	"encoding/json"
-	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -79,14 +78,11 @@ func filesCompleteUpload(ctx context.Context, r *request) (object, error) {
 	return object{"files": files}, nil
 }
 
-// shareFiles posts files to the channel that the request names, if any.
-func (r *request) shareFiles(ctx context.Context, files []topology.FileID, titles map[topology.FileID]string) (err error) {
-	refs := slices.Compact(append(r.args.list("channel_id"), r.args.list("channels")...))
-	switch {
-	case len(refs) == 0:
-		return nil
-	case len(refs) > 1:
-		return fail("invalid_arguments", "a file can be shared in one channel; upload it again for each other channel")
+// shareFiles posts files to the channels that the request names, if any.
+func (r *request) shareFiles(ctx context.Context, files []topology.FileID, titles map[topology.FileID]string) error {
+	channels, err := r.uploadChannels(ctx)
+	if len(channels) == 0 {
+		return err
 	}
 	var c content
 	if strings.TrimSpace(r.args["text"]) != "" || r.args["blocks"] != "" {
@@ -96,11 +92,11 @@ func (r *request) shareFiles(ctx context.Context, files []topology.FileID, title
 			return err
 		}
 	}
-	ch, err := r.destination(ctx, refs[0])
-	if err == nil {
-		_, err = r.post(ctx, ch, c, files)
+	if _, err := r.post(ctx, channels[0], c, files); err != nil {
+		return err
 	}
-	return err
+	r.postCopies(ctx, channels[1:], c, files)
+	return nil
 }
 
 // file returns a completely uploaded file that the bot can read.

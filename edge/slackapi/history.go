@@ -92,8 +92,15 @@ func conversationsHistory(ctx context.Context, r *request) (object, error) {
 	if q.forward {
 		slices.Reverse(found) // a page of history always starts with its newest message
 	}
+	pins, err := r.client.Pins(ctx, q.channel.ID)
+	if err != nil {
+		return nil, rename(err, problem.NotFound, "channel_not_found")
+	}
 	messages, err := r.slackMessages(ctx, found...)
-	return withCursor(object{"messages": r.withRequestedMetadata(messages), "has_more": next != ""}, kind, next), err
+	return withCursor(object{
+		"messages": r.withRequestedMetadata(messages), "has_more": next != "", "pin_count": len(pins.Messages),
+		"channel_actions_ts": nil, "channel_actions_count": 0,
+	}, kind, next), err
 }
 
 // broadcastDelay is the time from a reply to the message that shows it in the channel.

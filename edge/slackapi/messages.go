@@ -1,12 +1,13 @@
 package slackapi
 
 import (
-	"cmp"
 	"context"
+	"encoding/json"
 	"maps"
 	"net/url"
 	"path"
 	"slices"
+	"strconv"
 	"strings"
 
 	"parley/internal/mrkdwn"
@@ -200,7 +201,7 @@ func addContent(out object, m chat.Message, refs references) {
 		out["blocks"] = rich.Blocks
 	}
 	if len(rich.Attachments) > 0 {
-		out["attachments"] = rich.Attachments
+		out["attachments"] = numberAttachments(rich.Attachments)
 	}
 	if rich.Username != "" {
 		out["username"] = rich.Username
@@ -210,6 +211,20 @@ func addContent(out object, m chat.Message, refs references) {
 	} else if rich.IconURL != "" {
 		out["icons"] = object{"image_48": rich.IconURL}
 	}
+}
+
+// numberAttachments gives each attachment without an id its position, starting at 1, as Slack does.
+func numberAttachments(raw json.RawMessage) any {
+	var attachments []map[string]json.RawMessage
+	if json.Unmarshal(raw, &attachments) != nil {
+		return raw
+	}
+	for i, a := range attachments {
+		if a != nil && a["id"] == nil {
+			a["id"] = strconv.AppendInt(nil, int64(i+1), 10)
+		}
+	}
+	return attachments
 }
 
 // slackText returns the field text of a message with rich content. A streamed message stores its text only
@@ -238,15 +253,6 @@ func addThread(out object, m, root chat.Message) {
 }
 
 func hasReplies(m chat.Message) bool { return m.ReplyCount > m.DeletedReplyCount }
-
-// messageLink returns the address of a message in the web client.
-func (b *bot) messageLink(m chat.Message) string {
-	link := b.baseURL + "/w/" + url.PathEscape(cmp.Or(b.Workspace.Slug, string(b.Workspace.ID))) + "/" + string(m.ChannelID)
-	if m.ThreadRoot != nil {
-		return link + "?thread=" + string(*m.ThreadRoot) + "&reply=" + string(m.MessageID)
-	}
-	return link + "/" + string(m.MessageID)
-}
 
 // postedFile converts a file of m to Slack's form. Its permalink opens m in the web client.
 func (b *bot) postedFile(f chat.File, m chat.Message) object {

@@ -123,6 +123,9 @@ func (a *Adapter) methodTable() map[string]method {
 		"chat.scheduledMessages.list": botMethod(chatScheduledMessagesList, "", "channel oldest latest "+pageArgs,
 			"A message that could not be posted stays listed, with the cause in `failure`, until the bot deletes it"),
 
+		// slack-go sends count and page. They apply to comments, which files do not have.
+		"files.info": botMethod(filesInfo, "files:read", "file count page "+pageArgs, "A file that the bot uploaded, or in one of its channels"),
+
 		"pins.add": botMethod(pinsAdd, "pins:write", "channel timestamp", "A channel can have 100 pins"),
 
 		"pins.list": botMethod(pinsList, "pins:read", "channel", "The bot must be a member. Items have no `created`"),

@@ -20,7 +20,7 @@ func chatGetPermalink(ctx context.Context, r *request) (object, error) {
 	if m.Deleted && !hasReplies(m) {
 		return nil, fail("message_not_found", "the message was deleted")
 	}
-	return object{"channel": conversationID(ch), "permalink": r.permalink(m)}, nil
+	return object{"channel": conversationID(ch), "permalink": r.messageLink(m)}, nil
 }
 
 // webURL returns the address by which users reach the web client, without a trailing slash. A bot may
@@ -32,8 +32,8 @@ func (b *bot) workspaceURL() string {
 	return b.webURL() + "/w/" + url.PathEscape(cmp.Or(b.Workspace.Slug, string(b.Workspace.ID)))
 }
 
-// permalink returns the web client's link to a message.
-func (b *bot) permalink(m chat.Message) string {
+// messageLink returns the address of a message in the web client.
+func (b *bot) messageLink(m chat.Message) string {
 	link := b.workspaceURL() + "/" + string(m.ChannelID)
 	if m.ThreadRoot != nil {
 		return link + "?thread=" + string(*m.ThreadRoot) + "&reply=" + string(m.MessageID)

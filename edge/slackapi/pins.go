@@ -48,7 +48,7 @@ func pinsList(ctx context.Context, r *request) (object, error) {
 	}
 	items := make([]object, len(messages))
 	for i, m := range page.Messages {
-		messages[i]["permalink"], messages[i]["pinned_to"] = r.permalink(m), []string{conversationID(ch)}
+		messages[i]["permalink"], messages[i]["pinned_to"] = r.messageLink(m), []string{conversationID(ch)}
 		items[i] = object{"type": "message", "channel": conversationID(ch), "created_by": m.PinnedBy, "message": messages[i]}
 	}
 	return object{"items": items}, nil

@@ -49,6 +49,9 @@ func chatScheduleMessage(ctx context.Context, r *request) (object, error) {
 		return nil, scheduleError(err)
 	}
 	r.sent = c
+	if len(imageFiles(c.rich)) > 0 {
+		r.warn("file_not_shared", "a scheduled message shares no files, so slack_file shows only one that is already posted in the channel")
+	}
 	message := r.slackMessage(chat.Message{UserID: r.User, Text: c.text, Rich: c.rich}, references{authors: map[topology.UserID]chat.User{r.User: r.self()}})
 	delete(message, "ts")
 	return object{"channel": conversationID(ch), "scheduled_message_id": scheduledID(s), "post_at": s.At.Time().Unix(), "message": message}, nil
@@ -70,10 +73,10 @@ func (a args) postAt(now time.Time) (chat.Timestamp, error) {
 }
 
 func scheduleError(err error) error {
-	if e, ok := errors.AsType[*problem.Error](err); ok && e.Field == "at" { // the time passed during the request
-		return rename(err, problem.Invalid, "time_in_past")
+	if e, ok := errors.AsType[*problem.Error](err); ok && e.Kind == problem.Invalid && e.Field == "" { // the time passed during the request
+		return rename(err, e.Kind, "time_in_past")
 	}
-	return rename(rename(contentError(err), problem.NotFound, "channel_not_found"), problem.Conflict, "restricted_too_many")
+	return rename(rename(contentError(unconfirmed(err)), problem.NotFound, "channel_not_found"), problem.Conflict, "restricted_too_many")
 }
 
 func chatDeleteScheduledMessage(ctx context.Context, r *request) (object, error) {

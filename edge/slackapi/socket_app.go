@@ -67,7 +67,7 @@ func newApp(m *socketMode, id cellapi.SocketApp) (*app, error) {
 // botOf returns the bot with an identity that the cell has confirmed. The caller must close it.
 func (a *Adapter) botOf(id cellapi.SocketApp) (*bot, error) {
 	c, err := a.edge.Client(id.Bot)
-	return &bot{BotIdentity: id.Bot, client: c, baseURL: id.BaseURL}, err
+	return &bot{BotIdentity: id.Bot, client: c, baseURL: id.BaseURL, publicURL: a.publicURL}, err
 }
 
 // add returns a new socket, or nil if the app has stopped. elsewhere counts the bot's sockets on

@@ -28,6 +28,19 @@ func allSucceed(t *testing.T, errs ...error) {
 	testutil.Must(t, errors.Join(errs...))
 }
 
+// unverifiedAddressesAreNotTrusted checks that a user cannot claim another person's address by entering it.
+func unverifiedAddressesAreNotTrusted(t *testing.T, w *fixture) {
+	allSucceed(t, w.Directory().UpdateAccounts(bg(), w.place, func(tx *directory.AccountTx) error {
+		u, err := tx.CreateUser(bg(), directory.User{Name: "Eve"}, "ceo@example.com", false)
+		allSucceed(t, err, tx.PutAccount(bg(), directory.Account{User: u, UnverifiedEmail: "ceo@example.com"}))
+		want(t, "by user", 0, len(succeeds(tx.TrustedAddresses(bg(), u.ID))(t)))
+		want(t, "by email", 0, len(succeeds(tx.TrustedAddressesByEmail(bg(), "ceo@example.com"))(t)))
+		allSucceed(t, tx.ConfirmAddress(bg(), u.ID, "ceo@example.com"))
+		want(t, "after confirmation", 1, len(succeeds(tx.TrustedAddresses(bg(), u.ID))(t)))
+		return nil
+	}))
+}
+
 // accountsAreCopied writes every kind of account data, and reads it from the source and from a copy.
 func accountsAreCopied(t *testing.T, w *fixture) {
 	c := newTwoCells(t, w)
@@ -46,6 +59,9 @@ func accountsAreCopied(t *testing.T, w *fixture) {
 	c.copyChanged(0)
 	check := func(ctx context.Context, r *directory.AccountReader) error {
 		want(t, "by email", []directory.Account{account}, succeeds(r.AccountsByEmail(ctx, "ANN@example.com"))(t))
+		trusted := succeeds(r.TrustedAddresses(ctx, account.ID))(t)
+		want(t, "trusted addresses", 1, len(trusted))
+		want(t, "trusted by email", trusted, succeeds(r.TrustedAddressesByEmail(ctx, "ANN@example.com"))(t))
 		want(t, "by name", []directory.Account{account}, succeeds(r.AccountsByName(ctx, "aNN"))(t))
 		want(t, "accounts", 4, len(succeeds(r.Accounts(ctx, "", 10))(t)))
 		want(t, "invitation", invitation, succeeds(r.InvitationBySecret(ctx, "secret"))(t))

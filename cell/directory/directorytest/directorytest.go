@@ -107,6 +107,7 @@ func Run(t *testing.T, h Harness) {
 		{"C21_SSOIdentities", ssoIdentities},
 		{"C21_SecretsAreNotStored", secretsAreNotStored},
 		{"C19_AccountsAreCopied", accountsAreCopied},
+		{"UnverifiedAddressesAreNotTrusted", unverifiedAddressesAreNotTrusted},
 		{"C21_SignInPolicy", signInPolicy},
 		{"UserGroups", userGroups},
 		{"UserGroups_MentionIndexIsCached", mentionIndexIsCached},

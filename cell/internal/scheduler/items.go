@@ -12,6 +12,7 @@ import (
 	"time"
 	"unicode/utf8"
 
+	"parley/cell/channel"
 	"parley/cell/directory"
 	"parley/internal/mrkdwn"
 	"parley/internal/problem"
@@ -139,6 +140,9 @@ func (s *Service) checkMayPost(ctx context.Context, p topology.Place, author dir
 		return err
 	}
 	_, member, err := s.deps.Directory.Member(ctx, p, row.ID, author.ID)
+	if apps, ok := directory.ForChannels(s.deps.Directory.Directory).(channel.AppDirectory); ok && err == nil && !member && author.Bot && !row.Private {
+		member, err = apps.PostsWithoutJoining(ctx, p, author.ID)
+	}
 	switch {
 	case err != nil:
 		return err
