@@ -137,8 +137,7 @@ func appShow() *cobra.Command {
 		if err != nil {
 			return err
 		}
-		app.Bot = bot // only the list has the state of the delivery
-		t := appTable(bot, app.Settings)
+		t := appTable(app.Bot, app.Settings)
 		for _, part := range app.Unsupported {
 			t.add("no effect", part)
 		}

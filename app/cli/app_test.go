@@ -23,7 +23,7 @@ func edgeWithApp(t *testing.T, manifest string) string {
 	bot := chat.Bot{ID: "U2", Name: "pager", App: true, Scopes: []string{"commands"}}
 	tokens := chat.BotTokens{Bot: bot, Token: "xoxb-new", AppToken: "xapp-new", SigningSecret: "signing-new"}
 	app := chat.App{Bot: bot, Settings: chat.AppSettings{Name: "Pager", EventsURL: "https://example.com/events"}, Unsupported: []string{"functions: none"}}
-	bot.Delivery = &chat.AppDelivery{LastError: "connection refused", LastErrorTS: 1}
+	app.Delivery = &chat.AppDelivery{LastError: "connection refused", LastErrorTS: 1}
 	respond("GET /api/v1/admin/bots", chat.BotList{Bots: []chat.Bot{{ID: "U1", Name: "deploy"}, bot}})
 	respond("GET /api/v1/admin/apps/U2", app)
 	respond("PUT /api/v1/admin/apps/U2", app)

@@ -80,7 +80,15 @@ func (s *Service) App(ctx context.Context, p topology.Place, id topology.UserID)
 		return chat.App{}, err
 	}
 	bot, err := s.directory.Bot(ctx, p, id)
-	return chat.App{Bot: describeBot(bot), Settings: app.Settings, Unsupported: app.Unsupported}, err
+	if err != nil {
+		return chat.App{}, err
+	}
+	out := chat.App{Bot: describeBot(bot), Settings: app.Settings, Unsupported: app.Unsupported}
+	deliveries, err := s.directory.HTTPApps(ctx, p)
+	if d, ok := deliveries[id]; ok {
+		out.Delivery = &d
+	}
+	return out, err
 }
 
 // Apps returns what any member can know about the active apps. Unlike the other methods, it needs no admin.

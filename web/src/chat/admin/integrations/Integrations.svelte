@@ -16,11 +16,14 @@
   import { a } from '../strings'
   import Summary from '../Summary.svelte'
   import * as api from './api'
+  import AppDetails from './AppDetails.svelte'
   import Commands from './Commands.svelte'
   import EditScopes from './EditScopes.svelte'
+  import NewApp from './NewApp.svelte'
   import NewBot from './NewBot.svelte'
   import NewWebhook from './NewWebhook.svelte'
   import { baseUrlField, revealTokens, revealUrl } from './secrets'
+  import UpdateApp from './UpdateApp.svelte'
 
   let { workspace }: { workspace: Workspace } = $props()
   const nav = getNavigation()
@@ -39,7 +42,9 @@
   const reload = () => Promise.all([bots.load(), webhooks.load()])
   void reload()
 
-  let dialog = $state.raw<{ kind: 'bot' | 'webhook' } | { kind: 'scopes' | 'commands'; bot: api.Bot }>()
+  let dialog = $state.raw<
+    { kind: 'app' | 'bot' | 'webhook' } | { kind: 'scopes' | 'commands' | 'details' | 'manifest'; bot: api.Bot }
+  >()
   let revealed = $state.raw<Revealed>()
   const onclose = () => (dialog = undefined)
 
@@ -69,13 +74,19 @@
 
   function actionsFor(bot: api.Bot): (MenuItem | 'line')[] {
     const run = () => api.rotateTokens(workspace, bot.id).then(showTokens)
+    const text = bot.app ? a.confirmRotateApp(bot.name) : a.confirmRotate(bot.name)
+    const edits: MenuItem[] = bot.app
+      ? [
+          { label: a.appDetails, onselect: () => (dialog = { kind: 'details', bot }) },
+          { label: a.replaceManifest, onselect: () => (dialog = { kind: 'manifest', bot }) },
+        ]
+      : [
+          { label: a.editScopes, onselect: () => (dialog = { kind: 'scopes', bot }) },
+          { label: a.commands, onselect: () => (dialog = { kind: 'commands', bot }) },
+        ]
     return [
-      { label: a.editScopes, onselect: () => (dialog = { kind: 'scopes', bot }) },
-      { label: a.commands, onselect: () => (dialog = { kind: 'commands', bot }) },
-      {
-        label: a.rotate,
-        onselect: () => nav.confirm({ title: a.rotate, text: a.confirmRotate(bot.name), action: a.rotate, run }),
-      },
+      ...edits,
+      { label: a.rotate, onselect: () => nav.confirm({ title: a.rotate, text, action: a.rotate, run }) },
       'line',
       {
         label: a.revoke,
@@ -114,6 +125,7 @@
 
 <Section title={a.bots} hint={a.botsHint}>
   {#snippet actions()}
+    <Button icon={Plus} onclick={() => (dialog = { kind: 'app' })}>{a.newApp}</Button>
     <Button icon={Plus} disabled={scopes.length === 0} onclick={() => (dialog = { kind: 'bot' })}>{a.newBot}</Button>
   {/snippet}
   <CopyField {...baseUrl} />
@@ -128,7 +140,11 @@
           creation(bot),
         ]}
       >
-        {#if bot.inactive}<Tag text={t.deactivated} warn />{/if}
+        {#if bot.app}<Tag text={a.app} />{/if}
+        {#if bot.inactive}<Tag text={t.deactivated} warn />{:else if bot.delivery && !bot.delivery.verified}<Tag
+            text={a.notVerified}
+            warn
+          />{/if}
       </Summary>
       <Menu icon={Ellipsis} label={a.actionsFor(bot.display_name || bot.name)} align="end" items={actionsFor(bot)} />
     {/snippet}
@@ -139,6 +155,12 @@
   <NewWebhook {workspace} oncreated={showWebhook} {onclose} />
 {:else if dialog?.kind === 'bot'}
   <NewBot {workspace} {scopes} oncreated={showTokens} {onclose} />
+{:else if dialog?.kind === 'app'}
+  <NewApp {workspace} oncreated={showTokens} {onclose} />
+{:else if dialog?.kind === 'details'}
+  <AppDetails {workspace} bot={dialog.bot} {onclose} />
+{:else if dialog?.kind === 'manifest'}
+  <UpdateApp {workspace} bot={dialog.bot} onsaved={bots.load} {onclose} />
 {:else if dialog?.kind === 'scopes'}
   <EditScopes {workspace} bot={dialog.bot} {scopes} onsaved={bots.load} {onclose} />
 {:else if dialog?.kind === 'commands'}

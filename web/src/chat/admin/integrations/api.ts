@@ -6,6 +6,10 @@ export interface Bot {
   name: string
   display_name: string
   scopes: string[]
+  /** True if the bot was created from a manifest. */
+  app?: boolean
+  /** The state of the requests to an app's URLs. */
+  delivery?: { verified: boolean; last_error?: string; last_error_ts?: string }
   inactive?: boolean
   created_by?: string
   created_ts: string
@@ -14,6 +18,22 @@ export interface Bot {
 export interface BotTokens extends Bot {
   token: string
   app_token: string
+  signing_secret?: string
+}
+
+export interface App extends Bot {
+  settings: {
+    name: string
+    socket_mode?: boolean
+    events?: string[]
+    events_url?: string
+    interactions_url?: string
+    options_url?: string
+    commands?: { name: string; url?: string }[]
+    shortcuts?: { name: string }[]
+  }
+  /** The parts of the manifest that have no effect. */
+  unsupported: string[]
 }
 
 export interface Command {
@@ -44,8 +64,10 @@ export interface UserIntegrations {
 }
 
 const botsPath = '/api/v1/admin/bots'
+const appsPath = '/api/v1/admin/apps'
 const webhooksPath = '/api/v1/admin/webhooks'
 const botPath = (id: string) => `${botsPath}/${encodeURIComponent(id)}`
+const appPath = (id: string) => `${appsPath}/${encodeURIComponent(id)}`
 const commandPath = (name: string) => `/api/v1/admin/commands/${encodeURIComponent(name)}`
 
 /** Returns the bots, and the scopes that a bot can have. */
@@ -59,6 +81,21 @@ export function createBot(
   bot: { name: string; display_name: string; scopes: readonly string[]; channel_ids: string[] },
 ): Promise<BotTokens> {
   return api.post(botsPath, bot, { idempotent: false })
+}
+
+export function createApp(
+  { api }: Workspace,
+  app: { manifest: string; name: string; channel_ids?: string[]; dry_run?: boolean },
+): Promise<App & BotTokens> {
+  return api.post(appsPath, app, { idempotent: !!app.dry_run })
+}
+
+export function getApp({ api }: Workspace, id: string): Promise<App> {
+  return api.get(appPath(id))
+}
+
+export function updateApp({ api }: Workspace, id: string, body: { manifest: string; dry_run?: boolean }): Promise<App> {
+  return api.call('PUT', appPath(id), { body })
 }
 
 export function setScopes({ api }: Workspace, id: string, scopes: readonly string[]): Promise<Bot> {

@@ -8,6 +8,7 @@ export function revealTokens(bot: BotTokens) {
   const secrets = [
     { label: a.botToken, value: bot.token, hint: a.botTokenHint },
     { label: a.appToken, value: bot.app_token, hint: a.appTokenHint },
+    ...(bot.signing_secret ? [{ label: a.signingSecret, value: bot.signing_secret, hint: a.signingSecretHint }] : []),
     baseUrlField(),
   ]
   return { title: a.tokensOf(bot.name), text: a.tokensShownOnce, secrets }

@@ -23,18 +23,21 @@ export async function readHead(api: HttpClient, fileId: string): Promise<Uint8Ar
   return head
 }
 
-/** Decodes the first lines of a text file. Spreadsheets also write UTF-16 and Windows-1252. */
-export function firstLines(head: Uint8Array): string {
+/** Decodes a text file or its head. Editors and spreadsheets also write UTF-16 and Windows-1252. */
+export function decodeText(head: Uint8Array): string {
   // With `stream`, a character that the end of the head cuts off is not an error.
   const decode = (encoding: string, fatal = false) =>
     new TextDecoder(encoding, { fatal }).decode(head, { stream: true })
-  let text: string
   try {
-    text = head[0] === 0xff ? decode('utf-16le') : head[0] === 0xfe ? decode('utf-16be') : decode('utf-8', true)
+    return head[0] === 0xff ? decode('utf-16le') : head[0] === 0xfe ? decode('utf-16be') : decode('utf-8', true)
   } catch {
-    text = decode('windows-1252')
+    return decode('windows-1252')
   }
-  return text
+}
+
+/** Decodes the first lines of a text file. */
+export function firstLines(head: Uint8Array): string {
+  return decodeText(head)
     .split(/\r\n?|\n/, linesMax)
     .join('\n')
     .trimEnd()
