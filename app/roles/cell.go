@@ -65,7 +65,7 @@ type Cell struct {
 
 	Stores Engines `yaml:"stores" doc:"external databases. A store without one is embedded in the process and keeps its files in dir. A cell can run as several processes only if all five databases are configured"`
 
-	Secrets       Secrets       `yaml:"secrets" doc:"encryption of TOTP secrets, OIDC client secrets and queued email in the directory"`
+	Secrets       Secrets       `yaml:"secrets" doc:"encryption of TOTP secrets, OIDC client secrets, signing secrets of apps and queued email in the directory"`
 	Files         Files         `yaml:"files" doc:"storage and limits of uploaded files"`
 	Backup        Backup        `yaml:"backup" doc:"continuous backup of the workspaces that this cell serves"`
 	Notifications Notifications `yaml:"notifications" doc:"push and email notifications"`

@@ -18,7 +18,7 @@ import (
 // Secrets configures the encryption of the secrets in a cell's directory.
 type Secrets struct {
 	KeyFile string `yaml:"key_file" doc:"file with the cell's key, such as the output of openssl rand -base64 32; the same for all processes of the cell. If empty, a cell on SQLite uses the file secrets.key that it creates in dir, and a cell on Postgres encrypts only queued email"`
-	Reset   bool   `yaml:"reset" doc:"accept a new key after the previous one was lost; this invalidates the stored TOTP secrets and OIDC client secrets"`
+	Reset   bool   `yaml:"reset" doc:"accept a new key after the previous one was lost; this invalidates the stored TOTP secrets, OIDC client secrets and signing secrets of apps"`
 }
 
 // processKeyFile is the name of the key that a process creates in its data directory.

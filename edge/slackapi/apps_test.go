@@ -101,6 +101,12 @@ func TestApps_PostWithoutJoining(t *testing.T) {
 		t.Errorf("the app's message is %+v", own)
 	}
 	in.wantResult("", "chat.delete", "channel", ch, "ts", reply)
+	streamed := in.wantResult("", "chat.startStream", "channel", ch, "thread_ts", ts, "recipient_user_id", string(w.annID), "recipient_team_id", w.id).field("ts")
+	in.wantResult("", "chat.appendStream", "channel", ch, "ts", streamed, "markdown_text", "all ")
+	in.wantResult("", "chat.stopStream", "channel", ch, "ts", streamed, "markdown_text", "done")
+	if replies := must(w.ann.Replies(ctx, id, own.MessageID, "", 10)).Messages; replies[len(replies)-1].Text != "all done" {
+		t.Errorf("the replies are %+v", replies)
+	}
 
 	in.wantResult("not_in_channel", "chat.update", "channel", ch, "ts", anns, "text", "changed")
 	in.wantResult("not_in_channel", "chat.delete", "channel", ch, "ts", anns)
