@@ -142,6 +142,7 @@
     if (attachments.waiting) return t.sendsAfterUpload
     if (blocked) return t.uploadBlocksSending
     if (timeline.typists.length > 0) return t.typing(timeline.typists.map((user) => user.label))
+    if (timeline.botStatus) return timeline.botStatus
     const [user, ...others] = workspace.channel(channelId)?.users ?? []
     return others.length === 0 && user?.presence === 'dnd' && user.id !== workspace.me.id ? t.hasPaused(user.label) : ''
   })

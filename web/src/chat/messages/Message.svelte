@@ -1,5 +1,6 @@
 <script lang="ts">
   import { CircleAlert, RotateCcw, Trash2 } from 'lucide'
+  import { untrack } from 'svelte'
   import Button from '../../ui/Button.svelte'
   import Icon from '../../ui/Icon.svelte'
   import { toastOnError } from '../../ui/toasts.svelte'
@@ -59,7 +60,13 @@
   const iconName = $derived(message.rich?.icon_emoji?.replace(/^:|:$/g, ''))
   const icon = $derived(iconName && isEmoji(nav.app, nav.workspace, iconName) ? iconName : '')
   /** Most messages are too short to need collapsing at any width, and are not measured. */
-  const mayOverflow = $derived(!!message.rich || message.text.length > 400 || message.text.split('\n').length > 8)
+  // A stream ends within an hour, even if the server could not record that.
+  const streaming = $derived(message.rich?.stream === 'open' && Date.now() - message.time < 3_600_000)
+  /** A reply that the user watches grow does not collapse, even when it is complete. */
+  const watched = untrack(() => streaming)
+  const mayOverflow = $derived(
+    !watched && (!!message.rich || message.text.length > 400 || message.text.split('\n').length > 8),
+  )
   const session = $derived(nav.editing?.isFor(message, inThread) ? nav.editing : undefined)
 
   const onreact = (anchor: Element) => (pickerAnchor = anchor)
@@ -143,7 +150,9 @@
     {/if}
     {#if message.files.length > 0 && !session}<MessageFiles {message} />{/if}
     {#if sent && message.text.includes('://') && !message.rich?.no_previews}<Previews {message} />{/if}
-    {#if message.state === 'sending'}
+    {#if streaming}
+      <p class="state">{t.writing}</p>
+    {:else if message.state === 'sending'}
       <p class="state">{t.sending}</p>
     {:else if message.state === 'failed'}
       <p class="state bad">

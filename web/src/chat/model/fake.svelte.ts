@@ -54,6 +54,7 @@ class FakeTimeline implements T.ChannelTimeline, T.Thread {
   from = $state(0)
   to = $state(0)
   typists = $state<T.User[]>([])
+  botStatus = ''
   nonMembers = $state.raw<readonly T.User[]>([])
   #draft = $state('')
   attachments = new FakeAttachments()

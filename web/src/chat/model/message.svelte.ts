@@ -93,7 +93,7 @@ export class MessageModel implements Message {
     return this.wire.version ?? 0
   }
   get edited() {
-    return Date.parse(this.wire.edited_ts ?? '') || 0
+    return this.rich?.stream ? 0 : Date.parse(this.wire.edited_ts ?? '') || 0
   }
   get deleted() {
     return this.wire.deleted ?? false

@@ -57,7 +57,7 @@ interface Deps extends Pick<Workspace, 'me' | 'notifications' | 'retention'> {
   readonly recovery: Pick<RecoveryModel, 'onHello'>
   readonly stream: Pick<Stream, 'rev' | 'start' | 'stop'>
   readonly threads: Pick<Threads, 'invalidate' | 'unread'>
-  readonly timelines: Pick<Timelines, 'all' | 'of' | 'onMessage' | 'onTyping'>
+  readonly timelines: Pick<Timelines, 'all' | 'of' | 'onMessage' | 'onTyping' | 'setStatus'>
   readonly userCache: Pick<UserCache, 'groups' | 'presence' | 'refresh' | 'retry' | 'update'>
 }
 
@@ -195,6 +195,8 @@ export class Sync implements Listener {
         return ws.apps.onEvent(e.type)
       case 'emoji_changed':
         return ws.emoji.invalidate()
+      case 'thread_status':
+        return ws.timelines.setStatus(e.channel_id, e.thread_root, e.user_id, e.status)
       case 'typing':
         return ws.timelines.onTyping(e.channel_id, e.user_id)
       case 'presence':

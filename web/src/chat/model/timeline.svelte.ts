@@ -34,6 +34,7 @@ export interface Source {
   send(t: TimelineModel, text: string, options: PostOptions): void
   sendTyping(t: TimelineModel): void
   typists(t: TimelineModel): readonly UserModel[]
+  status(t: TimelineModel): string
   mark(t: TimelineModel, messageId: string): void
   draft(t: TimelineModel, text: string): void
 }
@@ -100,6 +101,10 @@ export class TimelineModel implements ChannelTimeline, Thread {
   /** The acknowledged messages, including the tombstones that `items` omits. */
   get sent(): readonly MessageModel[] {
     return this.#sent
+  }
+
+  get botStatus(): string {
+    return this.source.status(this)
   }
 
   get typists(): readonly UserModel[] {

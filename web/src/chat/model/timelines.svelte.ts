@@ -21,6 +21,7 @@ import type { UserCache } from './users.svelte'
 const maxTimelines = 12
 const typingTimeoutMs = 5_000
 const typingIntervalMs = 3_000
+const statusTimeoutMs = 120_000
 
 interface Deps extends Pick<Workspace, 'me' | 'openDirect'> {
   readonly api: Api
@@ -44,6 +45,7 @@ export class Timelines implements Source {
   #typing = $state.raw<ReadonlyMap<string, readonly UserModel[]>>(new Map())
   #typingTimers = new Map<string, ReturnType<typeof setTimeout>>()
   #typingSentAt = 0
+  #statuses = $state.raw<readonly { channelId: string; rootId: string; user: UserModel; text: string }[]>([])
 
   constructor(readonly ws: Deps) {}
 
@@ -92,6 +94,7 @@ export class Timelines implements Source {
   onMessage(m: MessageModel): void {
     this.get(m.channelId, m.threadRoot)?.onMessage(m)
     this.#clearTyping(m.channelId, m.author.id)
+    if (this.#statuses.length) this.setStatus(m.channelId, m.threadRoot, m.author.id, '')
   }
 
   pending(t: TimelineModel): readonly MessageModel[] {
@@ -181,6 +184,19 @@ export class Timelines implements Source {
     this.#typingTimers.delete(key)
     const rest = (this.#typing.get(channelId) ?? []).filter((p) => p.id !== userId)
     this.#typing = new Map(this.#typing).set(channelId, rest)
+  }
+
+  status(t: TimelineModel): string {
+    const last = this.#statuses.findLast((s) => s.channelId === t.channel.id && (!t.rootId || s.rootId === t.rootId))
+    return last ? `${last.user.label} ${last.text}` : ''
+  }
+
+  /** Replaces a bot's status in a thread. Empty text clears it. */
+  setStatus(channelId: string, rootId: string, userId: string, text: string): void {
+    const status = { channelId, rootId, user: this.ws.userCache.get(userId), text }
+    const others = this.#statuses.filter((s) => s.rootId !== rootId || s.user !== status.user)
+    this.#statuses = text ? [...others, status] : others
+    if (text) setTimeout(() => (this.#statuses = this.#statuses.filter((s) => s !== status)), statusTimeoutMs)
   }
 
   mark(t: TimelineModel, messageId: string): void {

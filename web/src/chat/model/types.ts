@@ -517,6 +517,8 @@ export interface Rich {
   /** True if a typed @name is a mention. */
   readonly link_names?: boolean
   readonly no_previews?: boolean
+  /** Set if the bot streams the message. It is 'open' while the bot is writing. */
+  readonly stream?: 'open' | 'stopped'
 }
 
 export interface Reaction {
@@ -554,6 +556,8 @@ export interface Timeline {
   /** Sends a rate-limited typing indicator. Call it on every keystroke. */
   typing(): void
   readonly typists: readonly User[]
+  /** What a bot is doing in this thread or in a thread of this channel, such as "Ada is thinking". May be empty. */
+  readonly botStatus: string
   /** The unsent text. It persists across reloads, and is synchronized with the user's other devices. */
   draft: string
   readonly attachments: Attachments

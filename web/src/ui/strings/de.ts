@@ -138,6 +138,7 @@ export const chat: typeof en.chat = {
   toStart: 'Zum Anfang',
   go: 'Los',
   sending: 'Wird gesendet …',
+  writing: 'Schreibt noch …',
   notSent: 'Nicht gesendet',
   discard: 'Verwerfen',
   replies: (n) => plural(n, 'Antwort', 'Antworten'),

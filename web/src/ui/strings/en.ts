@@ -137,6 +137,7 @@ export const chat = {
   toStart: 'Jump to the beginning',
   go: 'Go',
   sending: 'Sending…',
+  writing: 'Still writing…',
   notSent: 'Not sent',
   discard: 'Discard',
   replies: (n: number) => plural(n, 'reply', 'replies'),
