@@ -177,7 +177,7 @@ func (r *request) updatedContent(m chat.Message) (content, error) {
 		in.Text, in.Stream = slackText(m.Rich), ""
 	}
 	in.Metadata = r.metadata(in.Metadata)
-	c, err := r.args.compose(in)
+	c, err := r.withControlIDs(r.args.compose(in))
 	if hasName(err, "no_text") && len(m.Files) > 0 { // files need no text
 		return c, nil
 	}

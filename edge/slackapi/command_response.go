@@ -16,10 +16,12 @@ import (
 
 const (
 	responsePath = "/slack/commands/" // followed by workspace.command.secret
-	inChannel    = "in_channel"       // the response_type that all members see
+	// actionResponsePath is like responsePath, for an interaction.
+	actionResponsePath = "/slack/actions/"
+	inChannel          = "in_channel" // the response_type that all members see
 )
 
-// serveResponse handles a POST to a command's response_url. It replies like a webhook.
+// serveResponse handles a POST to a response_url. It replies like a webhook.
 func (m *socketMode) serveResponse(w http.ResponseWriter, r *http.Request) {
 	start := time.Now()
 	ctx, cancel := context.WithTimeout(r.Context(), requestTimeout)
@@ -49,21 +51,25 @@ func (m *socketMode) receiveResponse(r *http.Request) error {
 	}
 	ws, rest, _ := strings.Cut(r.PathValue("token"), ".")
 	id, secret, _ := strings.Cut(rest, ".")
-	return response{
+	res := response{
 		adapter: m.adapter, request: cellapi.CommandResponse{CommandSecret: cellapi.CommandSecret{ID: id, Secret: secret}, ResponseID: rand.Text()},
 		call: func(in, out any) error {
 			err := m.adapter.edge.CallCellFor(r, topology.WorkspaceID(ws), cellapi.PathCommandRespond, in, out)
 			return rename(rename(rename(err, problem.Unauthentic, "expired_url"), problem.NotFound, "expired_url"), problem.Conflict, "used_url")
 		},
-	}.send(r.Context(), a)
+	}
+	if strings.HasPrefix(r.URL.Path, actionResponsePath) {
+		return res.sendToInteraction(r.Context(), a)
+	}
+	return res.send(r.Context(), a)
 }
 
-// response is one response to a slash command.
+// response is one response to a slash command or an interaction.
 type response struct {
 	adapter *Adapter
 	request cellapi.CommandResponse
 	call    func(in, out any) error // calls PathCommandRespond
-	command *command                // nil unless the response came with the acknowledgement
+	command *command                // nil unless the response came with the acknowledgement of a command
 }
 
 func hasContent(a args) bool {
@@ -89,7 +95,11 @@ func (r response) send(ctx context.Context, a args) (err error) {
 	if err := r.call(r.request, &origin); err != nil {
 		return err
 	}
-	err = r.post(ctx, origin, c, a["thread_ts"])
+	return r.sendPublic(ctx, origin, c, a["thread_ts"])
+}
+
+func (r response) sendPublic(ctx context.Context, origin cellapi.CommandOrigin, c content, threadTS string) error {
+	err := r.post(ctx, origin, c, threadTS)
 	if e, ok := errors.AsType[*apiError](err); !ok || e.name != "channel_not_found" && e.name != "not_in_channel" {
 		return err
 	}
@@ -105,7 +115,7 @@ func (r response) send(ctx context.Context, a args) (err error) {
 
 func (r response) sendEphemeral(c content) error {
 	r.request.Ephemeral, r.request.Text, r.request.Rich = true, c.text, c.rich
-	return r.call(r.request, nil)
+	return contentError(r.call(r.request, nil))
 }
 
 // sendNote sends the user Parley's own remark about the response.
@@ -129,6 +139,7 @@ func (r response) post(ctx context.Context, origin cellapi.CommandOrigin, c cont
 	if err == nil {
 		err = b.resolveImported(ctx, c.rewriteIDs)
 	}
+	c, err = b.withControlIDs(c, err)
 	if err != nil {
 		return err
 	}

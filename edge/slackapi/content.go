@@ -32,7 +32,7 @@ func (r *request) author() chat.Rich {
 func (r *request) content() (content, error) {
 	in := r.author()
 	in.Metadata = r.metadata(nil)
-	return r.args.compose(in)
+	return r.withControlIDs(r.args.compose(in))
 }
 
 // compose applies the text, blocks and attachments among the arguments to in, and converts the result.

@@ -188,6 +188,8 @@ func (s *session) handle(ctx context.Context, e client.Event) error {
 		})
 	case e.Type == chat.TypeCommand:
 		return decodeEvent(e, s.app.commands.deliver)
+	case e.Type == cellapi.TypeInteraction:
+		return decodeEvent(e, s.app.commands.deliverInteraction)
 	case e.Type == chat.TypeError:
 		return decodeEvent(e, s.handleError)
 	case e.Type == chat.TypeResumed, e.Type == chat.TypeReset:

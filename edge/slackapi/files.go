@@ -88,7 +88,7 @@ func (r *request) shareFiles(ctx context.Context, files []topology.FileID, title
 	if strings.TrimSpace(r.args["text"]) != "" || r.args["blocks"] != "" {
 		in := r.author()
 		in.FileTitles = titles
-		if c, err = r.args.compose(in); err != nil {
+		if c, err = r.withControlIDs(r.args.compose(in)); err != nil {
 			return err
 		}
 	}

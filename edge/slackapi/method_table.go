@@ -170,5 +170,13 @@ func (a *Adapter) methodTable() map[string]method {
 			"Like `profile.email`, it omits an address that its user entered and has not confirmed"),
 
 		"users.profile.get": botMethod(usersProfileGet, "users.profile:read", "user include_labels", "Profiles have no custom fields"),
+
+		"views.open": botMethod(a.viewsMethod(cellapi.ViewOpen), "", "trigger_id view", "See [Interactivity](interactivity.md#views)"),
+
+		"views.publish": botMethod(a.viewsMethod(cellapi.ViewPublish), "", "user_id view hash", "The manifest must enable the Home tab"),
+
+		"views.push": botMethod(a.viewsMethod(cellapi.ViewPush), "", "trigger_id view", ""),
+
+		"views.update": botMethod(a.viewsMethod(cellapi.ViewUpdate), "", "view_id external_id view hash", ""),
 	}
 }

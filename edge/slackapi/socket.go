@@ -48,6 +48,7 @@ func newSocketMode(a *Adapter, r prometheus.Registerer) *socketMode {
 func (m *socketMode) route(mux *http.ServeMux) {
 	mux.HandleFunc("GET "+socketPath, m.serveSocket)
 	mux.HandleFunc("POST "+responsePath+"{token}", m.serveResponse)
+	mux.HandleFunc("POST "+actionResponsePath+"{token}", m.serveResponse)
 }
 
 // connectionsOpen returns a single-use URL that any edge accepts.
@@ -218,7 +219,7 @@ func newSocketMetrics(r prometheus.Registerer) *socketMetrics {
 			Name: "parley_edge_slack_events_total", Help: "Events for bots and apps by result: sent, retried, acknowledged, abandoned (never acknowledged), expired (too old to send) or deleted (with their message).",
 		}, []string{"result"}),
 		commands: prometheus.NewCounterVec(prometheus.CounterOpts{
-			Name: "parley_edge_slack_commands_total", Help: "Slash commands by result: sent or acknowledged.",
+			Name: "parley_edge_slack_commands_total", Help: "Slash commands and interactions by result: sent or acknowledged.",
 		}, []string{"result"}),
 		resets: prometheus.NewCounter(prometheus.CounterOpts{
 			Name: "parley_edge_slack_resets_total", Help: "Channels in which a bot's events were skipped because they could no longer be replayed.",
