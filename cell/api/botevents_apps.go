@@ -17,6 +17,7 @@ func (a *API) registerAppDelivery(r *route.Router) {
 	claim := botEventsRoute(cellapi.PathAppClaim)
 	claim.Locked = problem.Unavailable // the grant is a credential
 	route.AddInternal(r, claim, a.botEvents.ClaimApp)
+	route.AddInternal(r, botEventsRoute(cellapi.PathCommandFail), emptyResponse(a.botEvents.Fail))
 	route.AddInternal(r, botEventsRoute(cellapi.PathWorkspaceEvents), a.botEvents.WorkspaceEvents)
 }
 

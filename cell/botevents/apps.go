@@ -48,6 +48,20 @@ func (s *Service) ClaimApp(ctx context.Context, p topology.Place, c cellapi.AppC
 	}}, err
 }
 
+// Fail records that the request with a run has failed, so that the user need not wait for the timeout.
+func (s *Service) Fail(ctx context.Context, p topology.Place, c cellapi.CommandSecret) error {
+	_, err := s.Directory.UpdateCommandRun(ctx, p, c.ID, func(r *directory.CommandRun) error {
+		if !r.HasSecret(c.Secret) {
+			return errResponseURL()
+		}
+		if r.State == directory.CommandClaimed {
+			r.State = directory.CommandFailed
+		}
+		return nil
+	})
+	return err
+}
+
 // WorkspaceEvents returns the next changes to users and to the channels that an app can see now.
 func (s *Service) WorkspaceEvents(ctx context.Context, p topology.Place, in cellapi.WorkspaceEventsRequest) (out cellapi.WorkspaceEvents, err error) {
 	if err := s.checkBot(ctx, p, in.User, in.Issued.Time()); err != nil {

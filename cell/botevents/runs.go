@@ -123,8 +123,10 @@ func (s *Service) awaitAck(ctx context.Context, p topology.Place, d delivery, f 
 	for pause := minPollInterval; ; pause = min(pause+pause/2, maxPollInterval) {
 		r, c, err := s.poll(ctx, p, d.run.ID)
 		switch {
-		case err != nil, r.State == directory.CommandAcknowledged, r.State == directory.CommandClaimed && d.noAck:
+		case err != nil, r.State == directory.CommandAcknowledged, r.Claimed != 0 && d.noAck:
 			return r, err
+		case r.State == directory.CommandFailed:
+			return r, problem.New(problem.Conflict, "the app could not be reached or reported an error; check whether it acted before you try again, or tell a workspace admin")
 		case r.State == directory.CommandCanceled:
 			return r, problem.New(problem.Conflict, "%s", f.unclaimed)
 		case r.State == directory.CommandClaimed && c.exceeds(&r, r.Claimed, ackTimeout):

@@ -97,6 +97,7 @@ const (
 	CommandClaimed      CommandState = "claimed" // an edge is delivering it
 	CommandAcknowledged CommandState = "acknowledged"
 	CommandCanceled     CommandState = "canceled" // no edge claimed it in time
+	CommandFailed       CommandState = "failed"   // the request to the app's URL has failed
 )
 
 // CommandRun is one use of a slash command, or one interaction with an app.

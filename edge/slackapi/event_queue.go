@@ -338,6 +338,8 @@ func (q *eventQueue) dispatch(sockets []*botSocket, now time.Time) bool {
 		case e.socket == nil:
 			if window > 0 && q.send(e, sockets, now) {
 				window--
+			} else {
+				window = 0 // the sockets would refuse the later events too
 			}
 		case e.Attempts < attemptsMax && !e.inFlight(now) && now.Sub(e.sentAt) >= retryDelay(e.Attempts):
 			q.send(e, sockets, now)

@@ -27,7 +27,7 @@ func appManifest(name, address, scopes, events string) string {
 	}
 	return string(chat.Encode(map[string]any{
 		"display_information": map[string]any{"name": name},
-		"features":            map[string]any{"bot_user": map[string]any{"display_name": name}, "slash_commands": []any{command}},
+		"features":            map[string]any{"bot_user": map[string]any{"display_name": name}, "slash_commands": []any{command}, "app_home": map[string]any{"home_tab_enabled": true}},
 		"oauth_config":        map[string]any{"scopes": map[string]any{"bot": strings.Fields("commands " + scopes)}},
 		"settings":            map[string]any{"socket_mode_enabled": address == "", "event_subscriptions": subscriptions},
 	}))
@@ -47,7 +47,6 @@ func (w *workspace) newHTTPApp(name, scopes, events string) *httpApp {
 	a.server = httptest.NewServer(a)
 	w.t.Cleanup(a.server.Close)
 	a.inbox = w.botOf(w.newApp(appManifest(name, a.server.URL, scopes, events))).inbox()
-	w.t.Cleanup(func() { a.secret.Store(nil) })
 	return a
 }
 
@@ -153,11 +152,18 @@ func (a *httpApp) awaitDelivery(verified bool, lastError string) {
 func TestHTTPApp_ReceivesEventsFromItsCreationAndCommands(t *testing.T) {
 	w := newWorkspace(t)
 	w.say(w.general, "before the app")
-	a := w.newHTTPApp("pager", "channels:history channels:read im:history", "message.channels message.im channel_created")
+	a := w.newHTTPApp("pager", "channels:history channels:read im:history", "message.channels message.im channel_created app_home_opened")
 	w.say(w.general, "at once")
 	w.say(must(w.ann.OpenDM(t.Context(), a.ID)).ID, "directly")
 	must(w.ann.CreateChannel(t.Context(), chat.CreateChannelRequest{Name: "early"}))
 	a.awaitDelivery(false, "the verification request failed: the URL responded with status 502")
+	w.eventually("the user learns that the app is down", func() error {
+		_, err := w.ann.RunCommand(t.Context(), w.general, chat.RunCommandRequest{Command: a.Name})
+		if err == nil || !strings.Contains(err.Error(), "could not be reached or reported an error") {
+			return fmt.Errorf("got %w", err)
+		}
+		return nil
+	})
 	a.start()
 	a.wantEvents([]string{"text", "at once"}, []string{"text", "directly"}, []string{"type", "channel_created", "channel.name", "early"})
 	a.awaitDelivery(true, "")
@@ -176,6 +182,12 @@ func TestHTTPApp_ReceivesEventsFromItsCreationAndCommands(t *testing.T) {
 	a.start().command("with the new secret")
 	w.say(w.general, "after the rotation")
 	a.wantEvents([]string{"text", "after the rotation"})
+
+	w.eventually("the Home tab is opened", func() error {
+		_, err := w.ann.Interact(t.Context(), a.ID, "", chat.InteractionRequest{Type: chat.InteractionOpenHome})
+		return err
+	})
+	a.wantEvents([]string{"type", "app_home_opened", "user", string(w.annID)})
 }
 
 func TestHTTPApp_WorkspaceMemberAndPinEvents(t *testing.T) {
@@ -245,6 +257,16 @@ func TestSubscriptions_SelectTheEventsOfAnAppButNotOfABot(t *testing.T) {
 	must(w.ann.CreateChannel(ctx, chat.CreateChannelRequest{Name: "while-offline"}))
 	app.connect(1)
 	app.wantEvent("type", "channel_created", "channel.name", "while-offline")
+}
+
+func TestHTTPApp_EmailAddressesNeedTheirScope(t *testing.T) {
+	w := newWorkspace(t)
+	without := w.newHTTPApp("without", "users:read", "user_change").start()
+	with := w.newHTTPApp("with", "users:read users:read.email", "user_change").start()
+	carl := must(w.admin.PutUsers(t.Context(), []chat.NewUser{{Name: "carl", Email: "carl@example.com"}}))[0]
+	must(w.admin.SetRole(t.Context(), carl.ID, chat.RoleRequest{Role: "admin"}))
+	without.wantEvents([]string{"user.is_admin", "true", "user.profile.email", ""})
+	with.wantEvents([]string{"user.is_admin", "true", "user.profile.email", "carl@example.com"})
 }
 
 // underLoad posts and creates channels while fault runs, and checks that the app receives all of that.

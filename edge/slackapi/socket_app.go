@@ -143,6 +143,7 @@ func (a *app) acknowledge(envelopeID string, payload json.RawMessage) {
 
 // fail handles the failure of the request that carried an envelope.
 func (a *app) fail(envelopeID string, f *requestFailure) {
+	a.commands.fail(envelopeID)
 	for _, q := range a.queues() {
 		q.fail(envelopeID, f, time.Now())
 	}

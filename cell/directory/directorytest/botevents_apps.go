@@ -31,7 +31,8 @@ func httpAppLeases(t *testing.T, w *fixture) {
 		testutil.Must(t, err)
 		return len(apps)
 	}
-	want(t, "unclaimed apps before the first lease", unclaimed(0), 1)
+	want(t, "unclaimed apps before the creation", unclaimed(-time.Second), 0)
+	want(t, "unclaimed apps before the first lease", unclaimed(time.Second), 1)
 	_, _, err := d.SyncBot(bg(), w.place, directory.BotSync{Bot: id, Edge: "a", Sockets: 1, HTTP: true}, start)
 	testutil.Must(t, err)
 	want(t, "unclaimed apps during the lease", unclaimed(9*time.Second), 0)

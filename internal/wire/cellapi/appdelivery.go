@@ -14,6 +14,8 @@ const (
 	PathUnclaimedApps = "/internal/v1/bot_events/unclaimed"
 	// PathAppClaim takes an AppClaim and returns an AppGrant. It is called like PathSocketSync.
 	PathAppClaim = "/internal/v1/bot_events/claim_app"
+	// PathCommandFail takes the CommandSecret of a run whose request to the app has failed. It is called like PathSocketSync.
+	PathCommandFail = "/internal/v1/bot_events/fail"
 	// PathWorkspaceEvents takes a WorkspaceEventsRequest and returns WorkspaceEvents. It is called like PathSocketSync.
 	PathWorkspaceEvents = "/internal/v1/bot_events/workspace"
 )
