@@ -69,7 +69,7 @@ test.for(['laptop', 'phone'] as const)('alerts and blocks, %s', async (width) =>
   expect(await page.getByRole('button', { name: 'Acknowledge' }).isDisabled()).toBe(true)
   await row('Grafana').getByText('App', { exact: true }).waitFor()
   await row('Deploy').getByRole('cell', { name: '12 ms' }).waitFor()
-  await row('Deploy').getByText('“video” block').waitFor()
+  await row('Deploy').getByRole('link', { name: 'Demo' }).waitFor()
   const attachment = row('Grafana').locator('.attachment')
   expect(await attachment.evaluate((e) => getComputedStyle(e).borderLeftColor)).toBe('rgb(214, 50, 50)')
   expect(await defects(page, `rich-${width}`)).toEqual([])

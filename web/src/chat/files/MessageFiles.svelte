@@ -20,11 +20,17 @@
   import Picture from './Picture.svelte'
 
   /** `compact` shows images as cards, for feeds and search results. */
-  let { message, compact = false }: { message: Message; compact?: boolean } = $props()
+  let { message, compact = false }: { message: Pick<Message, 'files' | 'rich'>; compact?: boolean } = $props()
   const nav = getNavigation()
 
-  const images = $derived(compact ? [] : message.files.filter(isImage))
-  const cards = $derived(message.files.filter((file) => !images.includes(file)))
+  /** The references of a bot's image blocks, which show their files themselves. */
+  const inBlocks = $derived(
+    JSON.stringify(message.rich ?? '')
+      .match(/"slack_file":\{.*?\}/g)
+      ?.join() ?? '',
+  )
+  const images = $derived(compact ? [] : message.files.filter((file) => isImage(file) && !inBlocks.includes(file.id)))
+  const cards = $derived(message.files.filter((file) => compact || !isImage(file)))
   const previewed = $derived(compact ? [] : cards.filter(previewOf))
 
   $effect(() => {

@@ -149,7 +149,7 @@
       <Content body={message.body} rich={message.rich} edited={message.edited} />
     {/if}
     {#if message.files.length > 0 && !session}<MessageFiles {message} />{/if}
-    {#if sent && message.text.includes('://') && !message.rich?.no_previews}<Previews {message} />{/if}
+    {#if sent && !streaming && message.text.includes('://') && !message.rich?.no_previews}<Previews {message} />{/if}
     {#if streaming}
       <p class="state">{t.writing}</p>
     {:else if message.state === 'sending'}

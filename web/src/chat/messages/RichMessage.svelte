@@ -5,11 +5,13 @@
   import { parseRich } from '../model/rich'
   import type { Ephemeral, Message, Rich } from '../model/types'
   import { getNavigation } from '../navigation.svelte'
+  import { provideImages } from '../previews/images.svelte'
   import RichNodes from './RichNodes.svelte'
 
   /** Renders a bot's blocks and attachments. Load it with `import()`, as `Content` does. */
   let { rich, message }: { rich: Rich; message?: Message | Ephemeral } = $props()
   const nav = getNavigation()
+  provideImages(() => (message && 'state' in message ? message : undefined))
 
   const nodes = $derived(parseRich(rich))
   const call = $derived(callLink(rich))

@@ -2,8 +2,10 @@
   import { Image, Info } from 'lucide'
   import Icon from '../../ui/Icon.svelte'
   import type { RichNode } from '../model/rich-types'
+  import InlineImage from '../previews/InlineImage.svelte'
   import Body from './Body.svelte'
   import Line from './Line.svelte'
+  import Panel from './Panel.svelte'
   import { getControlsRenderer } from './rich-context'
   import { s } from './rich-strings'
   import RichControls from './RichControls.svelte'
@@ -49,14 +51,18 @@
       <RichControls controls={node.controls} />
     {:else if node.type === 'image'}
       {const label = $derived(node.label ? s.imageNamed(node.label) : s.image)}
-      <p class="labelled">
-        <Icon icon={Image} size={16} />
-        {#if node.href}
-          <a dir="auto" href={node.href} title={s.imageHint} target="_blank" rel="noopener noreferrer">{label}</a>
-        {:else}
-          <bdi>{label}</bdi>
-        {/if}
-      </p>
+      <InlineImage href={node.href} fileId={node.fileId} alt={node.label || s.image}>
+        <p class="labelled">
+          <Icon icon={Image} size={16} />
+          {#if node.href}
+            <a dir="auto" href={node.href} title={s.imageHint} target="_blank" rel="noopener noreferrer">{label}</a>
+          {:else}
+            <bdi>{label}</bdi>
+          {/if}
+        </p>
+      </InlineImage>
+    {:else if node.type === 'panel'}
+      <Panel state={node.state} framed={node.framed}><RichNodes nodes={node.nodes} /></Panel>
     {:else if node.type === 'list'}
       <svelte:element
         this={node.start === undefined ? 'ul' : 'ol'}

@@ -13,7 +13,15 @@ export type RichNode =
   | { readonly type: 'controls'; readonly controls: readonly RichControl[] }
   /** An input block. `nodes` shows it if its control does not work. */
   | { readonly type: 'input'; readonly controls: readonly RichControl[]; readonly nodes: readonly RichNode[] }
-  | { readonly type: 'image'; readonly label: string; readonly href: string }
+  /** `fileId` is set for an uploaded image. */
+  | { readonly type: 'image'; readonly label: string; readonly href: string; readonly fileId?: string }
+  /** An alert, a card, a video, a plan or a task. */
+  | {
+      readonly type: 'panel'
+      readonly framed: boolean
+      readonly state?: PanelState
+      readonly nodes: readonly RichNode[]
+    }
   /** `start` is the first number of an ordered list. */
   | {
       readonly type: 'list'
@@ -36,6 +44,10 @@ export type RichNode =
     }
   /** A notice that the client cannot fully display a block of this Slack type. */
   | { readonly type: 'unsupported'; readonly name: string }
+
+/** The levels of an alert and the statuses of a task. */
+export const panelStates = ['info', 'warning', 'error', 'success', 'pending', 'in_progress', 'complete'] as const
+export type PanelState = (typeof panelStates)[number]
 
 export interface RichField {
   readonly title: readonly Inline[]

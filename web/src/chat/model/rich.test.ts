@@ -91,8 +91,25 @@ describe('rich content', () => {
   })
 
   it('shows the text of an unknown block and a notice', () => {
-    const nodes = parseRich({ blocks: [{ type: 'card', body: { items: [{ type: 'mrkdwn', text: 'inside' }] } }] })
-    expect([text(nodes), nodes.at(-1)]).toEqual(['inside', { type: 'unsupported', name: 'card' }])
+    const nodes = parseRich({ blocks: [{ type: 'carousel', body: { items: [{ type: 'mrkdwn', text: 'inside' }] } }] })
+    expect([text(nodes), nodes.at(-1)]).toEqual(['inside', { type: 'unsupported', name: 'carousel' }])
+  })
+
+  it('shows alerts, cards, videos and plans without a notice', () => {
+    const details = { elements: [{ type: 'rich_text_section', elements: [{ type: 'text', text: 'g' }] }] }
+    const nodes = parseRich({
+      blocks: [
+        { type: 'alert', level: 'warning', text: 'a' },
+        { type: 'card', title: 'b', body: 'c', actions: [{ type: 'button', text: 'd' }] },
+        { type: 'video', title: 'e', video_url: 'javascript:alert(1)', thumbnail_url: 'https://a.example/t.png' },
+        { type: 'plan', title: 'f', tasks: [{ title: '<!here>', status: 'constructor', details }] },
+        { type: 'task_card', title: 'h', status: 'complete' },
+      ],
+    })
+    expect(collect(nodes, 'state').filter(Boolean)).toEqual(['warning', 'complete'])
+    expect(collect(nodes, 'href').filter(Boolean)).toEqual(['https://a.example/t.png'])
+    expect(collect(nodes, 'type')).not.toContain('unsupported')
+    expect(text(nodes.slice(3))).toBe('f<!here>gh')
   })
 
   it('accepts only hex and named colors', () => {

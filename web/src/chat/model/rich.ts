@@ -1,7 +1,7 @@
 /** Converts Slack's blocks and attachments to nodes for display. It accepts any JSON and never throws. */
 import { markdown } from './markdown'
 import { formatDate, link, literal, mrkdwn, plain, safeHref, unescape } from './mrkdwn'
-import type { Json, RichControl, RichNode } from './rich-types'
+import { panelStates, type Json, type RichControl, type RichNode } from './rich-types'
 import type { Block, Inline, Rich } from './types'
 
 export const object = (v: unknown): Json => (v && typeof v === 'object' ? (v as Json) : {})
@@ -42,7 +42,7 @@ function block(b: Json): RichNode[] {
     case 'divider':
       return [{ type: 'divider' }]
     case 'image':
-      return [...textNode(textObject(b.title)), image(b.image_url ?? object(b.slack_file).url, b.alt_text)]
+      return [...textNode(textObject(b.title)), b.image_url ? image(b.image_url, b.alt_text) : uploadedImage(b)]
     case 'actions':
     case 'context_actions':
       return controls(objects(b.elements), b)
@@ -54,6 +54,16 @@ function block(b: Json): RichNode[] {
       return markdown(source(b.text))
     case 'table':
       return [table(b)]
+    case 'alert':
+      return panel(textNode(textObject(b.text)), true, b.level)
+    case 'card':
+      return card(b)
+    case 'video':
+      return video(b)
+    case 'plan':
+      return plan(b)
+    case 'task_card':
+      return task(b)
     default:
       return unknown(b)
   }
@@ -82,6 +92,56 @@ const image = (address: unknown, label: unknown): RichNode => ({
   label: string(label),
   href: safeHref(string(address)),
 })
+
+function uploadedImage(b: Json): RichNode {
+  const { id, url } = object(b.slack_file)
+  const fileId = /(?:^|\/files\/)(F[0-9A-Z]{26})(?:$|\/)/.exec(string(id ?? url))?.[1]
+  return fileId ? { type: 'image', label: string(b.alt_text), href: '', fileId } : image(url, b.alt_text)
+}
+
+function panel(nodes: RichNode[], framed: boolean, state?: unknown): RichNode[] {
+  return [{ type: 'panel', framed, state: panelStates.find((known) => known === state), nodes }]
+}
+
+const strong = (body: Block[]) =>
+  textNode(body.map((b) => (b.type === 'paragraph' ? { ...b, content: bold([...b.content]) } : b)))
+
+function note(...items: Block[][]): RichNode[] {
+  const shown = items.filter((item) => item.length)
+  return shown.length ? [{ type: 'context', items: shown }] : []
+}
+
+function card(b: Json): RichNode[] {
+  const hero = b.hero_image ? block({ ...object(b.hero_image), type: 'image' }) : []
+  const text = [...strong(textObject(b.title)), ...note(textObject(b.subtitle)), ...textNode(textObject(b.body))]
+  return panel([...hero, ...text, ...controls(objects(b.actions), b)], true)
+}
+
+/** Returns a link to a video with its thumbnail. The player is another site's page, so it is not embedded. */
+function video(b: Json): RichNode[] {
+  const title = strong(paragraph(link(string(b.title_url ?? b.video_url), unescape(source(b.title)))))
+  const credits = note(...[b.provider_name, b.author_name].map((name) => paragraph(plain(string(name)))))
+  const thumbnail = b.thumbnail_url ? [image(b.thumbnail_url, b.alt_text)] : []
+  return panel([...credits, ...title, ...textNode(textObject(b.description)), ...thumbnail], true)
+}
+
+function plan(b: Json): RichNode[] {
+  const title = strong(paragraph(plain(source(b.title))))
+  const tasks = objects(b.tasks).flatMap(task)
+  // The tasks of a streamed plan follow it as blocks.
+  return tasks.length ? panel([...title, ...tasks], true) : title
+}
+
+function task(b: Json): RichNode[] {
+  const [details = [], output = []] = [b.details, b.output].map((part) => objects(object(part).elements))
+  const sources = objects(b.sources).map((e) => paragraph(link(string(e.url), string(e.text))))
+  const title = textNode(paragraph(plain(source(b.title))))
+  return panel(
+    [...title, ...note(details.flatMap(richBody)), ...output.flatMap(richText), ...note(...sources)],
+    false,
+    b.status,
+  )
+}
 
 function control(e: Json, block?: Json): RichControl {
   const options = objects(e.options ?? [e.positive_button, e.negative_button].filter(Boolean)).map((o) =>
