@@ -31,7 +31,7 @@ func TestStreams_NotifyEachUserOnce(t *testing.T) {
 		c.as(user, "POST", "/api/v1/devices", service.Subscribe(user, settings.VAPIDPublicKey).Request()).into(201, &chat.Device{})
 	}
 	var reply, last chat.Posted
-	c.as("Ubot", "POST", base+"/messages", chat.PostRequest{ThreadRoot: &root, Rich: &chat.Rich{Stream: chat.StreamOpen}}).into(201, &reply)
+	c.as("Ubot", "POST", base+"/messages", chat.PostRequest{ThreadRoot: &root, ClientMsgID: "reply", Rich: &chat.Rich{Stream: chat.StreamOpen}}).into(201, &reply)
 	stream := base + "/streams/" + string(reply.MessageID)
 	c.as("Uother", "POST", stream, `{"stop":true}`).fails(403, problem.Denied, "")
 	for i := range 500 {
@@ -49,7 +49,7 @@ func TestStreams_NotifyEachUserOnce(t *testing.T) {
 	}
 
 	// The notifications of a later message show that the notifier has read all edits of the reply.
-	c.as("Ubot", "POST", base+"/messages", chat.PostRequest{Text: "<@Uann> <@Ubob> done"}).into(201, &last)
+	c.as("Ubot", "POST", base+"/messages", chat.PostRequest{Text: "<@Uann> <@Ubob> done", ClientMsgID: "later"}).into(201, &last)
 	ctx, cancel := context.WithTimeout(t.Context(), patience)
 	defer cancel()
 	isFor := func(user topology.UserID, m topology.MessageID) func(pushtest.Push) bool {

@@ -54,6 +54,8 @@ func (f *fixture) Amend(_ context.Context, a channel.Amendment) (channel.Amended
 		return channel.Amended{}, f.refusal
 	case a.Version != m.Version():
 		return channel.Amended{}, &problem.Error{Kind: problem.Conflict, Field: "version"}
+	case a.Key == "":
+		f.t.Error("the edit has no key, so the log would treat it as imported")
 	case f.now.Sub(time.UnixMicro(max(m.TS, m.EditedTS))) < time.Second:
 		f.t.Error("the message was edited twice in a second")
 	}

@@ -2,6 +2,7 @@ package streamsapi
 
 import (
 	"context"
+	"crypto/rand"
 	"time"
 
 	"parley/cell/change"
@@ -45,6 +46,7 @@ func (s *Service) write(ctx context.Context, ref directory.StreamRef, m *history
 	default:
 		_, err := s.deps.Channels.Amend(ctx, channel.Amendment{
 			Channel: ref.Channel, Kind: change.Edited, Message: m.ID, User: m.Author, Text: mrkdwn.Fallback(rich), Rich: row.Content, Version: m.Version(),
+			Key: rand.Text(), // a change without a key counts as imported
 		})
 		if err != nil {
 			return false, err
