@@ -2,8 +2,17 @@
 const assert = require("node:assert/strict");
 const { WebClient } = require("@slack/web-api");
 
+// Fails if Parley warns of an argument, which the SDK would have added by itself.
+class CheckingClient extends WebClient {
+  async apiCall(method, options) {
+    const response = await super.apiCall(method, options);
+    assert(!response.warning?.includes("unsupported_argument"), `${method}: ${response.response_metadata.messages}`);
+    return response;
+  }
+}
+
 const token = process.env.SLACK_BOT_TOKEN;
-const client = new WebClient(token, { slackApiUrl: process.env.SLACK_API_URL, retryConfig: { retries: 0 } });
+const client = new CheckingClient(token, { slackApiUrl: process.env.SLACK_API_URL, retryConfig: { retries: 0 } });
 
 async function all(method, member) {
   const items = [];
@@ -45,7 +54,17 @@ async function main() {
   assert(content.equals(Buffer.from(await download.arrayBuffer())));
 
   await client.chat.postMessage({ channel: (await client.conversations.open({ users: ann })).channel.id, text: "node direct" });
-  await assert.rejects(client.pins.add({ channel, timestamp: ts }), (e) => e.data.error === "unknown_method");
+
+  assert.equal((await client.team.info()).team.domain, "acme");
+  const incident = (await client.conversations.create({ name: "node-incident", is_private: true })).channel.id;
+  await client.conversations.invite({ channel: incident, users: ann });
+  const later = await client.chat.scheduleMessage({ channel: incident, post_at: Math.floor(Date.now() / 1000) + 3600, text: "later", blocks });
+  await client.chat.deleteScheduledMessage({ channel: incident, scheduled_message_id: later.scheduled_message_id });
+  await client.conversations.archive({ channel: incident });
+  await client.pins.add({ channel, timestamp: ts });
+  const [pin] = (await client.pins.list({ channel })).items;
+  assert.equal(pin.message.permalink, (await client.chat.getPermalink({ channel, message_ts: ts })).permalink);
+  await assert.rejects(client.rtm.connect(), (e) => e.data.error === "unknown_method");
 
   const sent = await fetch(process.env.SLACK_WEBHOOK_URL, { method: "POST", body: JSON.stringify({ text: "node webhook" }) });
   assert.deepEqual([sent.status, await sent.text()], [200, "ok"]);

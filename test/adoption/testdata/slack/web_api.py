@@ -1,13 +1,24 @@
 """Calls Parley's Slack-compatible API with an unmodified slack_sdk. See slack_test.go."""
 
 import os
+import time
 import urllib.request
 
 from slack_sdk import WebClient, WebhookClient
 from slack_sdk.errors import SlackApiError
 
+
+class CheckingClient(WebClient):
+    """Fails if Parley warns of an argument, which the SDK would have added by itself."""
+
+    def api_call(self, *args, **kwargs):
+        response = super().api_call(*args, **kwargs)
+        assert "unsupported_argument" not in response.get("warning", ""), response.data
+        return response
+
+
 token = os.environ["SLACK_BOT_TOKEN"]
-client = WebClient(token=token, base_url=os.environ["SLACK_API_URL"])
+client = CheckingClient(token=token, base_url=os.environ["SLACK_API_URL"])
 
 assert client.api_test(marker="x")["args"]["marker"] == "x"
 me = client.auth_test()
@@ -39,9 +50,19 @@ assert urllib.request.urlopen(download).read() == content
 
 client.chat_postMessage(channel=client.conversations_open(users=[users["ann"]])["channel"]["id"], text="python direct")
 
+assert client.team_info()["team"]["domain"] == "acme"
+incident = client.conversations_create(name="python-incident", is_private=True)["channel"]["id"]
+client.conversations_invite(channel=incident, users=[users["ann"], users["bob"]])
+assert [c["id"] for c in client.users_conversations(user=users["bob"], types=["private_channel"], exclude_archived=True)["channels"]] == [incident]
+scheduled = client.chat_scheduleMessage(channel=incident, post_at=int(time.time()) + 3600, text="later", blocks=blocks)["scheduled_message_id"]
+client.chat_deleteScheduledMessage(channel=incident, scheduled_message_id=scheduled)
+client.conversations_archive(channel=incident)
+client.pins_add(channel=channel, timestamp=ts)
+assert client.pins_list(channel=channel)["items"][0]["message"]["permalink"] == client.chat_getPermalink(channel=channel, message_ts=ts)["permalink"]
+
 try:
-    client.pins_add(channel=channel, timestamp=ts)
-    raise AssertionError("pins.add succeeded")
+    client.rtm_connect()
+    raise AssertionError("rtm.connect succeeded")
 except SlackApiError as e:
     assert e.response["error"] == "unknown_method"
 
