@@ -32,7 +32,7 @@ features:
   shortcuts: [{name: Roll back, type: global, callback_id: roll_back}]
 oauth_config:
   scopes:
-    bot: [chat:write, chat:write.public, channels:history, commands, reactions:write, bookmarks:read]
+    bot: [chat:write, chat:write.public, channels:history, commands, reactions:write, pins:write, bookmarks:read]
 settings:
   socket_mode_enabled: true
   interactivity: {is_enabled: true}
@@ -111,6 +111,7 @@ func TestApps_PostWithoutJoining(t *testing.T) {
 	in.wantResult("not_in_channel", "chat.update", "channel", ch, "ts", anns, "text", "changed")
 	in.wantResult("not_in_channel", "chat.delete", "channel", ch, "ts", anns)
 	in.wantResult("not_in_channel", "reactions.add", "channel", ch, "timestamp", ts, "name", "tada")
+	in.wantResult("not_in_channel", "pins.add", "channel", ch, "timestamp", ts)
 	in.wantResult("not_in_channel", "conversations.history", "channel", ch)
 	in.wantResult("not_in_channel", "conversations.replies", "channel", ch, "ts", ts)
 	in.wantResult("channel_not_found", "chat.postMessage", "channel", string(w.secret), "text", "hello")

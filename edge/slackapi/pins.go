@@ -20,6 +20,9 @@ func (r *request) setPinned(ctx context.Context, on bool, unchanged error) error
 		return fail("no_item_specified", "pass channel and timestamp")
 	}
 	ch, m, err := r.target(ctx, "timestamp")
+	if err == nil {
+		err = requireMember(ch)
+	}
 	if err != nil {
 		return err
 	}
