@@ -112,6 +112,32 @@ func (d *Directory) Modals(ctx context.Context, p topology.Place, u topology.Use
 	return s, err
 }
 
+// ModalsVersion returns the version of a user's modals, or 0 if the user has had none recently. Concurrent calls
+// share queries.
+func (d *Directory) ModalsVersion(ctx context.Context, p topology.Place, u topology.UserID) (uint64, error) {
+	versions, err := d.modalBatcher.Do(ctx, p, u)
+	return versions[u], err
+}
+
+func (d *Directory) loadModalVersions(ctx context.Context, p topology.Place, us []topology.UserID) (map[topology.UserID]uint64, error) {
+	type row struct {
+		user    topology.UserID
+		version uint64
+	}
+	scan := func(s scanner) (r row, err error) {
+		err = s.Scan(&r.user, &r.version)
+		return r, err
+	}
+	args := []any{p.Workspace, p.Generation}
+	query := `SELECT person, version` + lookupClause(&args, us, `modal_stacks`, `person`)
+	rows, err := queryAll(ctx, d, scan, query, args...)
+	out := make(map[topology.UserID]uint64, len(rows))
+	for _, r := range rows {
+		out[r.user] = r.version
+	}
+	return out, err
+}
+
 // readModals reads the version first, so that it is never newer than the views.
 func readModals(ctx context.Context, db querier, p topology.Place, u topology.UserID, now time.Time) (ModalStack, error) {
 	scan := func(row scanner) (s ModalStack, err error) {

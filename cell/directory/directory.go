@@ -286,15 +286,16 @@ type UserChange struct {
 //     its position, also if it changed nothing or was rejected (D4). If the Confirmer fails, the
 //     error is of kind Unknown. The wait holds no lock and no connection.
 type Directory struct {
-	engine      engine
-	write       *sql.DB
-	read        *sql.DB
-	listBatcher *userBatcher[[]Membership]
-	userBatcher *userBatcher[User]
-	watcher     *watcher // nil for an embedded database, which is always reachable
-	now         func() time.Time
-	log         *slog.Logger
-	keys        secretKeys
+	engine       engine
+	write        *sql.DB
+	read         *sql.DB
+	listBatcher  *userBatcher[[]Membership]
+	userBatcher  *userBatcher[User]
+	modalBatcher *userBatcher[uint64]
+	watcher      *watcher // nil for an embedded database, which is always reachable
+	now          func() time.Time
+	log          *slog.Logger
+	keys         secretKeys
 
 	confirmer atomic.Pointer[Confirmer]
 	confirmed confirmedPositions
@@ -307,6 +308,7 @@ type Directory struct {
 // initCoalescers connects the coalescers to d and returns d.
 func (d *Directory) initCoalescers() *Directory {
 	d.listBatcher, d.userBatcher = newUserBatcher(d.loadMemberships), newUserBatcher(d.loadUsers)
+	d.modalBatcher = newUserBatcher(d.loadModalVersions)
 	d.pushes = newWorkspaceCoalescer(d.push)
 	return d
 }

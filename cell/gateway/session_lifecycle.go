@@ -172,6 +172,7 @@ func (l *sessionLifecycle) finishCatchUp(s *session) error {
 	l.burst.wait(s.ctx)
 	if s.open.Rehomed {
 		_ = sleep.For(s.ctx, readStateDelay)
+		sendModalsVersion(s, l.dir)
 	}
 	if s.ctx.Err() != nil {
 		return nil //nolint:nilerr // the session is closed

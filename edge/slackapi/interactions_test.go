@@ -29,7 +29,9 @@ func TestInteractions_CommandModalMoveAndClick(t *testing.T) {
 	a.method("views.open", "trigger_id", trigger, "view", modal("Again", "")).want(t, "error", "exchanged_trigger_id")
 	ann.next(chat.TypeModals)
 
+	ann = w.listen(w.ann)
 	w.move()
+	ann.next(chat.TypeModals) // an event may have been lost in the move
 	m := must(w.ann.Modals(ctx))
 	if len(m.Views) != 1 || m.Views[0].ID != id || m.ClientID != "tab-1" || strings.Contains(string(chat.Encode(m)), "classified") {
 		t.Fatalf("ann's modals after the move: %s", chat.Encode(m))

@@ -33,6 +33,9 @@ func appViews(t *testing.T, w *fixture) {
 	if s, err := d.Modals(bg(), w.place, "Uann", start); err != nil || s.Version <= first.Version || s.ClientID != "tab" || !slices.Equal(s.Views, second.Views) {
 		t.Errorf("Modals = %+v, %v; want %+v", s, err, second)
 	}
+	if v, err := d.ModalsVersion(bg(), w.place, "Uann"); err != nil || v != second.Version {
+		t.Errorf("ModalsVersion = %d, %v; want %d", v, err, second.Version)
+	}
 	if v, err := d.AppViewByExternalID(bg(), w.place, "Ubot", "form", start); err != nil || v.ID != "V2" || v.Metadata != "a\x00b" {
 		t.Errorf("AppViewByExternalID = %+v, %v", v, err)
 	}
