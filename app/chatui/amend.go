@@ -147,7 +147,10 @@ func applyAmendment(msg *chat.Message, e chat.AmendmentEvent) bool {
 	switch msg.Rev = e.Rev; e.Type {
 	case chat.TypeMessageEdited:
 		ts := e.TS
-		msg.Text, msg.Version, msg.EditedTS = e.Text, e.Rev, &ts
+		msg.Text, msg.Rich, msg.Version, msg.EditedTS = e.Text, e.Rich, e.Rev, &ts
+		if e.Rich != nil && e.Rich.Stream != "" {
+			msg.EditedTS = nil
+		}
 		if removed := e.RemovedFileIDs; removed != nil {
 			msg.Files = slices.DeleteFunc(slices.Clone(msg.Files), func(f chat.File) bool { return slices.Contains(*removed, string(f.ID)) })
 		}
@@ -177,9 +180,14 @@ func displayText(m chat.Message) string {
 	return m.Text
 }
 
+func isStreaming(r *chat.Rich) bool { return r != nil && r.Stream == chat.StreamOpen }
+
 // formatDetails returns a message's edited mark, reactions and reply count.
 func formatDetails(m chat.Message) string {
 	var parts []string
+	if isStreaming(m.Rich) && !m.Deleted {
+		parts = append(parts, "(still writing)")
+	}
 	if m.EditedTS != nil {
 		parts = append(parts, "(edited)")
 	}
@@ -200,6 +208,9 @@ func formatEmoji(name string) string {
 func (s *session) describeAmendment(e chat.AmendmentEvent) string {
 	switch who := s.name(e.By); e.Type {
 	case chat.TypeMessageEdited:
+		if e.Rich != nil && e.Rich.Stream != "" {
+			return who + " finished writing: " + s.names.Plain(e.Text)
+		}
 		return who + " edited a message: " + s.names.Plain(e.Text)
 	case chat.TypeMessageDeleted:
 		return who + " deleted a message"

@@ -123,7 +123,7 @@ func (p *plain) formatEvent(ctx context.Context, e client.Event) (line, bool) {
 		return p.formatMessage(ctx, m.Message), true
 	case chat.TypeMessageEdited, chat.TypeMessageDeleted, chat.TypeReactionAdded, chat.TypeReactionRemoved:
 		var v chat.AmendmentEvent
-		if json.Unmarshal(e.Raw, &v) == nil {
+		if json.Unmarshal(e.Raw, &v) == nil && !isStreaming(v.Rich) { // the last edit has the whole text
 			p.resolveUsers(ctx, v.By)
 			return line{Text: p.describeAmendment(v)}, true
 		}

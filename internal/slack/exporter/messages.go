@@ -148,6 +148,9 @@ func (w *channelWriter) setContent(out *messageJSON, m *chat.Message) {
 	switch r := m.Rich; {
 	case r != nil:
 		out.Text, out.Blocks, out.Attachments, out.Username = r.Text, r.Blocks, r.Attachments, r.Username
+		if r.Stream != "" {
+			out.Text = mrkdwn.Escape(mrkdwn.StreamedText(r))
+		}
 	case m.Imported: // a typed @name was not a mention in Slack either
 		out.Text = mrkdwn.FromText(m.Text, nil)
 	default:
