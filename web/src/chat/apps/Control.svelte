@@ -11,6 +11,7 @@
   import StaticSelect from './elements/StaticSelect.svelte'
   import TextInput from './elements/TextInput.svelte'
   import { withEmoji } from './emoji'
+  import { keepFocusNearby } from './focus'
   import type { Form } from './form.svelte'
   import { s } from './strings'
 
@@ -47,7 +48,11 @@
 </script>
 
 {#if !hidden}
-  <div class={['control', control.kind, { input: control.input }]} data-invalid={error ? '' : undefined}>
+  <div
+    class={['control', control.kind, { input: control.input }]}
+    data-invalid={error ? '' : undefined}
+    {@attach keepFocusNearby}
+  >
     {#if control.input || hasValue(control)}
       <div class={{ unseen: !control.input }} dir="auto">
         {#if isGroup}<span class="label" id="{id}-label">{label}</span>

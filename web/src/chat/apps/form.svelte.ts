@@ -33,6 +33,7 @@ export class Form {
   readonly #entered = new SvelteMap<string, { value: readonly Option[]; initial: string }>()
   readonly #waiting = new SvelteSet<string>()
   /** The controls that changed again while their action was in progress. */
+  // eslint-disable-next-line svelte/prefer-svelte-reactivity -- nothing renders them
   readonly #changed = new Set<string>()
   readonly #failures = new SvelteMap<string, Failure>()
 
@@ -95,8 +96,9 @@ export class Form {
     const { key } = control
     if (!control.dispatches) return
     if (this.#waiting.has(key)) return void this.#changed.add(key)
-    const error = invalid(control, this.value(control))
-    if (error) return void this.errors.set(control.blockId, error)
+    if (!this.#check(control)) return
+    // The app gets no value for another control that is invalid, so the user must see why.
+    if (control.kind === 'button') for (const other of this.#controls) this.#check(other)
     this.#waiting.add(key)
     this.#failures.delete(key)
     try {
@@ -136,6 +138,12 @@ export class Form {
     }
     this.submitting = false
     return this.errors.size === 0 && !this.problem
+  }
+
+  #check(control: Control): boolean {
+    const error = invalid(control, this.value(control))
+    if (error) this.errors.set(control.blockId, error)
+    return !error
   }
 
   #reject(errors: [blockId: string, message: string][]): void {

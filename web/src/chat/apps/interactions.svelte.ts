@@ -1,3 +1,4 @@
+/* eslint-disable svelte/prefer-svelte-reactivity -- the maps are not displayed */
 import { SvelteSet } from 'svelte/reactivity'
 import { idempotencyKey } from '../model/api'
 import { toApiError } from '../model/problem'
@@ -7,7 +8,7 @@ import type { Confirmation } from './controls'
 import { Form } from './form.svelte'
 import type { ControlContainer, InteractionRequest, InteractionResult, ModalStack, View } from './wire'
 
-/** The number of messages and Home tabs whose controls keep their state. */
+/** The number of forms that keep their state. Only those of messages are evicted. */
 const formsMax = 300
 /** The number of failed requests whose idempotency keys are kept. */
 const keysMax = 50

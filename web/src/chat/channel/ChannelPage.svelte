@@ -34,6 +34,7 @@
   const apps = $derived(app?.home_tab ? appsUi(workspace) : undefined)
   /** True while the app's Home tab replaces the messages. */
   let home = $state(false)
+  $effect(() => workspace.apps?.refresh())
 
   /** Loads the messages around a target and scrolls to it. */
   async function jump(place: JumpTarget) {

@@ -15,15 +15,18 @@
 
   const nodes = $derived(parseRich(rich))
   const call = $derived(callLink(rich))
-  const app = $derived(nav.workspace?.apps?.of(message?.author))
-  const ui = $derived(app?.interactive ? appsUi(nav.workspace) : undefined)
+  // A guest cannot list apps, so the server decides on each use whether a bot's control works.
+  const interactive = $derived(
+    nav.workspace?.me.guest ? message?.author?.bot : nav.workspace?.apps?.of(message?.author)?.interactive,
+  )
+  const ui = $derived(interactive ? appsUi(nav.workspace) : undefined)
 </script>
 
 <div class="rich">
   {#if call}<CallCard link={call} />
-  {:else if ui && app && message && nav.workspace}<ui.AppMessage
+  {:else if ui && message?.author && nav.workspace}<ui.AppMessage
       workspace={nav.workspace}
-      appId={app.id}
+      appId={message.author.id}
       {message}
       {nodes}
     />

@@ -28,4 +28,6 @@ export interface Apps {
   /** Returns the app of a bot user. The first call for a bot that is not in the list reloads the list. */
   of(user: { readonly id: string; readonly bot: boolean } | undefined): AppSummary | undefined
   load(): void
+  /** Reloads the list if it is a few minutes old. */
+  refresh(): void
 }

@@ -2,6 +2,9 @@ import type { Apps, AppSummary } from './app-types'
 import { allPages } from './pages'
 import type { Workspace } from './types'
 
+/** No event reports a new app, so opening a conversation reloads a list that is older than this. */
+const listTtlMs = 5 * 60_000
+
 export class AppsModel implements Apps {
   list = $state.raw<readonly AppSummary[]>()
   modalChanges = $state(0)
@@ -9,6 +12,7 @@ export class AppsModel implements Apps {
   readonly #requested = new Set<string>()
   #loading = Promise.resolve()
   #queued = false
+  #loadedAt = Infinity
 
   constructor(readonly ws: Pick<Workspace, 'api'>) {}
 
@@ -26,9 +30,14 @@ export class AppsModel implements Apps {
     this.#queued = true
     const fetchList = async () => {
       this.#queued = false
+      this.#loadedAt = Date.now()
       this.list = (await allPages<{ apps: AppSummary[] }>(this.ws.api, '/api/v1/apps')).flatMap((page) => page.apps)
     }
     this.#loading = this.#loading.then(fetchList).catch(() => undefined)
+  }
+
+  refresh(): void {
+    if (Date.now() - this.#loadedAt > listTtlMs) this.load()
   }
 
   onEvent(type: 'modals' | 'app_home'): void {

@@ -34,6 +34,7 @@
     const [list, registered] = await Promise.all([api.listBots(workspace), api.listCommands(workspace)])
     scopes = list.scopes
     commands = registered
+    workspace.apps?.load()
     return pageOf(list.bots, cursor)
   })
   const webhooks = new Pager(async (cursor) => pageOf((await api.listWebhooks(workspace)).reverse(), cursor))
