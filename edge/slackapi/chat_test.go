@@ -101,7 +101,7 @@ func TestWebAPI_Errors(t *testing.T) {
 	anns := mrkdwn.FormatTS(w.say(w.general, "mine").TS)
 	open := string(must(w.ann.CreateChannel(t.Context(), chat.CreateChannelRequest{Name: "open"})).ID)
 	for _, c := range [][]string{
-		{"unknown_method", "views.open"},
+		{"unknown_method", "rtm.connect"},
 		{"my_error", "api.test", "error", "my_error"},
 		{"no_text", "chat.postMessage", "channel", general, "text", " "},
 		{"no_text", "chat.postMessage", "channel", general, "blocks", "[]"},
