@@ -1,4 +1,5 @@
 import { allPages } from '../../model/pages'
+import { ApiError, toApiError } from '../../model/problem'
 import type { Workspace } from '../../model/types'
 
 export interface Bot {
@@ -83,11 +84,17 @@ export function createBot(
   return api.post(botsPath, bot, { idempotent: false })
 }
 
+/** Restores the path of a manifest's invalid value, which ApiError removes from the message. */
+function throwWithPath(err: unknown): never {
+  const { kind, field, message } = toApiError(err)
+  throw field ? new ApiError(kind, `${field}: ${message}`) : err
+}
+
 export function createApp(
   { api }: Workspace,
   app: { manifest: string; name: string; channel_ids?: string[]; dry_run?: boolean },
 ): Promise<App & BotTokens> {
-  return api.post(appsPath, app, { idempotent: !!app.dry_run })
+  return api.post<App & BotTokens>(appsPath, app, { idempotent: !!app.dry_run }).catch(throwWithPath)
 }
 
 export function getApp({ api }: Workspace, id: string): Promise<App> {
@@ -95,7 +102,7 @@ export function getApp({ api }: Workspace, id: string): Promise<App> {
 }
 
 export function updateApp({ api }: Workspace, id: string, body: { manifest: string; dry_run?: boolean }): Promise<App> {
-  return api.call('PUT', appPath(id), { body })
+  return api.call<App>('PUT', appPath(id), { body }).catch(throwWithPath)
 }
 
 export function setScopes({ api }: Workspace, id: string, scopes: readonly string[]): Promise<Bot> {
