@@ -66,6 +66,7 @@ func TestConfig_NamesTheInvalidSetting(t *testing.T) {
 		valid + "--listen 8080":                 "listen: \"8080\" must be host:port",
 		valid + "--advertise 10.0.0.1:8410":     "advertise:",
 		valid + "--outbound-proxy proxy:3128":   "outbound_proxy: must be",
+		valid + "--app-networks 10.1.2.3":       "app_networks: ",
 		valid + "--witness":                     "witness: requires join",
 		valid + "--region EU":                   "region:",
 		valid + "--cluster-port 65530":          "cluster_port:",
