@@ -16,6 +16,7 @@ import (
 
 // boundedLists are the GET routes whose response has arrays but no pages, with the limit that keeps it small.
 var boundedLists = map[string]string{
+	"/api/v1/modals":                                      "3 views",
 	"/api/v1/account":                                     "one user's email addresses",
 	"/api/v1/admin/channels":                              "one channel, with up to chat.PostersMax posters",
 	"/api/v1/admin/sso":                                   "100 domains",

@@ -137,7 +137,8 @@ func WithConversation(content []byte, ch topology.ChannelID) json.RawMessage {
 		return content
 	}
 	for _, c := range menus {
-		if c.element[c.kind.initial] = ch; c.kind.multiple {
+		c.element[c.kind.initial] = ch
+		if c.kind.multiple {
 			c.element[c.kind.initial] = []any{ch}
 		}
 	}
