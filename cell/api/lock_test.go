@@ -64,7 +64,8 @@ var revField = regexp.MustCompile(`"(?:\w*rev|version)":([1-9]\d*)`)
 // checkTimeline fails if a number in a response is named like a rev and is on another timeline.
 func (c *cell) checkTimeline(a answered) {
 	c.t.Helper()
-	if c.timeline == 0 {
+	// The version of modals follows the clock, so it increases across timelines too.
+	if c.timeline == 0 || strings.HasSuffix(a.what, "/modals") || strings.HasSuffix(a.what, "/interactions") {
 		return
 	}
 	for _, m := range revField.FindAllSubmatch(a.body, -1) {
