@@ -166,6 +166,10 @@
     max-width: min(100%, 16rem);
   }
 
+  .accessory :global(a > img) {
+    max-height: 6rem;
+  }
+
   .list {
     margin: 0;
     padding-inline-start: calc((var(--indent) + 1) * var(--s6));
