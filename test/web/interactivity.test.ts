@@ -149,6 +149,7 @@ async function received(action: object) {
   await expect.poll(() => payloads.flatMap((p) => p.actions ?? [])).toContainEqual(expect.objectContaining(action))
 }
 
+const countActions = (id: string) => payloads.filter((p) => p.actions?.[0]?.action_id === id).length
 const submitted = (view: string) =>
   payloads.findLast((p) => p.type === 'view_submission' && p.view?.callback_id === view)
 const hasFocus = (control: Locator) =>
@@ -235,14 +236,16 @@ test('the controls of a message send their values', async () => {
   ])
   await popup.close()
   await received({ action_id: 'docs' })
-  expect(payloads.filter((p) => p.actions?.[0]?.action_id === 'delete')).toHaveLength(1)
+  expect(countActions('delete')).toBe(1)
 
-  await message.getByLabel('Priority').selectOption('High')
+  await message.getByLabel('Priority').focus()
+  for (const key of ['ArrowDown', 'End', 'ArrowUp', 'ArrowDown', 'Enter']) await ann.page.keyboard.press(key)
   await pick(message, 'Host', 'web', 'web-1')
   await pick(message, 'Owner', 'bob', 'bob')
   await pick(message, 'Channel', 'gen', '#general')
   await pick(message, 'Conversation', 'bob', 'bob')
-  await message.getByLabel('Due').fill('2031-02-03')
+  await message.getByLabel('Due').pressSequentially('02022031') // the same date in any locale's order of day and month
+  await message.getByLabel('Due').press('Enter')
   await message.getByLabel('At', { exact: true }).fill('09:30')
   await message.getByLabel('Date and time').fill('2031-02-03T09:30')
   await message.getByRole('group', { name: 'Notify on' }).getByLabel('High').check()
@@ -257,7 +260,7 @@ test('the controls of a message send their values', async () => {
     { action_id: 'Owner', selected_user: cluster.user('bob').id },
     { action_id: 'Channel', selected_channel: channelId('general') },
     { action_id: 'Conversation', selected_conversation: cluster.user('bob').id },
-    { action_id: 'Due', selected_date: '2031-02-03' },
+    { action_id: 'Due', selected_date: '2031-02-02' },
     { action_id: 'At', selected_time: '09:30' },
     { action_id: 'when', selected_date_time: new Date('2031-02-03T09:30').getTime() / 1000 },
     { action_id: 'notify', selected_options: [option('High')] },
@@ -267,6 +270,8 @@ test('the controls of a message send their values', async () => {
     { action_id: 'trash' },
   ])
     await received(action)
+  // The keys before Enter sent nothing.
+  expect(['Priority', 'Due'].map(countActions)).toEqual([1, 1])
   await shot(ann, 'app-controls')
 })
 

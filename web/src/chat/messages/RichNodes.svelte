@@ -170,6 +170,12 @@
     max-height: 6rem;
   }
 
+  /* Checkboxes and radio buttons belong below their question. */
+  .accessory:has(:global([type='checkbox'], [type='radio'])) {
+    flex-basis: 100%;
+    max-width: 100%;
+  }
+
   .list {
     margin: 0;
     padding-inline-start: calc((var(--indent) + 1) * var(--s6));

@@ -23,6 +23,7 @@
   const nav = getNavigation()
 
   let field = $state<HTMLInputElement>()
+  let width = $state(0)
   let open = $state(false)
   /** What the user has typed. While it is undefined, the field of a single-choice menu shows the choice. */
   let typed = $state<string>()
@@ -115,7 +116,7 @@
   const clearable = $derived(!control.multiple && !!control.input?.optional && chosen.length > 0)
 </script>
 
-<div class="picker">
+<div class="picker" bind:offsetWidth={width}>
   <input
     class="field"
     type="text"
@@ -161,7 +162,7 @@
   <Popover anchor={field} manual onclose={() => (open = false)}>
     <!-- The focus stays in the field, which handles the keyboard. -->
     <!-- svelte-ignore a11y_no_static_element_interactions -->
-    <div class="results" style:width="{field.offsetWidth}px" onmousedown={(event) => event.preventDefault()}>
+    <div class="results" style:width="{width}px" onmousedown={(event) => event.preventDefault()}>
       {#if options.length > 0}
         <div id="{id}-list" role="listbox" tabindex="-1" aria-label={t.suggestions}>
           {#each options as option, i (i)}
