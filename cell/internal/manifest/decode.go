@@ -30,6 +30,10 @@ func decode(text string) (any, error) {
 	switch trimmed := bytes.TrimSpace(data); {
 	case len(trimmed) == 0:
 		return nil, problem.Field("manifest", "is empty; use the JSON or YAML from the app's App Manifest page")
+	case bytes.HasPrefix(trimmed, []byte("```")):
+		return nil, problem.Field("manifest", "is a Markdown code block; remove the lines with ```")
+	case trimmed[0] == '/':
+		return nil, problem.Field("manifest", "starts with a comment, which JSON does not allow; remove it")
 	case trimmed[0] == '{':
 		return decodeJSON(data)
 	default:

@@ -102,6 +102,8 @@ func TestParse_NamesThePathAndTheCause(t *testing.T) {
 		named + "---\n" + named:              "manifest: has several YAML documents",
 		aliases.String():                     "manifest: is not valid YAML",
 		strings.Repeat("[", 60_000):          "manifest: is not valid YAML",
+		"```yaml\n" + named + "```":          "manifest: is a Markdown code block",
+		"// exported\n{}":                    "manifest: starts with a comment",
 		"hello":                              "manifest: must be an object",
 		"{}":                                 "display_information.name: is required",
 		`{"display_information":{"name":"a\u0000"}}`:              "display_information.name: must not contain control characters",

@@ -17,7 +17,8 @@
 </script>
 
 <Dialog title={bot.display_name || bot.name} {onclose} wide>
-  <div>
+  <!-- svelte-ignore a11y_no_noninteractive_tabindex (keyboard users must be able to scroll) -->
+  <div role="group" aria-label={a.appDetails} tabindex="0">
     <Loaded {resource}>
       {#snippet children(app)}
         {@const { delivery } = app}

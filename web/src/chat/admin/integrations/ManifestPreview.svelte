@@ -29,7 +29,7 @@
 
 <Loaded resource={preview}>
   {#snippet children(app)}
-    <AppSettings {app} />
     <Unsupported parts={app.unsupported} />
+    <AppSettings {app} />
   {/snippet}
 </Loaded>

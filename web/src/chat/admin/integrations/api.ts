@@ -1,6 +1,7 @@
 import { allPages } from '../../model/pages'
 import { ApiError, toApiError } from '../../model/problem'
 import type { Workspace } from '../../model/types'
+import { a } from '../strings'
 
 export interface Bot {
   id: string
@@ -87,7 +88,7 @@ export function createBot(
 /** Restores the path of a manifest's invalid value, which ApiError removes from the message. */
 function throwWithPath(err: unknown): never {
   const { kind, field, message } = toApiError(err)
-  throw field ? new ApiError(kind, `${field}: ${message}`) : err
+  throw field ? new ApiError(kind, a.invalidManifest(field, message)) : err
 }
 
 export function createApp(

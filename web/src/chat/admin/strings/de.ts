@@ -258,6 +258,7 @@ export const de: typeof en = {
   manifestTooLarge: (file) => `${file} ist zu groß. Ein Manifest darf bis zu 64 KiB haben.`,
   manifestUnreadable: (file) =>
     `${file} lässt sich nicht lesen. Wähle die Datei erneut aus oder füge ihren Inhalt ein.`,
+  invalidManifest: (path, cause) => `Prüfe ${path}: ${cause}`,
   unsupported: 'Teile ohne Wirkung',
   unsupportedCount: (n) =>
     `${plural(n, 'Teil des Manifests hat', 'Teile des Manifests haben')} in Parley keine Wirkung.`,

@@ -255,6 +255,7 @@ export const en = {
   chooseManifest: 'Choose a file',
   manifestTooLarge: (file: string) => `${file} is too large. A manifest can have up to 64 KiB.`,
   manifestUnreadable: (file: string) => `${file} can’t be read. Choose it again, or paste its content.`,
+  invalidManifest: (path: string, cause: string) => `Check ${path}: ${cause}`,
   unsupported: 'Parts without effect',
   unsupportedCount: (n: number) =>
     `${plural(n, 'part of the manifest has', 'parts of the manifest have')} no effect in Parley.`,
