@@ -14,7 +14,7 @@ const en = {
     complete: 'Complete',
   },
   table: 'Table',
-  interactive: 'Only link buttons work in Parley. Other controls can’t send a response to the app.',
+  interactive: 'This bot can’t receive responses, so only its link buttons work.',
   unsupported: (name: string) => `Parley can’t fully display this “${name}” block.`,
 }
 
@@ -32,7 +32,7 @@ const de: typeof en = {
     complete: 'Abgeschlossen',
   },
   table: 'Tabelle',
-  interactive: 'In Parley funktionieren nur Link-Schaltflächen. Andere Elemente können der App nicht antworten.',
+  interactive: 'Dieser Bot kann keine Antworten empfangen, daher funktionieren nur Link-Schaltflächen.',
   unsupported: (name) => `Parley kann diesen Block vom Typ „${name}“ nicht vollständig anzeigen.`,
 }
 
