@@ -77,16 +77,20 @@ func (s *Server) Run(ctx context.Context, ready func()) error {
 			InitialStreamReceiveWindow: streamWindow, InitialConnectionReceiveWindow: connectionWindow, MaxConnectionReceiveWindow: connectionWindow,
 		}),
 	}
-	served := make(chan error, 1)
-	go func() { served <- srv.Serve(socket) }()
+	var serveErr error
+	served := make(chan struct{})
+	go func() {
+		defer close(served)
+		serveErr = srv.Serve(socket)
+	}()
 	stopInProcess := s.offer(socket.LocalAddr().String())
 	ready()
 	select {
-	case err = <-served:
+	case <-served:
 		stop, cancel := context.WithCancel(ctx)
 		cancel()
 		stopInProcess(stop)
-		return err
+		return serveErr
 	case <-ctx.Done():
 	}
 	stop, cancel := context.WithTimeout(context.WithoutCancel(ctx), shutdownTimeout)
@@ -97,12 +101,27 @@ func (s *Server) Run(ctx context.Context, ready func()) error {
 	}
 	beginStop()
 	stopInProcess(stop)
-	if err := srv.Shutdown(stop); err != nil && stop.Err() == nil {
+	if err := shutDown(stop, srv, served); err != nil && stop.Err() == nil {
 		s.Log.Warn("graceful HTTP/3 shutdown failed", "addr", s.Addr, "err", err)
 	}
-	_ = srv.Close() // abort the remaining requests
-	if err := <-served; err != nil && !errors.Is(err, http.ErrServerClosed) {
-		s.Log.Debug("HTTP/3 server stopped", "addr", s.Addr, "err", err)
+	if serveErr != nil && !errors.Is(serveErr, http.ErrServerClosed) {
+		s.Log.Debug("HTTP/3 server stopped", "addr", s.Addr, "err", serveErr)
 	}
 	return nil
+}
+
+// shutDown waits for requests until ctx is done, and then aborts the rest. It aborts only after Serve has
+// returned, which closes served: Close holds a mutex that Serve needs while it waits for the handlers,
+// and a goroutine that waits for a mutex stops the clock of a simulation.
+func shutDown(ctx context.Context, srv *http3.Server, served <-chan struct{}) error {
+	grace, abort := context.WithCancel(context.WithoutCancel(ctx))
+	defer abort()
+	defer context.AfterFunc(ctx, func() {
+		<-served
+		abort()
+	})()
+	err := srv.Shutdown(grace)
+	<-served
+	_ = srv.Close() // only repeats what Shutdown has done, unless that failed
+	return err
 }
