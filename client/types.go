@@ -19,6 +19,16 @@ type (
 	AdminUserPage               = chat.AdminUserPage
 	Amended                     = chat.Amended
 	AmendmentEvent              = chat.AmendmentEvent
+	App                         = chat.App
+	AppCommand                  = chat.AppCommand
+	AppDelivery                 = chat.AppDelivery
+	AppHome                     = chat.AppHome
+	AppHomeEvent                = chat.AppHomeEvent
+	AppSettings                 = chat.AppSettings
+	AppShortcut                 = chat.AppShortcut
+	AppSummary                  = chat.AppSummary
+	AppendRequest               = chat.AppendRequest
+	Appended                    = chat.Appended
 	AuditEntry                  = chat.AuditEntry
 	AuditPage                   = chat.AuditPage
 	AuthInfo                    = chat.AuthInfo
@@ -42,6 +52,7 @@ type (
 	CommandEvent                = chat.CommandEvent
 	CommandResult               = chat.CommandResult
 	CommandRun                  = chat.CommandRun
+	CreateAppRequest            = chat.CreateAppRequest
 	CreateBotRequest            = chat.CreateBotRequest
 	CreateChannelRequest        = chat.CreateChannelRequest
 	CreateWebhookRequest        = chat.CreateWebhookRequest
@@ -90,6 +101,9 @@ type (
 	ImportsPage                 = chat.ImportsPage
 	Inbox                       = chat.Inbox
 	InboxEvent                  = chat.InboxEvent
+	Input                       = chat.Input
+	InteractionRequest          = chat.InteractionRequest
+	InteractionResult           = chat.InteractionResult
 	Invitation                  = chat.Invitation
 	InvitationPreview           = chat.InvitationPreview
 	InvitationRequest           = chat.InvitationRequest
@@ -101,12 +115,16 @@ type (
 	Look                        = chat.Look
 	MemberPage                  = chat.MemberPage
 	MentionsChangedEvent        = chat.MentionsChangedEvent
+	MenuOption                  = chat.MenuOption
 	Message                     = chat.Message
 	MessageEvent                = chat.MessageEvent
 	MessageID                   = topology.MessageID
 	MessagePage                 = chat.MessagePage
 	MessageRef                  = chat.MessageRef
 	MessagesExpiredEvent        = chat.MessagesExpiredEvent
+	Modals                      = chat.Modals
+	ModalsEvent                 = chat.ModalsEvent
+	NewApp                      = chat.NewApp
 	NewUser                     = chat.NewUser
 	NewWebhook                  = chat.NewWebhook
 	NotificationExplanation     = chat.NotificationExplanation
@@ -167,15 +185,19 @@ type (
 	SkippedEmail                = chat.SkippedEmail
 	SlackIDs                    = chat.SlackIDs
 	Storage                     = chat.Storage
+	StreamPart                  = chat.StreamPart
 	TOTPEnrollment              = chat.TOTPEnrollment
 	ThreadState                 = chat.ThreadState
 	ThreadStateEvent            = chat.ThreadStateEvent
+	ThreadStatusEvent           = chat.ThreadStatusEvent
+	ThreadStatusRequest         = chat.ThreadStatusRequest
 	TicketResponse              = chat.TicketResponse
 	Timestamp                   = chat.Timestamp
 	TypingEvent                 = chat.TypingEvent
 	URev                        = topology.URev
 	UnfinishedUpload            = chat.UnfinishedUpload
 	UnreadResponse              = chat.UnreadResponse
+	UpdateAppRequest            = chat.UpdateAppRequest
 	UpdateChannelRequest        = chat.UpdateChannelRequest
 	UpdateScheduledRequest      = chat.UpdateScheduledRequest
 	UploadPage                  = chat.UploadPage
@@ -188,6 +210,7 @@ type (
 	UserPage                    = chat.UserPage
 	UserPresence                = chat.UserPresence
 	UserUpdatedEvent            = chat.UserUpdatedEvent
+	View                        = chat.View
 	Webhook                     = chat.Webhook
 	WorkspaceID                 = topology.WorkspaceID
 	WorkspaceLock               = chat.WorkspaceLock
@@ -197,6 +220,7 @@ type (
 // The values of Event.Type and ClientFrame.Type.
 const (
 	TypeAck               = chat.TypeAck
+	TypeAppHome           = chat.TypeAppHome
 	TypeChannel           = chat.TypeChannel
 	TypeCommand           = chat.TypeCommand
 	TypeDraft             = chat.TypeDraft
@@ -212,6 +236,7 @@ const (
 	TypeMessageDeleted    = chat.TypeMessageDeleted
 	TypeMessageEdited     = chat.TypeMessageEdited
 	TypeMessagesExpired   = chat.TypeMessagesExpired
+	TypeModals            = chat.TypeModals
 	TypePinAdded          = chat.TypePinAdded
 	TypePinRemoved        = chat.TypePinRemoved
 	TypePing              = chat.TypePing
@@ -229,6 +254,7 @@ const (
 	TypeResume            = chat.TypeResume
 	TypeResumed           = chat.TypeResumed
 	TypeThreadState       = chat.TypeThreadState
+	TypeThreadStatus      = chat.TypeThreadStatus
 	TypeTyping            = chat.TypeTyping
 	TypeTypingStart       = chat.TypeTypingStart
 	TypeUserUpdated       = chat.TypeUserUpdated
