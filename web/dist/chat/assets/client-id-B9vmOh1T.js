@@ -1,0 +1,1 @@
+var e=`parley.client`,t=``;function n(){if(t)return t;t=crypto.getRandomValues(new Uint32Array(4)).join(`-`);try{t=sessionStorage.getItem(e)??t,sessionStorage.setItem(e,t)}catch{}return t}export{n as t};
