@@ -36,7 +36,7 @@ type ModalStack struct {
 }
 
 const (
-	selectAppViews = `SELECT id, bot, person, depth, external_id, hash, content, metadata FROM app_views
+	selectAppViews = `SELECT id, bot, person, depth, external_id, revision, content, metadata FROM app_views
 		WHERE workspace = $1 AND generation = $2 AND until >= $3 AND `
 	noAppView = "no such view"
 )
@@ -96,9 +96,9 @@ func putAppView(ctx context.Context, tx *txn, p topology.Place, v AppView, now t
 			return problem.New(problem.Conflict, "another view of the app has the external_id %q", v.ExternalID)
 		}
 	}
-	_, err := tx.ExecContext(ctx, `INSERT INTO app_views (workspace, generation, id, bot, person, depth, external_id, hash, content, metadata, until)
+	_, err := tx.ExecContext(ctx, `INSERT INTO app_views (workspace, generation, id, bot, person, depth, external_id, revision, content, metadata, until)
 		VALUES ($1, $2, $3, $4, $5, $6, $7, $8, $9, $10, $11) ON CONFLICT (workspace, generation, id) DO UPDATE SET depth = excluded.depth,
-		external_id = excluded.external_id, hash = excluded.hash, content = excluded.content, metadata = excluded.metadata, until = excluded.until`,
+		external_id = excluded.external_id, revision = excluded.revision, content = excluded.content, metadata = excluded.metadata, until = excluded.until`,
 		p.Workspace, p.Generation, v.ID, v.Bot, v.User, v.Depth, v.ExternalID, v.Hash, v.Content, string(chat.Encode(v.Metadata)), now.Add(ttl).UnixMicro())
 	return err
 }

@@ -5,6 +5,7 @@
 ALTER TABLE command_runs ADD COLUMN details TEXT NOT NULL DEFAULT '';
 
 -- Open modals and Home tabs. depth is a modal's position in its stack, from 1, and 0 for a Home tab. content and metadata are JSON.
+-- revision is the hash that Slack gives a view.
 CREATE TABLE app_views (
   workspace   TEXT   NOT NULL,
   generation  BIGINT NOT NULL,
@@ -13,7 +14,7 @@ CREATE TABLE app_views (
   person      TEXT   NOT NULL,
   depth       BIGINT NOT NULL,
   external_id TEXT   NOT NULL,
-  hash        TEXT   NOT NULL,
+  revision    TEXT   NOT NULL,
   content     TEXT   NOT NULL,
   metadata    TEXT   NOT NULL,
   until       BIGINT NOT NULL,
