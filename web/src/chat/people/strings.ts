@@ -9,7 +9,7 @@ const en = {
   phone: 'Phone',
   pronouns: 'Pronouns',
   visibleToAll: 'Everyone who can see your profile can see this.',
-  emailHint: 'Members can see your address, but guests and bots can’t. An admin can change it.',
+  emailHint: 'Members can see your address. Guests can’t, and bots only if an admin allows it. An admin can change it.',
 }
 
 const de: typeof en = {
@@ -21,7 +21,7 @@ const de: typeof en = {
   phone: 'Telefon',
   pronouns: 'Pronomen',
   visibleToAll: 'Sichtbar für alle, die dein Profil sehen können.',
-  emailHint: 'Mitglieder sehen deine Adresse, Gäste und Bots nicht. Ein Admin kann sie ändern.',
+  emailHint: 'Mitglieder sehen deine Adresse, Gäste nicht, und Bots nur mit Erlaubnis. Ein Admin kann sie ändern.',
 }
 
 /** The strings of the people directory and of contact details. */
