@@ -53,7 +53,7 @@ func (s *Service) ChangeView(ctx context.Context, p topology.Place, in cellapi.V
 		err = problem.Field("operation", "%.40q is unknown; this cell may run an older version", in.Operation)
 	}
 	if r := refusalOf(err); r != nil {
-		return cellapi.ViewResult{Refused: r.name, Detail: r.detail}, nil
+		return cellapi.ViewResult{Refused: r.name, Detail: r.detail}, nil //nolint:nilerr // a refusal is a result
 	}
 	return out, err
 }
@@ -217,8 +217,8 @@ func ViewForApp(stack []directory.AppView, i int) cellapi.AppView {
 		ID: v.ID, Hash: v.Hash, RootID: stack[0].ID,
 		ViewContent: cellapi.ViewContent{Content: json.RawMessage(v.Content), Metadata: v.Metadata, ExternalID: v.ExternalID, Home: v.Depth == 0},
 	}
-	if i > 0 {
-		out.PreviousID = stack[i-1].ID
+	for _, below := range stack[:i] {
+		out.PreviousID = below.ID
 	}
 	return out
 }

@@ -167,7 +167,7 @@ func (d *Directory) UpdateModals(ctx context.Context, p topology.Place, u topolo
 		if err := edit(&s); err != nil {
 			return err
 		}
-		s.Version = max(s.Version+1, uint64(now.UnixMicro())) //nolint:gosec // the time is after 1970
+		s.Version = max(s.Version+1, uint64(now.UnixMicro()))
 		return writeModals(ctx, tx, p, u, before, s, now)
 	})
 	return s, err

@@ -232,9 +232,9 @@ func (a args) list(name string) []string {
 	return strings.FieldsFunc(a[name], func(r rune) bool { return r == ',' || r == ' ' })
 }
 
-// userIDs returns a list argument as user IDs.
-func (a args) userIDs(name string) (out []topology.UserID) {
-	for _, id := range a.list(name) {
+// userIDs returns the IDs in the argument users.
+func (a args) userIDs() (out []topology.UserID) {
+	for _, id := range a.list("users") {
 		out = append(out, topology.UserID(id))
 	}
 	return out

@@ -221,7 +221,7 @@ func conversationsOpen(ctx context.Context, r *request) (object, error) {
 
 // usersToOpen returns the users of the conversation that conversations.open names.
 func (r *request) usersToOpen(ctx context.Context) ([]topology.UserID, error) {
-	if users := r.args.userIDs("users"); len(users) > 0 {
+	if users := r.args.userIDs(); len(users) > 0 {
 		return users, nil
 	}
 	if r.args["channel"] == "" {

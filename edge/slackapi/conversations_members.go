@@ -42,7 +42,7 @@ func conversationsInvite(ctx context.Context, r *request) (object, error) {
 // usersToInvite returns the users argument. A user whom the bot cannot invite fails the request or, with
 // the argument force, is omitted with a warning.
 func (r *request) usersToInvite(ctx context.Context) (valid []topology.UserID, _ error) {
-	wanted := distinct(r.args.userIDs("users"))
+	wanted := distinct(r.args.userIDs())
 	switch {
 	case len(wanted) == 0:
 		return nil, fail("no_user", "missing required field: users")

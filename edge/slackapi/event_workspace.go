@@ -33,7 +33,7 @@ func newWorkspaceReader(a *app, from *checkpoint, start chat.Timestamp) *workspa
 	return r
 }
 
-func revOfSeq(seq chat.Timestamp) topology.Rev { return topology.Rev(max(seq, 0)) } //nolint:gosec // not negative
+func revOfSeq(seq chat.Timestamp) topology.Rev { return topology.Rev(max(seq, 0)) }
 
 // advanceTo tells the reader the Seq of the cell's latest event.
 func (r *workspaceReader) advanceTo(last chat.Timestamp) {

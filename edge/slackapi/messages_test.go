@@ -110,7 +110,7 @@ func TestMessages_BroadcastHasTheTimestampOfItsReply(t *testing.T) {
 	b.wantWarning("", "chat.update", "ts", ts, "text", "louder", "reply_broadcast", "true")
 	must(w.bob.Post(t.Context(), w.general, chat.PostRequest{Text: "me too", ThreadRoot: &root.MessageID}))
 	page := b.wantWarning("", "conversations.history", "latest", ts)
-	if want := fmt.Sprintf(`"reply_users":[%q,%q],"reply_users_count":2`, w.bobID, b.Bot.ID); !strings.Contains(page.body, want) {
+	if want := fmt.Sprintf(`"reply_users":[%q,%q],"reply_users_count":2`, w.bobID, b.ID); !strings.Contains(page.body, want) {
 		t.Errorf("the root lacks %s: %s", want, page.body)
 	}
 }

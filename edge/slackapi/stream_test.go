@@ -150,7 +150,7 @@ func TestStream_Refusals(t *testing.T) {
 func TestAssistant_StatusReachesOnlyMembers(t *testing.T) {
 	w := newWorkspace(t)
 	b, root := w.newBot("helper"), w.say(w.general, "public")
-	must(w.ann.AddMembers(t.Context(), w.secret, []topology.UserID{b.Bot.ID}))
+	must(w.ann.AddMembers(t.Context(), w.secret, []topology.UserID{b.ID}))
 	private := w.say(w.secret, "private")
 	socket := must(w.bob.Dial(t.Context(), false))
 	statuses := make(chan chat.ThreadStatusEvent, 1)
@@ -172,7 +172,7 @@ func TestAssistant_StatusReachesOnlyMembers(t *testing.T) {
 		}
 		return nil
 	})
-	want := chat.ThreadStatusEvent{Type: chat.TypeThreadStatus, ChannelID: w.general, ThreadRoot: root.MessageID, UserID: b.Bot.ID, Status: "is thinking"}
+	want := chat.ThreadStatusEvent{Type: chat.TypeThreadStatus, ChannelID: w.general, ThreadRoot: root.MessageID, UserID: b.ID, Status: "is thinking"}
 	if got := <-statuses; got != want {
 		t.Errorf("bob received %+v, want %+v", got, want)
 	}

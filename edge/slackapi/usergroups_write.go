@@ -65,7 +65,7 @@ func usergroupsUpdate(ctx context.Context, r *request) (object, error) {
 }
 
 func usergroupsUsersUpdate(ctx context.Context, r *request) (object, error) {
-	users := distinct(r.args.userIDs("users"))
+	users := distinct(r.args.userIDs())
 	switch {
 	case len(users) == 0:
 		return nil, fail("no_users_provided", "missing required field: users; usergroups.disable removes all members")

@@ -29,7 +29,7 @@ func usersInfo(ctx context.Context, r *request) (object, error) {
 
 // usersInfoBatch serves the users argument, which Slack does not document but slack-go sends.
 func usersInfoBatch(ctx context.Context, r *request) (object, error) {
-	wanted := r.args.userIDs("users")
+	wanted := r.args.userIDs()
 	if len(wanted) > chat.UserIDsMax {
 		return nil, fail("too_many_users", "pass at most %d users", chat.UserIDsMax)
 	}
