@@ -21,7 +21,7 @@
   <div role="group" aria-label={a.appDetails} tabindex="0">
     <Loaded {resource}>
       {#snippet children(app)}
-        {@const { delivery } = app}
+        {const { delivery } = $derived(app)}
         <AppSettings {app} />
         {#if delivery && app.settings.events_url}
           <Notice kind={delivery.verified ? 'info' : 'warn'}>

@@ -10,7 +10,7 @@
   <Notice kind="warn">{a.unsupportedCount(parts.length)}</Notice>
   <ul aria-label={a.unsupported} lang="en">
     {#each parts as part, i (i)}
-      {@const [path, ...reason] = part.split(': ')}
+      {const [path, ...reason] = $derived(part.split(': '))}
       <li><span>{path}</span> {reason.join(': ')}</li>
     {/each}
   </ul>
