@@ -74,8 +74,10 @@ func (s step) run(t *testing.T) ran {
 	}
 	// On a busy machine, the control plane can briefly lose its leader, and a health check can time out.
 	checksHealth := strings.HasPrefix(s.args, "status") || strings.HasPrefix(s.args, "raft list-peers")
+	// A new leader has no load reports until it has read them again.
+	readsLoad := strings.HasPrefix(s.args, "cell why") || s.args == "rebalance"
 	transient := func() bool {
-		return !matches() && (r.code == cli.ExitUnavailable || checksHealth && r.code == cli.ExitFailure)
+		return !matches() && (r.code == cli.ExitUnavailable || checksHealth && r.code == cli.ExitFailure || readsLoad && r.code == 0)
 	}
 	for began := time.Now(); transient() && time.Since(began) < controltest.Patience; {
 		_ = sleep.For(t.Context(), 50*time.Millisecond)

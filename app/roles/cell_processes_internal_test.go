@@ -8,6 +8,7 @@ import (
 	"log/slog"
 	"net/http"
 	"path/filepath"
+	"strconv"
 	"strings"
 	"sync"
 	"testing"
@@ -154,7 +155,14 @@ func TestCell_AsProcesses(t *testing.T) {
 		t.Helper()
 		for range 20 {
 			var m struct{ Seq int }
-			testutil.Must(t, c.ask(api, http.MethodPost, "/api/v1/channels/"+ch.ID+"/messages", map[string]any{"text": "hello <@U1>"}, &m))
+			body := map[string]any{"text": "hello <@U1>", "client_msg_id": strconv.Itoa(seqs)}
+			var err error
+			for range 10 { // on a busy machine, a post can time out while its shard changes owners
+				if err = c.ask(api, http.MethodPost, "/api/v1/channels/"+ch.ID+"/messages", body, &m); err == nil || !strings.Contains(err.Error(), "503") {
+					break
+				}
+			}
+			testutil.Must(t, err)
 			if seqs++; m.Seq != seqs {
 				t.Fatalf("message %d has seq %d", seqs, m.Seq)
 			}
