@@ -25,7 +25,7 @@ func appCreate() *cobra.Command {
 		Long: "Create an app from a Slack app manifest in JSON or YAML, and print its tokens and signing secret, which\n" +
 			"cannot be shown again. The command warns about each part of the manifest that has no effect.",
 		Example: "  parley app create --manifest manifest.yaml --workspace acme --dry-run\n" +
-			"  parley app create --manifest - --workspace acme --channel incidents -o json < manifest.json",
+			"  parley app create --manifest manifest.json --workspace acme --channel incidents -o json",
 	}
 	var r chat.CreateAppRequest
 	file := addManifestFlags(cmd, &r.DryRun)

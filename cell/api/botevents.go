@@ -60,7 +60,7 @@ func (a *API) registerBotEvents(r *route.Router) {
 	route.AddInternal(r, botEventsRoute(cellapi.PathSocketTicket), emptyResponse(s.PutTicket))
 	route.AddInternal(r, botEventsRoute(cellapi.PathSocketOpen), s.Open)
 	route.AddInternal(r, botEventsRoute(cellapi.PathSocketSync), s.Sync)
-	a.registerAppDelivery(r)
+	registerAppDelivery(r, a.botEvents)
 	route.AddInternal(r, botEventsRoute(cellapi.PathCommandClaim), emptyResponse(s.Claim))
 	route.AddInternal(r, botEventsRoute(cellapi.PathCommandAck), emptyResponse(s.Answer))
 	route.AddInternal(r, botEventsRoute(cellapi.PathCommandRespond), s.Respond)

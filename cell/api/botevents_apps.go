@@ -6,6 +6,7 @@ import (
 	"strconv"
 	"time"
 
+	"parley/cell/botevents"
 	"parley/cell/internal/route"
 	"parley/internal/pki"
 	"parley/internal/problem"
@@ -13,26 +14,28 @@ import (
 )
 
 // registerAppDelivery registers the routes with which edges deliver events to apps.
-func (a *API) registerAppDelivery(r *route.Router) {
+func registerAppDelivery(r *route.Router, s *botevents.Service) {
 	claim := botEventsRoute(cellapi.PathAppClaim)
 	claim.Locked = problem.Unavailable // the grant is a credential
-	route.AddInternal(r, claim, a.botEvents.ClaimApp)
-	route.AddInternal(r, botEventsRoute(cellapi.PathCommandFail), emptyResponse(a.botEvents.Fail))
-	route.AddInternal(r, botEventsRoute(cellapi.PathWorkspaceEvents), a.botEvents.WorkspaceEvents)
+	route.AddInternal(r, claim, s.ClaimApp)
+	route.AddInternal(r, botEventsRoute(cellapi.PathCommandFail), emptyResponse(s.Fail))
+	route.AddInternal(r, botEventsRoute(cellapi.PathWorkspaceEvents), s.WorkspaceEvents)
 }
 
-// listUnclaimedApps serves cellapi.PathUnclaimedApps.
-func (a *API) listUnclaimedApps(w http.ResponseWriter, r *http.Request) {
-	var apps []cellapi.UnclaimedApp
-	err := route.RequireRole(r, pki.RoleEdge)
-	if err == nil && a.botEvents != nil {
-		ms, _ := strconv.ParseUint(r.URL.Query().Get("for_ms"), 10, 31) // 0 without the parameter
-		apps, err = a.botEvents.UnclaimedApps(r.Context(), time.Duration(ms)*time.Millisecond)
+// unclaimedAppsHandler serves cellapi.PathUnclaimedApps. s may be nil.
+func unclaimedAppsHandler(s *botevents.Service) http.HandlerFunc {
+	return func(w http.ResponseWriter, r *http.Request) {
+		var apps []cellapi.UnclaimedApp
+		err := route.RequireRole(r, pki.RoleEdge)
+		if err == nil && s != nil {
+			ms, _ := strconv.ParseUint(r.URL.Query().Get("for_ms"), 10, 31) // 0 without the parameter
+			apps, err = s.UnclaimedApps(r.Context(), time.Duration(ms)*time.Millisecond)
+		}
+		if err != nil {
+			problem.Write(w, err)
+			return
+		}
+		w.Header().Set("Content-Type", "application/json")
+		_ = json.NewEncoder(w).Encode(apps) // fails only if the peer has disconnected
 	}
-	if err != nil {
-		problem.Write(w, err)
-		return
-	}
-	w.Header().Set("Content-Type", "application/json")
-	_ = json.NewEncoder(w).Encode(apps) // fails only if the peer has disconnected
 }

@@ -32,8 +32,8 @@ func checkPurpose(c route.Caller, row directory.Channel, purpose string) error {
 	return nil
 }
 
-func (a *API) addPurposes(ctx context.Context, p topology.Place, channels []chat.Channel) error {
-	purposes, err := a.router.Cache.ChannelSettings(ctx, p, settingPurpose)
+func addPurposes(ctx context.Context, d *directory.Cache, p topology.Place, channels []chat.Channel) error {
+	purposes, err := d.ChannelSettings(ctx, p, settingPurpose)
 	for i := range channels {
 		channels[i].Purpose = purposes[channels[i].ID]
 	}

@@ -100,7 +100,7 @@ func (a *API) listChannels(ctx context.Context, in *channelsIn) (*route.Body[cha
 		out.Channels = append(out.Channels, ch)
 	}
 	if in.Purpose {
-		if err := a.addPurposes(ctx, c.Place, out.Channels); err != nil {
+		if err := addPurposes(ctx, a.router.Cache, c.Place, out.Channels); err != nil {
 			return nil, err
 		}
 	}

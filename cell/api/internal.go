@@ -20,7 +20,7 @@ func (a *API) registerInternal(mux *http.ServeMux) {
 	mux.HandleFunc("GET "+cellapi.PathWorkspaces, a.listWorkspaces)
 	mux.HandleFunc("GET "+cellapi.PathKeys, a.listKeys)
 	mux.HandleFunc("GET "+cellapi.PathInventory, a.listInventory)
-	mux.HandleFunc("GET "+cellapi.PathUnclaimedApps, a.listUnclaimedApps)
+	mux.HandleFunc("GET "+cellapi.PathUnclaimedApps, unclaimedAppsHandler(a.botEvents))
 }
 
 func (a *API) listKeys(w http.ResponseWriter, r *http.Request) {
