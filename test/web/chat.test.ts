@@ -82,6 +82,10 @@ describe('two users in different regions', () => {
     await ann.messages.getByRole('button', { name: /1 reply/ }).click()
     await ann.pane.getByText('@ann, I am').waitFor()
     await until('the badge goes', 30_000, async () => !(await badge.getAttribute('aria-label'))?.includes('mention'))
+    await until('the server has the read state', 30_000, async () => {
+      const { channels } = await cluster.request<{ channels: { mention_count: number }[] }>('ann', 'unread')
+      return channels.every((c) => !c.mention_count)
+    })
     await ann.page.reload()
     await ann.composer.waitFor()
     expect(await badge.getAttribute('aria-label')).not.toContain('mention')

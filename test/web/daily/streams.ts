@@ -100,7 +100,7 @@ export default {
 
   async verify({ cluster, bob }) {
     await bob.open('assistant')
-    await graphs(bob).getByRole('img', { name: 'Graph' }).waitFor()
+    await graphs(bob).getByText('db-1').waitFor() // previews.ts checks the cached images, and then turns them off
     await openThread(bob)
     await call(cluster, 'chat.stopStream', { channel, ts, markdown_text: ' full.' })
     const reply = row(bob.pane, 'The disk is full.')
