@@ -6,6 +6,7 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -68,9 +69,19 @@ func TestOpenAPI_DeclaresRequestLimits(t *testing.T) {
 		}
 	}
 	// Every WebSocket event type is documented with all its fields.
+	var socket struct {
+		Responses map[string]struct {
+			Content map[string]struct {
+				Schema struct {
+					Discriminator struct{ Mapping map[string]string }
+				}
+			}
+		}
+	}
+	testutil.Must(t, json.Unmarshal(d.Paths["/connect"]["get"], &socket))
 	types := map[string]bounds{}
-	for _, s := range d.Components.Schemas {
-		for _, name := range s.Properties["type"].Enum {
+	for name, ref := range socket.Responses["101"].Content["application/json"].Schema.Discriminator.Mapping {
+		if s := d.Components.Schemas[strings.TrimPrefix(ref, "#/components/schemas/")]; slices.Contains(s.Properties["type"].Enum, name) {
 			types[name] = s
 		}
 	}
