@@ -267,4 +267,4 @@ func (ms Membership) Problems() []string {
 	return out
 }
 
-const noQuorum = "etcd has no quorum; start enough members for a majority, or rebuild it as described in docs/operations/etcd.md"
+const noQuorum = "etcd has no quorum; start enough members for a majority, or rebuild it as described in docs/operations/control-plane.md"

@@ -13,7 +13,7 @@ import (
 //go:embed example.yaml
 var Example string
 
-// Drill is a parsed drill file. docs/operations/drill-files.md describes its keys.
+// Drill is a parsed drill file. docs/operations/drills.md describes its keys.
 type Drill struct {
 	Name        string `yaml:"name"`
 	Description string `yaml:"description,omitempty"`

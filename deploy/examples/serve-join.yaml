@@ -1,5 +1,5 @@
 # A machine that joins a cluster: /etc/parley/serve.yaml. It takes the URL, certificate, mail, file and
-# backup settings from the cluster. See /usr/share/doc/parley/operations/machines.md.
+# backup settings from the cluster. See /usr/share/doc/parley/guides/high-availability.md.
 #
 # Install the version that the cluster runs, and allow TCP and UDP ports 8410 to 8415 between all
 # machines. Get a token with `parley node token` on a machine of the cluster. Then, as root:

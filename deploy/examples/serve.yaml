@@ -1,5 +1,5 @@
 # A complete installation on one machine, or the first machine of a cluster: /etc/parley/serve.yaml.
-# See /usr/share/doc/parley/operations/serve.md. The other machines use serve-join.yaml.
+# See /usr/share/doc/parley/guides/host-a-team.md. The other machines use serve-join.yaml.
 
 # Operator commands find this directory without flags.
 data: /var/lib/parley/serve

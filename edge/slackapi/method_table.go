@@ -45,11 +45,11 @@ func (a *Adapter) methodTable() map[string]method {
 	table := map[string]method{
 		"api.test": {handle: apiTest, args: []string{"*"}, note: "Needs no token"},
 
-		"apps.connections.open": {handle: a.sockets.connectionsOpen, token: cellapi.AppToken, note: "Needs the app token; see [Socket Mode](socket-mode.md)"},
+		"apps.connections.open": {handle: a.sockets.connectionsOpen, token: cellapi.AppToken, note: "Needs the app token; see [Socket Mode](slack-apps.md)"},
 
 		"auth.test": botMethod(authTest, "", "", ""),
 
-		"views.open": botMethod(a.viewsMethod(cellapi.ViewOpen), "", "trigger_id view", "See [Interactivity](interactivity.md#views)"),
+		"views.open": botMethod(a.viewsMethod(cellapi.ViewOpen), "", "trigger_id view", "See [Interactivity](slack-apps.md#views)"),
 
 		"views.publish": botMethod(a.viewsMethod(cellapi.ViewPublish), "", "user_id view hash", "The manifest must enable the Home tab"),
 
@@ -82,7 +82,7 @@ func messageMethods() map[string]method {
 
 		"chat.meMessage": botMethod(chatMeMessage, "chat:write", "channel text", "Posts `text` in italics, without a subtype"),
 
-		"chat.postEphemeral": botMethod(chatPostEphemeral, "chat:write", "channel user thread_ts "+contentArgs+authorArgs, "See [Socket Mode](socket-mode.md)"),
+		"chat.postEphemeral": botMethod(chatPostEphemeral, "chat:write", "channel user thread_ts "+contentArgs+authorArgs, "See [Socket Mode](slack-apps.md)"),
 
 		"chat.postMessage": botMethod(chatPostMessage, "chat:write", postArgs, "`channel` is an ID, a name, a user ID or an `@name`"),
 

@@ -18,7 +18,7 @@ import (
 	"parley/internal/wire/chat"
 )
 
-// TestBackupRestore_NewCluster follows restore.md with nothing but the backup and its key.
+// TestBackupRestore_NewCluster follows backups.md with nothing but the backup and its key.
 func TestBackupRestore_NewCluster(t *testing.T) {
 	t.Parallel()
 	testRestoreIntoNewCluster(t, startCluster(t, shape{}), func() *cluster { return startCluster(t, shape{controls: 3}) })

@@ -47,7 +47,7 @@ func (c *cluster) mountAsSecret(n *node) (dir string) {
 	return dir
 }
 
-// TestRotateCA follows "Rotate the CA" and "Renew a certificate" in certificates.md. Parley's roles
+// TestRotateCA follows "Rotate the CA" and "Renew a certificate" in security.md. Parley's roles
 // read their certificates from simulated Kubernetes Secrets.
 func TestRotateCA(t *testing.T) {
 	t.Parallel()

@@ -31,7 +31,7 @@ type lossScenario struct {
 	webhook string
 }
 
-// TestDataLoss follows data-loss.md: it promotes a standby that has missed messages and a
+// TestDataLoss follows recovery.md: it promotes a standby that has missed messages and a
 // deactivation, and then reviews the workspace, exports what was lost and unlocks it.
 func TestDataLoss(t *testing.T) {
 	t.Parallel()

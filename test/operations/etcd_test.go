@@ -10,7 +10,7 @@ import (
 	"parley/internal/testcluster"
 )
 
-// These tests follow docs/operations/etcd.md.
+// These tests follow docs/operations/control-plane.md.
 
 func etcdCommand(verb string, args ...string) []string {
 	return append([]string{"region", "etcd", verb, region}, args...)

@@ -20,7 +20,7 @@ const region = "eu"
 // shape is the initial size of a cluster. Zero means one.
 type shape struct{ controls, etcds, cells, edges int }
 
-// cluster is an installation with one region, set up as docs/operations/install.md describes. Each
+// cluster is an installation with one region, set up as docs/guides/large-installation.md describes. Each
 // node has its own loopback address and uses the ports of the manual.
 type cluster struct {
 	*testcluster.Cluster

@@ -21,7 +21,7 @@ import (
 
 const storageFailure = "because of a storage failure"
 
-// TestLostCell_RestoreDataDirectory follows the first part of lost-cell.md. The cell starts without its data
+// TestLostCell_RestoreDataDirectory follows recovery.md. The cell starts without its data
 // while the control plane is down, and the users of both cells keep posting.
 func TestLostCell_RestoreDataDirectory(t *testing.T) {
 	t.Parallel()
@@ -88,7 +88,7 @@ func TestLostCell_RestoreDataDirectory(t *testing.T) {
 	}
 }
 
-// TestLostCell_Remove follows the second part of lost-cell.md, for a cell that has a workspace whose
+// TestLostCell_Remove follows recovery.md, for a cell that has a workspace whose
 // old copy is in another cell, an old copy of its own, and a move in progress.
 func TestLostCell_Remove(t *testing.T) {
 	t.Parallel()

@@ -39,7 +39,7 @@ func (c *cluster) addControlPeer(n *node, more ...string) testcluster.Result {
 	return c.Parley(append([]string{"raft", "add-peer", n.Name, "--raft-addr", n.Addr(testcluster.RaftPort), "--api-url", n.URL()}, more...)...)
 }
 
-// TestControlPlaneMembership follows membership.md: it grows the control plane from one node to
+// TestControlPlaneMembership follows control-plane.md: it grows the control plane from one node to
 // three, replaces a node at a new address, and shrinks it by removing the leader.
 func TestControlPlaneMembership(t *testing.T) {
 	t.Parallel()
@@ -86,7 +86,7 @@ func TestControlPlaneMembership(t *testing.T) {
 	}
 }
 
-// TestRecoverFromLostQuorum follows membership.md on a survivor that has missed a move.
+// TestRecoverFromLostQuorum follows control-plane.md on a survivor that has missed a move.
 func TestRecoverFromLostQuorum(t *testing.T) {
 	t.Parallel()
 	c := startCluster(t, shape{controls: 3, cells: 2})

@@ -164,7 +164,7 @@ func runMTUDrop(t *testing.T, newNetwork func(context.Context) (*testcluster.Net
 }
 
 // TestNetwork_Diagnosis checks what an operator sees when the network does not meet the requirements
-// in network.md. The workspace is idle, so only health checks can detect the faults.
+// in processes.md. The workspace is idle, so only health checks can detect the faults.
 func TestNetwork_Diagnosis(t *testing.T) {
 	skipIfShort(t)
 	t.Parallel()

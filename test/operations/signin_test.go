@@ -19,7 +19,7 @@ import (
 	"parley/internal/wire/chat"
 )
 
-// TestSignIn follows sign-in.md. It then moves the workspace, and signs in while the control plane and
+// TestSignIn follows accounts.md. It then moves the workspace, and signs in while the control plane and
 // etcd are down, through an edge that has never resolved the workspace's slug.
 func TestSignIn(t *testing.T) {
 	t.Parallel()

@@ -101,7 +101,7 @@ func scrape(t *testing.T, addr, series string) float64 {
 // followTutorial runs the tutorial's drill. Only its latency limits are raised, for slow machines.
 func followTutorial(t *testing.T, c *cluster) {
 	t.Helper()
-	page, err := os.ReadFile("../../docs/operations/chaos.md")
+	page, err := os.ReadFile("../../docs/guides/chaos.md")
 	testutil.Must(t, err)
 	source := regexp.MustCompile("(?s)```yaml\n(.*?)```").FindStringSubmatch(string(page))[1]
 	c.save(t, "drill.yaml", regexp.MustCompile(`(pause_max|max_latency): \w+`).ReplaceAllString(source, "$1: 60s"))

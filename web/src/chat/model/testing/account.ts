@@ -20,7 +20,7 @@ interface Server {
   state(channelId: string, userId: string): WireReadState
 }
 
-/** One user's state on the fake server. See docs/api/read-state.md and docs/api/presence.md. */
+/** One user's state on the fake server. See docs/api/channels.md and docs/api/presence.md. */
 export class Account {
   readonly muted = new Set<string>()
   readonly saved = new Set<string>()
