@@ -40,7 +40,7 @@ key standby.port has no doc tag
 key replicas[].port has no doc tag
 key section has no doc tag
 key untagged has no doc tag`
-	if err := writeRole(&strings.Builder{}, "sample", sample); err == nil || err.Error() != want {
+	if _, err := render([]role{newRole("sample", sample)}); err == nil || err.Error() != want {
 		t.Errorf("got error:\n%v\nwant:\n%s", err, want)
 	}
 }
@@ -60,6 +60,28 @@ func TestPageShowsEffectiveDefaults(t *testing.T) {
 	} {
 		if !strings.Contains(page, row) {
 			t.Errorf("missing row %s", row)
+		}
+	}
+}
+
+func TestOnlyIdenticalKeysAreShared(t *testing.T) {
+	type config struct {
+		Dir  string `yaml:"dir" doc:"data directory"`
+		Port int    `yaml:"port" doc:"listen port"`
+	}
+	page, err := render([]role{newRole("cell", config{Port: 1}), newRole("edge", config{Port: 2})})
+	if err != nil {
+		t.Fatal(err)
+	}
+	for text, want := range map[string]int{
+		"Data directory.":                       1,
+		"| Data directory. | cell, edge |":      1,
+		"[Shared keys](#shared-keys): `dir`.":   2,
+		"| `port` | int | `1` | Listen port. |": 1,
+		"| `port` | int | `2` | Listen port. |": 1,
+	} {
+		if got := strings.Count(page, text); got != want {
+			t.Errorf("page contains %q %d times, want %d:\n%s", text, got, want, page)
 		}
 	}
 }
