@@ -45,11 +45,11 @@ func (a *Adapter) methodTable() map[string]method {
 	table := map[string]method{
 		"api.test": {handle: apiTest, args: []string{"*"}, note: "Needs no token"},
 
-		"apps.connections.open": {handle: a.sockets.connectionsOpen, token: cellapi.AppToken, note: "Needs the app token; see [Socket Mode](slack-apps.md)"},
+		"apps.connections.open": {handle: a.sockets.connectionsOpen, token: cellapi.AppToken, note: "Needs the app token; see [Socket Mode](slack-apps.md#socket-mode)"},
 
 		"auth.test": botMethod(authTest, "", "", ""),
 
-		"views.open": botMethod(a.viewsMethod(cellapi.ViewOpen), "", "trigger_id view", "See [Interactivity](slack-apps.md#views)"),
+		"views.open": botMethod(a.viewsMethod(cellapi.ViewOpen), "", "trigger_id view", "See [Views](slack-apps.md#views)"),
 
 		"views.publish": botMethod(a.viewsMethod(cellapi.ViewPublish), "", "user_id view hash", "The manifest must enable the Home tab"),
 
@@ -82,12 +82,12 @@ func messageMethods() map[string]method {
 
 		"chat.meMessage": botMethod(chatMeMessage, "chat:write", "channel text", "Posts `text` in italics, without a subtype"),
 
-		"chat.postEphemeral": botMethod(chatPostEphemeral, "chat:write", "channel user thread_ts "+contentArgs+authorArgs, "See [Socket Mode](slack-apps.md)"),
+		"chat.postEphemeral": botMethod(chatPostEphemeral, "chat:write", "channel user thread_ts "+contentArgs+authorArgs, "See [Ephemeral messages](slack-apps.md#ephemeral-messages)"),
 
 		"chat.postMessage": botMethod(chatPostMessage, "chat:write", postArgs, "`channel` is an ID, a name, a user ID or an `@name`"),
 
 		"chat.scheduleMessage": botMethod(chatScheduleMessage, "chat:write", "post_at "+postArgs,
-			"A bot can have 200 [scheduled messages](scheduled.md), up to 2 years ahead"),
+			"A bot can have 200 [scheduled messages](messages.md#scheduled-messages-and-reminders), up to 2 years ahead"),
 
 		"chat.scheduledMessages.list": botMethod(chatScheduledMessagesList, "", "channel oldest latest "+pageArgs,
 			"A message that could not be posted stays listed, with the cause in `failure`, until the bot deletes it"),
