@@ -1,6 +1,8 @@
 package main
 
 import (
+	"fmt"
+	"os"
 	"regexp"
 	"strings"
 	"testing"
@@ -9,6 +11,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"parley/app/cli"
+	"parley/internal/doctest"
 )
 
 // shellWord matches a single-quoted or unquoted word.
@@ -22,14 +25,53 @@ func parse(t *testing.T, line string) *cobra.Command {
 	for _, m := range shellWord.FindAllStringSubmatch(line, -1) {
 		args = append(args, m[1]+m[2])
 	}
-	cmd, args, err := cli.Commands(testingCommands()...).Find(args)
+	cmd, err := resolve(args)
 	if err != nil {
 		t.Fatalf("%s: %v", line, err)
 	}
-	if err := cmd.ParseFlags(args); err != nil {
-		t.Fatalf("%s: %v", line, err)
-	}
 	return cmd
+}
+
+func resolve(args []string) (*cobra.Command, error) {
+	root := cli.Commands(testingCommands()...)
+	root.InitDefaultHelpCmd()
+	root.InitDefaultCompletionCmd()
+	root.InitDefaultVersionFlag()
+	cmd, args, err := root.Find(args)
+	if err != nil {
+		return nil, err
+	}
+	cmd.InitDefaultHelpFlag()
+	if err := cmd.ParseFlags(args); err != nil {
+		return nil, err
+	}
+	if takesArguments := strings.Contains(cmd.Use, " "); cmd.HasSubCommands() && !takesArguments && cmd.Flags().NArg() > 0 {
+		return nil, fmt.Errorf("%s has no subcommand %s", cmd.CommandPath(), cmd.Flags().Arg(0))
+	}
+	return cmd, nil
+}
+
+func TestManualUsesExistingCommandsAndFlags(t *testing.T) {
+	root := os.DirFS("../..")
+	files := append(doctest.Files(t, root, "docs"), "README.md", "CONTRIBUTING.md", "CHANGELOG.md")
+	checked := 0
+	for _, page := range doctest.Pages(t, root, files) {
+		for _, block := range page.Blocks {
+			calls, err := doctest.Calls(block.Value, "parley")
+			if err != nil {
+				t.Errorf("%s: %v", block.Position, err)
+			}
+			for _, args := range calls {
+				checked++
+				if _, err := resolve(args); err != nil {
+					t.Errorf("%s: parley %s: %v", block.Position, strings.Join(args, " "), err)
+				}
+			}
+		}
+	}
+	if checked == 0 {
+		t.Error("found no parley command in the manual")
+	}
 }
 
 func TestEveryCommandHasValidExamples(t *testing.T) {
