@@ -1,9 +1,9 @@
 # Builds Parley's image, or with --target etcd an image of the etcd version that Parley is tested with:
 #
-#   docker build --build-arg VERSION=1.2.3 --tag parley:1.2.3 .
-#   docker build --target etcd --tag parley-etcd:1.2.3 .
+#   docker build --tag parley:0.1.0 .
+#   docker build --target etcd --tag parley-etcd:0.1.0 .
 #
-# Each image has one static binary and no shell.
+# Each image has one static binary and no shell. --build-arg VERSION=1.2.3 overrides the version.
 
 FROM --platform=$BUILDPLATFORM golang:1.26 AS source
 WORKDIR /src

@@ -50,9 +50,13 @@ check-package: ## Install the package on a clean Debian and run every role (need
 	bash deploy/check-sysctl.sh
 	bash deploy/check.sh
 
+.PHONY: test-install
+test-install: ## Clone the last commit, run parley serve from its binary and packages, and import the Go client by git URL
+	$(TEST) -v -tags e2e -timeout 40m ./test/install
+
 # test/packaged expects these two versions.
 .PHONY: test-package
-test-package: ## Grow, replace and upgrade three machines that run the package under systemd, while users post (needs root and terraform; RUN=pattern)
+test-package: $(if $(RUN),,test-install) ## Grow, replace and upgrade three machines that run the package under systemd, while users post (needs root and terraform; RUN=pattern)
 	bash deploy/debian-root.sh
 	for version in 1.0.0 1.0.1; do VERSION=$$version bash deploy/package.sh --for-test || exit; done
 	$(TEST) -v -tags e2e -timeout 30m $(if $(RUN),-run '$(RUN)') ./test/packaged

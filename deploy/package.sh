@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Builds a Debian package and a tar archive with the same contents into bin/package.
-# VERSION overrides the version from git, and GOARCH overrides the host architecture.
+# VERSION overrides the version in internal/version, and GOARCH overrides the host architecture.
 # --for-test builds only an uncompressed Debian package, into bin/test-package/VERSION.
 set -euo pipefail
 cd "$(dirname "$0")/.."
@@ -11,10 +11,8 @@ out=$PWD/bin/package
 compression=xz
 if [ "${1:-}" = --for-test ]; then out=$PWD/bin/test-package/$VERSION compression=none; fi
 files=$out/files
-if [ -z "${VERSION:-}" ] && [ ! -d .git ]; then
-  echo "cannot determine the version outside a git clone; set VERSION=1.2.3" >&2
-  exit 2
-fi
+version=${VERSION:-$(sed -n 's/^const Number = "\(.*\)"$/\1/p' internal/version/version.go)}
+version=${version#v}
 rm -rf "$out"
 
 echo "building parley for linux/$arch"
@@ -22,19 +20,11 @@ echo "building parley for linux/$arch"
 GOOS=linux GOARCH=$arch CGO_ENABLED=0 bash tools/build.sh -buildvcs=auto -ldflags "-s -w -X parley/app/cli.release=${VERSION:-}" -o "$files/usr/bin/parley" ./cmd/parley
 GOARCH='' CGO_ENABLED=0 $go build -o "$out/man" ./cmd/internal/man # for the host's architecture
 
-version=${VERSION:-$($go version -m "$files/usr/bin/parley" | awk '$1 == "mod" { print $3 }')}
-version=${version#v}
-
 # Terraform searches this directory for providers by default. It selects a prerelease version only if
-# a configuration pins it, and treats 0.0.0 (the version of an untagged clone) as no version.
+# a configuration pins it.
 release=${version%%[-+]*}
-if [ "$release" = 0.0.0 ]; then release=0.0.1; fi
 provider=$files/usr/share/terraform/plugins/parley.internal/parley/parley/$release/linux_$arch
 GOOS=linux GOARCH=$arch CGO_ENABLED=0 $go build -C terraform -ldflags "-s -w" -o "$provider/terraform-provider-parley_v$release" .
-install -d "$files/usr/share/parley/terraform"
-cp -r terraform/{modules,docs} "$files/usr/share/parley/terraform"
-install -D -m 0644 -t "$files/usr/share/parley/terraform/examples/cloud-init" terraform/examples/cloud-init/{main.tf,*.tftpl}
-cp -r deploy/helm "$files/usr/share/parley"
 
 share=$files/usr/share
 doc=$share/doc/parley
@@ -44,11 +34,9 @@ install -D -m 0644 -t "$files/usr/lib/sysctl.d" deploy/sysctl/*
 install -D -m 0644 -t "$files/usr/lib/systemd/system" deploy/systemd/*.service
 install -D -m 0644 -t "$files/usr/lib/systemd/system/parley-.service.d" deploy/systemd/parley-.service.d/*
 install -D -m 0644 -t "$files/etc/needrestart/conf.d" deploy/needrestart/*
-install -D -m 0644 -t "$doc/examples" deploy/examples/*
-cp -r docs/. "$doc"
-sed 's#](docs/#](#g' CHANGELOG.md >"$doc/CHANGELOG.md" # installed next to the pages that it links to
-install -m 0644 LICENSE "$doc/copyright"
-if [ -d deploy/monitoring ]; then cp -r deploy/monitoring "$doc"; fi
+GOARCH='' CGO_ENABLED=0 $go run ./cmd/internal/manual "$share"
+sed -i "s/^version: .*/version: $version/; s/^appVersion: .*/appVersion: \"$version\"/; s/^image: parley:.*/image: parley:${version//+/_}/" \
+  "$share"/parley/helm/parley/{Chart,values}.yaml
 install -d "$files/etc/parley"
 
 # Include the license texts of all linked modules, as their licenses require.

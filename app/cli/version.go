@@ -13,17 +13,18 @@ import (
 	"parley/cell/channelnet"
 	"parley/cell/directory"
 	"parley/controlplane/state"
+	"parley/internal/version"
 	"parley/internal/wire/frame"
 )
 
 // cassandraFormat is the latest schema version in cell/cassandra.
 const cassandraFormat = 2
 
-// release overrides the version derived from git. Set it with `make package VERSION=1.2.3`.
+// release overrides version.Number. Set it with `make package VERSION=1.2.3`.
 var release string //nolint:gochecknoglobals // set by the linker
 
-// version describes this build and its protocol and storage format versions.
-type version struct {
+// buildInfo describes this build and its protocol and storage format versions.
+type buildInfo struct {
 	Version  string          `json:"version"`
 	Commit   string          `json:"commit"`   // "" = built outside of a git clone
 	Time     string          `json:"time"`     // commit time
@@ -50,9 +51,9 @@ type storageVersions struct {
 	Cassandra       int `json:"cassandra"`
 }
 
-func buildVersion() version {
-	v := version{
-		Version: "unknown", Go: runtime.Version(), Platform: runtime.GOOS + "/" + runtime.GOARCH,
+func buildVersion() buildInfo {
+	v := buildInfo{
+		Version: cmp.Or(release, version.Number), Go: runtime.Version(), Platform: runtime.GOOS + "/" + runtime.GOARCH,
 		Wire: wireVersions{Link: frame.Version, Cell: channelnet.Version},
 		Storage: storageVersions{
 			ControlLog: state.Version, ControlSnapshot: state.SnapshotVersion, Change: int(change.Change{Kind: change.Edited}.Append(nil)[0]),
@@ -63,7 +64,6 @@ func buildVersion() version {
 	if !ok {
 		return v
 	}
-	v.Version = cmp.Or(release, build.Main.Version)
 	for _, s := range build.Settings {
 		switch s.Key {
 		case "vcs.revision":
@@ -110,6 +110,6 @@ func versionCommand() *cobra.Command {
 }
 
 // short returns the output of --version.
-func (v version) short() string {
+func (v buildInfo) short() string {
 	return fmt.Sprintf("parley %s (%s, %s)\n", v.Version, v.Go, v.Platform)
 }

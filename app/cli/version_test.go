@@ -5,11 +5,13 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"parley/internal/version"
 )
 
 func TestVersion(t *testing.T) {
-	step{"version", 0, `(?m)^parley +\S+\n(.*\n)*protocol: edge.* \d+$`, `^$`}.run(t)
-	step{"--version", 0, `^parley \S+ \(go`, `^$`}.run(t)
+	step{"version", 0, `(?m)^parley +` + version.Number + `\n(.*\n)*protocol: edge.* \d+$`, `^$`}.run(t)
+	step{"--version", 0, `^parley ` + version.Number + ` \(go`, `^$`}.run(t)
 	r := step{"version -o json", 0, `^{`, `^$`}.run(t)
 	var is struct {
 		Version, Go   string

@@ -11,6 +11,8 @@ import (
 	"github.com/hashicorp/terraform-plugin-framework/provider/schema"
 	"github.com/hashicorp/terraform-plugin-framework/resource"
 	"github.com/hashicorp/terraform-plugin-framework/types"
+
+	"parley/internal/version"
 )
 
 // Source is the provider's source address. The host is not a real registry, so Terraform cannot
@@ -26,7 +28,7 @@ func New() provider.Provider { return parley{} }
 
 // Metadata implements provider.Provider.
 func (parley) Metadata(_ context.Context, _ provider.MetadataRequest, r *provider.MetadataResponse) {
-	r.TypeName = "parley"
+	r.TypeName, r.Version = "parley", version.Number
 }
 
 // config is the model of the provider block.

@@ -1,7 +1,8 @@
 terraform {
   required_providers {
     parley = {
-      source = "parley.internal/parley/parley"
+      source  = "parley.internal/parley/parley"
+      version = ">= 0.1.0"
     }
   }
 }

@@ -5,7 +5,8 @@ terraform {
   required_version = ">= 1.11"
   required_providers {
     parley = {
-      source = "parley.internal/parley/parley"
+      source  = "parley.internal/parley/parley"
+      version = ">= 0.1.0"
     }
   }
 }
