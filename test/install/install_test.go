@@ -40,7 +40,7 @@ func shell(t *testing.T, dir, script string, args ...string) string {
 func clone(t *testing.T) string {
 	t.Helper()
 	dir := t.TempDir()
-	shell(t, "../..", `git clone --quiet --no-tags --depth 1 "file://$PWD" "$1"`, dir)
+	shell(t, "../..", `git clone --quiet --no-tags --single-branch "file://$PWD" "$1"`, dir)
 	return dir
 }
 
@@ -70,6 +70,10 @@ func TestGoClientFromAGitURL(t *testing.T) {
 	if out := shell(t, program, `go version -m bot`); !strings.Contains(out, "=>\t"+module+"\t"+tag) {
 		t.Errorf("the program does not use %s:\n%s", module, out)
 	}
+
+	// A commit without a tag works too.
+	commit := shell(t, source, `git -c user.name=test -c user.email=test@example.com commit --quiet --allow-empty --message next; git rev-parse HEAD`)
+	shell(t, program, writableCache+`go mod edit -replace "parley=$1@$2"; go mod tidy; go list -deps .`, module, commit)
 
 	// docs/api/README.md quotes this error.
 	out := shell(t, program, writableCache+`! GOBIN=$PWD go install "$1/cmd/parley@$2" 2>&1`, module, tag)
