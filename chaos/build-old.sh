@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Builds the release that the upgrade drill starts from, unless that binary already exists, and
-# prints its path. The default is the commit that docs/operations/upgrades.md describes.
+# prints its path. The default is a build from before 0.1.0, with directory format 7.
 #
 #   bash chaos/build-old.sh [COMMIT]
 set -euo pipefail
