@@ -142,17 +142,24 @@ test-adoption: build ## Test parley serve, sign-in, export and the Slack API wit
 drill-binaries: etcd
 	$(GO) build -ldflags '$(GO_LDFLAGS)' -tags failpoints -o bin/parley-drill ./cmd/parley
 
-# docs/drills.md names the tested commit, so it is updated only from a clean working tree.
-DRILLED = $(shell git diff --quiet HEAD -- . ':!docs/drills.md' && git describe --always)
-drill-table = $(if $(DRILLED),--table docs/drills.md --commit $(DRILLED))
-define drill-note
-@$(if $(DRILLED),:,echo "The working tree has uncommitted changes, so docs/drills.md will not be updated." >&2)
-endef
+# The drills and benchmarks save their results in docs/data and rewrite their page after every step. They refuse uncommitted
+# code, and resume if the commit and the hardware are the same. PUBLISH= only prints the results; DRILLS runs its drills again.
+PUBLISH    ?= 1
+RESULTS    ?= docs
+drill-files = --rows "$(RESULTS)/data/drills.json" --table "$(RESULTS)/drills.md"
+drill-table = $(if $(PUBLISH),$(drill-files) $(if $(DRILLS),,--resume))
 
 .PHONY: e2e
-e2e: drill-binaries test-tools ## Run every fault drill under load and update docs/drills.md (REPLAY=export.zip)
-	$(drill-note)
-	bin/parley-drill chaos run --mailpit "$$(tools/engines/engines path mailpit)" $(drill-table) $(if $(REPLAY),--replay $(REPLAY) --speed $(or $(SPEED),60))
+e2e: drill-binaries test-tools ## Run every fault drill under load and update docs/drills.md; resumable (DRILLS="names" REPLAY=export.zip; PUBLISH=: print only)
+	bin/parley-drill chaos run --mailpit "$$(tools/engines/engines path mailpit)" $(drill-table) $(if $(REPLAY),--replay $(REPLAY) --speed $(or $(SPEED),60)) $(DRILLS)
+
+.PHONY: e2e-random
+e2e-random: drill-binaries ## Inject random faults into three joined machines and update docs/drills.md (FOR=30m SEED=1)
+	bin/parley-drill chaos run --random --machines --seed $(or $(SEED),1) --for $(or $(FOR),30m) $(drill-table)
+
+.PHONY: e2e-saturation
+e2e-saturation: drill-binaries ## Saturate three joined machines and update docs/drills.md (FOR=30m)
+	bin/parley-drill chaos run machines-saturation --for $(or $(FOR),30m) $(drill-table)
 
 .PHONY: e2e-short
 e2e-short: drill-binaries ## Run every drill with short waits, checking invariants but not latency budgets (DRILLS="names"; MAILPIT=program)
@@ -166,7 +173,6 @@ e2e-smoke: e2e-short ## Run one short drill per kind of fault
 
 .PHONY: e2e-upgrade
 e2e-upgrade: drill-binaries ## Upgrade a cluster from an earlier release under load (OLD_BINARY=parley; default: built from git history)
-	$(drill-note)
 	old="$(OLD_BINARY)"; [ -n "$$old" ] || old=$$(bash chaos/build-old.sh) || exit; \
 		bin/parley-drill chaos run upgrade --old-binary "$$old" $(if $(SHORT),--short,$(drill-table))
 
@@ -201,7 +207,6 @@ cells-down: ## Stop the cells' engines, keeping their data and logs
 
 .PHONY: e2e-engines
 e2e-engines: drill-binaries ## Run every drill, including engine faults, and update docs/drills.md (DRILLS="names" REPLAY=export.zip AWAY=10m)
-	$(drill-note)
 	bash tools/engines/drills.sh $(if $(REPLAY),--replay $(REPLAY) --speed $(or $(SPEED),10),--speed $(or $(SPEED),0.4)) $(if $(AWAY),--outage $(AWAY)) \
 		$(drill-table) $(DRILLS)
 
@@ -258,13 +263,13 @@ monitoring: ## Test the alert rules, then scrape a local cluster with Prometheus
 
 ##@ Benchmarks
 
-# Each page is generated from one commit. Results are saved after every workload, so the same command resumes an
-# interrupted run. QUICK and ONLY print their results and save nothing. TEXTS_CREDIT is a line for the page that names
-# the source and license of TEXTS. ROUNDS is the number of searches for each highest rate.
+# Results are saved as those of the drills are. QUICK and ONLY print their results and save nothing. TEXTS_CREDIT is a line
+# for the page that names the source and license of TEXTS. ROUNDS is the number of searches for each highest rate.
 BENCH_DIR ?= /var/tmp
 BEFORE    ?= 2ce65ee
+bench_files = --rows "$(RESULTS)/data/$(1).json" --write "$(RESULTS)/$(1).md"
 bench_flags = --parley bin/parley --dir "$(BENCH_DIR)" $(if $(ONLY),--only "$(ONLY)") \
-	$(if $(QUICK),--quick,$(if $(ONLY),,--rows bin/$(1)-$$(git rev-parse --short=12 HEAD).json --resume --write docs/$(1).md))
+	$(if $(QUICK),--quick,$(if $(ONLY),,$(if $(PUBLISH),--publish --resume $(call bench_files,$(1)))))
 
 .PHONY: bench
 bench: build etcd ## Generate docs/benchmarks.md; two to three hours, resumable (TEXTS=export.zip TEXTS_CREDIT=text ROUNDS=1 BEFORE=commit BENCH_DIR=dir; QUICK=1 or ONLY=push,transfer: print only)
@@ -282,6 +287,12 @@ engine-binaries: build etcd
 .PHONY: bench-engines
 bench-engines: engine-binaries ## Generate docs/benchmarks-engines.md on real engines; up to an hour, resumable (BENCH_DIR=dir; QUICK=1 or ONLY=posts,lag: print only)
 	bin/parley-bench bench engines --runs 3 $(call bench_flags,benchmarks-engines)
+
+.PHONY: result-pages
+result-pages: build ## Generate the benchmark and drill pages from the files in docs/data, without measuring
+	$(if $(wildcard $(RESULTS)/data/benchmarks.json),bin/parley bench report --render $(call bench_files,benchmarks))
+	$(if $(wildcard $(RESULTS)/data/benchmarks-engines.json),bin/parley bench engines --render $(call bench_files,benchmarks-engines))
+	$(if $(wildcard $(RESULTS)/data/drills.json),bin/parley chaos run --render $(drill-files))
 
 .PHONY: replay-engines
 replay-engines: engine-binaries ## Replay a Slack export on real engines and check store consistency (REPLAY=export.zip FOR=5m)

@@ -57,6 +57,7 @@ type sizes struct {
 	spreading            workload.Spreading
 	neighbour            workload.Neighbour
 	overload             workload.Overload
+	scheduled            workload.Scheduled
 }
 
 func publishedSizes() *sizes {
@@ -68,7 +69,7 @@ func publishedSizes() *sizes {
 		signIns: workload.SignInsSize(), push: workload.PushSize(), broadcast: workload.BroadcastSize(), transfer: workload.TransferSize(),
 		upload: workload.UploadMemorySize(), standby: workload.StandbySize(), restore: workload.RestoreSize(),
 		bytes: workload.BytesSize(), routes: workload.RoutesSize(), spreading: workload.SpreadingSize(), channels: workload.ChannelsSize(),
-		neighbour: workload.NeighbourSize(), overload: workload.OverloadSize(),
+		neighbour: workload.NeighbourSize(), overload: workload.OverloadSize(), scheduled: workload.ScheduledSize(),
 	}
 }
 
@@ -92,6 +93,7 @@ func quickSizes() *sizes {
 	s.channels.Channels = 50
 	s.neighbour.Typical, s.neighbour.Clients, s.neighbour.Duration = typical, 32, 2*time.Second
 	s.overload = workload.Overload{Typical: typical, Duration: 3 * time.Second, Messages: 5000}
+	s.scheduled.Messages, s.scheduled.Within = 1000, 2*time.Second
 	s.transfer.Bytes, s.upload.Bytes = 16_000_000, 50_000_000
 	return s
 }
@@ -111,6 +113,7 @@ func embeddedSections(s *sizes) []section {
 			{"fan-out TLS", 0, workload.Fanout{Sockets: s.sockets, InFlight: 16, TLS: true}.Run},
 			{"large fan-out", 0, workload.Fanout{Sockets: s.manySockets, InFlight: 16}.Run},
 			{"single fan-out", 0, workload.Fanout{Sockets: s.sockets, InFlight: 1}.Run},
+			{"typical", 0, s.openLoop.Typical.Run},
 			{"idle", few, s.idle.Run},
 			{"idle cluster", few, s.quiet.Run},
 		}},
@@ -129,12 +132,13 @@ func embeddedSections(s *sizes) []section {
 			{"channels", few, s.channels.Run},
 			{"restore", 1, s.restore.Run},
 		}},
-		{title: "Chat features", notes: chatNotes, benchmarks: []benchmark{
+		{title: "Chat features", benchmarks: []benchmark{
 			{"connect", few, s.connect.Run},
 			{"presence", few, s.presence.Run},
 			{"autocomplete", few, s.autocomplete.Run},
 			{"reactions", few, s.reactions.Run},
 			{"sign-in", few, s.signIns.Run},
+			{"scheduled", few, s.scheduled.Run},
 			{"beside import", few, s.beside.Run},
 			{"indexing", few, s.indexing.Run},
 		}},
@@ -152,7 +156,6 @@ func embeddedSections(s *sizes) []section {
 			{"commit", 0, workload.CommitSize().Run},
 		}},
 		{title: "Other workloads", onRequest: true, benchmarks: []benchmark{
-			{"typical", 0, s.openLoop.Typical.Run},
 			{"builds", few, s.openLoop.CompareBuilds},
 		}},
 	}

@@ -10,9 +10,10 @@ import (
 	"time"
 
 	"parley/bench/workload"
+	"parley/internal/measurement"
 )
 
-// page renders docs/benchmarks.md or docs/benchmarks-engines.md.
+// page renders results as Markdown.
 type page struct {
 	config   Config
 	sections []section
@@ -20,21 +21,11 @@ type page struct {
 	failed   []string // "name: error"
 }
 
+// write writes the full report, with targets and trials.
 func (p *page) write(w io.Writer) {
-	if p.config.Engines {
-		fmt.Fprint(w, introEngines)
-	} else {
-		fmt.Fprint(w, intro)
-	}
-	fmt.Fprintf(w, "\n| setup | |\n| --- | --- |\n")
-	for _, s := range p.results.Setup {
-		fmt.Fprintf(w, "| %s | %s |\n", s.Name, s.Value)
-	}
-	fmt.Fprintf(w, "| synced write of 4 KiB, median | %s |\n", workload.Short(p.results.SyncLatency))
-	fmt.Fprintf(w, "| date | %s |\n", p.results.Began.UTC().Format("2006-01-02 15:04 UTC"))
-	if credit := p.results.TextsCredit; credit != "" {
-		fmt.Fprintf(w, "\nSource of the message texts: %s\n", credit)
-	}
+	title, method := p.config.text()
+	fmt.Fprintf(w, "%s\n%s", title, method)
+	p.setup(w)
 	fmt.Fprintf(w, "\n## Results\n")
 	if missing := p.missing(); len(missing) > 0 {
 		fmt.Fprintf(w, "\nNot measured:\n\n- %s\n", strings.Join(missing, "\n- "))
@@ -43,6 +34,18 @@ func (p *page) write(w io.Writer) {
 		p.section(w, s)
 	}
 	p.details(w)
+}
+
+func (p *page) setup(w io.Writer) {
+	fmt.Fprintf(w, "\n| setup | |\n| --- | --- |\n")
+	for _, s := range p.results.Setup {
+		fmt.Fprintf(w, "| %s | %s |\n", s.Name, s.Value)
+	}
+	fmt.Fprintf(w, "| synced write of 4 KiB, median | %s |\n", workload.Short(p.results.SyncLatency))
+	fmt.Fprintf(w, "| date | %s |\n", measurement.Dates(p.results.Began, p.results.Ended))
+	if credit := p.results.TextsCredit; credit != "" {
+		fmt.Fprintf(w, "\nSource of the message texts: %s\n", credit)
+	}
 }
 
 // rows returns the results of the sections in page order.
@@ -77,7 +80,7 @@ func (p *page) plots(s section) iter.Seq2[string, workload.Row] {
 	return func(yield func(string, workload.Row) bool) {
 		for _, b := range s.benchmarks {
 			rows := p.results.Workloads[b.name].Rows
-			if p.config.Markdown == "" || len(rows) == 0 || len(rows[0].Curves) == 0 {
+			if p.config.Markdown == "" || len(rows) == 0 || len(rows[0].Curves) == 0 || p.config.Publish && !rows[0].Valid() {
 				continue
 			}
 			file := strings.TrimSuffix(p.config.Markdown, ".md") + "-" + strings.ToLower(strings.ReplaceAll(b.name, " ", "-")) + ".svg"
@@ -96,16 +99,24 @@ func (p *page) section(w io.Writer, s section) {
 	if s.title != "" {
 		fmt.Fprintf(w, "\n### %s\n", s.title)
 	}
-	fmt.Fprintf(w, "\n| workload | metric | Parley | baseline | ratio | required | goal | errors |\n| --- | --- | --- | --- | --- | --- | --- | --- |\n")
-	for _, r := range rows {
-		fmt.Fprintf(w, "| %s | %s | %s | %s | %s | %s | %s | %d |\n",
-			r.Workload, r.Measure, formatStat(&r.Parley), formatBaseline(r), formatRatio(r), formatTarget(r, 0), formatTarget(r, 1), r.Counts.Faults())
+	if p.config.Publish {
+		tableForManual(w, rows)
+	} else {
+		tableWithTargets(w, rows)
 	}
 	if s.notes != "" {
 		fmt.Fprint(w, "\n"+s.notes)
 	}
 	for file, r := range p.plots(s) {
 		fmt.Fprintf(w, "\n![Delivery latency against load: %s](%s)\n", r.Workload, filepath.Base(file))
+	}
+}
+
+func tableWithTargets(w io.Writer, rows []workload.Row) {
+	fmt.Fprintf(w, "\n| workload | metric | Parley | baseline | ratio | required | goal | errors |\n| --- | --- | --- | --- | --- | --- | --- | --- |\n")
+	for _, r := range rows {
+		fmt.Fprintf(w, "| %s | %s | %s | %s | %s | %s | %s | %d |\n",
+			r.Workload, r.Measure, formatStat(&r.Parley), formatBaseline(r), formatRatio(r), formatTarget(r, 0), formatTarget(r, 1), r.Counts.Faults())
 	}
 }
 

@@ -29,6 +29,9 @@ type Config struct {
 	// TextsCredit names the source and license of the message texts. The page prints it, and Rows keeps
 	// it for later invocations.
 	TextsCredit string
+	// Publish requires committed code, and writes Markdown for the manual after each workload: without targets and trials,
+	// and with a link to Rows. It replaces results in Rows that come from another commit or other hardware.
+	Publish bool
 }
 
 func (c Config) rounds() int { return cmp.Or(c.Rounds, 1) }
@@ -60,12 +63,12 @@ func Run(ctx context.Context, e *workload.Env, c Config, out io.Writer) error {
 	if err != nil {
 		return err
 	}
+	if c.Resume {
+		selected = r.remaining(selected)
+	}
 	p := page{config: c, sections: sections, results: r}
 	var firstErr error
 	for _, b := range selected {
-		if m, stored := r.Workloads[b.name]; stored && c.Resume && Faults(m.Rows) == nil {
-			continue
-		}
 		m, err := c.measure(ctx, env, b)
 		if ctx.Err() != nil {
 			return ctx.Err()
@@ -73,23 +76,56 @@ func Run(ctx context.Context, e *workload.Env, c Config, out io.Writer) error {
 		if err := checkUnchanged(code, c.codeVersions(ctx, &env), b.name); err != nil {
 			return err
 		}
-		if r.Workloads[b.name] = m; err != nil {
-			delete(r.Workloads, b.name)
-			firstErr = cmp.Or(firstErr, err)
-			p.failed = append(p.failed, fmt.Sprintf("%s: %s", b.name, problem.Show(err)))
+		if err != nil {
+			firstErr, m.Error = cmp.Or(firstErr, err), problem.Show(err)
+			p.failed = append(p.failed, fmt.Sprintf("%s: %s", b.name, m.Error))
 			env.Say(fmt.Sprintf("%s: failed: %v", b.name, err))
 		}
-		if err := r.save(c.Rows); err != nil {
+		r.add(b.name, m)
+		if err := p.saveProgress(); err != nil {
 			return err
 		}
 	}
+	return p.conclude(out, firstErr)
+}
+
+// saveProgress saves the results, and keeps a page of the manual consistent with them.
+func (p *page) saveProgress() error {
+	if err := p.results.save(p.config.Rows); err != nil || !p.config.Publish {
+		return err
+	}
+	return p.publish(io.Discard)
+}
+
+// conclude writes the report, and returns an error if a workload failed or had errors.
+func (p *page) conclude(out io.Writer, firstErr error) error {
 	if err := p.publish(out); err != nil {
 		return err
+	}
+	rows := p.rows(p.sections...)
+	if p.config.Publish { // the page omits the targets
+		if err := Table(out, rows); err != nil {
+			return err
+		}
 	}
 	if firstErr != nil {
 		return problem.Wrap(firstErr, problem.Internal, "%d workloads could not be measured: %s", len(p.failed), p.failed[0])
 	}
-	return Faults(p.rows(sections...))
+	return Faults(rows)
+}
+
+// Render writes the page for the manual and its plots from the results in c.Rows, and measures nothing.
+func Render(c Config) error {
+	if c.Rows == "" || c.Markdown == "" {
+		return problem.Field("render", "requires --rows and --write")
+	}
+	r, err := readResults(c.Rows)
+	if err != nil {
+		return err
+	}
+	c.Publish = true
+	p := page{config: c, sections: c.sections(), results: r}
+	return p.publish(io.Discard)
 }
 
 // saves reports whether the results are written to a page or kept for one.
@@ -100,12 +136,19 @@ func (c Config) openResults(ctx context.Context, e *workload.Env) (*results, err
 	if c.Resume && c.Rows == "" {
 		return nil, problem.Field("resume", "requires --rows")
 	}
+	if c.Publish && (c.Rows == "" || c.Markdown == "") {
+		return nil, problem.Field("publish", "requires --rows and --write")
+	}
 	if c.saves() {
 		if err := checkSameCommit(e.Parley); err != nil {
 			return nil, err
 		}
 	}
-	r, err := loadResults(c.Rows, describeSetup(ctx, e, c))
+	code, err := describeCode(ctx, e, c)
+	if err != nil {
+		return nil, err
+	}
+	r, err := loadResults(c.Rows, append(code, describeSetup(e, c)...), c.Publish)
 	if err != nil {
 		return nil, err
 	}
@@ -114,6 +157,9 @@ func (c Config) openResults(ctx context.Context, e *workload.Env) (*results, err
 		if r.SyncLatency, err = workload.SyncLatency(e.DataDir()); err != nil {
 			return nil, problem.Wrap(err, problem.Unavailable, "cannot write to the data directory %s; choose another with --dir", e.DataDir())
 		}
+	}
+	if c.Publish && len(r.Workloads) == 0 { // the earlier set stays until the first workload has finished
+		return r, nil
 	}
 	return r, r.save(c.Rows) // fail now if the file is not writable
 }
@@ -148,7 +194,11 @@ func (p *page) publish(out io.Writer) error {
 	if err := writeOutput(p.config.Gobench, lines.Bytes(), io.Discard); err != nil {
 		return err
 	}
-	p.write(&markdown)
+	if p.config.Publish {
+		p.writeForManual(&markdown)
+	} else {
+		p.write(&markdown)
+	}
 	return writeOutput(p.config.Markdown, markdown.Bytes(), out)
 }
 

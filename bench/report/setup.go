@@ -1,7 +1,6 @@
 package report
 
 import (
-	"bufio"
 	"context"
 	"crypto/sha256"
 	"debug/buildinfo"
@@ -15,9 +14,8 @@ import (
 	"strconv"
 	"strings"
 
-	"golang.org/x/sys/unix"
-
 	"parley/bench/workload"
+	"parley/internal/measurement"
 	"parley/internal/problem"
 )
 
@@ -28,15 +26,30 @@ type setting struct {
 	Value string `json:"value"`
 }
 
-// describeSetup returns the settings of this invocation.
-func describeSetup(ctx context.Context, e *workload.Env, c Config) []setting {
+// Names of the settings that decide whether stored results can be resumed.
+const (
+	commitSetting = "commit"
+	cpuSetting    = "CPU"
+	memorySetting = "memory"
+	systemSetting = "system"
+)
+
+// describeCode returns the settings that identify the measured code.
+func describeCode(ctx context.Context, e *workload.Env, c Config) ([]setting, error) {
+	if c.Publish {
+		commit, err := measurement.Commit(ctx, buildSetting(e.Parley, "vcs.revision"))
+		return []setting{{commitSetting, commit}}, err
+	}
 	commit, changes := sourceState(ctx, e.Parley)
+	return []setting{{commitSetting, commit}, {"uncommitted changes", changes}}, nil
+}
+
+// describeSetup returns the machine and the options of this invocation.
+func describeSetup(e *workload.Env, c Config) []setting {
 	setup := []setting{
-		{"commit", commit},
-		{"uncommitted changes", changes},
-		{"CPU", fmt.Sprintf("%s, %d cores", procValue("/proc/cpuinfo", "model name"), runtime.NumCPU())},
-		{"memory", memory()},
-		{"system", kernel()},
+		{cpuSetting, measurement.CPU()},
+		{memorySetting, measurement.Memory()},
+		{systemSetting, measurement.System()},
 		{"Go", runtime.Version()},
 		{"data directory", workload.Disk(e.DataDir())},
 	}
@@ -44,11 +57,11 @@ func describeSetup(ctx context.Context, e *workload.Env, c Config) []setting {
 		setup = append(setup, setting{"engines' directory", workload.Disk(workload.EnginesDir())})
 	} else {
 		setup = append(setup,
-			setting{"earlier build", describeEarlierBuild(e.Before)},
+			setting{"earlier build", describeEarlierBuild(e.Before, c.Publish)},
 			setting{"open-loop message texts", describeTexts(e.Texts)},
 			setting{"searches for each highest rate", strconv.Itoa(c.rounds())})
 	}
-	runs := fmt.Sprintf("up to %d of %s each, after a warm-up of %s, unless noted under Details", e.Runs, e.For, e.Warm)
+	runs := fmt.Sprintf("up to %d of %s each, after a warm-up of %s, unless the workload has its own duration", e.Runs, e.For, e.Warm)
 	if c.Quick {
 		runs += "; **reduced sizes**"
 	}
@@ -59,15 +72,20 @@ func describeSetup(ctx context.Context, e *workload.Env, c Config) []setting {
 }
 
 // describeEarlierBuild returns the commit of a binary. If the binary records none, it relies on the
-// file name, in which bench/build.sh puts the commit.
-func describeEarlierBuild(binary string) string {
+// file name, in which bench/build.sh puts the commit. Published results omit the checksum, which may
+// differ between clones.
+func describeEarlierBuild(binary string, publish bool) string {
 	if binary == "" {
 		return "not measured: make bench BEFORE=COMMIT"
 	}
 	if commit := buildSetting(binary, "vcs.revision"); len(commit) >= commitDigits {
 		return commit[:commitDigits]
 	}
-	return strings.TrimPrefix(filepath.Base(binary), "parley-") + " according to the file name; " + noRevision(binary)
+	name := strings.TrimPrefix(filepath.Base(binary), "parley-")
+	if publish {
+		return name
+	}
+	return name + " according to the file name; " + noRevision(binary)
 }
 
 // noRevision identifies a binary without version control information by its checksum.
@@ -85,9 +103,6 @@ func describeTexts(file string) string {
 const (
 	unknown      = "unknown"
 	commitDigits = 12
-	// generatedPages is a Git pathspec that excludes the pages and their plots. Writing them does not
-	// change what is measured.
-	generatedPages = ":(top,exclude)docs/benchmarks*"
 )
 
 // sourceState returns the commit that the binary was built from and describes uncommitted changes.
@@ -113,20 +128,23 @@ func sourceState(ctx context.Context, binary string) (commit, changes string) {
 // uncommitted describes the changes in the working tree with a checksum, so that results from
 // different edits of one commit are not mixed either.
 func uncommitted(ctx context.Context) string {
-	status, err := git(ctx, "status", "--porcelain", "--", ":/", generatedPages)
+	status, err := git(ctx, onCode("status", "--porcelain")...)
 	if err != nil {
 		return unknown
 	}
 	if status == "" {
 		return "none"
 	}
-	diff, err := git(ctx, "diff", "HEAD", "--", ":/", generatedPages)
+	diff, err := git(ctx, onCode("diff", "HEAD")...)
 	if err != nil {
 		return unknown
 	}
 	sum := sha256.Sum256([]byte(status + diff))
 	return fmt.Sprintf("**yes** (checksum %x)", sum[:4])
 }
+
+// onCode limits a Git command to the files that affect what is measured.
+func onCode(args ...string) []string { return append(append(args, "--"), measurement.CodePaths()...) }
 
 func git(ctx context.Context, args ...string) (string, error) {
 	out, err := exec.CommandContext(ctx, "git", args...).Output() //nolint:gosec // the arguments are constants
@@ -171,8 +189,8 @@ func (c Config) codeVersions(ctx context.Context, e *workload.Env) []setting {
 	}
 	// Other untracked files do not count, because the run itself may write results and profiles.
 	for _, args := range [][]string{
-		{"rev-parse", "HEAD"},
-		{"diff", "HEAD", "--", ":/", generatedPages},
+		onCode("log", "-1", "--format=%H"),
+		onCode("diff", "HEAD"),
 		{"ls-files", "--others", "--exclude-standard", "--", ":/*.go"},
 	} {
 		out, _ := git(ctx, args...) // outside a repository, the output is the same every time
@@ -203,35 +221,4 @@ func fileChecksum(file string) string {
 		return unknown
 	}
 	return hex.EncodeToString(h.Sum(nil))
-}
-
-// procValue returns the first value of a key in a file of "key: value" lines.
-func procValue(file, key string) string {
-	f, err := os.Open(file)
-	if err != nil {
-		return unknown
-	}
-	defer func() { _ = f.Close() }() // read-only file
-	for lines := bufio.NewScanner(f); lines.Scan(); {
-		if name, value, ok := strings.Cut(lines.Text(), ":"); ok && strings.TrimSpace(name) == key {
-			return strings.TrimSpace(value)
-		}
-	}
-	return unknown
-}
-
-func memory() string {
-	var kib float64
-	if _, err := fmt.Sscan(procValue("/proc/meminfo", "MemTotal"), &kib); err != nil {
-		return unknown
-	}
-	return fmt.Sprintf("%.0f GiB", kib/(1<<20))
-}
-
-func kernel() string {
-	var u unix.Utsname
-	if err := unix.Uname(&u); err != nil {
-		return runtime.GOOS
-	}
-	return fmt.Sprintf("%s %s %s", unix.ByteSliceToString(u.Sysname[:]), unix.ByteSliceToString(u.Release[:]), unix.ByteSliceToString(u.Machine[:]))
 }

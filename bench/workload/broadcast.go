@@ -250,12 +250,12 @@ func (b Broadcast) rows(runs []broadcastRun) []Row {
 		Against: "offline members", Targets: atLeast(1),
 	}
 	incident := Row{Workload: "incident message during @channel", Measure: "post to push, maximum, ms", Targets: atMost(2000)}
-	var notified, want, busyMax, quietMax []float64
+	var notified, want, took, busyMax, quietMax []float64
 	var busy, quiet []runResult
 	for i, run := range runs {
 		notified, want, all.Counts = append(notified, float64(run.notified)), append(want, float64(offline)), addCounts(all.Counts, run.counts)
 		busyMax, quietMax = append(busyMax, slices.Max(run.busyIncident)), append(quietMax, slices.Max(run.quietIncident))
-		busy, quiet = append(busy, run.busy), append(quiet, run.quiet)
+		busy, quiet, took = append(busy, run.busy), append(quiet, run.quiet), append(took, run.took.Seconds())
 		all.Notes = append(all.Notes, fmt.Sprintf("run %d: %d of %d devices in %s, %.0f pushes/s", i+1, run.notified, offline, Short(run.took), float64(run.notified)/run.took.Seconds()))
 		incident.Notes = append(incident.Notes, fmt.Sprintf("run %d: latencies %.0f ms, ahead of %v pushes", i+1, run.busyIncident, run.overtaken))
 	}
@@ -264,5 +264,7 @@ func (b Broadcast) rows(runs []broadcastRun) []Row {
 		"to the default rate limit. Every push is decrypted afterwards, and every connected member must receive the message on its socket.")
 	incident.set(busyMax, quietMax)
 	incident.Notes = append(incident.Notes, fmt.Sprintf("The baseline is the maximum of %d such messages before the @channel; the target applies to Parley's value.", incidentProbes))
-	return []Row{all, incident, disturbanceRow(fmt.Sprintf("%d posts/s in other channels during @channel", b.PerS), busy, quiet, 1.5)}
+	duration := Row{Workload: all.Workload, Measure: "time until the last push, s", Counts: all.Counts}
+	duration.set(took, nil)
+	return []Row{all, incident, disturbanceRow(fmt.Sprintf("%d posts/s in other channels during @channel", b.PerS), busy, quiet, 1.5), duration}
 }

@@ -102,7 +102,7 @@ func (t Transfer) throughput(ctx context.Context, e *Env, routes []route) ([]Row
 		rows[d] = Row{Workload: fmt.Sprintf("%s of %d MB through the edge", direction, t.Bytes/megabyte), Measure: "MB/s", Against: "raw HTTP/3", Targets: atLeast(0.7)}
 		rows[d].set(rates[d][0], rates[d][1])
 	}
-	const noPosts = "No user posts during this measurement. Parley throttles transfers while users post; the latency rows give that rate."
+	const noPosts = "No user posts during this measurement. Parley throttles transfers while users post; the rows beside posts give that rate."
 	rows[0].Notes = []string{"Parley's path is TCP to the edge, HTTP/3 to the cell, and the directory store. The baseline sends one HTTP/3 " +
 		"request to a directory store on the same disk, with both ends in the load generator's process. Both sync the file before they respond.", noPosts}
 	rows[1].Notes = []string{"Both read a file that was just written, so it is in the page cache. The client verifies its checksum.", noPosts}
@@ -138,7 +138,9 @@ func (t Transfer) latency(ctx context.Context, e *Env, s *subject, edge route) (
 	rows := make([]Row, 2)
 	for d, direction := range directions() {
 		rows[d] = disturbanceRow(fmt.Sprintf("%d posts/s during %ss", t.PerS, direction), busy[d], quiet, 2)
-		rows[d].Notes = append(rows[d].Notes, fmt.Sprintf("The %ss ran back to back at %.0f MB/s.", direction, statOf(rates[d]).Median))
+		throttled := Row{Workload: fmt.Sprintf("%ss beside %d posts/s", direction, t.PerS), Measure: "MB/s", Counts: rows[d].Counts}
+		throttled.set(rates[d], nil)
+		rows = append(rows, throttled)
 	}
 	return rows, nil
 }

@@ -24,7 +24,8 @@ import (
 type runFlags struct {
 	drill.Config
 
-	exportFile, table, commit            string
+	exportFile, table, commit, rows      string
+	resume, render                       bool
 	dryRun, yes, throwaway, random, json bool
 	seed                                 uint64
 	length                               time.Duration
@@ -75,6 +76,9 @@ func chaosRun() *cobra.Command {
 	flagalias.Add(f, "outage", "away")
 	f.StringVar(&r.table, "table", "", "Markdown file to write the results of built-in drills to")
 	f.StringVar(&r.commit, "commit", "an unnamed commit", "commit to record in the results table")
+	f.StringVar(&r.rows, "rows", "", "JSON file to save each drill's result in, from which --table becomes a page for the manual; requires committed code, and replaces results from another commit or other hardware")
+	f.BoolVar(&r.resume, "resume", false, "skip the drills that have a result in --rows")
+	f.BoolVar(&r.render, "render", false, "write the page of --table from the results in --rows, and run no drill")
 	cmd.RunE = r.run
 	return cmd
 }
@@ -83,8 +87,13 @@ func (f *runFlags) run(cmd *cobra.Command, args []string) (err error) {
 	if f.json, err = wantsJSON(cmd); err != nil {
 		return err
 	}
-	builtinOnly := []string{"short", "old-binary", "engines", "mailpit", "replay", "speed", "outage", "table", "commit"}
+	builtinOnly := []string{"short", "old-binary", "engines", "mailpit", "replay", "speed", "outage", "commit"}
+	if f.rows == "" {
+		builtinOnly = append(builtinOnly, "table")
+	}
 	switch hasFile := slices.ContainsFunc(args, isFile); {
+	case f.render:
+		return f.renderPage()
 	case f.random && len(args) > 0 || hasFile && len(args) > 1:
 		return problem.New(problem.Invalid, "give built-in drills, one drill file or --random, but no mix of them")
 	case f.random:
@@ -101,7 +110,7 @@ func (f *runFlags) run(cmd *cobra.Command, args []string) (err error) {
 		}
 		return f.runBuiltin(cmd, args)
 	default:
-		if err := reject(cmd, "a drill file", append(builtinOnly, "seed", "for")...); err != nil {
+		if err := reject(cmd, "a drill file", append(builtinOnly, "seed", "for", "rows", "resume")...); err != nil {
 			return err
 		}
 		return f.runFile(cmd, args[0])

@@ -41,8 +41,14 @@ func (f *runFlags) runBuiltin(cmd *cobra.Command, names []string) (err error) {
 	if len(names) == 0 && !failpoint.Enabled && c.OldBinary == "" {
 		fmt.Fprintln(cmd.ErrOrStderr(), "skipping the drills that need a build with failpoints")
 	}
+	saved, err := f.openRows(cmd.Context())
+	if err != nil {
+		return err
+	} else if saved != nil {
+		c.Skip, c.Finished = saved.skip, saved.add
+	}
 	results, err := runThrowaway(cmd, &c)
-	if f.table != "" && len(results) > 0 {
+	if f.table != "" && saved == nil && len(results) > 0 {
 		err = errors.Join(err, writeResults(f.table, results, c, f.commit))
 	}
 	if err != nil {
@@ -59,7 +65,7 @@ func (f *runFlags) runBuiltin(cmd *cobra.Command, names []string) (err error) {
 			err = errDrillFailed
 		}
 	}
-	return errors.Join(show(cmd, outcomes, func(io.Writer) {}), err)
+	return errors.Join(show(cmd, outcomes, func(io.Writer) {}), err, saved.verdict())
 }
 
 // runFileOnThrowaway runs a drill file on a new cluster with three sites.
@@ -67,8 +73,21 @@ func (f *runFlags) runFileOnThrowaway(cmd *cobra.Command, d *scenario.Drill) err
 	c := f.Config
 	c.File, c.Out, c.Progress = d, io.Discard, progressPrinter(cmd)
 	c.Watchdog = func(dir string) (func(), error) { return startWatchdog(cmd, dir, cli.Connection{}) }
+	saved, err := f.openRows(cmd.Context())
+	if err != nil {
+		return err
+	}
+	if saved != nil && saved.skip(drill.Drill{Name: d.Name}) {
+		c.Progress(f.rows + " already has a result of this drill")
+		return saved.verdict()
+	}
 	c.Progress("starting a throwaway cluster")
 	results, err := runThrowaway(cmd, &c)
+	if saved != nil && len(results) > 0 && cmd.Context().Err() == nil {
+		r := results[0]
+		r.Err = errors.Join(r.Err, err)
+		err = errors.Join(err, saved.add(cmd.Context(), r))
+	}
 	switch {
 	case len(results) == 0:
 		return err

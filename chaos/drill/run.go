@@ -58,6 +58,23 @@ type Config struct {
 	Saturation time.Duration // length of SaturationDrill; 0 = 1 min
 	Out        io.Writer     // human-readable progress output
 	Log        *slog.Logger
+	// Skip, if set, omits drills from the selection.
+	Skip func(Drill) bool
+	// Finished, if set, receives the result of each built-in drill, and on engines that of ConsistencyCheck. An error
+	// ends the run.
+	Finished func(context.Context, Result) error
+}
+
+// ConsistencyCheck names the comparison of a cell's stores that follows the drills on engines.
+const ConsistencyCheck = "store-consistency"
+
+// finish reports a result, which includes a later failure of its cluster. It returns that failure.
+func (c Config) finish(ctx context.Context, r Result, clusterErr error) error {
+	if c.Finished == nil || ctx.Err() != nil { // the result of a canceled drill is meaningless
+		return clusterErr
+	}
+	r.Err = errors.Join(r.Err, clusterErr)
+	return errors.Join(clusterErr, c.Finished(ctx, r))
 }
 
 // firstBinary returns the binary that the cluster starts on.
@@ -95,6 +112,9 @@ func Run(ctx context.Context, cfg Config) (results []Result, err error) {
 	if err != nil {
 		return nil, err
 	}
+	if cfg.Skip != nil {
+		drills = slices.DeleteFunc(drills, cfg.Skip)
+	}
 	shared := slices.DeleteFunc(slices.Clone(drills), func(d Drill) bool { return d.sites != nil })
 	if len(shared) > 0 {
 		if results, err = runOnSharedCluster(ctx, cfg, shared); err != nil {
@@ -113,7 +133,8 @@ func Run(ctx context.Context, cfg Config) (results []Result, err error) {
 			return []Result{r}, err
 		}
 		r, err := attempt(ctx, cfg, d, func(name string) (Result, error) { return runOnOwnCluster(ctx, cfg, d, name) })
-		if err != nil {
+		r.Drill = d // also if its cluster did not start
+		if err := cfg.finish(ctx, r, err); err != nil {
 			return results, err
 		}
 		results = append(results, r)
@@ -138,26 +159,32 @@ func runOnSharedCluster(ctx context.Context, cfg Config, drills []Drill) (result
 		}
 	}
 	for _, d := range drills {
-		r, err := attempt(ctx, cfg, d, func(name string) (Result, error) {
-			if name != d.Name {
-				if err := w.waitForRecovery(ctx); err != nil {
-					return Result{}, fmt.Errorf("cluster did not recover after drill %s: %w", d.Name, err)
-				}
-			}
-			return w.run(ctx, d, name), nil
-		})
+		r, err := attempt(ctx, cfg, d, func(name string) (Result, error) { return w.runWhenRecovered(ctx, d, name) })
 		if err != nil {
 			return results, err
 		}
 		results = append(results, r)
-		if err := w.waitForRecovery(ctx); err != nil {
-			return results, fmt.Errorf("cluster did not recover after drill %s: %w", d.Name, err)
+		if err = w.waitForRecovery(ctx); err != nil {
+			err = fmt.Errorf("cluster did not recover after drill %s: %w", d.Name, err)
+		}
+		if err := cfg.finish(ctx, r, err); err != nil {
+			return results, err
 		}
 	}
 	if cfg.Engines != "" {
-		return results, w.waitForConsistentStores(ctx)
+		return results, cfg.finish(ctx, Result{Drill: Drill{Name: ConsistencyCheck}}, w.waitForConsistentStores(ctx))
 	}
 	return results, nil
+}
+
+// runWhenRecovered runs a drill. Before a retry, it waits until the cluster has recovered.
+func (w *cluster) runWhenRecovered(ctx context.Context, d Drill, name string) (Result, error) {
+	if name != d.Name {
+		if err := w.waitForRecovery(ctx); err != nil {
+			return Result{}, fmt.Errorf("cluster did not recover after drill %s: %w", d.Name, err)
+		}
+	}
+	return w.run(ctx, d, name), nil
 }
 
 // runOnOwnCluster runs a drill on a new cluster with three sites.

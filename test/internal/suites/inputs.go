@@ -16,6 +16,8 @@ import (
 	"runtime"
 	"slices"
 	"strings"
+
+	"parley/internal/measurement"
 )
 
 // listed is a package as go list prints it.
@@ -102,9 +104,9 @@ func readByTests(root string, files []string) ([]string, error) {
 	return paths, nil
 }
 
-// treeFingerprint hashes the whole working tree, except for the page that the drills write.
+// treeFingerprint hashes the whole working tree, except for docs/ and Markdown files.
 func treeFingerprint(ctx context.Context, root string) (string, error) {
-	files, err := sourceFiles(ctx, root, ".", ":!docs/drills.md")
+	files, err := sourceFiles(ctx, root, measurement.CodePaths()...)
 	if err != nil {
 		return "", err
 	}

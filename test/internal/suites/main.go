@@ -1,7 +1,7 @@
 // Command suites runs the make targets of a test tier in order, and prints their results and times.
 //
 //	suites ci    stop at the first failure, and skip the suites that have passed with the same inputs
-//	suites all   run every suite, and resume an unfinished run of the same source tree
+//	suites all   run every suite, and resume an unfinished run of the same code
 //
 // It runs in the repository's root. UNCACHED=1 makes it ignore earlier results, which it keeps in
 // PARLEY_SUITE_RECORDS (default: parley/suites in the user's cache directory).

@@ -150,7 +150,9 @@ func TestAll_ResumesOnlyAnUnfinishedRunOfTheSameTree(t *testing.T) {
 		r.expect(r.runAll(t.Context(), suites), errFailed, "first", "second")
 	}
 	fail()
-	r.append("docs/drills.md", "a result")
+	for _, file := range []string{"docs/drills.md", "docs/data/drills.json", "README.md", "b/README.md"} {
+		r.append(file, "a result")
+	}
 	r.expect(r.runAll(t.Context(), suites), nil, "first")
 	fail()
 	r.append("b/b.go", "\n")

@@ -1,0 +1,162 @@
+// Package results stores the drill results of one commit and one machine in a data file, and renders
+// them as a page of the manual.
+package results
+
+import (
+	"bytes"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"runtime"
+	"slices"
+	"time"
+
+	"parley/chaos/check"
+	"parley/chaos/drill"
+	"parley/chaos/report"
+	"parley/internal/measurement"
+	"parley/internal/problem"
+)
+
+// Set is the content of a data file.
+type Set struct {
+	Setup Setup `json:"setup"`
+	Runs  []Run `json:"runs"` // every attempt, oldest first
+}
+
+// Setup identifies the measured code and the hardware.
+type Setup struct {
+	Commit string `json:"commit"`
+	CPU    string `json:"cpu"`
+	Memory string `json:"memory"`
+}
+
+// Key identifies the runs that measure the same thing.
+type Key struct {
+	Drill    string        `json:"drill"`
+	Engines  bool          `json:"engines,omitempty"`
+	Machines bool          `json:"machines,omitempty"`  // a random drill ran on joined machines
+	Length   time.Duration `json:"length_ns,omitempty"` // set by --for
+}
+
+// Run is one attempt at a drill.
+type Run struct {
+	Key
+
+	Seed   *uint64   `json:"seed,omitempty"` // of a random drill
+	Ended  time.Time `json:"ended"`
+	System string    `json:"system"`
+	Load   string    `json:"load,omitempty"`
+	// OK means that the drill passed, which includes its budgets.
+	OK     bool           `json:"ok"`
+	Error  string         `json:"error,omitempty"`
+	Notes  []string       `json:"notes,omitempty"`
+	Report *report.Result `json:"report,omitempty"`
+}
+
+// NewRun returns the record of a drill that has just ended.
+func NewRun(key Key, r drill.Result) Run {
+	run := Run{Key: key, Ended: time.Now(), System: measurement.System() + ", " + runtime.Version(), OK: r.OK(), Notes: slices.Clone(r.Notes), Report: r.Outcome}
+	if r.Err != nil {
+		run.Error = r.Err.Error()
+	}
+	if r.Drill.API > 0 {
+		run.Notes = append(run.Notes, "a control plane write took "+report.Duration(r.API))
+	}
+	if r.Storm != nil {
+		run.Notes = append(run.Notes, fmt.Sprintf("%d sockets reconnected within %s", r.Storm.Sockets, report.Duration(r.Storm.Max)))
+	}
+	return run
+}
+
+// violations returns the names of the invariants that the run broke.
+func (r Run) violations() (names []string) {
+	if r.Drill == drill.ConsistencyCheck && r.Error != "" {
+		return []string{r.Drill}
+	}
+	if r.Report == nil {
+		return nil
+	}
+	for _, g := range r.Report.Guarantees {
+		if g.Verdict == check.Violated && !g.Late {
+			names = append(names, g.Name)
+		}
+	}
+	return names
+}
+
+// failure says why the run's figures do not describe the drill, or returns "". A figure above its budget is
+// still a result.
+func (r Run) failure() string {
+	if r.Error != "" || r.Report == nil && r.Drill != drill.ConsistencyCheck {
+		return "the drill ended with an error"
+	}
+	if r.Report == nil {
+		return ""
+	}
+	// The checker counts these as latency limits, but the pauses do not show that they failed.
+	behavior := []string{"steady-state", "recovery", "failover", "overload", "small workspaces"}
+	for _, g := range r.Report.Guarantees {
+		if g.Verdict == check.Inconclusive || g.Verdict == check.Violated && slices.Contains(behavior, g.Name) {
+			return fmt.Sprintf("the check `%s` did not succeed", g.Name)
+		}
+	}
+	return ""
+}
+
+// Read returns the results in a data file.
+func Read(file string) (*Set, error) {
+	var s Set
+	b, err := os.ReadFile(file)
+	if err == nil {
+		err = json.Unmarshal(b, &s)
+	}
+	if err != nil || s.Setup.Commit == "" {
+		return nil, problem.Wrap(err, problem.Invalid, "cannot read the drill results and their commit from %s; delete the file to start over", file)
+	}
+	return &s, nil
+}
+
+// Open returns the results in a data file if they have the same setup, and otherwise an empty set.
+func Open(file string, setup Setup) (*Set, error) {
+	s, err := Read(file)
+	if errors.Is(err, fs.ErrNotExist) || err == nil && s.Setup != setup {
+		return &Set{Setup: setup}, nil
+	}
+	return s, err
+}
+
+// Save replaces a data file. Each run takes one line, because a report has thousands of values.
+func (s *Set) Save(file string) error {
+	setup, err := json.Marshal(s.Setup)
+	runs := make([][]byte, len(s.Runs))
+	for i := 0; i < len(runs) && err == nil; i++ {
+		runs[i], err = json.Marshal(s.Runs[i])
+	}
+	if err != nil {
+		return err
+	}
+	return measurement.Write(file, fmt.Appendf(nil, "{\"setup\":%s,\"runs\":[\n%s\n]}\n", setup, bytes.Join(runs, []byte(",\n"))))
+}
+
+// Find returns the attempt that counts: the first that broke an invariant, and otherwise the latest. It returns
+// nil if there is none.
+func (s *Set) Find(key Key) (found *Run) {
+	for i, r := range s.Runs {
+		if r.Key != key {
+			continue
+		}
+		if found = &s.Runs[i]; len(r.violations()) > 0 {
+			break
+		}
+	}
+	return found
+}
+
+// Final reports whether another attempt is unnecessary, because the drill has a result or broke an invariant.
+func (s *Set) Final(key Key) bool {
+	r := s.Find(key)
+	return r != nil && (len(r.violations()) > 0 || r.failure() == "")
+}
