@@ -156,7 +156,10 @@ func TestRun_FailsIfTheCodeChangesDuringAWorkload(t *testing.T) {
 		"binary":   func(c *checkout) { c.write(c.env.Parley, "rebuilt") },
 		"edit":     func(c *checkout) { c.write("main.go", "package edited") },
 		"new file": func(c *checkout) { c.write("driver/new.go", "package driver") },
-		"commit":   func(c *checkout) { c.git("commit", "--allow-empty", "-m", "Second") },
+		"commit": func(c *checkout) {
+			c.write("main.go", "package edited")
+			c.git("commit", "-m", "Second", "main.go")
+		},
 	} {
 		t.Run(name, func(t *testing.T) {
 			c := newCheckout(t)

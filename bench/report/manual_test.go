@@ -1,0 +1,101 @@
+package report_test
+
+import (
+	"os"
+	"strings"
+	"testing"
+
+	"parley/bench/report"
+	"parley/internal/problem"
+)
+
+// newPublishingCheckout has published the commit workload, with its data file in docs/data.
+func newPublishingCheckout(t *testing.T) *checkout {
+	t.Helper()
+	c := newCheckout(t)
+	c.cfg.Publish, c.cfg.Rows = true, "docs/data/benchmarks.json"
+	c.page()
+	return c
+}
+
+func (c *checkout) expect(page string, present bool, texts ...string) {
+	c.t.Helper()
+	for _, text := range texts {
+		if strings.Contains(page, text) != present {
+			c.t.Errorf("the page has %q: %t, want %t:\n%s", text, !present, present, page)
+		}
+	}
+}
+
+func TestRender_ShowsOnlyValidResultsAndNoTargets(t *testing.T) {
+	c := newPublishingCheckout(t)
+	plotted, lossy, aborted := row(), row(), row()
+	plotted.Curves, lossy.Curves = curves(), curves()
+	lossy.Counts.Lost, aborted.Aborted = 3, true
+	c.store("open-loop", plotted)
+	c.store("workspaces", lossy)
+	c.store("moves", aborted)
+	t.Setenv("PATH", "") // rendering needs neither Git nor a binary
+	if err := report.Render(report.Config{Rows: c.cfg.Rows, Markdown: c.cfg.Markdown}); err != nil {
+		t.Fatal(err)
+	}
+	page := c.read(c.cfg.Markdown)
+	c.expect(page, true, "(data/benchmarks.json)", "| 600 k (500 k–700 k) | raw hub: 1.00 M | 0.60 | 0 |", "(benchmarks-open-loop.svg)",
+		"had errors** | – | – | 3 |", "a run was aborted", "Not measured yet: open-loop TLS, fan-out,", " scheduled,")
+	c.expect(page, false, "target", "required", " pass", " miss ", "invalid", "a note", "benchmarks-workspaces.svg")
+	if n := strings.Count(page, "600 k"); n != 1 {
+		t.Errorf("the page has the values of %d rows, want only those of the valid one", n)
+	}
+	c.expect(c.read("docs/benchmarks-open-loop.svg"), true, "<circle")
+}
+
+func TestPublish_ResumesUntilTheCodeOrTheHardwareChanges(t *testing.T) {
+	c := newPublishingCheckout(t)
+	first := c.git("rev-parse", "HEAD")[:12]
+	c.store("fan-out", row())
+	c.write("guide/README.md", "a guide")
+	c.git("add", ".")
+	c.git("commit", "-m", "Add results and a guide")
+	c.write(c.env.Parley, "built in another clone")
+	c.expect(c.page(), true, "| commit | "+first+" |", row().Workload)
+
+	c.write(c.cfg.Rows, strings.Replace(c.read(c.cfg.Rows), " cores", " other cores", 1))
+	c.expect(c.page(), false, "other cores", row().Workload)
+
+	c.store("fan-out", row())
+	c.write("main.go", "package edited")
+	c.git("commit", "-m", "Change the code", "main.go")
+	page := c.page()
+	c.expect(page, true, "| commit | "+c.git("rev-parse", "HEAD")[:12]+" |", "| commits/s |")
+	c.expect(page, false, row().Workload)
+}
+
+func TestPublish_RefusesUncommittedCodeAndOtherOptions(t *testing.T) {
+	c := newPublishingCheckout(t)
+	rows := c.read(c.cfg.Rows)
+	refused := func(want string) {
+		t.Helper()
+		if err := c.run(); !problem.Is(err, problem.Conflict) || !strings.Contains(err.Error(), want) || c.read(c.cfg.Rows) != rows {
+			t.Errorf("got %v, want an error about %s and unchanged results", err, want)
+		}
+	}
+	c.cfg.Rounds = 2
+	refused("searches for each highest rate")
+	c.write("new.go", "package main")
+	refused("new.go")
+	if err := os.Remove("new.go"); err != nil {
+		t.Fatal(err)
+	}
+	c.write("main.go", "package edited")
+	refused("main.go")
+}
+
+func TestPublish_NamesAWorkloadThatFailed(t *testing.T) {
+	c := newPublishingCheckout(t)
+	c.cfg.Only = []string{"fan-out"} // it needs a parley binary
+	if err := c.run(); err == nil {
+		t.Fatal("Run succeeded without a binary")
+	}
+	c.cfg.Only = []string{"commit"}
+	c.expect(c.page(), true, "ended with an error**: fan-out.", "| commits/s |")
+}

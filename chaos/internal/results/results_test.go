@@ -1,0 +1,132 @@
+package results_test
+
+import (
+	"encoding/xml"
+	"errors"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"parley/chaos/check"
+	"parley/chaos/drill"
+	"parley/chaos/internal/results"
+	"parley/chaos/report"
+	"parley/chaos/swarm"
+	"parley/internal/problem"
+)
+
+var setup = results.Setup{Commit: "c0ffee", CPU: "a CPU, 2 cores", Memory: "4 GiB"}
+
+// run returns a run with a maximum pause, whose checks have the given results.
+func run(key results.Key, pause time.Duration, checks ...check.Result) results.Run {
+	out := &report.Result{Pause: check.Pause{P50: pause / 2, Max: pause}, Posts: swarm.Progress{OK: 100}}
+	for _, c := range checks {
+		out.Add("", c)
+	}
+	return results.NewRun(key, drill.Result{Outcome: out, Report: check.Report{Checks: checks}})
+}
+
+// render saves the runs, and returns the page and the plot that the data file alone gives.
+func render(t *testing.T, runs ...results.Run) (page, plot string) {
+	t.Helper()
+	dir := t.TempDir()
+	data, file := filepath.Join(dir, "data", "drills.json"), filepath.Join(dir, "drills.md")
+	if err := (&results.Set{Setup: setup, Runs: runs}).Save(data); err != nil {
+		t.Fatal(err)
+	}
+	set, err := results.Read(data)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if err := set.WritePage(file, data); err != nil {
+		t.Fatal(err)
+	}
+	text, _ := os.ReadFile(file)                                   // the callers check the content
+	svg, _ := os.ReadFile(filepath.Join(dir, "drills-pauses.svg")) // absent without results
+	return string(text), string(svg)
+}
+
+func expect(t *testing.T, page string, present bool, texts ...string) {
+	t.Helper()
+	for _, text := range texts {
+		if strings.Contains(page, text) != present {
+			t.Errorf("the page has %q: %t, want %t:\n%s", text, !present, present, page)
+		}
+	}
+}
+
+func TestWritePage_ShowsResultsWithoutBudgets(t *testing.T) {
+	slow := run(results.Key{Drill: "edge-kill", Engines: true}, 9*time.Second, check.Result{Name: "pause", Verdict: check.Violated, Late: true})
+	slow.Notes = []string{"new clients connected within 40 ms, with a budget of 2 s"}
+	random := run(results.Key{Drill: "random-7", Machines: true, Length: 30 * time.Minute}, 4*time.Second)
+	random.Seed, random.Report.Faults = new(uint64(7)), []report.Fault{{Action: "kill", Evidence: "exited"}, {Action: "kill", Evidence: "exited"}, {Action: "move"}}
+	page, plot := render(t, run(results.Key{Drill: "edge-kill"}, time.Second), slow, random)
+	expect(t, page, true, "(data/drills.json)", "| commit | c0ffee |", "| 0.50 / 1.00 | 4.50 / 9.00 |", "connected within 40 ms.", "(drills-pauses.svg)",
+		"for 30 min on three joined machines, seed 7 | 100 | 4.00 s | 0 |", "2 faults (2 kill)", "Not measured yet: ", "a long saturation run")
+	expect(t, page, false, "budget", "passed", "random faults on joined machines")
+	var svg struct {
+		Points []struct {
+			X float64 `xml:"cx,attr"`
+		} `xml:"circle"`
+	}
+	if err := xml.Unmarshal([]byte(plot), &svg); err != nil || len(svg.Points) != 2 || svg.Points[0].X >= svg.Points[1].X {
+		t.Errorf("want two points with the longer pause on the right: %v:\n%s", err, plot)
+	}
+}
+
+func TestWritePage_WithholdsTheFiguresOfFailedRuns(t *testing.T) {
+	const pause = 7770 * time.Millisecond
+	lossy := results.Key{Drill: "cell-kill"}
+	page, plot := render(t,
+		run(lossy, pause, check.Result{Name: "loss", Verdict: check.Violated}), run(lossy, pause), // the second run must not hide the first
+		run(results.Key{Drill: "wan"}, pause, check.Result{Name: "steady-state", Verdict: check.Violated, Late: true}),
+		run(results.Key{Drill: "move"}, pause, check.Result{Name: "order", Verdict: check.Inconclusive}),
+		results.NewRun(results.Key{Drill: "drain"}, drill.Result{Err: errors.New("no cluster")}),
+		results.NewRun(results.Key{Drill: drill.ConsistencyCheck, Engines: true}, drill.Result{Err: errors.New("a row differs")}))
+	expect(t, page, true, "`cell-kill` broke an invariant:** loss", "`wan` has no result", "`move` has no result", "`drain` has no result",
+		"`store-consistency` on engines broke an invariant", "kept every invariant: 0,")
+	expect(t, page+plot, false, "7.77", "<circle", "were consistent")
+}
+
+func TestFinal_RepeatsOnlyDrillsWithoutAResult(t *testing.T) {
+	key := results.Key{Drill: "wan"}
+	failed := results.NewRun(key, drill.Result{Err: errors.New("no cluster")})
+	for name, c := range map[string]struct {
+		run  results.Run
+		want bool
+	}{
+		"result":           {run(key, time.Second), true},
+		"above its budget": {run(key, time.Minute, check.Result{Name: "pause", Verdict: check.Violated, Late: true}), true},
+		"broken invariant": {run(key, time.Second, check.Result{Name: "loss", Verdict: check.Violated}), true},
+		"error":            {failed, false},
+		"other stores":     {run(results.Key{Drill: "wan", Engines: true}, time.Second), false},
+	} {
+		if got := (&results.Set{Runs: []results.Run{c.run}}).Final(key); got != c.want {
+			t.Errorf("%s: Final = %t, want %t", name, got, c.want)
+		}
+	}
+	page, _ := render(t, failed, run(key, time.Second))
+	expect(t, page, true, "Repeated after a run without a result: `wan`.", "| 0.50 / 1.00 | – |")
+}
+
+func TestOpen_ResumesOnlyTheSameCommitAndHardware(t *testing.T) {
+	file := filepath.Join(t.TempDir(), "drills.json")
+	if err := (&results.Set{Setup: setup, Runs: []results.Run{run(results.Key{Drill: "wan"}, time.Second)}}).Save(file); err != nil {
+		t.Fatal(err)
+	}
+	commit, cpu := setup, setup
+	commit.Commit, cpu.CPU = "decade", "another CPU, 2 cores"
+	for s, want := range map[results.Setup]int{setup: 1, commit: 0, cpu: 0} {
+		if set, err := results.Open(file, s); err != nil || len(set.Runs) != want || set.Setup != s {
+			t.Errorf("Open with %+v = %+v, %v; want %d runs", s, set, err, want)
+		}
+	}
+	if err := os.WriteFile(file, []byte("{"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := results.Open(file, setup); !problem.Is(err, problem.Invalid) {
+		t.Errorf("Open of a damaged file = %v, want kind invalid", err)
+	}
+}
