@@ -19,7 +19,7 @@ const intro = `# Drill results
 
 A [drill](operations/drills.md) injects a fault into a cluster of real processes while simulated users chat. A checker then verifies the
 invariants: for example, that no acknowledged message was lost, duplicated or reordered. This page is generated from a [data file](%s),
-which holds the full report of every run.
+which holds the full reports.
 
 A user's **pause** is their longest wait for an ack or for the delivery of a message during the drill. The tables give the median and the
 maximum pause of all users, in seconds.
@@ -32,7 +32,9 @@ const method = `
 - Most drills use three control nodes, three etcd members per region, two cells and two edges. The users post to one cell through both
   edges, and a control group uses the other cell. Failover drills use three sites.
 - On engines, each cell has its own Cassandra, Kafka, Redis, Postgres and Elasticsearch.
-- A drill is repeated if the whole machine stalled, or if it ended without a result. A broken invariant is never replaced by a later run.
+- The posts that saturate the machines are neither checked nor counted as acknowledged posts.
+- A drill is repeated if it ended without a result, or if it was slow while the whole machine stalled. A later run never replaces one
+  that broke an invariant.
 - ` + "`parley check --help`" + ` lists the invariants.
 `
 
@@ -155,7 +157,7 @@ func (p *page) summary() {
 	}
 	fmt.Fprintf(p, "\n## Summary\n\n%s- Runs that completed and kept every invariant: %d, with %d acknowledged posts.\n", strings.Join(problems, ""), runs, posts)
 	if control != nil {
-		fmt.Fprintf(p, "- The control group's highest post latency was %s, in %s.\n", report.Duration(time.Duration(control.Report.ControlPosts.MaxUS)*time.Microsecond), control.label())
+		fmt.Fprintf(p, "- Users of another cell (the control group) waited at most %s for an ack, in %s.\n", report.Duration(time.Duration(control.Report.ControlPosts.MaxUS)*time.Microsecond), control.label())
 	}
 	if r := p.set.Find(Key{Drill: drill.ConsistencyCheck, Engines: true}); r != nil && r.OK {
 		p.WriteString("- After the drills on engines, the cell's stores were consistent with each other.\n")
@@ -284,7 +286,7 @@ func (p *page) longRuns() {
 		fmt.Fprintf(p, "| %s | %d | %s | 0 |\n", name, r.Report.Posts.OK, report.Duration(r.Report.Pause.Max))
 		notes := r.observations()
 		if r.Seed != nil {
-			notes = append([]string{describeFaults(r.Report.Faults), fmt.Sprintf("%d failovers", len(r.Report.Failovers))}, notes...)
+			notes = append([]string{describeFaults(r.Report.Faults), fmt.Sprintf("failovers: %d", len(r.Report.Failovers))}, notes...)
 		}
 		fmt.Fprintf(&details, "- %s: %s.\n", name, strings.Join(notes, "; "))
 	}
@@ -317,5 +319,5 @@ func describeFaults(faults []report.Fault) string {
 	for _, action := range slices.Sorted(maps.Keys(counts)) {
 		kinds = append(kinds, fmt.Sprintf("%d %s", counts[action], action))
 	}
-	return fmt.Sprintf("%d faults (%s)", total, strings.Join(kinds, ", "))
+	return fmt.Sprintf("faults injected: %d (%s)", total, strings.Join(kinds, ", "))
 }

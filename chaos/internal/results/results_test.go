@@ -64,7 +64,7 @@ func TestWritePage_ShowsResultsWithoutBudgets(t *testing.T) {
 	random.Seed, random.Report.Faults = new(uint64(7)), []report.Fault{{Action: "kill", Evidence: "exited"}, {Action: "kill", Evidence: "exited"}, {Action: "move"}}
 	page, plot := render(t, run(results.Key{Drill: "edge-kill"}, time.Second), slow, random)
 	expect(t, page, true, "(data/drills.json)", "| commit | c0ffee |", "| 0.50 / 1.00 | 4.50 / 9.00 |", "connected within 40 ms.", "(drills-pauses.svg)",
-		"for 30 min on three joined machines, seed 7 | 100 | 4.00 s | 0 |", "2 faults (2 kill)", "Not measured yet: ", "a long saturation run")
+		"for 30 min on three joined machines, seed 7 | 100 | 4.00 s | 0 |", "faults injected: 2 (2 kill)", "Not measured yet: ", "a long saturation run")
 	expect(t, page, false, "budget", "passed", "random faults on joined machines")
 	var svg struct {
 		Points []struct {
