@@ -72,7 +72,7 @@ func NewRun(key Key, r drill.Result) Run {
 }
 
 // violations returns the names of the invariants that the run broke.
-func (r Run) violations() (names []string) {
+func (r *Run) violations() (names []string) {
 	if r.Drill == drill.ConsistencyCheck && r.Error != "" {
 		return []string{r.Drill}
 	}
@@ -89,7 +89,7 @@ func (r Run) violations() (names []string) {
 
 // failure says why the run's figures do not describe the drill, or returns "". A figure above its budget is
 // still a result.
-func (r Run) failure() string {
+func (r *Run) failure() string {
 	if r.Error != "" || r.Report == nil && r.Drill != drill.ConsistencyCheck {
 		return "the drill ended with an error"
 	}
