@@ -26,6 +26,7 @@ type progress struct {
 	quit   chan struct{}
 	ended  sync.WaitGroup
 	once   sync.Once
+	shows  sync.Mutex // serializes the writes of setPhase and the ticker
 }
 
 const (
@@ -101,6 +102,8 @@ func (p *progress) stop() {
 }
 
 func (p *progress) show() {
+	p.shows.Lock()
+	defer p.shows.Unlock()
 	done, total := p.done(), p.total.Load()
 	took := time.Since(p.began)
 	rate := float64(done) / took.Seconds()
