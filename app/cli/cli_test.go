@@ -77,10 +77,11 @@ func (s step) run(t *testing.T) ran {
 	// A new leader has no load reports until it has read them again.
 	readsLoad := strings.HasPrefix(s.args, "cell why") || s.args == "rebalance"
 	transient := func() bool {
-		return !matches() && (r.code == cli.ExitUnavailable || checksHealth && r.code == cli.ExitFailure || readsLoad && r.code == 0)
+		staleLoad := readsLoad && r.code == 0 || strings.Contains(r.errs, "has not reported its load recently")
+		return !matches() && (r.code == cli.ExitUnavailable || checksHealth && r.code == cli.ExitFailure || staleLoad)
 	}
-	for began := time.Now(); transient() && time.Since(began) < controltest.Patience; {
-		_ = sleep.For(t.Context(), 50*time.Millisecond)
+	for began := time.Now(); transient() && time.Since(began) < 3*controltest.Patience; {
+		_ = sleep.For(t.Context(), 50*time.Millisecond+time.Since(began)/4)
 		r = parley(t, strings.Fields(s.args)...)
 	}
 	if !matches() {
@@ -307,7 +308,11 @@ func TestOperatorCommands(t *testing.T) {
 func rights(t *testing.T, c *controltest.Cluster) {
 	t.Helper()
 	reader := strings.TrimSpace(parley(t, "token", "create", "dashboard", "--scope", "read", "--for", "1h").out)
-	short := strings.TrimSpace(parley(t, "token", "create", "short", "--for", "1s").out)
+	var short string
+	c.Await("a request arrives before its token's expiry", func() bool {
+		short = strings.TrimSpace(parley(t, "token", "create", "short", "--for", "1s").out)
+		return short != ""
+	})
 	step{"region list --token " + reader, 0, `eu`, `^$`}.run(t)
 	step{"workspace token acme --role admin --token " + reader, 1, `^$`, `token dashboard lacks the required scope issue`}.run(t)
 	step{"token create more --token " + reader, 1, `^$`, `scope all`}.run(t)

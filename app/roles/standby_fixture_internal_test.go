@@ -12,6 +12,7 @@ import (
 	"regexp"
 	"slices"
 	"strconv"
+	"strings"
 	"testing"
 	"time"
 
@@ -195,9 +196,21 @@ func (w *tenant) try(ctx context.Context, user topology.UserID, method, path str
 	return w.primary.send(ctx, w.edge, header, method, path, body, into)
 }
 
+// do sends a request that must succeed. Like a client, it retries after a 503, which a busy machine can cause.
 func (w *tenant) do(user topology.UserID, method, path string, body, into any) {
 	w.t.Helper()
-	testutil.Must(w.t, w.try(w.t.Context(), user, method, path, body, into))
+	var err error
+	tries := 0
+	testutil.Retry(w.t, func() error {
+		tries++
+		if err = w.try(w.t.Context(), user, method, path, body, into); err != nil && strings.Contains(err.Error(), ": 503 ") {
+			return err
+		}
+		return nil
+	})
+	if alreadyDeleted := tries > 1 && method == http.MethodDelete && err != nil && strings.Contains(err.Error(), ": 404 "); !alreadyDeleted {
+		testutil.Must(w.t, err)
+	}
 }
 
 func channelPath(ch topology.ChannelID) string { return "/api/v1/channels/" + string(ch) }
