@@ -65,10 +65,10 @@ func TestEveryPageIsReachableFromTheREADME(t *testing.T) {
 func TestPagesNamedInSourcesExist(t *testing.T) {
 	pages := allPages(t)
 	// The second form is the path of an installed page.
-	mention := regexp.MustCompile(`\b(?:docs|doc/parley)/([\w/-]+\.md)(?:#([\w-]+))?`)
+	mention := regexp.MustCompile(`\b(terraform/)?(?:docs|doc/parley)/([\w/-]+\.md)(?:#([\w-]+))?`)
 	sources := regexp.MustCompile(`(\.(go|proto|ya?ml|json|sh|service|conf|tf|tftpl|tpl|txt|ts|js|svelte|html)|Makefile|Dockerfile)$`)
-	// These packages name pages only as examples and test input.
-	fixtures := []string{"internal/doctest", "test/internal/suites"}
+	// These packages name pages that are examples, test input or exist only in the installed manual.
+	fixtures := []string{"cmd/internal/manual", "internal/doctest", "test/internal/suites"}
 	for _, name := range doctest.Files(t, root, ".") {
 		if !sources.MatchString(name) || slices.Contains(fixtures, path.Dir(name)) {
 			continue
@@ -78,9 +78,9 @@ func TestPagesNamedInSourcesExist(t *testing.T) {
 				continue
 			}
 			for _, m := range mention.FindAllStringSubmatch(line, -1) {
-				if page := pages["docs/"+m[1]]; page == nil {
+				if page := pages[m[1]+"docs/"+m[2]]; page == nil {
 					t.Errorf("%s:%d: %s: no such file", name, i+1, m[0])
-				} else if m[2] != "" && !page.Anchors[m[2]] {
+				} else if m[3] != "" && !page.Anchors[m[3]] {
 					t.Errorf("%s:%d: %s: no such heading", name, i+1, m[0])
 				}
 			}

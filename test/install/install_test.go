@@ -45,7 +45,7 @@ func clone(t *testing.T) string {
 }
 
 func TestGoClientFromAGitURL(t *testing.T) {
-	// git reads this address from the clone, and may use no other protocol. The module cache is
+	// git rewrites this address to the clone, so no request leaves the machine. The module cache is
 	// temporary, because the tag names another commit in every run.
 	const module, tag = "git.example.com/acme/parley.git", "v" + version.Number
 	source, program := clone(t), t.TempDir()
@@ -55,7 +55,7 @@ func TestGoClientFromAGitURL(t *testing.T) {
 		"GOMODCACHE":         t.TempDir(),
 		"GOPRIVATE":          "git.example.com",
 		"GOSUMDB":            "off",
-		"GIT_ALLOW_PROTOCOL": "file",
+		"GIT_ALLOW_PROTOCOL": "file:https",
 		"GIT_CONFIG_COUNT":   "1",
 		"GIT_CONFIG_KEY_0":   "url.file://" + source + ".insteadOf",
 		"GIT_CONFIG_VALUE_0": "https://git.example.com/acme/parley",
