@@ -226,6 +226,10 @@ test-engines-three-nodes: ## Run the failure tests on three Cassandra and three 
 test-engines-secure: etcd ## Run the credential rotation tests on engines with authentication
 	bash tools/engines/test.sh secure
 
+.PHONY: test-guide-engines
+test-guide-engines: build ## Try engines on one machine as docs/guides/large-installation.md describes; stop the cells' engines first
+	$(TEST) -tags e2e,engines -timeout 30m -run TestGuide_TryEngines ./test/operations
+
 .PHONY: test-engines
 test-engines: conformance-engines test-engines-three-nodes test-engines-secure e2e-engines-short ## Run the three targets above and e2e-engines-short
 

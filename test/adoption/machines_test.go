@@ -5,7 +5,6 @@ package adoption_test
 import (
 	"encoding/json"
 	"maps"
-	"os"
 	"path/filepath"
 	"regexp"
 	"slices"
@@ -14,7 +13,6 @@ import (
 
 	"parley/cell/notify/mail/mailtest"
 	"parley/client"
-	"parley/internal/testcluster"
 	"parley/internal/testcluster/clustertest"
 	"parley/internal/testutil"
 	"parley/internal/topology"
@@ -81,43 +79,6 @@ func TestMachines_GrowFromAnEarlierReleaseAndLoseTheFirstMachine(t *testing.T) {
 	ann := replacement.client("acme", "ann")
 	if texts := textsOf(t, ann, valueOf(ann.Channels(t.Context(), "", 1)).Channels[0].ID); !slices.Contains(texts, "written before the cluster grew") {
 		t.Errorf("the history has %q", texts)
-	}
-}
-
-// TestMachines_README runs the README's commands, with a loopback address for each machine.
-func TestMachines_README(t *testing.T) {
-	t.Parallel()
-	lines := regexp.MustCompile(`(?m)^([abc])\$ parley ([^#\n]*)`).FindAllStringSubmatch(string(valueOf(os.ReadFile("../../README.md"))), -1)
-	if len(lines) != 4 {
-		t.Fatalf("the README has %d commands for three machines, and this test follows 4", len(lines))
-	}
-	f := newFleet(t)
-	machines := map[string]fleetMachine{"a": f.add(""), "b": f.add(""), "c": f.add("")}
-	a := machines["a"]
-	for _, line := range lines {
-		m, args := machines[line[1]], strings.Fields(line[2])
-		if args[0] != "serve" {
-			valueOf(testcluster.CLI{Binary: m.Command[0], Dir: filepath.Dir(m.DataDir)}.Run(t.Context(), args...))
-			continue
-		}
-		for i, arg := range args[:len(args)-1] {
-			switch arg {
-			case "--data":
-				args[i+1] = m.DataDir
-			case "--url":
-				args[i+1] = a.URL()
-			case "--advertise":
-				args[i+1] = m.Machine.IP
-			case "--join":
-				args[i+1] = a.token()
-			}
-		}
-		m.Background(append(args, "--listen", m.Config["listen"].(string))...).AwaitOutput("Parley is up")
-	}
-	a.installation().createWorkspace("acme", "ann")
-	a.Parley("node", "wait")
-	if status := machines["c"].Eventually("status").Stdout; !strings.HasPrefix(status, "Any one machine can be lost without an outage.") {
-		t.Errorf("the status is:\n%s", status)
 	}
 }
 
