@@ -15,15 +15,15 @@ import (
 	"parley/test/internal/guide"
 )
 
-// cloneAndBuild runs a block that clones the repository and builds it. With -short, the clone has only
-// the binary under test, and the block's other commands run.
+// cloneAndBuild runs a block that clones the repository and builds it. Those two commands take minutes, and
+// make test-install covers them, so here the clone has only the binary under test.
 func cloneAndBuild(t *testing.T, sh *guide.Shell, block string) {
 	t.Helper()
-	for _, command := range guide.Commands(strings.ReplaceAll(block, "REPOSITORY_URL", "file://"+valueOf(filepath.Abs("../..")))) {
+	for _, command := range guide.Commands(block) {
 		switch {
-		case testing.Short() && strings.HasPrefix(command, "git clone "):
+		case strings.HasPrefix(command, "git clone "):
 			testutil.Must(t, os.MkdirAll(filepath.Join(sh.Dir, "parley/bin"), 0o700))
-		case testing.Short() && strings.HasPrefix(command, "make build"):
+		case strings.HasPrefix(command, "make build"):
 			testutil.Must(t, os.Symlink(clustertest.Binary(t, "parley"), filepath.Join(sh.Dir, "parley/bin/parley")))
 		default:
 			sh.Run(command)

@@ -108,7 +108,7 @@ func TestGuide_HostATeam(t *testing.T) {
 	guide.Follow(t, "../../docs/guides/host-a-team.md", []guide.Step{
 		{Block: "git clone", Run: func(block string) { cloneAndBuild(t, sh, block) }},
 		{Block: "apt install", Elsewhere: "it changes the system as root; make check-package installs the .deb"},
-		{Block: "tar -C /", Elsewhere: "it changes the system as root; make check-package unpacks the .tar.gz"},
+		{Block: "tar -C /", Elsewhere: "it changes the system as root; make test-install unpacks the .tar.gz and runs its parley serve"},
 		{Block: "parley serve", Run: func(block string) {
 			s.serveFrom(sh, block)
 			owner := f.accept(s.callSetup(&http.Client{}, "", s.setupLink, "Acme").InvitationURL, "olga@example.com")

@@ -5,8 +5,8 @@ package operations_test
 import (
 	"os"
 	"path/filepath"
+	"regexp"
 	"strconv"
-	"strings"
 	"testing"
 
 	"parley/internal/testcluster"
@@ -38,7 +38,7 @@ func TestGuide_TryEngines(t *testing.T) {
 	cell := sh.Start(block("parley cell create eu-engines"))
 	testutil.Eventually(t, "the cell has reported", func() bool {
 		testutil.Must(t, cell.Alive())
-		return strings.Contains(sh.Try("parley cell show eu-engines -o json").Stdout, `"load"`)
+		return regexp.MustCompile(`(?m)^eu-engines .*\d\d:\d\d`).MatchString(sh.Try("parley cell list").Stdout)
 	})
 	chatIn(sh, block("--to eu-engines"))
 	sh.Run("parley workspace show acme", "eu-engines")

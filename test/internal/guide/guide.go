@@ -3,11 +3,12 @@ package guide
 
 import (
 	"os"
+	"path/filepath"
 	"regexp"
-	"slices"
 	"strings"
 	"testing"
 
+	"parley/internal/doctest"
 	"parley/internal/testutil"
 )
 
@@ -24,10 +25,10 @@ type Step struct {
 }
 
 // Follow runs the steps in order. It first fails the test unless the page's shell blocks match the steps
-// one to one, so that a new block cannot go untested. Every block that is not yaml or text is a shell block.
+// one to one, so that a new block cannot go untested.
 func Follow(t *testing.T, page string, steps []Step) {
 	t.Helper()
-	blocks := fenced(t, page, func(language string) bool { return language != "yaml" && language != "text" })
+	blocks := shellBlocks(t, page)
 	for i, block := range blocks {
 		if i >= len(steps) || !strings.Contains(block, steps[i].Block) || (steps[i].Run == nil) == (steps[i].Elsewhere == "") {
 			t.Fatalf("shell block %d of %s has no matching step; run it, or give the reason in Elsewhere:\n%s", i+1, page, block)
@@ -43,28 +44,28 @@ func Follow(t *testing.T, page string, steps []Step) {
 	}
 }
 
-// Block returns the first block of a page that contains text.
-func Block(t *testing.T, page, text string) string {
+// shellBlocks returns the shell blocks of a page, without their last newline.
+func shellBlocks(t *testing.T, page string) (blocks []string) {
 	t.Helper()
-	blocks := fenced(t, page, func(string) bool { return true })
-	i := slices.IndexFunc(blocks, func(block string) bool { return strings.Contains(block, text) })
-	if i < 0 {
-		t.Fatalf("%s has no block that contains %q", page, text)
+	name := filepath.Base(page)
+	for _, block := range doctest.Pages(t, os.DirFS(filepath.Dir(page)), []string{name})[name].Blocks {
+		blocks = append(blocks, strings.TrimSuffix(block.Value, "\n"))
 	}
-	return blocks[i]
+	return blocks
 }
 
-// fenced returns the code blocks in the selected languages, without the indentation that they have in a list.
-func fenced(t *testing.T, page string, selected func(language string) bool) (blocks []string) {
+// Block returns the first block that contains text. It may have any language, but must not be in a list.
+func Block(t *testing.T, page, text string) string {
 	t.Helper()
 	content, err := os.ReadFile(page)
 	testutil.Must(t, err)
-	for _, match := range regexp.MustCompile("(?ms)^( *)```(\\w*)(\n.*?)\n *```$").FindAllStringSubmatch(string(content), -1) {
-		if indent, language, text := match[1], match[2], match[3]; selected(language) {
-			blocks = append(blocks, strings.ReplaceAll(text, "\n"+indent, "\n")[1:])
+	for _, match := range regexp.MustCompile("(?ms)^```\\w*\n(.*?)\n```$").FindAllStringSubmatch(string(content), -1) {
+		if strings.Contains(match[1], text) {
+			return match[1]
 		}
 	}
-	return blocks
+	t.Fatalf("%s has no block that contains %q", page, text)
+	return ""
 }
 
 // Commands splits a block into its commands. An indented line, and the done of a loop, continue a command.
