@@ -34,8 +34,8 @@ type Text struct {
 }
 
 // Files returns the files under dir, except dependencies, build output and test data.
-func Files(t testing.TB, root fs.FS, dir string) []string {
-	t.Helper()
+func Files(tb testing.TB, root fs.FS, dir string) []string {
+	tb.Helper()
 	var files []string
 	err := fs.WalkDir(root, dir, func(name string, entry fs.DirEntry, err error) error {
 		switch {
@@ -50,14 +50,14 @@ func Files(t testing.TB, root fs.FS, dir string) []string {
 		return nil
 	})
 	if err != nil {
-		t.Fatal(err)
+		tb.Fatal(err)
 	}
 	return files
 }
 
 // Pages parses the Markdown files among files, and returns them by path.
-func Pages(t testing.TB, root fs.FS, files []string) map[string]*Page {
-	t.Helper()
+func Pages(tb testing.TB, root fs.FS, files []string) map[string]*Page {
+	tb.Helper()
 	pages := map[string]*Page{}
 	parser := goldmark.New(goldmark.WithExtensions(extension.GFM)).Parser()
 	for _, name := range files {
@@ -66,7 +66,7 @@ func Pages(t testing.TB, root fs.FS, files []string) map[string]*Page {
 		}
 		source, err := fs.ReadFile(root, name)
 		if err != nil {
-			t.Fatal(err)
+			tb.Fatal(err)
 		}
 		r := reader{
 			page:      &Page{Path: name, Anchors: map[string]bool{}},
@@ -78,7 +78,7 @@ func Pages(t testing.TB, root fs.FS, files []string) map[string]*Page {
 		pages[name] = r.page
 	}
 	if len(pages) == 0 {
-		t.Fatal("found no Markdown files")
+		tb.Fatal("found no Markdown files")
 	}
 	return pages
 }
