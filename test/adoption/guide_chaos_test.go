@@ -40,7 +40,7 @@ func TestGuide_BreakItOnPurpose(t *testing.T) {
 			dev.Stop()
 		}},
 		{Block: "parley chaos run edge-kill", Slow: true, Run: func(block string) {
-			sh.Run(block, "passed")
+			sh.Run(block, ": ok")
 			valueOf(os.Stat(filepath.Join(sh.Dir, "edge-kill/edge-kill.html")))
 		}},
 		{Block: "--throwaway", Slow: true, Run: func(block string) {
