@@ -94,6 +94,9 @@ func (i *index) Put(ctx context.Context, docs []search.Doc) error {
 
 var place = topology.Place{Workspace: "W1", Generation: 1}
 
+// sharedDocument is the OpenAPI document of all cells, because encoding it costs more than most tests.
+var sharedDocument atomic.Pointer[document]
+
 // newCell serves workspace W1 at epoch 3, with ann, bob, cid and an admin, root.
 func newCell(t testing.TB) *cell { //nolint:thelper // most callers are tests
 	t.Helper()
@@ -140,8 +143,11 @@ func newCellWith(t testing.TB, rows func(*celltest.Cell) directory.Rows) *cell {
 	c.addBotEvents(&deps)
 	c.addExport(&deps)
 	c.serve(api.Handler(deps))
-	doc := c.ask(c.edge, "GET", "/api/v1/openapi.json", nil)
-	c.check(json.Unmarshal(doc.body, &c.doc))
+	if c.doc = sharedDocument.Load(); c.doc == nil {
+		doc := c.ask(c.edge, "GET", "/api/v1/openapi.json", nil)
+		c.check(json.Unmarshal(doc.body, &c.doc))
+		sharedDocument.Store(c.doc)
+	}
 	c.put(directory.Workspace{ID: "W1", Epoch: 3, Generation: 1, State: directory.StateOpen})
 	_, err = c.rows.PutUsers(t.Context(), place, []directory.User{
 		{ID: "Uann", Name: "ann", DisplayName: "Ann"}, {ID: "Ubob", Name: "bob"}, {ID: "Ucid", Name: "cid"}, {ID: "Uroot", Name: "root", Admin: true},
