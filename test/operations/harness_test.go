@@ -5,6 +5,7 @@ package operations_test
 import (
 	"fmt"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"testing"
 	"time"
@@ -94,7 +95,8 @@ func (c *cluster) start(nodes ...*node) {
 // awaitReport waits until the control plane has a load report from a cell.
 func (c *cluster) awaitReport(cell string) {
 	c.t.Helper()
-	c.until(cell+" has reported", func() bool { return strings.Contains(c.Run("cell", "show", cell, "-o", "json").Stdout, `"load"`) })
+	reported := regexp.MustCompile(`"load": +\{`)
+	c.until(cell+" has reported", func() bool { return reported.MatchString(c.Run("cell", "show", cell, "-o", "json").Stdout) })
 }
 
 // configFile writes a node's config and returns its path.
