@@ -75,8 +75,8 @@ func ciSuites(enginePackages []string) []suite {
 func allSuites() []suite {
 	var all []suite
 	for _, args := range []string{
-		"e2e-short", "e2e-upgrade PUBLISH=", "test-package", "sim", "kubernetes", "test-engines-three-nodes", "test-engines-secure", "e2e-engines-short", "test-web",
-		"test-race", "test", "linters", "test-operations", "test-adoption", "terraform", "conformance-engines",
+		"e2e-short", "e2e-upgrade PUBLISH=", "test-package", "sim", "kubernetes", "test-engines-three-nodes", "test-engines-secure", "e2e-engines-short",
+		"test-guide-engines", "test-web", "test-race", "test", "linters", "test-operations", "test-adoption", "terraform", "conformance-engines",
 	} {
 		all = append(all, suite{args: args})
 	}
