@@ -91,10 +91,10 @@ test-tools: ## Install the outside programs that tests run against: mailpit, htt
 # because its tests start only their own binary.
 STARTS_ITSELF := parley/cell/directory parley/cell/pebbledb parley/cmd/parley parley/regions parley/test/monitoring
 if-starts      = {{if eq . "os/exec" "parley/internal/process" "parley/internal/testcluster"}}{{$$.ImportPath}} {{end}}
-list-packages  = $(sort $(shell $(GO) list -e -f '$(1)' $(or $(PKG),./...)))
+list-packages  = $(filter-out $(OMIT),$(sort $(shell $(GO) list -e -f '$(1)' $(or $(PKG),./...))))
 uncached       = $(filter-out $(STARTS_ITSELF),$(call list-packages,{{range .TestImports}}$(if-starts){{end}}{{range .XTestImports}}$(if-starts){{end}}))
 cached         = $(filter-out $(uncached),$(call list-packages,{{if or .TestGoFiles .XTestGoFiles .Error}}{{.ImportPath}}{{end}}))
-test-packages  = $(if $(2),$(1) $(or $(UNIT_FLAGS),-parallel 8) -p 4 -timeout 30m $(2))
+test-packages  = $(if $(2),$(1) $(or $(UNIT_FLAGS),-parallel 8) -p 4 -timeout $(if $(SHORT),30m,2h) $(2))
 
 .PHONY: unit
 unit: ## Run the unit, conformance and fuzz seed tests (SHORT=1: fewer random cases; PKG=./edge)
@@ -106,9 +106,13 @@ unit: ## Run the unit, conformance and fuzz seed tests (SHORT=1: fewer random ca
 # keep the default of -parallel.
 RACE := -race $(foreach p,sqlite/lib libc/... memory,-gcflags='modernc.org/$(p)=-race=false')
 
+# These packages take about as long under the race detector as all others together, which CI has no time for. Their
+# tests mostly send one request at a time or process bulk data.
+RACE_SLOW := $(addprefix parley/,cell/api cell/backup cell/directory cell/pebbledb cell/retention chaos/check)
+
 .PHONY: test-race
-test-race: ## Run the tests of unit with the race detector, which needs a C compiler (SHORT=1; PKG=./edge)
-	GORACE=atexit_sleep_ms=0 $(MAKE) unit CGO_ENABLED=1 UNIT_FLAGS="$(RACE)"
+test-race: ## Run the tests of unit with the race detector, which needs a C compiler (SHORT=1 also omits six slow packages; PKG=./edge)
+	GORACE=atexit_sleep_ms=0 $(MAKE) unit CGO_ENABLED=1 UNIT_FLAGS="$(RACE)" $(if $(SHORT),$(if $(PKG),,OMIT="$(RACE_SLOW)"))
 
 .PHONY: test-short
 test-short:
