@@ -36,10 +36,7 @@ const (
 	// Secret is the first operator token.
 	Secret = "pot_test"
 
-	nodes = 3
-	// The election timeout is generous because a machine that runs other tests occasionally stalls
-	// for 200 ms.
-	electionTimeout    = 800 * time.Millisecond
+	nodes              = 3
 	minPollInterval    = 5 * time.Millisecond
 	maxPollInterval    = 80 * time.Millisecond // most conditions cost an RPC
 	regionPollInterval = 50 * time.Millisecond
