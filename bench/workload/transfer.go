@@ -135,12 +135,12 @@ func (t Transfer) latency(ctx context.Context, e *Env, s *subject, edge route) (
 			busy[d], rates[d] = append(busy[d], m), append(rates[d], t.rate(files, m.Took))
 		}
 	}
-	rows := make([]Row, 2)
+	rows := make([]Row, 2*len(route{})) // the latencies, then the rates
 	for d, direction := range directions() {
 		rows[d] = disturbanceRow(fmt.Sprintf("%d posts/s during %ss", t.PerS, direction), busy[d], quiet, 2)
 		throttled := Row{Workload: fmt.Sprintf("%ss beside %d posts/s", direction, t.PerS), Measure: "MB/s", Counts: rows[d].Counts}
 		throttled.set(rates[d], nil)
-		rows = append(rows, throttled)
+		rows[len(route{})+d] = throttled
 	}
 	return rows, nil
 }

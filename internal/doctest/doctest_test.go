@@ -34,7 +34,7 @@ text <img src="c.png">
 func TestCalls(t *testing.T) {
 	got, err := doctest.Calls(`a$ bin/parley one --text 'a b' \
   --more # parley comment
-export TOKEN=$(parley two) && sudo -u parley parley three | less
+export TOKEN=$(parley two) && sudo -u parley /usr/bin/parley three | less
 runuser -u parley -- parley four > file
 sudo systemctl restart parley
 output (that is not shell syntax

@@ -67,7 +67,7 @@ func (s *Set) WritePage(file, dataFile string) error {
 	p.table("Embedded stores and engines", func(d drill.Drill) bool { return !d.Embedded && !d.Engines }, false, true)
 	p.table("Embedded stores only", func(d drill.Drill) bool { return d.Embedded && !onMachines(d) }, false)
 	p.table("Faults in the engines", func(d drill.Drill) bool { return d.Engines }, true)
-	p.WriteString(method)
+	fmt.Fprint(p, method)
 	return measurement.Write(file, p.Bytes())
 }
 
@@ -160,7 +160,7 @@ func (p *page) summary() {
 		fmt.Fprintf(p, "- Users of another cell (the control group) waited at most %s for an ack, in %s.\n", report.Duration(time.Duration(control.Report.ControlPosts.MaxUS)*time.Microsecond), control.label())
 	}
 	if r := p.set.Find(Key{Drill: drill.ConsistencyCheck, Engines: true}); r != nil && r.OK {
-		p.WriteString("- After the drills on engines, the cell's stores were consistent with each other.\n")
+		fmt.Fprint(p, "- After the drills on engines, the cell's stores were consistent with each other.\n")
 	}
 	p.repeats()
 	p.gaps()
@@ -230,10 +230,10 @@ func (p *page) table(title string, match func(drill.Drill) bool, engines ...bool
 				fmt.Fprintf(&observed, "- %s: %s.\n", r.label(), strings.Join(notes, "; "))
 			}
 		}
-		p.WriteString("\n")
+		fmt.Fprint(p, "\n")
 	}
 	if observed.Len() > 0 {
-		p.WriteString("\n" + observed.String())
+		fmt.Fprint(p, "\n"+observed.String())
 	}
 }
 
@@ -275,7 +275,7 @@ func (p *page) longRuns() {
 	if len(runs) == 0 {
 		return
 	}
-	p.WriteString("\n## Long runs\n\n| run | posts acked | longest wait | invariant violations |\n| --- | --- | --- | --- |\n")
+	fmt.Fprint(p, "\n## Long runs\n\n| run | posts acked | longest wait | invariant violations |\n| --- | --- | --- | --- |\n")
 	var details strings.Builder
 	for _, r := range runs {
 		name := r.longName()
@@ -291,7 +291,7 @@ func (p *page) longRuns() {
 		fmt.Fprintf(&details, "- %s: %s.\n", name, strings.Join(notes, "; "))
 	}
 	if details.Len() > 0 {
-		p.WriteString("\n" + details.String())
+		fmt.Fprint(p, "\n"+details.String())
 	}
 }
 
