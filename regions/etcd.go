@@ -10,7 +10,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	"go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	"go.etcd.io/etcd/client/pkg/v3/transport"
 	"go.etcd.io/etcd/server/v3/embed"
@@ -53,8 +52,9 @@ type Etcd struct {
 	close    sync.Once
 	closing  chan struct{} // closed by Close
 
-	statusMu sync.RWMutex // read-locked during Status requests
-	stopped  bool         // guarded by statusMu
+	requests sync.RWMutex    // read-locked during each unary request
+	stopping context.Context //nolint:containedctx // canceled by Close, to end the running requests
+	stop     context.CancelFunc
 }
 
 // Endpoint returns the client URL.
@@ -86,30 +86,33 @@ func (e *Etcd) Close() {
 		if e.broken.Load() {
 			return
 		}
-		e.statusMu.Lock()
-		e.stopped = true
-		e.statusMu.Unlock()
+		e.stop()
 		// Stop the store first. A graceful stop waits for client watches, and meanwhile leases
 		// would expire because renewals are no longer accepted.
+		e.requests.Lock()
 		e.server.Server.HardStop()
+		e.requests.Unlock()
 		close(e.closing)
 		e.server.Close()
 		<-e.server.Server.StopNotify()
 	})
 }
 
-// guardStatus rejects Status requests once the server is stopping. etcd would otherwise read its
-// closed store and crash the process.
-func (e *Etcd) guardStatus(ctx context.Context, req any, call *grpc.UnaryServerInfo, handle grpc.UnaryHandler) (any, error) {
-	if call.FullMethod != etcdserverpb.Maintenance_Status_FullMethodName {
-		return handle(ctx, req)
-	}
-	e.statusMu.RLock()
-	defer e.statusMu.RUnlock()
-	if e.stopped {
+// guardRequest keeps requests away from a store that is closing, because etcd would read it and crash the process.
+func (e *Etcd) guardRequest(ctx context.Context, req any, _ *grpc.UnaryServerInfo, handle grpc.UnaryHandler) (any, error) {
+	e.requests.RLock()
+	defer e.requests.RUnlock()
+	if e.stopping.Err() != nil {
 		return nil, rpctypes.ErrGRPCStopped
 	}
-	return handle(ctx, req)
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	defer context.AfterFunc(e.stopping, cancel)()
+	res, err := handle(ctx, req)
+	if err != nil && e.stopping.Err() != nil {
+		return nil, rpctypes.ErrGRPCStopped
+	}
+	return res, err
 }
 
 // endStreamOnClose ends a watch when the server stops, which would otherwise wait several seconds for a
@@ -151,6 +154,7 @@ func StartEtcd(ctx context.Context, cfg EtcdConfig) (*Etcd, error) {
 		cfg.free = disk.Free
 	}
 	e := &Etcd{log: cfg.Log.With("dir", cfg.Dir), failed: make(chan error, 1), closing: make(chan struct{})}
+	e.stopping, e.stop = context.WithCancel(context.WithoutCancel(ctx))
 	conf, err := embedConfig(cfg, func(err error) {
 		e.broken.Store(true)
 		e.fail(problem.Wrap(err, problem.Unavailable, "the embedded etcd in %s failed: %v", cfg.Dir, err))
@@ -158,7 +162,7 @@ func StartEtcd(ctx context.Context, cfg EtcdConfig) (*Etcd, error) {
 	if err != nil {
 		return nil, err
 	}
-	conf.GRPCAdditionalServerOptions = append(conf.GRPCAdditionalServerOptions, grpc.ChainUnaryInterceptor(e.guardStatus), grpc.ChainStreamInterceptor(e.endStreamOnClose))
+	conf.GRPCAdditionalServerOptions = append(conf.GRPCAdditionalServerOptions, grpc.ChainUnaryInterceptor(e.guardRequest), grpc.ChainStreamInterceptor(e.endStreamOnClose))
 	server, err := e.start(conf)
 	if err != nil {
 		return nil, problem.Wrap(err, problem.Unavailable, "the embedded etcd in %s cannot start on %s: %v", cfg.Dir, cfg.ClientAddr, err)

@@ -2,7 +2,9 @@ package regions_test
 
 import (
 	"context"
+	"slices"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -87,4 +89,39 @@ func TestEtcdStopsDuringStatusRequests(t *testing.T) {
 	}
 	etcd.Close()
 	asking.Wait()
+}
+
+// TestEtcdStopsDuringReadsAndWrites checks that no request reaches the closed store, which would crash the process.
+func TestEtcdStopsDuringReadsAndWrites(t *testing.T) {
+	t.Parallel()
+	etcd, err := regions.StartEtcd(t.Context(), regions.EtcdConfig{Dir: t.TempDir(), ClientAddr: testutil.FreeAddr(t), PeerAddr: testutil.FreeAddr(t), Log: testLog(t)})
+	testutil.Must(t, err)
+	t.Cleanup(etcd.Close)
+	c, err := clientv3.New(clientv3.Config{Endpoints: []string{etcd.Endpoint()}, Logger: zap.NewNop()})
+	testutil.Must(t, err)
+	t.Cleanup(func() { _ = c.Close() })
+	_, err = c.Put(t.Context(), "read", "value")
+	testutil.Must(t, err)
+
+	ctx, cancel := context.WithCancel(t.Context())
+	var clients sync.WaitGroup
+	defer clients.Wait()
+	defer cancel()
+	var answers atomic.Int64
+	for _, op := range slices.Repeat([]clientv3.Op{clientv3.OpGet("read", clientv3.WithSerializable()), clientv3.OpGet("read"), clientv3.OpPut("written", "value")}, 8) {
+		clients.Go(func() {
+			for ctx.Err() == nil {
+				res, err := c.Do(ctx, op)
+				if err != nil {
+					continue
+				}
+				if answers.Add(1); op.IsGet() && len(res.Get().Kvs) != 1 {
+					t.Error("a read succeeded without the key")
+					return
+				}
+			}
+		})
+	}
+	testutil.Eventually(t, "the clients are running", func() bool { return answers.Load() > 100 })
+	etcd.Close()
 }
