@@ -32,7 +32,7 @@ import (
 
 const (
 	// Patience is the timeout for every wait.
-	Patience = 20 * time.Second
+	Patience = patience
 	// Secret is the first operator token.
 	Secret = "pot_test"
 
