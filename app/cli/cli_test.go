@@ -80,7 +80,7 @@ func (s step) run(t *testing.T) ran {
 		staleLoad := readsLoad && r.code == 0 || strings.Contains(r.errs, "has not reported its load recently")
 		return !matches() && (r.code == cli.ExitUnavailable || checksHealth && r.code == cli.ExitFailure || staleLoad)
 	}
-	for began := time.Now(); transient() && time.Since(began) < 3*controltest.Patience; {
+	for began := time.Now(); transient() && time.Since(began) < controltest.Patience; {
 		_ = sleep.For(t.Context(), 50*time.Millisecond+time.Since(began)/4)
 		r = parley(t, strings.Fields(s.args)...)
 	}

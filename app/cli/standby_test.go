@@ -86,7 +86,6 @@ func standbyCluster(t *testing.T, sites ...string) (*controltest.Cluster, map[st
 	c := controltest.Prepare(t)
 	for i, n := range c.Nodes {
 		n.Config.Site, n.Config.ManualFailover = sites[i], true
-		n.Config.Election = 4 * time.Second // a new leader would lack the cells' load reports for a moment
 		n.Start()
 	}
 	c.Leader()

@@ -31,10 +31,14 @@ import (
 )
 
 const (
-	// Patience is the timeout for every wait.
-	Patience = patience
+	// Patience is the timeout for every wait. It only detects hangs.
+	Patience = 90 * time.Second
 	// Secret is the first operator token.
 	Secret = "pot_test"
+
+	// A leader steps down when its process stalls for half of this timeout, and the requests in flight then have an
+	// unknown outcome. A machine that runs other tests can stall a process for about a second.
+	electionTimeout = 4 * time.Second
 
 	nodes              = 3
 	minPollInterval    = 5 * time.Millisecond
