@@ -11,6 +11,14 @@ import (
 	"time"
 )
 
+func TestMain(m *testing.M) {
+	// The tests' make must not inherit the variables of the make that runs the tests.
+	if err := errors.Join(os.Unsetenv("MAKEFLAGS"), os.Unsetenv("PKG")); err != nil {
+		panic(err)
+	}
+	m.Run()
+}
+
 // repository is a small module with a Makefile whose targets log their names to the file "ran".
 type repository struct {
 	runner
