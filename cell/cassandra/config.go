@@ -13,7 +13,7 @@ import (
 
 // Config configures the Cassandra cluster that stores a cell's messages.
 type Config struct {
-	Hosts                  []string      `yaml:"hosts" doc:"1 to 64 contact points as host:port, used to discover the other nodes. One reachable host is enough; list one per rack for redundancy. If empty, the cell uses its embedded message store"`
+	Hosts                  []string      `yaml:"hosts" doc:"1 to 64 contact points as host:port, used to discover the other nodes. One reachable host is enough to connect, but list every node, because the cell checks the settings of listed nodes only. If empty, the cell uses its embedded message store"`
 	Keyspace               string        `yaml:"keyspace" doc:"keyspace for the cell's tables, created if it does not exist: 1 to 48 lower-case letters, digits and underscores, starting with a letter"`
 	Datacenter             string        `yaml:"datacenter" doc:"datacenter of the keyspace, as shown by nodetool status; required if hosts is set. A cell uses a single datacenter, because a remote replica would take part in every quorum"`
 	Replication            int           `yaml:"replication" doc:"replication factor, 1 to 7. A factor of 3 tolerates one unavailable node; 1 or 2 tolerates none. Each replica costs one more write"`

@@ -20,7 +20,7 @@ type Config struct {
 	Endpoint      string        `yaml:"endpoint" doc:"URL of the S3 server, without the bucket, such as https://s3.eu-west-1.amazonaws.com"`
 	Region        string        `yaml:"region" doc:"region of the bucket; if empty, the region in an AWS endpoint, or else us-east-1"`
 	Bucket        string        `yaml:"bucket" doc:"name of an existing bucket. With versioning enabled, deleted files remain until a lifecycle rule expires them"`
-	Prefix        string        `yaml:"prefix" doc:"folder in the bucket, such as parley/cell-1: letters, digits, and the characters - _ . /. Give each cell its own"`
+	Prefix        string        `yaml:"prefix" doc:"folder in the bucket, such as parley/cell-1: letters, digits, and the characters - _ . /. Cells may share it, but two installations must not"`
 	PathStyle     bool          `yaml:"path_style" doc:"always put the bucket in the URL's path. By default it goes in the host name for AWS, Google and Alibaba, and in the path for other servers"`
 	AccessKey     string        `yaml:"access_key" doc:"access key ID. It needs s3:GetObject, s3:PutObject, s3:DeleteObject and s3:ListBucket"`
 	AccessKeyFile string        `yaml:"access_key_file" doc:"file containing the access key ID; an alternative to access_key"`
