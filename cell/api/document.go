@@ -72,6 +72,7 @@ func documentSocket(spec *huma.OpenAPI) {
 		Description: "See docs/api/protocol.md for event ordering and how to resume without missing events.",
 		Parameters: []*huma.Param{
 			text("ticket", "ticket from create-ticket, used instead of a token"), text("token", "token, used instead of the Authorization header"),
+			text("session", "ID of a session whose cookie is sent with the request, used instead of a token"),
 			text("resume", "set to 1 if the client's first frame will be a resume frame with its cursors"),
 		},
 		Responses: map[string]*huma.Response{"101": {

@@ -43,6 +43,9 @@ func documentTransfers(spec *huma.OpenAPI) {
 			param("query", "download", "set to 1 to make a browser save the file", false),
 			param("query", "session", "ID of a session whose cookie is sent with the request, used instead of a header", false),
 			param("header", "Range", "one byte range", false))
+		if part == "content" {
+			op.Parameters = append(op.Parameters, param("query", "inline", "set to 1 to let a browser show a PDF", false))
+		}
 		op.Responses["206"] = &huma.Response{Description: "The requested range", Content: content{"*/*": binary}}
 		op.Responses["304"] = &huma.Response{Description: "The ETag in If-None-Match is current"}
 		op.Responses["416"] = &huma.Response{Description: "The range is outside the file"}
