@@ -17,7 +17,7 @@ import (
 // applied index, including unreachable nodes.
 func TestListPeers_ReportsUnreachableNodes(t *testing.T) {
 	t.Parallel()
-	c := controltest.Start(t)
+	c := controltest.StartStable(t)
 	at(c.Leader(), t).region("eu")
 	list := func() map[string]*controlv1.Peer {
 		r, err := at(c.Follower(), t).ListPeers(t.Context(), connect.NewRequest(&controlv1.ListPeersRequest{}))
@@ -48,7 +48,7 @@ func TestListPeers_ReportsUnreachableNodes(t *testing.T) {
 // has the same ID, even for a request sent to a follower.
 func TestCalls_HaveIDs(t *testing.T) {
 	t.Parallel()
-	c := controltest.Start(t)
+	c := controltest.StartStable(t)
 	do := at(c.Follower(), t)
 	r, err := do.CreateRegion(t.Context(), connect.NewRequest(&controlv1.CreateRegionRequest{Region: &controlv1.Region{Id: "eu", EtcdEndpoints: []string{"127.0.0.1:1"}}}))
 	done := must(t, r, err).GetDone()
@@ -82,7 +82,7 @@ func TestCalls_HaveIDs(t *testing.T) {
 
 func TestAudit_Filters(t *testing.T) {
 	t.Parallel()
-	c := controltest.Start(t)
+	c := controltest.StartStable(t)
 	etcd := c.Etcd("eu")
 	etcd.Cell("eu-1")
 	do := at(c.Leader(), t)
@@ -128,7 +128,7 @@ func TestAudit_Filters(t *testing.T) {
 // change without changing the state.
 func TestCompareSnapshot_ChangesNothing(t *testing.T) {
 	t.Parallel()
-	c := controltest.Start(t)
+	c := controltest.StartStable(t)
 	do := at(c.Leader(), t)
 	do.region("eu")
 	do.region("us")

@@ -41,7 +41,7 @@ func (c caller) missing(workspace string) bool {
 // the route change immediately.
 func TestDeleteWorkspace(t *testing.T) {
 	t.Parallel()
-	c := controltest.Start(t)
+	c := controltest.StartStable(t)
 	eu, us := c.Etcd("eu"), c.Etcd("us")
 	cell := eu.Cell("eu-1")
 	do := at(c.Follower(), t)
@@ -135,7 +135,7 @@ func TestDeleteWorkspace(t *testing.T) {
 // even though another workspace has reused the slug.
 func TestDeleteWorkspaceOfACellThatIsGone(t *testing.T) {
 	t.Parallel()
-	c := controltest.Start(t)
+	c := controltest.StartStable(t)
 	eu := c.Etcd("eu")
 	lost := eu.Cell("eu-1")
 	do := at(c.Follower(), t)
@@ -178,7 +178,7 @@ func TestDeleteWorkspaceOfACellThatIsGone(t *testing.T) {
 // build.
 func TestDeleteWorkspaceAmongOldBuilds(t *testing.T) {
 	t.Parallel()
-	c := controltest.Start(t)
+	c := controltest.StartStable(t)
 	eu := c.Etcd("eu")
 	eu.Cell("eu-1")
 	do := at(c.Leader(), t)

@@ -19,7 +19,7 @@ import (
 // A workspace's limits reach the cells of every region, so they already apply wherever it goes next.
 func TestLimits_ReachEveryRegion(t *testing.T) {
 	t.Parallel()
-	c := controltest.Start(t)
+	c := controltest.StartStable(t)
 	eu, us := c.Etcd("eu"), c.Etcd("us")
 	home, other := eu.Cell("eu-1"), us.Cell("us-1")
 	do := at(c.Leader(), t)
@@ -54,7 +54,7 @@ func TestLimits_ReachEveryRegion(t *testing.T) {
 // The automatic policy moves a workspace whose searches have been throttled for a sustained time.
 func TestPlacementPolicy_MovesAThrottledWorkspace(t *testing.T) {
 	t.Parallel()
-	c := controltest.Start(t)
+	c := controltest.StartStable(t)
 	etcd := c.Etcd("eu")
 	busy, idle := etcd.Cell("eu-1"), etcd.Cell("eu-2")
 	do := at(c.Leader(), t)

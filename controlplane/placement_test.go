@@ -22,7 +22,7 @@ import (
 // published to the region. The leader publishes it again after etcd loses its data.
 func TestWorkspaceIsPlacedOpenedAndPublished(t *testing.T) {
 	t.Parallel()
-	c := controltest.Start(t)
+	c := controltest.StartStable(t)
 	etcd := c.Etcd("eu")
 	cell := etcd.Cell("eu-1")
 	do := at(c.Follower(), t)
@@ -77,7 +77,7 @@ func TestWorkspaceIsPlacedOpenedAndPublished(t *testing.T) {
 // after they recover.
 func TestFaultsAreIsolated(t *testing.T) {
 	t.Parallel()
-	c := controltest.Start(t)
+	c := controltest.StartStable(t)
 	eu, us := c.Etcd("eu"), c.Etcd("us")
 	good, bad, far := eu.Cell("eu-1"), eu.Cell("eu-2"), us.Cell("us-1")
 	do := at(c.Leader(), t)
@@ -135,7 +135,7 @@ func TestFaultsAreIsolated(t *testing.T) {
 // earlier leader published.
 func TestDeletedRegionStaysDeleted(t *testing.T) {
 	t.Parallel()
-	c := controltest.Start(t)
+	c := controltest.StartStable(t)
 	eu, us := c.Etcd("eu"), c.Etcd("us")
 	do := at(c.Follower(), t)
 	do.region("eu", eu.Addr())
@@ -205,7 +205,7 @@ func transfer(t *testing.T, c *controltest.Cluster) *controltest.Node {
 
 func TestSigningKeys(t *testing.T) {
 	t.Parallel()
-	c := controltest.Start(t)
+	c := controltest.StartStable(t)
 	etcd := c.Etcd("eu")
 	etcd.Cell("eu-1")
 	do := at(c.Leader(), t)

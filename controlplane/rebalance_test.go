@@ -17,7 +17,7 @@ import (
 // and can be fetched by ID.
 func TestPlanRebalance(t *testing.T) {
 	t.Parallel()
-	c := controltest.Start(t)
+	c := controltest.StartStable(t)
 	etcd := c.Etcd("eu")
 	busy, idle := etcd.Cell("eu-1"), etcd.Cell("eu-2")
 	do := at(c.Leader(), t)
@@ -67,7 +67,7 @@ func TestPlanRebalance(t *testing.T) {
 // An automatic policy moves a hot workspace, and the move records the policy as its actor.
 func TestPlacementPolicy_Automatic(t *testing.T) {
 	t.Parallel()
-	c := controltest.Start(t)
+	c := controltest.StartStable(t)
 	etcd := c.Etcd("eu")
 	busy, idle := etcd.Cell("eu-1"), etcd.Cell("eu-2")
 	do := at(c.Leader(), t)
@@ -115,7 +115,7 @@ func TestPlacementPolicy_Automatic(t *testing.T) {
 // is not treated as empty.
 func TestPlanRebalance_StoredAndDelivered(t *testing.T) {
 	t.Parallel()
-	c := controltest.Start(t)
+	c := controltest.StartStable(t)
 	etcd := c.Etcd("eu")
 	full, empty := etcd.Cell("eu-1"), etcd.Cell("eu-2")
 	do := at(c.Leader(), t)

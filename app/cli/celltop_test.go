@@ -14,7 +14,7 @@ import (
 
 func TestCellTopAndLimits(t *testing.T) {
 	t.Parallel()
-	c := controltest.Start(t)
+	c := controltest.StartStable(t)
 	connectTo(t, c)
 	etcd := c.Etcd("eu")
 	cell := etcd.Cell("eu-1")

@@ -53,7 +53,7 @@ func house(t *testing.T) (url string, deleted func() int) {
 
 // TestChannelCommands also checks that commands take the connection settings from the environment.
 func TestChannelCommands(t *testing.T) {
-	c := controltest.Start(t)
+	c := controltest.StartStable(t)
 	etcd := c.Etcd("eu")
 	etcd.Cell("eu-1")
 	url, deleted := house(t)

@@ -75,7 +75,7 @@ func (s step) run(t *testing.T) ran {
 	// On a busy machine, the control plane can briefly lose its leader, and a health check can time out.
 	checksHealth := strings.HasPrefix(s.args, "status") || strings.HasPrefix(s.args, "raft list-peers")
 	// A new leader has no load reports until it has read them again.
-	readsLoad := strings.HasPrefix(s.args, "cell why") || s.args == "rebalance"
+	readsLoad := strings.Contains(s.args, " why ") || s.args == "rebalance"
 	transient := func() bool {
 		staleLoad := readsLoad && r.code == 0 || strings.Contains(r.errs, "has not reported its load recently")
 		return !matches() && (r.code == cli.ExitUnavailable || checksHealth && r.code == cli.ExitFailure || staleLoad)
@@ -185,7 +185,7 @@ func connectTo(t *testing.T, c *controltest.Cluster) {
 
 func TestOperatorCommands(t *testing.T) {
 	t.Parallel()
-	c := controltest.Start(t)
+	c := controltest.StartStable(t)
 	connectTo(t, c)
 	etcd := c.Etcd("eu")
 	etcd.Cell("eu-1")

@@ -84,6 +84,7 @@ func (c *replicatingCell) report(w http.ResponseWriter, _ *http.Request) {
 func standbyCluster(t *testing.T, sites ...string) (*controltest.Cluster, map[string]*replicatingCell) {
 	t.Helper()
 	c := controltest.Prepare(t)
+	c.StabilizeLeader()
 	for i, n := range c.Nodes {
 		n.Config.Site, n.Config.ManualFailover = sites[i], true
 		n.Start()
@@ -284,6 +285,9 @@ func TestMessagesAfterTheLossOfACell(t *testing.T) {
 		step{"workspace update acme --pin=", 0, ``, ``},
 	)
 	move := strings.Fields(step{"workspace move acme --to eu-2 --at +2h --detach", 0, `\n\d+ +acme`, ``}.run(t).out)
+	if t.Failed() {
+		return
+	}
 	number := move[slices.Index(move, "acme")-1]
 
 	// The standby's cell fails. Then the primary fails, and the standby's cell restarts.

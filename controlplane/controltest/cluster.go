@@ -36,9 +36,10 @@ const (
 	// Secret is the first operator token.
 	Secret = "pot_test"
 
-	// A leader steps down when its process stalls for half of this timeout, and the requests in flight then have an
-	// unknown outcome. A machine that runs other tests can stall a process for about a second.
-	electionTimeout = 4 * time.Second
+	// A leader steps down when its process stalls for longer than its lease, and the requests in flight then have an
+	// unknown outcome. A machine that runs other tests can stall a process for seconds.
+	electionTimeout       = 4 * time.Second  // the lease is half as long
+	stableElectionTimeout = 10 * time.Second // the lease is equally long
 
 	nodes              = 3
 	minPollInterval    = 5 * time.Millisecond
@@ -73,7 +74,27 @@ type Node struct {
 // Start runs three nodes until the test ends, and waits until they have a leader.
 func Start(tb testing.TB) *Cluster {
 	tb.Helper()
+	return Prepare(tb).startNodes()
+}
+
+// StartStable is like Start, for tests that do not wait for an election after the first. See StabilizeLeader.
+func StartStable(tb testing.TB) *Cluster {
+	tb.Helper()
 	c := Prepare(tb)
+	c.StabilizeLeader()
+	return c.startNodes()
+}
+
+// StabilizeLeader configures the nodes, before they start, so that the leader survives a stall of 10 s.
+// Replacing a failed leader then takes up to a minute.
+func (c *Cluster) StabilizeLeader() {
+	for _, n := range c.Nodes {
+		n.Config.Election, n.Config.OneProcess = stableElectionTimeout, true
+	}
+}
+
+func (c *Cluster) startNodes() *Cluster {
+	c.tb.Helper()
 	for _, n := range c.Nodes {
 		n.Start()
 	}
