@@ -139,7 +139,7 @@ func (a *api) destination(ctx context.Context, row state.Workspace, cell, region
 	for i := range d.Verdicts {
 		v := &d.Verdicts[i]
 		if _, ok := loads[v.Cell]; !ok && v.OK { // the target must be able to start copying immediately
-			v.OK, v.Score, v.Reasons = false, 0, []string{"it has not reported its load for " + loadReportTTL.String()}
+			v.OK, v.Score, v.Reasons = false, 0, []string{"it has not reported its load recently, so it cannot start copying"}
 		}
 		if string(v.Cell) == row.Cell {
 			v.OK, v.Score, v.Reasons = false, 0, []string{"the workspace is already in it"}
