@@ -63,15 +63,17 @@ test-package: $(if $(RUN),,test-install) ## Grow, replace and upgrade three mach
 
 ##@ Test (docs/contributing/testing.md)
 
-# The simulation uses one core and the other tests often wait, so they run together. The build comes
-# first, because concurrent go commands would each compile the dependencies.
+# The simulation uses one core and the unit tests often wait, so they run together. The end-to-end tests start
+# dozens of processes, which would stall the unit tests for seconds. The build comes first, because concurrent
+# go commands would each compile the dependencies.
 .PHONY: test
 test: build ## Run the unit and conformance tests, the short simulation and the end-to-end tests (UNCACHED=1: ignore earlier results)
-	$(MAKE) -j3 -o build test-short sim-short walk
+	$(MAKE) -j2 test-short sim-short
+	$(MAKE) -o build walk
 
 .PHONY: sim-short
 sim-short:
-	$(MAKE) sim SHORT=1
+	nice $(MAKE) sim SHORT=1
 
 # While the earlier suites wait, ci compiles the race tests at the lowest priority.
 .PHONY: ci test-all
