@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io"
 	"regexp"
+	"slices"
 	"strings"
 	"text/tabwriter"
 	"time"
@@ -81,9 +82,22 @@ func (t *tail) Write(p []byte) (int, error) {
 	return len(p), nil
 }
 
-// failures returns the last lines that name a failed test, a race, or a compiler or linter error.
+// failures returns the last lines that name a failed test, a race, or a compiler or linter error, followed by
+// the first message of the first failed test.
 func (t *tail) failures() []string {
 	failure := regexp.MustCompile(`(?m)^(?: *(?:--- FAIL|FAIL|panic:|WARNING: DATA RACE|\S+\.go:\d+:\d+:)|.*(?:FAILED|\*\*\* )).*$`)
 	lines := failure.FindAllString(string(*t), -1)
-	return lines[max(0, len(lines)-failureLines):]
+	lines = slices.CompactFunc(lines, func(a, b string) bool { return strings.HasPrefix(a, "make") && strings.HasPrefix(b, "make") })
+	return append(lines[max(0, len(lines)-failureLines):], t.firstMessage()...)
+}
+
+// firstMessage returns the beginning of the first message after a "--- FAIL" line. Go indents a message's further lines.
+func (t *tail) firstMessage() []string {
+	_, rest, _ := strings.Cut(string(*t), "--- FAIL")
+	message := regexp.MustCompile(`(?m)^ +\S+\.go:\d+: .*(?:\n {8}.*){0,5}`).FindString(rest)
+	var lines []string
+	for line := range strings.Lines(message) {
+		lines = append(lines, fmt.Sprintf("%.200s", strings.TrimRight(line, "\n")))
+	}
+	return lines
 }

@@ -37,7 +37,7 @@ func newRepository(t *testing.T, dir records) repository {
 	r := repository{runner{root: t.TempDir(), records: dir, out: log}, t, log}
 	for file, content := range map[string]string{
 		".gitignore": "ran\nbroken\n",
-		"Makefile": "first second drivers:\n\t@echo $@ $(PKG) >> ran\n\t@if grep -qs $@ broken; then echo '--- FAIL: TestBroken'; exit 1; fi\n" +
+		"Makefile": "first second drivers:\n\t@echo $@ $(PKG) >> ran\n\t@if grep -qs $@ broken; then echo '--- FAIL: TestBroken'; echo '    log output'; echo '    a_test.go:7: got 1'; echo '        want 2'; exit 1; fi\n" +
 			"edit:\n\t@echo edit >> ran; echo '// edited' >> shared/shared.go\n",
 		"go.mod":              "module example\n\ngo 1.26\n",
 		"shared/shared.go":    "package shared\n\nimport _ \"embed\"\n\n//go:embed schema.sql\nvar Schema string\n",
@@ -135,7 +135,8 @@ func TestCI_StopsAtAFailureAndRepeatsTheFailedSuite(t *testing.T) {
 	r.append("broken", "drivers")
 	r.uncached = true
 	r.expect(r.runCI(t.Context(), suites), errFailed, "drivers ./a ./b")
-	if _, last, _ := strings.Cut(r.log.String(), "== FAILED: make drivers\n"); !strings.HasPrefix(last, "--- FAIL: TestBroken") {
+	if _, last, _ := strings.Cut(r.log.String(), "== FAILED: make drivers\n"); !strings.HasPrefix(last, "--- FAIL: TestBroken") ||
+		!strings.Contains(last, "a_test.go:7: got 1\n        want 2\n") || strings.Contains(last, "log output") {
 		t.Errorf("the output does not end with the failure:\n%s", r.log)
 	}
 	r.uncached = false
