@@ -172,6 +172,20 @@ func TestRun_FailsIfTheCodeChangesDuringAWorkload(t *testing.T) {
 	}
 }
 
+func TestRun_KeepsPublishedResultsAfterAChangeToTests(t *testing.T) {
+	c := newCheckout(t)
+	c.cfg.Publish = true
+	page := c.page()
+	for _, file := range []string{"driver/driver_test.go", "test/e2e/fixture.go", "web/src/list.test.ts", ".ci/run"} {
+		c.write(file, "a test")
+	}
+	c.git("add", ".")
+	c.git("commit", "-m", "Second")
+	if again := c.page(); again != page {
+		t.Errorf("the page changed from\n%s\nto\n%s", page, again)
+	}
+}
+
 func TestRun_MayWriteItsResultsIntoTheWorkingTree(t *testing.T) {
 	c := newCheckout(t)
 	c.cfg.Rows = "results.json"

@@ -27,7 +27,12 @@ const (
 // CodePaths returns the Git pathspec of everything except docs/ and Markdown files.
 func CodePaths() []string { return []string{":/", ":(top,exclude)docs", ":(top,exclude)*.md"} }
 
-// Commit returns the newest commit that changed CodePaths in the working directory's repository. It refuses
+// MeasuredPaths returns CodePaths without the tests, so that correcting a test does not discard hours of results.
+func MeasuredPaths() []string {
+	return append(CodePaths(), ":(top,exclude)test", ":(top,exclude).ci", ":(top,exclude)*_test.go", ":(top,exclude)*.test.ts")
+}
+
+// Commit returns the newest commit that changed MeasuredPaths in the working directory's repository. It refuses
 // uncommitted changes to them, and binaries that record a revision with other code.
 func Commit(ctx context.Context, revisions ...string) (string, error) {
 	changes, err := git(ctx, "status", "--porcelain", "--untracked-files=normal")
@@ -52,10 +57,10 @@ func Commit(ctx context.Context, revisions ...string) (string, error) {
 	return commit[:commitDigits], nil
 }
 
-// git runs a Git command on CodePaths.
+// git runs a Git command on MeasuredPaths.
 func git(ctx context.Context, args ...string) (string, error) {
 	var stderr bytes.Buffer
-	cmd := exec.CommandContext(ctx, "git", append(append(args, "--"), CodePaths()...)...) //nolint:gosec // constants and revisions
+	cmd := exec.CommandContext(ctx, "git", append(append(args, "--"), MeasuredPaths()...)...) //nolint:gosec // constants and revisions
 	cmd.Stderr = &stderr
 	out, err := cmd.Output()
 	if err != nil {
