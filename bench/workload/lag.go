@@ -90,7 +90,7 @@ func (l SearchLag) Run(ctx context.Context, e *Env) (_ []Row, err error) {
 			return nil, err
 		}
 		p99, p50, ack = append(p99, quantile(got.found, 0.99)), append(p50, quantile(got.found, 0.5)), append(ack, quantile(got.acks, 0.99))
-		row.Counts = addCounts(row.Counts, load.Counts{Posts: int64(len(got.acks)), Lost: got.lost})
+		row.Counts = addCounts(row.Counts, got.counts)
 		row.Notes = append(row.Notes, fmt.Sprintf("run %d: %d posts (%.0f/s), %d sampled, p50 %.0f ms, p99 %.0f ms", run+1, len(got.acks), float64(len(got.acks))/l.For.Seconds(), len(got.found), quantile(got.found, 0.5), quantile(got.found, 0.99)))
 	}
 	row.set(p99, nil)
@@ -144,7 +144,7 @@ func (t *posters) pick(n int) (*client.Client, topology.ChannelID) {
 type lagSamples struct {
 	mu          sync.Mutex
 	acks, found []float64
-	lost        int64
+	counts      load.Counts
 	err         error
 }
 
@@ -199,17 +199,15 @@ func (l SearchLag) postAndSample(ctx context.Context, t *posters, n int, record 
 	word := "lag" + strings.ToLower(rand.Text())
 	sentAt := time.Now()
 	posted, err := c.Post(ctx, ch, chat.PostRequest{ClientMsgID: word, Text: word + " " + filler})
-	if err != nil {
+	if err != nil && !overloaded(err) {
 		return err
 	}
 	acked := time.Now()
 	if !record {
 		return nil
 	}
-	out.mu.Lock()
-	out.acks = append(out.acks, ms(acked.Sub(sentAt)))
-	out.mu.Unlock()
-	if n%l.Sample != 0 {
+	out.addPost(acked.Sub(sentAt), err)
+	if err != nil || n%l.Sample != 0 {
 		return nil
 	}
 	found, err := waitUntilIndexed(ctx, c, word, posted.MessageID, acked)
@@ -218,9 +216,27 @@ func (l SearchLag) postAndSample(ctx context.Context, t *posters, n int, record 
 	if found {
 		out.found = append(out.found, ms(time.Since(acked)))
 	} else if err == nil {
-		out.lost++
+		out.counts.Lost++
 	}
 	return err
+}
+
+// addPost records the latency of an acknowledged post, or counts a rejected one as an error.
+func (o *lagSamples) addPost(latency time.Duration, rejection error) {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	if rejection != nil {
+		o.counts.Refused++
+		o.counts.Rejection = rejection.Error()
+		return
+	}
+	o.counts.Posts++
+	o.acks = append(o.acks, ms(latency))
+}
+
+// overloaded reports whether the cell asked the client to try again later.
+func overloaded(err error) bool {
+	return problem.Is(err, problem.Unavailable) || problem.Is(err, problem.Exhausted)
 }
 
 // filler pads a message to the usual size.
@@ -230,7 +246,7 @@ const filler = "the quick brown fox jumps over the lazy dog and runs on through 
 func ms(d time.Duration) float64 { return float64(d.Microseconds()) / 1000 }
 
 // waitUntilIndexed searches until the index returns the message. Degraded results, which bypass the
-// index, do not count.
+// index, do not count. A refused search is repeated, which adds to the lag.
 func waitUntilIndexed(ctx context.Context, c *client.Client, word string, id topology.MessageID, acked time.Time) (bool, error) {
 	t := time.NewTimer(lagInitialDelay)
 	defer t.Stop()
@@ -242,7 +258,7 @@ func waitUntilIndexed(ctx context.Context, c *client.Client, word string, id top
 		}
 		page, err := c.Search(ctx, client.SearchQuery{Text: word})
 		switch {
-		case err != nil && !problem.Is(err, problem.Unavailable):
+		case err != nil && !overloaded(err):
 			return false, err
 		case err == nil && !page.Degraded:
 			for _, m := range page.Messages {
