@@ -144,7 +144,9 @@ func uncommitted(ctx context.Context) string {
 }
 
 // onCode limits a Git command to the files that affect what is measured.
-func onCode(args ...string) []string { return append(append(args, "--"), measurement.MeasuredPaths()...) }
+func onCode(args ...string) []string {
+	return append(append(args, "--"), measurement.MeasuredPaths()...)
+}
 
 func git(ctx context.Context, args ...string) (string, error) {
 	out, err := exec.CommandContext(ctx, "git", args...).Output() //nolint:gosec // the arguments are constants
