@@ -78,7 +78,9 @@ func (s step) run(t *testing.T) ran {
 	readsLoad := strings.Contains(s.args, " why ") || s.args == "rebalance"
 	transient := func() bool {
 		staleLoad := readsLoad && r.code == 0 || strings.Contains(r.errs, "has not reported its load recently")
-		return !matches() && (r.code == cli.ExitUnavailable || checksHealth && r.code == cli.ExitFailure || staleLoad)
+		// A cell that is checked during a stall appears unreachable, and the command is refused without effect.
+		stalledCell := r.code != 0 && (strings.Contains(r.errs, " did not respond at ") || strings.Contains(r.errs, "cannot reach"))
+		return !matches() && (r.code == cli.ExitUnavailable || checksHealth && r.code == cli.ExitFailure || staleLoad || stalledCell)
 	}
 	for began := time.Now(); transient() && time.Since(began) < controltest.Patience; {
 		_ = sleep.For(t.Context(), 50*time.Millisecond+time.Since(began)/4)

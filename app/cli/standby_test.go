@@ -216,7 +216,9 @@ func TestFailoverCommands(t *testing.T) {
 	create := func(slug, flags string) step {
 		return step{"workspace create --region eu --pin eu-1 --slug " + slug + " " + flags, 0, ``, ``}
 	}
-	runSteps(t, create("far", "--standby auto"), create("near", "--standby eu-2"), create("bare", ""), create("one", "--standby us-1"))
+	// Otherwise placement would fall back to eu-2 while us-1 appears unavailable.
+	runSteps(t, step{"cell cordon eu-2", 0, ``, ``}, create("far", "--standby auto"), step{"cell uncordon eu-2", 0, ``, ``})
+	runSteps(t, create("near", "--standby eu-2"), create("bare", ""), create("one", "--standby us-1"))
 	mover := strings.TrimSpace(step{"token create mover --scope move", 0, ``, ``}.run(t).out)
 	cells["us-1"].down.Store(true)
 	runSteps(t, step{"workspace failover one", 4, `^$`, `its standby's cell us-1 is unavailable`})

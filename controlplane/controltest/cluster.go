@@ -39,7 +39,11 @@ const (
 	// A leader steps down when its process stalls for longer than its lease, and the requests in flight then have an
 	// unknown outcome. A machine that runs other tests can stall a process for seconds.
 	electionTimeout       = 4 * time.Second  // the lease is half as long
-	stableElectionTimeout = 10 * time.Second // the lease is equally long
+	stableElectionTimeout = 10 * time.Second // the lease is equally long, and renewed every 3 to 6 s
+
+	// Lifetimes of a registration in etcd.
+	leaseTTL       = 2 * time.Second
+	stableLeaseTTL = 30 * time.Second
 
 	nodes              = 3
 	minPollInterval    = 5 * time.Millisecond
@@ -54,6 +58,7 @@ type Cluster struct {
 	CADir     string // holds ca.pem
 	Nodes     []*Node
 	transport *http.Transport
+	leaseTTL  time.Duration
 
 	mu          sync.Mutex
 	clockOffset time.Duration // added to the nodes' clock
@@ -85,9 +90,10 @@ func StartStable(tb testing.TB) *Cluster {
 	return c.startNodes()
 }
 
-// StabilizeLeader configures the nodes, before they start, so that the leader survives a stall of 10 s.
-// Replacing a failed leader then takes up to a minute.
+// StabilizeLeader configures the nodes, before they start, so that the leader and the cells' registrations
+// survive a stall of at least 4 s. Replacing a failed leader then takes up to a minute.
 func (c *Cluster) StabilizeLeader() {
+	c.leaseTTL = stableLeaseTTL
 	for _, n := range c.Nodes {
 		n.Config.Election, n.Config.OneProcess = stableElectionTimeout, true
 	}
@@ -115,7 +121,7 @@ func Prepare(tb testing.TB) *Cluster {
 // PrepareNodes is like Prepare for the given number of nodes, which are named n1, n2 and so on.
 func PrepareNodes(tb testing.TB, count int) *Cluster {
 	tb.Helper()
-	c := &Cluster{tb: tb, CADir: tb.TempDir()}
+	c := &Cluster{tb: tb, CADir: tb.TempDir(), leaseTTL: leaseTTL}
 	var err error
 	if c.CA, err = pki.OpenAuthority(c.CADir); err != nil {
 		tb.Fatal(err)

@@ -117,7 +117,7 @@ func (e *Etcd) Registry(id pki.Identity) (r *regions.Registry, stop func()) {
 	cert := e.c.Cert(id)
 	r, err := regions.Open(regions.Config{
 		Region: topology.RegionID(e.Region), Endpoints: []string{e.Addr()}, TLS: cert.Client(pki.RoleEtcd), Verify: cert.SignedBy(pki.RoleControl),
-		ReadyWait: time.Second, LeaseTTL: 2 * time.Second, Log: Log(e.tb),
+		ReadyWait: time.Second, LeaseTTL: e.c.leaseTTL, Log: Log(e.tb),
 	})
 	if err != nil {
 		e.tb.Fatal(err)
