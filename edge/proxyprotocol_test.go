@@ -10,7 +10,6 @@ import (
 	"net/http"
 	"net/netip"
 	"os"
-	"runtime"
 	"strings"
 	"sync"
 	"testing"
@@ -197,14 +196,10 @@ func TestProxyProtocol_IdleSocketsOwnNoGoroutine(t *testing.T) {
 		s.quiet()
 	}
 	open() // starts the link and the event loops
-	before := runtime.NumGoroutine()
+	before := countGoroutines(t)
 	const n = 60
 	for range n {
 		open()
 	}
-	for end := time.Now().Add(patience); runtime.NumGoroutine() > before+n/2; <-time.After(10 * time.Millisecond) {
-		if time.Now().After(end) {
-			t.Fatalf("%d goroutines with %d more sockets, %d before", runtime.NumGoroutine(), n, before)
-		}
-	}
+	awaitGoroutines(t, before+n/2, "while all sockets are idle")
 }

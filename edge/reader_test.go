@@ -174,22 +174,14 @@ func TestReader_IdleSocketsOwnNoGoroutine(t *testing.T) {
 	g := w.gateway(t, "gw-1", "eu-1")
 	e := w.edge(t)
 	first, _ := w.open(t, e, g, "U1") // starts the link and the event loops
-	before := runtime.NumGoroutine()
+	before := countGoroutines(t)
 	const n = 100
 	ss := []*socket{first}
 	for range n {
 		s, _ := w.open(t, e, g, "U1")
 		ss = append(ss, s)
 	}
-	few := func(when string) {
-		t.Helper()
-		for end := time.Now().Add(patience); runtime.NumGoroutine() > before+n/4; <-time.After(10 * time.Millisecond) {
-			if time.Now().After(end) {
-				t.Fatalf("%d goroutines %s, %d with one socket", runtime.NumGoroutine(), when, before)
-			}
-		}
-	}
-	few("while all sockets are idle")
+	awaitGoroutines(t, before+n/4, "while all sockets are idle")
 	f := masked(0x81, pingFrame("x", 0))
 	for _, s := range ss {
 		s.raw(masked(0x8a, "")) // an unsolicited pong
@@ -198,5 +190,5 @@ func TestReader_IdleSocketsOwnNoGoroutine(t *testing.T) {
 		s.raw(f[3:])
 		s.ponged("x")
 	}
-	few("after every socket sent a frame")
+	awaitGoroutines(t, before+n/4, "after every socket sent a frame")
 }

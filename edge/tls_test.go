@@ -10,7 +10,6 @@ import (
 	"io"
 	"net"
 	"net/http"
-	"runtime"
 	"strconv"
 	"strings"
 	"testing"
@@ -207,7 +206,7 @@ func TestTLS_IdleSocketsOwnNoGoroutine(t *testing.T) {
 	e := newTLSEdge(t, tls.VersionTLS13, proxyProtocolFrom("127.0.0.1/32"))
 	e.header = v2Padded
 	e.open(t) // starts the link and the poll loops
-	before := runtime.NumGoroutine()
+	before := countGoroutines(t)
 	const n = 40
 	rest := map[*tlsSocket][]byte{}
 	for i := range n {
@@ -216,11 +215,7 @@ func TestTLS_IdleSocketsOwnNoGoroutine(t *testing.T) {
 		s.transmit(b[:i])
 		rest[s] = b[i:]
 	}
-	for end := time.Now().Add(patience); runtime.NumGoroutine() > before+n/2; <-time.After(10 * time.Millisecond) {
-		if time.Now().After(end) {
-			t.Fatalf("%d goroutines with %d more sockets, %d before", runtime.NumGoroutine(), n, before)
-		}
-	}
+	awaitGoroutines(t, before+n/2, "while all sockets are idle")
 	for s, b := range rest {
 		s.transmit(b)
 		s.ponged("late")
