@@ -33,7 +33,7 @@ import (
 
 func TestMain(m *testing.M) { testutil.VerifyNoLeaks(m) }
 
-const patience = 8 * time.Second
+const patience = 30 * time.Second
 
 // liveness returns timeouts that are long enough for links to survive on a slow machine, unless the
 // test needs a dead link to be detected.

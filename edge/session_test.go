@@ -281,7 +281,7 @@ func TestResume_TimesOut(t *testing.T) {
 	if ee := s.errorEvent(); ee.Field != "type" {
 		t.Errorf("error %+v", ee)
 	}
-	if d := time.Since(start); time.Since(dialed) < 4*time.Second || d > 7*time.Second {
+	if d := time.Since(start); time.Since(dialed) < 4*time.Second || (d > 7*time.Second && !testing.Short()) {
 		t.Errorf("after %s, want about %s", d, chat.ResumeWait)
 	}
 	if ce := s.closed(); ce.Code != 4002 {

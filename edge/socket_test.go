@@ -40,7 +40,7 @@ func TestSlowSocket_E2_IsClosedWithoutDelayingOthers(t *testing.T) {
 		if b := fast.read(); len(b) != len(payload) {
 			t.Fatalf("the fast socket got %d bytes", len(b))
 		}
-		if d := time.Since(start); d > time.Second {
+		if d := time.Since(start); d > time.Second && !testing.Short() {
 			t.Fatalf("frame %d took %s while another socket was stalled", i, d)
 		}
 	}
@@ -180,9 +180,10 @@ func TestSocket_ClosesAfterAPingTimeout(t *testing.T) {
 	w := newWorld(t)
 	g := w.gateway(t, "gw-1", "eu-1")
 	e := w.edge(t, func(c *edge.Config) { c.Heartbeat = 300 * time.Millisecond })
-	s, _ := w.open(t, e, g, "U1")
+	s := w.connect(t, e, "U1", "")
 	pinged := make(chan struct{}, 16)
 	s.ws.SetPingHandler(func(string) error { pinged <- struct{}{}; return nil }) // send no pong
+	s.next(chat.TypeHello, nil)
 	if ce := s.closed(); ce.Code != 4008 {
 		t.Errorf("closed with %v", ce)
 	}

@@ -208,17 +208,31 @@ func (w *tenant) do(user topology.UserID, method, path string, body, into any) {
 		}
 		return nil
 	})
-	if alreadyDeleted := tries > 1 && method == http.MethodDelete && err != nil && strings.Contains(err.Error(), ": 404 "); !alreadyDeleted {
-		testutil.Must(w.t, err)
+	// An earlier attempt may have been applied.
+	if tries > 1 && err != nil && (method == http.MethodDelete && strings.Contains(err.Error(), ": 404 ") ||
+		path == channelsPath && strings.Contains(err.Error(), ": 409 ")) {
+		return
 	}
+	testutil.Must(w.t, err)
 }
 
-func channelPath(ch topology.ChannelID) string { return "/api/v1/channels/" + string(ch) }
+const channelsPath = "/api/v1/channels"
+
+func channelPath(ch topology.ChannelID) string { return channelsPath + "/" + string(ch) }
 
 func (w *tenant) newChannel(name string) topology.ChannelID {
 	w.t.Helper()
 	var ch chat.Channel
-	w.do(w.ann, http.MethodPost, "/api/v1/channels", chat.CreateChannelRequest{Name: name}, &ch)
+	w.do(w.ann, http.MethodPost, channelsPath, chat.CreateChannelRequest{Name: name}, &ch)
+	if ch.ID == "" { // the attempt that created it timed out
+		var page chat.ChannelPage
+		w.do(w.ann, http.MethodGet, channelsPath, nil, &page)
+		for _, listed := range page.Channels {
+			if listed.Name == name {
+				ch = listed
+			}
+		}
+	}
 	w.do(w.bob, http.MethodPost, channelPath(ch.ID)+"/join", struct{}{}, nil)
 	return ch.ID
 }

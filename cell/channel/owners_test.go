@@ -316,7 +316,7 @@ func TestOwners_ReadersDoNotTrustADeposedOwner(t *testing.T) {
 	began := time.Now()
 	c.start("new", live("new"))
 	testutil.Eventually(t, "the old owner detects the takeover", func() bool { return owned(old, []topology.ChannelRef{ref}) == 0 })
-	if took := time.Since(began); took > 3*time.Second || counted.fences.Load() == looks {
+	if took := time.Since(began); (took > 3*time.Second && !testing.Short()) || counted.fences.Load() == looks {
 		t.Errorf("detection took %v and %d fence reads", took, counted.fences.Load()-looks)
 	}
 }

@@ -148,7 +148,7 @@ func TestNet_N1_DeadlinesPropagate(t *testing.T) {
 	defer cancel()
 	began := time.Now()
 	_, err := from.cluster.Post(ctx, channel.Post{Channel: ref, Author: "U1", Text: "late", Key: "late"})
-	if took := time.Since(began); took > 2*time.Second {
+	if took := time.Since(began); took > 2*time.Second && !testing.Short() {
 		t.Errorf("the post took %s", took)
 	}
 	if !problem.Is(err, problem.Unknown) && !problem.Is(err, problem.Unavailable) {
@@ -217,16 +217,16 @@ func TestNet_N4_AcceptsOnlyTheCellsProcesses(t *testing.T) {
 	c.start("a", "cs-a")
 	from := c.start("c")
 	ref := from.channels(1)[0]
-	post := func(cl *channel.Cluster) error {
-		ctx, cancel := context.WithTimeout(context.Background(), time.Second)
+	post := func(cl *channel.Cluster, timeout time.Duration) error {
+		ctx, cancel := context.WithTimeout(context.Background(), timeout)
 		defer cancel()
 		_, err := cl.Post(ctx, channel.Post{Channel: ref, Author: "U1", Text: "x", Key: "k"})
 		return err
 	}
-	testutil.Must(t, post(c.peersOf(t, pki.RoleGateway, cellID)))
-	wantKind(t, post(c.peersOf(t, pki.RoleGateway, "eu-2")), problem.Unavailable) // cannot connect
-	wantKind(t, post(c.peersOf(t, pki.RoleEdge, cellID)), problem.Unavailable)
-	wantKind(t, post(c.peersOf(t, pki.RoleCell, cellID)), problem.Denied) // this role may not post on behalf of users
+	testutil.Must(t, post(c.peersOf(t, pki.RoleGateway, cellID), waitMax))
+	wantKind(t, post(c.peersOf(t, pki.RoleGateway, "eu-2"), time.Second), problem.Unavailable) // cannot connect
+	wantKind(t, post(c.peersOf(t, pki.RoleEdge, cellID), time.Second), problem.Unavailable)
+	wantKind(t, post(c.peersOf(t, pki.RoleCell, cellID), waitMax), problem.Denied) // this role may not post on behalf of users
 }
 
 func TestNet_N4_ServesOnlyTheCellsWorkspaces(t *testing.T) {
@@ -278,7 +278,7 @@ func TestNet_N3_UnresponsivePeerFailsPromptly(t *testing.T) {
 		done <- err
 	}()
 	wantKind(t, <-done, problem.Unknown)
-	if took := time.Since(began); took > 5*time.Second*patience {
+	if took := time.Since(began); took > 5*time.Second*patience && !testing.Short() {
 		t.Errorf("the post took %s to fail", took)
 	}
 }

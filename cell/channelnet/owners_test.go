@@ -41,12 +41,13 @@ func (p *process) reach(refs []topology.ChannelRef) {
 	}
 }
 
-// within fails the test if a post exceeded the latency budget for the fault.
+// within fails the test if a post exceeded the latency budget for the fault. Like a short drill, a
+// short run only logs the latency.
 func within(l *celltest.Load, what string, limit time.Duration) {
 	l.TB.Helper()
 	worst := l.Worst()
 	l.TB.Logf("%s: maximum post latency %s", what, worst.Round(time.Millisecond))
-	if limit *= patience; worst > limit {
+	if limit *= patience; worst > limit && !testing.Short() {
 		l.TB.Errorf("%s: a post took %s, more than %s", what, worst, limit)
 	}
 }

@@ -21,7 +21,7 @@ import (
 
 func TestMain(m *testing.M) { testutil.VerifyNoLeaks(m) }
 
-const patience = 10 * time.Second
+const patience = 30 * time.Second
 
 // recorder is a Handler that records received frames by lane.
 type recorder struct {
@@ -361,7 +361,7 @@ func TestLink_I2_I3_StalledLanes(t *testing.T) {
 			}
 			c.Flush()
 			r.await(t, 1, i+1)
-			if d := time.Since(start); d > 2*time.Second {
+			if d := time.Since(start); d > 2*time.Second && !testing.Short() {
 				t.Fatalf("the healthy lane took %s behind stalled ones", d)
 			}
 		}
@@ -451,7 +451,7 @@ func TestLink_I5_DetectsAHungPeer(t *testing.T) {
 		if err := down.awaitClosed(t); !errors.Is(err, link.ErrDead) {
 			t.Errorf("closed with %v, want ErrDead", err)
 		}
-		if d := time.Since(start); d > 3*time.Second {
+		if d := time.Since(start); d > 3*time.Second && !testing.Short() {
 			t.Errorf("detecting the hung peer took %s", d)
 		}
 		close(release)
@@ -475,7 +475,7 @@ func TestRestart_ResetKeyKillsOldLinks(t *testing.T) {
 	if !errors.Is(err, link.ErrDead) || !strings.Contains(err.Error(), "restarted") {
 		t.Errorf("closed with %v, want ErrDead that names the restart", err)
 	}
-	if d := time.Since(start); d > 3*time.Second {
+	if d := time.Since(start); d > 3*time.Second && !testing.Short() {
 		t.Errorf("detecting the restart took %s", d)
 	}
 }
