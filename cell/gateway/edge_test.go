@@ -322,7 +322,16 @@ func (c *client) at(ch topology.ChannelID) topology.Rev {
 // live waits until the client is subscribed to ch.
 func (c *client) live(ch topology.ChannelID) {
 	c.e.tb.Helper()
-	c.see(fmt.Sprintf("%s follows %s", c.user, ch), func() bool { return c.in[ch] != nil })
+	var refused *frame.Refused
+	c.see(fmt.Sprintf("%s follows %s", c.user, ch), func() bool {
+		if c.in[ch] == nil {
+			refused = c.refused
+		}
+		return c.in[ch] != nil || refused != nil
+	})
+	if refused != nil {
+		c.e.tb.Fatalf("the gateway refused %s before it followed %s: %+v", c.user, ch, *refused)
+	}
 }
 
 // reach waits until the client's cursor for ch reaches rev.

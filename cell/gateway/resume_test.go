@@ -187,7 +187,7 @@ func TestGateway_C8_CursorOfANonMemberIsRejected(t *testing.T) {
 }
 
 func TestGateway_GroupResumeReadsOnce(t *testing.T) {
-	t.Parallel()
+	// Not parallel: beside other tests, this much work can exceed the request timeout.
 	c := newCell(t)
 	us := c.people(2)
 	ref := c.channel("C1", false, us...)
@@ -225,7 +225,7 @@ func TestGateway_GroupResumeReadsOnce(t *testing.T) {
 
 // A catch-up larger than the lane buffer is delivered in full, along with live events.
 func TestGateway_G4_LongCatchUpDoesNotOverrunTheLink(t *testing.T) {
-	t.Parallel()
+	// Not parallel: beside other tests, this much work can exceed the request timeout.
 	c := newCell(t)
 	us := c.people(2)
 	ref := c.channel("C1", false, us...)

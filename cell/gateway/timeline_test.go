@@ -129,7 +129,7 @@ func TestGateway_G5_CursorOfAnotherTimelineIsReset(t *testing.T) {
 }
 
 func TestGateway_G6_URevWaitsForTheStandby(t *testing.T) {
-	t.Parallel()
+	// Not parallel: beside other tests, this much work can exceed the request timeout.
 	c := newCell(t)
 	us := c.people(2)
 	other := topology.Place{Workspace: "W2", Generation: 1}
