@@ -39,7 +39,7 @@ func TestStep_RollbackTarget(t *testing.T) {
 			testutil.Must(t, err)
 			cmd := prepareRole(t, dir, scenario.RoleCell, "id: c1\n"+c.config)
 			cmd.Args, cmd.Env, cmd.ExtraFiles = append(cmd.Args, c.flag), strings.Fields(c.env), []*os.File{lock}
-			testutil.Must(t, errors.Join(cmd.Start(), lock.Close()))
+			testutil.Must(t, errors.Join(startRole(cmd), lock.Close()))
 
 			step := inject.Step{Fault: scenario.Fault{Do: scenario.Rollback}}
 			_, got, err := step.RollbackTarget(inject.Local{ConfigDir: dir}, inject.Node{Role: scenario.RoleCell, Name: "c1"})

@@ -21,6 +21,7 @@ import (
 // TestMain lets the test binary stand in for an edge, a cell or a machine. It exits when its standard input closes.
 func TestMain(m *testing.M) {
 	if len(os.Args) > 1 && (os.Args[1] == scenario.RoleEdge || os.Args[1] == scenario.RoleCell || os.Args[1] == "serve") {
+		_, _ = os.Stdout.WriteString("\n")
 		_, _ = io.Copy(io.Discard, os.Stdin)
 		return
 	}
@@ -31,8 +32,21 @@ func TestMain(m *testing.M) {
 func startEdge(t *testing.T, dir string) *exec.Cmd {
 	t.Helper()
 	cmd := prepareRole(t, dir, scenario.RoleEdge, "id: e1\n")
-	testutil.Must(t, cmd.Start())
+	testutil.Must(t, startRole(cmd))
 	return cmd
+}
+
+// startRole starts a command from prepareRole and waits for its first output. Start can return before
+// the kernel shows the new process's arguments in /proc.
+func startRole(cmd *exec.Cmd) error {
+	out, err := cmd.StdoutPipe()
+	if err == nil {
+		err = cmd.Start()
+	}
+	if err == nil {
+		_, err = out.Read(make([]byte, 1))
+	}
+	return err
 }
 
 // prepareRole writes a config file into dir, and returns the command that runs a role with it.
@@ -60,7 +74,7 @@ func TestLocal_FindsTheMachineOfEachNode(t *testing.T) {
 			}
 			testutil.Must(t, os.Mkdir(filepath.Join(dir, "d"), 0o700))
 			testutil.Must(t, os.WriteFile(filepath.Join(dir, "d", "machine.json"), []byte(`{"name": "main-1", "control_id": "control-1", "edge_id": "main-edge-1"}`), 0o600))
-			testutil.Must(t, cmd.Start())
+			testutil.Must(t, startRole(cmd))
 			host := inject.Local{ConfigDir: dir}
 			for role, name := range map[string]string{scenario.RoleCell: "main-1", scenario.RoleEtcd: "main-1", scenario.RoleControl: "control-1", scenario.RoleEdge: "main-edge-1"} {
 				if found, err := host.Find(inject.Node{Role: role, Name: name}); err != nil || len(found) != 1 || found[0].PID != cmd.Process.Pid {
@@ -122,7 +136,7 @@ func TestStep_RefusesToRestartAProcessInAnotherNamespace(t *testing.T) {
 	dir := t.TempDir()
 	cmd := prepareRole(t, dir, scenario.RoleEdge, "id: e1\n")
 	cmd.SysProcAttr = &syscall.SysProcAttr{Cloneflags: syscall.CLONE_NEWNET}
-	if err := cmd.Start(); err != nil {
+	if err := startRole(cmd); err != nil {
 		t.Skipf("cannot create a network namespace: %v", err)
 	}
 	for _, c := range []struct {
