@@ -3,6 +3,7 @@ package replica
 import (
 	"context"
 	"io"
+	"math"
 	"net/http"
 	"net/url"
 	"strconv"
@@ -22,6 +23,11 @@ const (
 	// slowdownInterval is how often the target cell repeats its request, and the shortest period over
 	// which it measures rates.
 	slowdownInterval = time.Second
+	// The indexing backlog is computed from the workers' committed positions. It rises between commits, which
+	// are 5 s apart, even while the workers keep up, so indexingPeriod spans two of them. A position also
+	// stands still until a whole channel is indexed, so the backlog may fail to shrink for indexingGrace.
+	indexingPeriod = 10 * time.Second
+	indexingGrace  = time.Minute
 	// minSlowPerS is the lowest rate that a move asks for.
 	minSlowPerS = 100
 	// The planner of a move starts cutover at once below readyBacklog, and never above blockingBacklog or
@@ -30,33 +36,76 @@ const (
 	blockingPass                  = 2 * time.Second
 )
 
+// trend measures how fast a backlog shrinks, by comparing its minimum in consecutive periods.
+type trend struct {
+	start    time.Time // of the current period
+	previous int64     // the previous period's minimum
+	lowest   int64     // the current period's minimum
+	written  int64     // changes written in the current period
+}
+
+func newTrend(now time.Time, backlog int64) trend {
+	return trend{start: now, previous: backlog, lowest: math.MaxInt64}
+}
+
+// progressRates describes one period of a trend.
+type progressRates struct {
+	backlog         int64
+	writeRate, gain float64 // per second; gain is negative if the backlog grew
+}
+
+// add records a sample, and returns the rates if it ends a period.
+func (t *trend) add(now time.Time, period time.Duration, written, backlog int64) (r progressRates, ended bool) {
+	t.written, t.lowest = t.written+written, min(t.lowest, backlog)
+	elapsed := now.Sub(t.start)
+	if elapsed < period {
+		return r, false
+	}
+	r = progressRates{t.lowest, float64(t.written) / elapsed.Seconds(), float64(t.previous-t.lowest) / elapsed.Seconds()}
+	*t = newTrend(now, t.lowest)
+	return r, true
+}
+
+// stalled reports whether the backlog shrinks so slowly that only fewer posts would let it clear.
+func (r progressRates) stalled() bool { return r.writeRate > minSlowPerS && r.gain < r.writeRate/4 }
+
 // slowdown computes the post rate at which a copy catches up.
 type slowdown struct {
 	perS     float64 // 0 until the copy has failed to gain on the workspace
 	required bool    // without the slowdown, cutover would never start
 
-	at      time.Time // of the previous sample
-	backlog int64     // at that time
-	written int64     // since then
+	copying, indexing trend
+	indexGainedAt     time.Time // when indexing last gained on the workspace, or did not block cutover
+}
+
+func newSlowdown(now time.Time, written, unindexed int64) slowdown {
+	return slowdown{copying: newTrend(now, written), indexing: newTrend(now, unindexed), indexGainedAt: now}
 }
 
 // observe takes the outcome of a pass other than the first: the changes that were written since the
 // previous pass, the events that the target cell has yet to index, and the pass's duration.
 func (s *slowdown) observe(now time.Time, written, unindexed int64, took time.Duration) {
-	s.written += written
-	elapsed, backlog := now.Sub(s.at).Seconds(), written+unindexed
-	if elapsed < slowdownInterval.Seconds() {
+	if r, ended := s.copying.add(now, slowdownInterval, written, written); ended {
+		s.lowerRate(r)
+		s.required = s.required || r.stalled() && r.backlog > readyBacklog && (r.backlog > blockingBacklog || took > blockingPass)
+	}
+	if r, ended := s.indexing.add(now, indexingPeriod, written, unindexed); ended {
+		s.lowerRate(r)
+		if !r.stalled() || r.backlog <= blockingBacklog {
+			s.indexGainedAt = now
+		}
+		s.required = s.required || now.Sub(s.indexGainedAt) >= indexingGrace
+	}
+}
+
+// lowerRate lowers perS if the backlog would take long to clear.
+func (s *slowdown) lowerRate(r progressRates) {
+	if r.backlog <= readyBacklog || r.gain >= 2*r.writeRate || r.writeRate <= minSlowPerS {
 		return
 	}
-	writeRate, gain := float64(s.written)/elapsed, float64(s.backlog-backlog)/elapsed
-	if backlog > readyBacklog && gain < 2*writeRate && writeRate > minSlowPerS {
-		perS := max(minSlowPerS, (writeRate+gain)/4)
-		if s.perS == 0 || perS < s.perS {
-			s.perS = perS
-		}
-		s.required = s.required || gain < writeRate/4 && (backlog > blockingBacklog || took > blockingPass)
+	if perS := max(minSlowPerS, (r.writeRate+r.gain)/4); s.perS == 0 || perS < s.perS {
+		s.perS = perS
 	}
-	s.at, s.backlog, s.written = now, backlog, 0
 }
 
 // recordPass updates the slowdown after a successful pass that began at the given time and copied the given
@@ -65,7 +114,7 @@ func (c *copier) recordPass(began time.Time, changes int64, took time.Duration) 
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.progress.Passes == 0 || !c.cutoverWanted || c.remote.limiter.limited() { // an operator may pre-copy, pause or limit a move
-		c.slowdown = slowdown{at: began, backlog: changes + c.progress.Waiting}
+		c.slowdown = newSlowdown(began, changes, c.progress.Waiting)
 		return
 	}
 	c.slowdown.observe(began, changes, c.progress.Waiting, took)

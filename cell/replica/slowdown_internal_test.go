@@ -19,7 +19,7 @@ func TestSlowdown_LetsACopyCatchUp(t *testing.T) {
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			now, behind := time.Unix(0, 0), 100_000.0
-			s := slowdown{at: now, backlog: int64(behind)}
+			s := newSlowdown(now, int64(behind), 0)
 			for pass := 0; behind > blockingBacklog || behind/tt.copyPerS > blockingPass.Seconds(); pass++ {
 				if pass == 20 {
 					t.Fatalf("%.0f changes behind after %d passes: %+v", behind, pass, s)
@@ -33,6 +33,47 @@ func TestSlowdown_LetsACopyCatchUp(t *testing.T) {
 				}
 				period := took + min(took, maxPassDelay)
 				now, behind = now.Add(period), rate*period.Seconds()
+			}
+			if s.required != tt.required {
+				t.Errorf("got %+v", s)
+			}
+		})
+	}
+}
+
+// TestSlowdown_IndexingBacklog simulates a copy that keeps up, and workers that commit their positions every 5 s.
+func TestSlowdown_IndexingBacklog(t *testing.T) {
+	const step, commitEvery = 50 * time.Millisecond, 5 * time.Second
+	for _, tt := range []struct {
+		name                         string
+		copied, writePerS, indexPerS float64
+		firstCommit                  time.Duration
+		required                     bool
+	}{
+		{"small workspace", 6000, 220, 2500, commitEvery, false},
+		{"large workspace", 500_000, 220, 2500, commitEvery, false},
+		{"one large channel", 100_000, 220, 2500, 40 * time.Second, false},
+		{"more than the blocking backlog between commits", 6000, 1500, 5000, commitEvery, false},
+		{"as fast as the indexer", 100_000, 2500, 2500, commitEvery, true},
+		{"faster than the indexer", 100_000, 4000, 2500, commitEvery, true},
+	} {
+		t.Run(tt.name, func(t *testing.T) {
+			start, appended, indexed, committed := time.Unix(0, 0), tt.copied, 0.0, 0.0
+			s := newSlowdown(start, int64(tt.copied), int64(tt.copied))
+			for at := step; at < 30*time.Second || appended-committed > blockingBacklog; at += step {
+				if at > 10*time.Minute {
+					t.Fatalf("%.0f events are not indexed after %s: %+v", appended-committed, at, s)
+				}
+				rate := tt.writePerS
+				if s.required {
+					rate = min(rate, s.perS)
+				}
+				appended += rate * step.Seconds()
+				indexed = min(appended, indexed+tt.indexPerS*step.Seconds())
+				if at >= tt.firstCommit && at%commitEvery == 0 {
+					committed = indexed
+				}
+				s.observe(start.Add(at), int64(rate*step.Seconds()), int64(appended-committed), 5*time.Millisecond)
 			}
 			if s.required != tt.required {
 				t.Errorf("got %+v", s)
