@@ -43,6 +43,7 @@ type account struct {
 	posts, requests *rate.Limiter // nil without a limit
 	lastActive      time.Time
 	lastTightened   time.Time
+	lastThrottled   time.Time
 	shed            bool // a request was refused in the current interval, and not by a rate limit
 	inFlight        int  // requests that wait or run
 	usage           Usage

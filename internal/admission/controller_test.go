@@ -167,6 +167,24 @@ func TestController_SlowsThePostsOfAMovingWorkspace(t *testing.T) {
 	})
 }
 
+func TestController_MoveDoesNotSlowABurst(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		m := newMachine(t, 0, nil)
+		synctest.Wait() // for the initial limits
+		posts := m.caller(admission.Post, of("A", "1"), 64, 50*time.Millisecond) // posts queue until the initial limit has risen
+		var move sync.WaitGroup
+		move.Go(func() {
+			for range 100 {
+				m.SlowPosts("A", 100, false)
+				<-time.After(50 * time.Millisecond)
+			}
+		})
+		runFor(t, 5*time.Second, m.acquire, posts)
+		move.Wait()
+		wantAbout(t, "the post rate", float64(posts.served)/5, 64*20*float64(runtime.GOMAXPROCS(0)))
+	})
+}
+
 func TestProcessSensor_MeasuresBusyProcessors(t *testing.T) {
 	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(1))
 	s, err := admission.NewProcessSensor()

@@ -34,7 +34,12 @@ func (c *Controller) SlowPosts(ws topology.WorkspaceID, perS float64, required b
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if a, now := c.accounts[ws], time.Now(); a != nil && (required || a.classes[Post].backlog || now.Before(a.slowUntil)) {
+	a, now := c.accounts[ws], time.Now()
+	if a == nil {
+		return
+	}
+	throttled := a.classes[Post].backlog && now.Sub(a.lastThrottled) < overloadedFor // a burst also queues posts
+	if required || throttled || now.Before(a.slowUntil) {
 		a.slowUntil, a.slowPerS = now.Add(slowFor), perS
 	}
 }

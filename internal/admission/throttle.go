@@ -163,7 +163,7 @@ func (c *Controller) endInterval(now time.Time, elapsed time.Duration, busy bool
 		if a.hasBacklog() && (now.Sub(a.lastTightened) < cautionFor || busy && a.shed) {
 			a.usage.Throttled += elapsed
 			throttled++
-			c.lastThrottled = now
+			a.lastThrottled, c.lastThrottled = now, now
 		}
 		a.shed = false
 		heaviest = max(heaviest, a.load()/float64(a.weight))
