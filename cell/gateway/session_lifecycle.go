@@ -3,6 +3,7 @@ package gateway
 import (
 	"context"
 	"errors"
+	"math/rand/v2"
 	"time"
 
 	"parley/internal/gctune"
@@ -164,14 +165,15 @@ func (l *sessionLifecycle) sendConfirmedHello(s *session, state helloState, leav
 }
 
 // readStateDelay postpones unread badges for sessions that came from another gateway. Their clients
-// already have recent counts, and new messages take priority.
-const readStateDelay = 500 * time.Millisecond
+// already have recent counts, and new messages take priority. A move rehomes all sessions at once, so each
+// adds a random part of readStateJitter.
+const readStateDelay, readStateJitter = 500 * time.Millisecond, time.Second
 
 // finishCatchUp sends low-priority state after yielding to other sessions that are opening.
 func (l *sessionLifecycle) finishCatchUp(s *session) error {
 	l.burst.wait(s.ctx)
 	if s.open.Rehomed {
-		_ = sleep.For(s.ctx, readStateDelay)
+		_ = sleep.For(s.ctx, readStateDelay+rand.N(readStateJitter)) //nolint:gosec // jitter
 		sendModalsVersion(s, l.dir)
 	}
 	if s.ctx.Err() != nil {
