@@ -3,7 +3,6 @@ package replica
 import (
 	"context"
 	"io"
-	"math"
 	"net/http"
 	"net/url"
 	"strconv"
@@ -20,92 +19,76 @@ import (
 // source admits posts.
 
 const (
-	// slowdownInterval is how often the target cell repeats its request, and the shortest period over
-	// which it measures rates.
+	// slowdownInterval is how often the target cell repeats its request.
 	slowdownInterval = time.Second
 	// The indexing backlog is computed from the workers' committed positions. It rises between commits, which
-	// are 5 s apart, even while the workers keep up, so indexingPeriod spans two of them. A position also
+	// are 5 s apart, even while the workers keep up, so samplePeriod spans two of them. A position also
 	// stands still until a whole channel is indexed, so the backlog may fail to shrink for indexingGrace.
-	indexingPeriod = 10 * time.Second
-	indexingGrace  = time.Minute
+	samplePeriod  = 10 * time.Second
+	indexingGrace = time.Minute
 	// minSlowPerS is the lowest rate that a move asks for.
 	minSlowPerS = 100
-	// The planner of a move starts cutover at once below readyBacklog, and never above blockingBacklog or
-	// blockingPass; see migration.Waits.
-	readyBacklog, blockingBacklog = 500, 5000
-	blockingPass                  = 2 * time.Second
+	// The planner of a move never starts cutover above blockingBacklog or blockingPass; see migration.Waits.
+	blockingBacklog = 5000
+	blockingPass    = 2 * time.Second
 )
 
-// trend measures how fast a backlog shrinks, by comparing its minimum in consecutive periods.
-type trend struct {
-	start    time.Time // of the current period
-	previous int64     // the previous period's minimum
-	lowest   int64     // the current period's minimum
-	written  int64     // changes written in the current period
+// passSample is the outcome of a pass.
+type passSample struct {
+	written   int64 // changes written since the previous pass
+	unindexed int64 // events that the target cell has yet to index
+	took      time.Duration
 }
 
-func newTrend(now time.Time, backlog int64) trend {
-	return trend{start: now, previous: backlog, lowest: math.MaxInt64}
-}
-
-// progressRates describes one period of a trend.
-type progressRates struct {
-	backlog         int64
-	writeRate, gain float64 // per second; gain is negative if the backlog grew
-}
-
-// add records a sample, and returns the rates if it ends a period.
-func (t *trend) add(now time.Time, period time.Duration, written, backlog int64) (r progressRates, ended bool) {
-	t.written, t.lowest = t.written+written, min(t.lowest, backlog)
-	elapsed := now.Sub(t.start)
-	if elapsed < period {
-		return r, false
-	}
-	r = progressRates{t.lowest, float64(t.written) / elapsed.Seconds(), float64(t.previous-t.lowest) / elapsed.Seconds()}
-	*t = newTrend(now, t.lowest)
-	return r, true
-}
-
-// stalled reports whether the backlog shrinks so slowly that only fewer posts would let it clear.
-func (r progressRates) stalled() bool { return r.writeRate > minSlowPerS && r.gain < r.writeRate/4 }
-
-// slowdown computes the post rate at which a copy catches up.
+// slowdown computes the post rate at which a copy catches up. It compares the lowest samples of
+// consecutive periods, because one pass within the planner's limits is enough to start cutover.
 type slowdown struct {
 	perS     float64 // 0 until the copy has failed to gain on the workspace
 	required bool    // without the slowdown, cutover would never start
 
-	copying, indexing trend
-	indexGainedAt     time.Time // when indexing last gained on the workspace, or did not block cutover
+	previous, lowest passSample // the minimums of the previous and the current period
+	start            time.Time  // of the current period
+	samples          int        // in the current period
+	written          int64      // in the current period
+	indexGainedAt    time.Time  // when indexing last gained on the workspace, or did not block cutover
 }
 
-func newSlowdown(now time.Time, written, unindexed int64) slowdown {
-	return slowdown{copying: newTrend(now, written), indexing: newTrend(now, unindexed), indexGainedAt: now}
+func newSlowdown(now time.Time, first passSample) slowdown {
+	return slowdown{previous: first, start: now, indexGainedAt: now}
 }
 
-// observe takes the outcome of a pass other than the first: the changes that were written since the
-// previous pass, the events that the target cell has yet to index, and the pass's duration.
-func (s *slowdown) observe(now time.Time, written, unindexed int64, took time.Duration) {
-	if r, ended := s.copying.add(now, slowdownInterval, written, written); ended {
-		s.lowerRate(r)
-		s.required = s.required || r.stalled() && r.backlog > readyBacklog && (r.backlog > blockingBacklog || took > blockingPass)
+// observe takes the outcome of a pass other than the first.
+func (s *slowdown) observe(now time.Time, p passSample) {
+	if s.samples == 0 {
+		s.lowest = p
 	}
-	if r, ended := s.indexing.add(now, indexingPeriod, written, unindexed); ended {
-		s.lowerRate(r)
-		if !r.stalled() || r.backlog <= blockingBacklog {
-			s.indexGainedAt = now
-		}
-		s.required = s.required || now.Sub(s.indexGainedAt) >= indexingGrace
-	}
-}
-
-// lowerRate lowers perS if the backlog would take long to clear.
-func (s *slowdown) lowerRate(r progressRates) {
-	if r.backlog <= readyBacklog || r.gain >= 2*r.writeRate || r.writeRate <= minSlowPerS {
+	s.lowest = passSample{min(s.lowest.written, p.written), min(s.lowest.unindexed, p.unindexed), min(s.lowest.took, p.took)}
+	s.samples, s.written = s.samples+1, s.written+p.written
+	elapsed := now.Sub(s.start).Seconds()
+	if elapsed < samplePeriod.Seconds() {
 		return
 	}
-	if perS := max(minSlowPerS, (r.writeRate+r.gain)/4); s.perS == 0 || perS < s.perS {
+	writeRate := float64(s.written) / elapsed
+	if s.lowest.written > blockingBacklog || s.lowest.took > blockingPass {
+		s.required = s.lowerRate(writeRate, float64(s.previous.written-s.lowest.written)/elapsed) || s.required
+	}
+	if s.lowest.unindexed <= blockingBacklog || !s.lowerRate(writeRate, float64(s.previous.unindexed-s.lowest.unindexed)/elapsed) {
+		s.indexGainedAt = now
+	}
+	s.required = s.required || now.Sub(s.indexGainedAt) >= indexingGrace
+	s.previous, s.start, s.samples, s.written = s.lowest, now, 0, 0
+}
+
+// lowerRate lowers perS if a backlog that shrinks by gain per second would take long to clear. It reports
+// whether the backlog might never clear otherwise.
+func (s *slowdown) lowerRate(writeRate, gain float64) (stalled bool) {
+	if gain >= 2*writeRate || writeRate <= minSlowPerS {
+		return false
+	}
+	if perS := max(minSlowPerS, (writeRate+gain)/4); s.perS == 0 || perS < s.perS {
 		s.perS = perS
 	}
+	return gain < writeRate/4
 }
 
 // recordPass updates the slowdown after a successful pass that began at the given time and copied the given
@@ -113,11 +96,17 @@ func (s *slowdown) lowerRate(r progressRates) {
 func (c *copier) recordPass(began time.Time, changes int64, took time.Duration) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
+	sample := passSample{written: changes, unindexed: c.progress.Waiting, took: took}
 	if c.progress.Passes == 0 || !c.cutoverWanted || c.remote.limiter.limited() { // an operator may pre-copy, pause or limit a move
-		c.slowdown = newSlowdown(began, changes, c.progress.Waiting)
+		c.slowdown = newSlowdown(began, sample)
 		return
 	}
-	c.slowdown.observe(began, changes, c.progress.Waiting, took)
+	was := c.slowdown
+	c.slowdown.observe(began, sample)
+	if s := c.slowdown; s.perS != was.perS || s.required != was.required {
+		c.Log.Info("the copy is not catching up; asking the source cell to slow the workspace's posts", "workspace", c.place.Workspace,
+			"move", c.remote.move, "per_s", int(s.perS), "required", s.required, "pass", s.previous.took, "unindexed", s.previous.unindexed)
+	}
 }
 
 // requestSlowdown sends the current slowdown to every gateway of the source cell, until ctx is done.

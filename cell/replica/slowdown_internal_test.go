@@ -19,7 +19,7 @@ func TestSlowdown_LetsACopyCatchUp(t *testing.T) {
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			now, behind := time.Unix(0, 0), 100_000.0
-			s := newSlowdown(now, int64(behind), 0)
+			s := newSlowdown(now, passSample{written: int64(behind)})
 			for pass := 0; behind > blockingBacklog || behind/tt.copyPerS > blockingPass.Seconds(); pass++ {
 				if pass == 20 {
 					t.Fatalf("%.0f changes behind after %d passes: %+v", behind, pass, s)
@@ -29,7 +29,7 @@ func TestSlowdown_LetsACopyCatchUp(t *testing.T) {
 					rate = min(rate, s.perS)
 				}
 				if pass > 0 {
-					s.observe(now, int64(behind), 0, took)
+					s.observe(now, passSample{written: int64(behind), took: took})
 				}
 				period := took + min(took, maxPassDelay)
 				now, behind = now.Add(period), rate*period.Seconds()
@@ -59,7 +59,7 @@ func TestSlowdown_IndexingBacklog(t *testing.T) {
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			start, appended, indexed, committed := time.Unix(0, 0), tt.copied, 0.0, 0.0
-			s := newSlowdown(start, int64(tt.copied), int64(tt.copied))
+			s := newSlowdown(start, passSample{written: int64(tt.copied), unindexed: int64(tt.copied)})
 			for at := step; at < 30*time.Second || appended-committed > blockingBacklog; at += step {
 				if at > 10*time.Minute {
 					t.Fatalf("%.0f events are not indexed after %s: %+v", appended-committed, at, s)
@@ -73,11 +73,24 @@ func TestSlowdown_IndexingBacklog(t *testing.T) {
 				if at >= tt.firstCommit && at%commitEvery == 0 {
 					committed = indexed
 				}
-				s.observe(start.Add(at), int64(rate*step.Seconds()), int64(appended-committed), 5*time.Millisecond)
+				s.observe(start.Add(at), passSample{int64(rate * step.Seconds()), int64(appended - committed), 5 * time.Millisecond})
 			}
 			if s.required != tt.required {
 				t.Errorf("got %+v", s)
 			}
 		})
+	}
+}
+
+func TestSlowdown_IgnoresOccasionalSlowPasses(t *testing.T) {
+	now := time.Unix(0, 0)
+	s := newSlowdown(now, passSample{written: 100})
+	for pass := range 100 {
+		took := []time.Duration{1500 * time.Millisecond, 3 * time.Second}[pass%2]
+		now = now.Add(took + maxPassDelay)
+		s.observe(now, passSample{written: int64(220 * (took + maxPassDelay).Seconds()), unindexed: 2000, took: took})
+	}
+	if s.perS > 0 || s.required {
+		t.Errorf("got %+v", s)
 	}
 }
