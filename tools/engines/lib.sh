@@ -70,9 +70,11 @@ is_stopped() { local p process; p=$(pid) && process=$(process_stat "$p") && [[ $
 # process_tree PID prints PID and its descendants, parents first. Postgres backends run in their own
 # sessions, so a signal to the process group would miss them.
 process_tree() {
-  local child
-  say "$1"
-  for child in $(pgrep -P "$1" || true); do process_tree "$child"; done
+  local generation=$1
+  while [[ -n $generation ]]; do
+    say "${generation//,/$'\n'}"
+    generation=$(pgrep -d , -P "$generation" || true)
+  done
 }
 signal() {
   local p all
