@@ -53,8 +53,8 @@ type slowdown struct {
 	indexGainedAt    time.Time  // when indexing last gained on the workspace, or did not block cutover
 }
 
-func newSlowdown(now time.Time, first passSample) slowdown {
-	return slowdown{previous: first, start: now, indexGainedAt: now}
+func newSlowdown(began time.Time, first passSample) slowdown {
+	return slowdown{previous: first, start: began, indexGainedAt: began.Add(first.took)}
 }
 
 // observe takes the outcome of a pass other than the first.
@@ -65,7 +65,7 @@ func (s *slowdown) observe(now time.Time, p passSample) {
 	s.lowest = passSample{min(s.lowest.written, p.written), min(s.lowest.unindexed, p.unindexed), min(s.lowest.took, p.took)}
 	s.samples, s.written = s.samples+1, s.written+p.written
 	elapsed := now.Sub(s.start).Seconds()
-	if elapsed < samplePeriod.Seconds() {
+	if elapsed < samplePeriod.Seconds() || s.samples < 2 { // a long pass makes the next one long too
 		return
 	}
 	writeRate := float64(s.written) / elapsed

@@ -94,3 +94,16 @@ func TestSlowdown_IgnoresOccasionalSlowPasses(t *testing.T) {
 		t.Errorf("got %+v", s)
 	}
 }
+
+func TestSlowdown_DoesNotCountTheFirstPassAsWaiting(t *testing.T) {
+	const firstPass = 5 * time.Minute
+	now := time.Unix(0, 0)
+	s := newSlowdown(now, passSample{written: 2_000_000, unindexed: 500_000, took: firstPass})
+	now = now.Add(firstPass)
+	s.observe(now, passSample{written: 220 * 300, unindexed: 566_000, took: 8 * time.Second})
+	now = now.Add(9 * time.Second)
+	s.observe(now, passSample{written: 220 * 9, unindexed: 545_000, took: 200 * time.Millisecond})
+	if s.required {
+		t.Errorf("got %+v", s)
+	}
+}
