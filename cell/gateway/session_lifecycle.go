@@ -173,7 +173,7 @@ const readStateDelay, readStateJitter = 500 * time.Millisecond, time.Second
 func (l *sessionLifecycle) finishCatchUp(s *session) error {
 	l.burst.wait(s.ctx)
 	if s.open.Rehomed {
-		_ = sleep.For(s.ctx, readStateDelay+rand.N(readStateJitter)) //nolint:gosec // jitter
+		_ = sleep.For(s.ctx, readStateDelay+rand.N(readStateJitter))
 		sendModalsVersion(s, l.dir)
 	}
 	if s.ctx.Err() != nil {

@@ -170,7 +170,7 @@ func TestController_SlowsThePostsOfAMovingWorkspace(t *testing.T) {
 func TestController_MoveDoesNotSlowABurst(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		m := newMachine(t, 0, nil)
-		synctest.Wait() // for the initial limits
+		synctest.Wait()                                                          // for the initial limits
 		posts := m.caller(admission.Post, of("A", "1"), 64, 50*time.Millisecond) // posts queue until the initial limit has risen
 		var move sync.WaitGroup
 		move.Go(func() {
