@@ -37,6 +37,8 @@ type job struct {
 	after     eventlog.Position // precedes the post's event
 	element   *list.Element     // in state.jobs
 	refs      atomic.Int64
+	planning  atomic.Bool // the planner has not finished
+	earlier   earlierLogs
 
 	// The planner first resolves the named users and then, for @channel, @here and large groups, the
 	// other members.
@@ -92,6 +94,7 @@ func (j *job) class() class {
 
 func (e *engine) startPlanning(j *job) {
 	j.refs.Store(1)
+	j.planning.Store(true)
 	j.workspace.unplanned.Add(1)
 	e.backlog.add(j.ticket())
 	e.planner.push(j.channel.Place, j.class(), j)
@@ -123,6 +126,7 @@ func (e *engine) plan(ctx context.Context, b *batch[*job]) {
 		e.planner.push(b.place, j.class(), j)
 	default:
 		j.named = nil
+		j.planning.Store(false)
 		j.workspace.unplanned.Add(-1)
 		e.backlog.remove(j.ticket())
 		e.release(j)
@@ -197,6 +201,7 @@ func (e *engine) planUsers(ctx context.Context, j *job, us []topology.UserID, me
 		if err != nil {
 			return err
 		}
+		j.earlier.replace(logs)
 		e.schedule(j, rs, replies, logs)
 	}
 	j.planned += len(us)

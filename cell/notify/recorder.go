@@ -111,14 +111,31 @@ func (e *engine) store(ctx context.Context, updates []update) error {
 		if err != nil {
 			return err
 		}
+		overtaken := e.overtakenBy(group)
 		for user, l := range logs {
-			for _, u := range byUser[user] {
-				l.set(u.job.Rev, u.trigger, u.result)
-			}
-			records = append(records, l.record(ch, user))
+			records = append(records, applyUpdates(l, byUser[user], overtaken))
 		}
 	}
 	return e.deps.ReadState.PutRecords(ctx, records)
+}
+
+// applyUpdates adds results for one user and channel to l, and returns its next version.
+func applyUpdates(l *deliveryLog, updates []update, overtaken []*job) readstate.Record {
+	var before deliveryLog
+	if len(overtaken) > 0 {
+		before = decode[deliveryLog](encode(l))
+	}
+	for _, u := range updates {
+		l.set(u.job.Rev, u.trigger, u.result)
+	}
+	user := updates[0].user
+	record := l.record(updates[0].job.channel, user)
+	for _, j := range overtaken {
+		if j.Rev <= max(l.PushedUpTo, l.EmailedUpTo) {
+			j.earlier.keep(user, &before)
+		}
+	}
+	return record
 }
 
 // requireStored returns NotFound if a channel was deleted or its workspace has left the cell.
