@@ -1,6 +1,7 @@
 package chatui
 
 import (
+	"math"
 	"slices"
 	"sort"
 
@@ -99,7 +100,7 @@ func (p *pane) addPage(page chat.MessagePage, newer bool) {
 		p.initPosition()
 	}
 	for _, it := range since {
-		it.order = p.last()
+		it.order = min(it.order, p.last())
 		p.put(it)
 	}
 	if newer {
@@ -110,19 +111,24 @@ func (p *pane) addPage(page chat.MessagePage, newer bool) {
 }
 
 // dropCached removes the cached messages. It also removes and returns the notices and reply
-// previews, which the caller re-adds after the first page.
+// previews, which the caller re-adds after the first page. Each gets the highest order that keeps it
+// above the messages that arrived after it.
 func (p *pane) dropCached() (since []*item) {
 	var live []*item
-	for _, it := range p.items {
+	highest := topology.Seq(math.MaxUint64)
+	for _, it := range slices.Backward(p.items) {
 		if !it.cached && it.msg.MessageID != "" && !it.preview {
-			live = append(live, it)
+			live, highest = append(live, it), it.order-1
 			continue
 		}
 		p.unindex(it)
 		if !it.cached {
+			it.order = highest
 			since = append(since, it)
 		}
 	}
+	slices.Reverse(live)
+	slices.Reverse(since)
 	p.items = live
 	return since
 }
