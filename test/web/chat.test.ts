@@ -88,7 +88,8 @@ describe('two users in different regions', () => {
     })
     await ann.page.reload()
     await ann.composer.waitFor()
-    expect(await badge.getAttribute('aria-label')).not.toContain('mention')
+    // The page shows its cached sidebar, which may be older, until the server's counts arrive.
+    await expect.poll(() => badge.getAttribute('aria-label'), { timeout: 30_000 }).not.toContain('mention')
   })
 })
 
