@@ -161,6 +161,7 @@ func (c *Controller) recordRefusal(a *account, class Class, err error) {
 	default:
 		c.metrics.shed[class].Inc()
 		a.classes[class].queued, a.shed = true, true
+		a.classes[class].refused++
 	}
 	a.usage.Refused++
 }

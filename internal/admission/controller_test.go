@@ -3,6 +3,7 @@ package admission_test
 import (
 	"context"
 	"runtime"
+	"strconv"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -102,6 +103,59 @@ func TestController_ThrottlesOnlyWhileAnotherWorkspaceIsActive(t *testing.T) {
 		}
 		<-time.After(15 * time.Second)
 		wantAbout(t, "the use of a workspace that is alone again", usePerCore(false), 4)
+	})
+}
+
+// Refusing a flood can keep the scheduling delay high by itself. The flooding workspace then completes no more
+// posts than its neighbour, which must not make that neighbour count as equally heavy.
+func TestController_DoesNotThrottleTheNeighbourOfAFlood(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const hold, stallFrom, stallUntil, recovered, end = 20 * time.Millisecond, 3 * time.Second, 4 * time.Second, 10 * time.Second, 20 * time.Second
+		c, began := admission.New(nil), time.Now()
+		var all sync.WaitGroup
+		ctx, cancel := context.WithTimeout(t.Context(), end)
+		defer cancel()
+		all.Go(func() {
+			c.Run(ctx, func(ctx context.Context, period time.Duration) time.Duration {
+				c.ReserveForCopy()
+				_ = sleep.For(ctx, period)
+				return 10 * time.Millisecond
+			})
+		})
+		var refused, delayed atomic.Int64 // posts of the neighbour
+		post := func(ws topology.WorkspaceID, user int) {
+			sent := time.Since(began)
+			ticket, err := c.Admit(t.Context(), admission.Post, of(ws, topology.UserID(strconv.Itoa(user))))
+			started := time.Since(began)
+			if err != nil {
+				if ws == "B" {
+					refused.Add(1)
+				}
+				return
+			}
+			if ws == "B" && sent > recovered && started > sent {
+				delayed.Add(1)
+			}
+			if started > stallFrom && started < stallUntil { // the disk stalls, so that the neighbour's posts queue too
+				<-time.After(stallUntil - started)
+			}
+			<-time.After(hold)
+			ticket.Done(0)
+		}
+		for ws, perCore := range map[topology.WorkspaceID]int{"A": 1000, "B": 120} {
+			all.Go(func() {
+				for i := 0; sleep.For(ctx, time.Second/time.Duration(perCore*admission.Cores())) == nil; i++ {
+					all.Go(func() { post(ws, i%admission.Cores()) })
+				}
+			})
+		}
+		all.Wait()
+		if u := c.TakeUsage()["A"]; u.Refused < 4*u.Requests {
+			t.Errorf("the flood was not throttled: %+v", u)
+		}
+		if delayed.Load() > 0 {
+			t.Errorf("%d posts of the neighbour waited long after the stall, and %d were refused", delayed.Load(), refused.Load())
+		}
 	})
 }
 

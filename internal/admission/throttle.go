@@ -36,11 +36,12 @@ type classLoad struct {
 	since   time.Time // when slotTime was last updated
 
 	// Sums over the current interval.
-	completed            int
+	completed, refused   int // refused because of overload
 	held, slotTime, cost time.Duration
 	queued               bool // a request waited or was refused
 
 	load     float64 // moving average of the cost per second
+	shedLoad float64 // the same for what the refused requests would have cost
 	limit    float64 // 0 means the class's initial limit
 	meanHold time.Duration
 	slots    float64 // mean slots held in the last interval
@@ -63,7 +64,8 @@ func (l *classLoad) endInterval(class Class, now time.Time, elapsed time.Duratio
 	if l.completed > 0 {
 		l.meanHold = l.held / time.Duration(l.completed)
 	}
-	l.completed, l.held, l.slotTime, l.cost, l.queued = 0, 0, 0, 0, false
+	l.shedLoad += (float64(l.refused)*class.cost(l.meanHold, 1, 0).Seconds()/elapsed.Seconds() - l.shedLoad) / 3
+	l.completed, l.refused, l.held, l.slotTime, l.cost, l.queued = 0, 0, 0, 0, 0, false
 }
 
 func (a *account) load() (sum float64) {
@@ -71,6 +73,17 @@ func (a *account) load() (sum float64) {
 		sum += a.classes[i].load
 	}
 	return sum
+}
+
+// demand returns the load per weight by which workspaces are ranked. It includes refused requests, because throttling
+// hides the load of the workspace that causes an overload. They count only up to startLoad, so that they cannot hide
+// the load of another workspace.
+func (a *account) demand(cores int) float64 {
+	var shed float64
+	for i := range a.classes {
+		shed += a.classes[i].shedLoad
+	}
+	return (a.load() + min(shed, startLoad*float64(cores))) / float64(a.weight)
 }
 
 // hasBacklog reports whether the workspace had more work in the last interval than it could start.
@@ -128,14 +141,13 @@ func (c *Controller) adjust(last time.Time, delay time.Duration) time.Time {
 // Yielding reports whether a heavy workspace is being throttled for the latency of other work.
 func (c *Controller) Yielding() bool { return c.yielding.Load() }
 
-// isHeavy reports whether a workspace is among the heaviest, given the highest load per weight.
+// isHeavy reports whether a workspace is among the heaviest, given the highest demand.
 func (c *Controller) isHeavy(a *account, heaviest float64) bool {
-	load := a.load()
 	least := startLoad
 	if a.hasBacklog() {
 		least = minLoad
 	}
-	return load/float64(a.weight) >= heaviest/2 && load >= least*float64(c.cores)
+	return a.demand(c.cores) >= heaviest/2 && a.load() >= least*float64(c.cores)
 }
 
 // shared reports whether a copy or a light workspace needs the process.
@@ -148,7 +160,7 @@ func (c *Controller) shared(now time.Time, heaviest float64) bool {
 	return now.Sub(c.lastCopy) < overloadedFor
 }
 
-// endInterval updates every account, and returns the highest load per weight.
+// endInterval updates every account, and returns the highest demand.
 func (c *Controller) endInterval(now time.Time, elapsed time.Duration, busy bool) (heaviest float64) {
 	throttled := 0
 	for ws, a := range c.accounts {
@@ -166,7 +178,7 @@ func (c *Controller) endInterval(now time.Time, elapsed time.Duration, busy bool
 			a.lastThrottled, c.lastThrottled = now, now
 		}
 		a.shed = false
-		heaviest = max(heaviest, a.load()/float64(a.weight))
+		heaviest = max(heaviest, a.demand(c.cores))
 	}
 	c.metrics.throttled.Set(float64(throttled))
 	return heaviest
