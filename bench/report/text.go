@@ -44,6 +44,7 @@ const methodEngines = `- The cell, its edge, etcd, the control node and the load
 const openLoopNotes = `- Posts arrive at random times (a Poisson process) in random channels, regardless of the server's responses.
 - The highest rate is one at which a long trial keeps the delivery p99 below 200 ms, no post is rejected, and the backlog of background work
   grows by at most 3 % of the post rate. The search retries a failed trial once, and is accurate to 15 %. A result of 0 means that it found no such rate.
+- A stall of the machine can end a search early, so two searches can differ by far more than that. To compare builds, use the CPU time per delivery.
 - Server CPU time includes history writes and indexing. The users have no devices, so the server sends no push notifications.
 - A baseline without a name is the earlier build.
 `
