@@ -36,12 +36,12 @@ type classLoad struct {
 	since   time.Time // when slotTime was last updated
 
 	// Sums over the current interval.
-	completed, refused   int // refused because of overload
+	completed, refused   int // refused excludes what an operator's rate limit refused
 	held, slotTime, cost time.Duration
 	queued               bool // a request waited or was refused
 
 	load     float64 // moving average of the cost per second
-	shedLoad float64 // the same for what the refused requests would have cost
+	shedLoad float64 // moving average of what the refused requests would have cost per second
 	limit    float64 // 0 means the class's initial limit
 	meanHold time.Duration
 	slots    float64 // mean slots held in the last interval
