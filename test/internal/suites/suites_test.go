@@ -6,6 +6,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -110,6 +111,25 @@ func TestCI_RunsThePackagesWhoseInputsChanged(t *testing.T) {
 	}
 	if !strings.Contains(r.log.String(), "skipped make drivers ./a") {
 		t.Errorf("the output does not name the skipped package:\n%s", r.log)
+	}
+}
+
+func TestCI_SkipsTheBrowserTestsOnlyAfterAChangeToTheManual(t *testing.T) {
+	t.Parallel()
+	r, all := newRepository(t, records(t.TempDir())), ciSuites(nil)
+	web := all[slices.IndexFunc(all, func(s suite) bool { return strings.HasPrefix(s.args, "test-web") })]
+	suites := []suite{{"first", web.parts}}
+	r.expect(r.runCI(t.Context(), suites), nil, "first")
+	for _, c := range [][]string{
+		{"docs/data/drills.json"},
+		{"README.md"},
+		{"shared/schema.sql", "first"},
+		{"shared/x_test.go", "first"},
+		{"web/new.ts", "first"},
+	} {
+		t.Log("changing", c[0])
+		r.append(c[0], "\n")
+		r.expect(r.runCI(t.Context(), suites), nil, c[1:]...)
 	}
 }
 

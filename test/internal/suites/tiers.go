@@ -3,6 +3,8 @@ package main
 import (
 	"slices"
 	"strings"
+
+	"parley/internal/measurement"
 )
 
 // suite is one call of make.
@@ -29,8 +31,8 @@ type packages struct {
 
 // ciSuites returns the suites of .ci/run. enginePackages are the packages with tests on real engines.
 //
-// A suite that runs the binary takes the packages that it tests as inputs. With the whole binary
-// as an input, every change would rerun it.
+// The last four suites take only the packages that they test as inputs, although they run the binary. With the
+// whole binary as an input, every change would rerun them.
 func ciSuites(enginePackages []string) []suite {
 	code := func(patterns ...string) packages { return packages{patterns: patterns} }
 	tests := func(tags, pattern string) packages {
@@ -47,13 +49,15 @@ func ciSuites(enginePackages []string) []suite {
 		conformance = append(conformance, p)
 	}
 	provider := packages{module: "terraform", patterns: []string{"./..."}, tests: true}
+	// The suites that always run contain every test that reads the manual.
+	allCode := []part{{files: measurement.CodePaths()}}
 	return []suite{
 		{args: "test"},
-		{args: "-j2 -O e2e-smoke linters"}, // the drills mostly wait
+		{"-j2 -O e2e-smoke linters", allCode}, // the drills mostly wait
 		{args: "test-operations SHORT=1"},
 		{args: "test-adoption SHORT=1"},
-		{args: "test-web SHORT=1"},
-		{args: "test-race SHORT=1"}, // late, because make ci compiles it in the background
+		{"test-web SHORT=1", allCode},
+		{"test-race SHORT=1", allCode}, // late, because make ci compiles it in the background
 		{"terraform", []part{{
 			packages: []packages{tests("e2e", "./test/terraform"), provider, code("./controlplane")},
 			files:    []string{"terraform"},
