@@ -71,8 +71,8 @@ func (s *savedResults) skip(d drill.Drill) bool {
 	return true
 }
 
-// add saves a result, and rewrites the page of --table.
-func (s *savedResults) add(ctx context.Context, r drill.Result) error {
+// add saves the result of a drill that ran in dir, and rewrites the page of --table.
+func (s *savedResults) add(ctx context.Context, r drill.Result, dir string) error {
 	f := s.flags
 	if commit, err := measurement.Commit(ctx); err != nil {
 		return err
@@ -85,7 +85,9 @@ func (s *savedResults) add(ctx context.Context, r drill.Result) error {
 	} else {
 		run.Load = f.describeLoad()
 	}
-	s.set.Runs = append(s.set.Runs, run)
+	if err := s.set.Add(run, dir); err != nil {
+		return err
+	}
 	if err := s.set.Save(f.rows); err != nil || f.table == "" {
 		return err
 	}

@@ -2,6 +2,7 @@ package command
 
 import (
 	"bytes"
+	"context"
 	"errors"
 	"fmt"
 	"io"
@@ -45,7 +46,8 @@ func (f *runFlags) runBuiltin(cmd *cobra.Command, names []string) (err error) {
 	if err != nil {
 		return err
 	} else if saved != nil {
-		c.Skip, c.Finished = saved.skip, saved.add
+		c.Skip = saved.skip
+		c.Finished = func(ctx context.Context, r drill.Result) error { return saved.add(ctx, r, c.Dir) }
 	}
 	results, err := runThrowaway(cmd, &c)
 	if f.table != "" && saved == nil && len(results) > 0 {
@@ -86,7 +88,7 @@ func (f *runFlags) runFileOnThrowaway(cmd *cobra.Command, d *scenario.Drill) err
 	if saved != nil && len(results) > 0 && cmd.Context().Err() == nil {
 		r := results[0]
 		r.Err = errors.Join(r.Err, err)
-		err = errors.Join(err, saved.add(cmd.Context(), r))
+		err = errors.Join(err, saved.add(cmd.Context(), r, c.Dir))
 	}
 	switch {
 	case len(results) == 0:

@@ -31,9 +31,10 @@ const method = `
 - The processes, the simulated users and any database servers share one machine.
 - Most drills use three control nodes, three etcd members per region, two cells and two edges. The users post to one cell through both
   edges, and a control group uses the other cell. Failover drills use three sites.
-- On engines, each cell has its own Cassandra, Kafka, Redis, Postgres and Elasticsearch.
+- On engines, each cell has its own Cassandra, Kafka, Redis, Postgres and Elasticsearch. The engines compete with Parley for the CPU,
+  so these pauses are not comparable with those on embedded stores.
 - The posts that saturate the machines are neither checked nor counted as acknowledged posts.
-- A drill is repeated if it ended without a result, or if it was slow while the whole machine stalled. A later run never replaces one
+- A drill is repeated if it ended without a result, or if it was slow while the whole machine stalled. The summary names every run
   that broke an invariant.
 - ` + "`parley check --help`" + ` lists the invariants.
 `
@@ -176,6 +177,12 @@ func (p *page) repeats() {
 	}
 	if len(names) > 0 {
 		fmt.Fprintf(p, "- Repeated after a run without a result: %s.\n", strings.Join(names, ", "))
+	}
+	for i, r := range p.set.Runs {
+		if r.OutsideCause != "" && len(r.violations()) > 0 && p.set.Find(r.Key) != &p.set.Runs[i] {
+			fmt.Fprintf(p, "- **An earlier run of %s broke an invariant:** %s. We attribute that to an outside cause: %s. The tables show the later run.\n",
+				r.label(), strings.Join(r.violations(), ", "), r.OutsideCause)
+		}
 	}
 }
 

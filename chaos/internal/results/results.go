@@ -9,6 +9,7 @@ import (
 	"fmt"
 	"io/fs"
 	"os"
+	"path/filepath"
 	"runtime"
 	"slices"
 	"time"
@@ -54,6 +55,9 @@ type Run struct {
 	Error  string         `json:"error,omitempty"`
 	Notes  []string       `json:"notes,omitempty"`
 	Report *report.Result `json:"report,omitempty"`
+	// OutsideCause is written by hand. It names an event outside the cluster that explains why the run broke an invariant.
+	// The drill may then run again, and the page reports both runs.
+	OutsideCause string `json:"outside_cause,omitempty"`
 }
 
 // NewRun returns the record of a drill that has just ended.
@@ -141,14 +145,32 @@ func (s *Set) Save(file string) error {
 	return measurement.Write(file, fmt.Appendf(nil, "{\"setup\":%s,\"runs\":[\n%s\n]}\n", setup, bytes.Join(runs, []byte(",\n"))))
 }
 
-// Find returns the attempt that counts: the first that broke an invariant, and otherwise the latest. It returns
-// nil if there is none.
+// Add appends a run. It makes the file names in the run's messages relative to dir, the directory of its histories.
+func (s *Set) Add(run Run, dir string) error {
+	encoded, err := json.Marshal(run)
+	if err != nil {
+		return err
+	}
+	prefix, err := json.Marshal(dir + string(filepath.Separator))
+	if err != nil {
+		return err
+	}
+	var relative Run
+	if err := json.Unmarshal(bytes.ReplaceAll(encoded, prefix[1:len(prefix)-1], nil), &relative); err != nil {
+		return err
+	}
+	s.Runs = append(s.Runs, relative)
+	return nil
+}
+
+// Find returns the attempt that counts: the first that broke an invariant without an outside cause, and otherwise the
+// latest. It returns nil if there is none.
 func (s *Set) Find(key Key) (found *Run) {
 	for i, r := range s.Runs {
 		if r.Key != key {
 			continue
 		}
-		if found = &s.Runs[i]; len(r.violations()) > 0 {
+		if found = &s.Runs[i]; len(r.violations()) > 0 && r.OutsideCause == "" {
 			break
 		}
 	}
@@ -158,5 +180,5 @@ func (s *Set) Find(key Key) (found *Run) {
 // Final reports whether another attempt is unnecessary, because the drill has a result or broke an invariant.
 func (s *Set) Final(key Key) bool {
 	r := s.Find(key)
-	return r != nil && (len(r.violations()) > 0 || r.failure() == "")
+	return r != nil && r.OutsideCause == "" && (len(r.violations()) > 0 || r.failure() == "")
 }

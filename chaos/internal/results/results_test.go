@@ -111,6 +111,32 @@ func TestFinal_RepeatsOnlyDrillsWithoutAResult(t *testing.T) {
 	expect(t, page, true, "Repeated after a run without a result: `wan`.", "| 0.50 / 1.00 | – |")
 }
 
+func TestWritePage_ReportsBothRunsIfTheFirstHasAnOutsideCause(t *testing.T) {
+	key := results.Key{Drill: "wan"}
+	broken := run(key, time.Minute, check.Result{Name: "walls", Verdict: check.Violated})
+	explained := broken
+	explained.OutsideCause = "the machine was suspended"
+	if (&results.Set{Runs: []results.Run{explained}}).Final(key) {
+		t.Error("a drill whose only run has an outside cause would not run again")
+	}
+	page, _ := render(t, explained)
+	expect(t, page, true, "**`wan` broke an invariant:** walls")
+	expect(t, page, false, "later run")
+	page, _ = render(t, explained, run(key, time.Second))
+	expect(t, page, true, "earlier run of `wan` broke an invariant:** walls", "the machine was suspended", "| 0.50 / 1.00 | – |")
+	page, _ = render(t, explained, broken, run(key, time.Second))
+	expect(t, page, true, "**`wan` broke an invariant:** walls", "kept every invariant: 0,")
+}
+
+func TestAdd_RemovesTheDirectoryFromFileNames(t *testing.T) {
+	dir := filepath.Join(t.TempDir(), `a "quoted" <name>`)
+	failed := results.NewRun(results.Key{Drill: "wan"}, drill.Result{Err: errors.New("see " + filepath.Join(dir, "wan.jsonl"))})
+	var set results.Set
+	if err := set.Add(failed, dir); err != nil || len(set.Runs) != 1 || set.Runs[0].Error != "see wan.jsonl" {
+		t.Errorf("Add = %v, with the runs %+v", err, set.Runs)
+	}
+}
+
 func TestOpen_ResumesOnlyTheSameCommitAndHardware(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "drills.json")
 	if err := (&results.Set{Setup: setup, Runs: []results.Run{run(results.Key{Drill: "wan"}, time.Second)}}).Save(file); err != nil {
