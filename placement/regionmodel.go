@@ -30,6 +30,8 @@ type cellModel struct {
 	highestCost float64   // of any of its workspaces
 	throttling  bool      // it throttles a workspace or will receive a throttled one, so it gets no other
 	held        bool      // a throttled workspace is leaving or may soon, so no other one leaves
+	arriving    Load      // of the workspaces that are moving to the cell
+	leaving     Load      // of the workspaces that are moving out of it
 }
 
 // metric is one component of load.
@@ -89,7 +91,11 @@ func groupByRegion(s State, tenants []Tenant) (out []*regionModel) {
 		} else if t.Pin == "" {
 			at.tenants = append(at.tenants, t)
 		}
-		at.countThrottling(t, byID[t.MovingTo])
+		target := byID[t.MovingTo]
+		if target != nil {
+			at.leaving, target.arriving = at.leaving.Plus(t.movedTo(target.ID)), target.arriving.Plus(t.movedTo(target.ID))
+		}
+		at.countThrottling(t, target)
 	}
 	for _, r := range out {
 		r.computeMeans()

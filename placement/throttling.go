@@ -74,7 +74,7 @@ func (r *regionModel) relieve(p *Plan, limit int) {
 // too early to decide about the cell's most costly workspace, it holds the cell's other moves, which
 // would otherwise take away that workspace's neighbors instead.
 func (r *regionModel) relief(from *cellModel, t *Tenant) (to *cellModel, why string) {
-	others := from.Load.Less(t.Expected)
+	others := from.loadAfterMoves().Less(t.Expected)
 	switch {
 	case t.MovingTo != "":
 		return nil, "it is already moving to " + string(t.MovingTo)
@@ -97,7 +97,7 @@ func (r *regionModel) relief(from *cellModel, t *Tenant) (to *cellModel, why str
 		}
 		if reasons := r.rejectRelief(from, at, t); len(reasons) > 0 {
 			rejected = append(rejected, string(at.ID)+": "+strings.Join(reasons, ", "))
-		} else if to == nil || at.spareCores(at.Load) > to.spareCores(to.Load) {
+		} else if to == nil || at.spareCores(at.loadAfterMoves()) > to.spareCores(to.loadAfterMoves()) {
 			to = at
 		}
 	}
@@ -105,15 +105,15 @@ func (r *regionModel) relief(from *cellModel, t *Tenant) (to *cellModel, why str
 		return nil, noReliefReason(rejected)
 	}
 	return to, fmt.Sprintf("it competes with %s requests/s in %s, and would with %s in %s",
-		formatNumber(others.RequestsPerS), from.ID, formatNumber(max(to.Load.RequestsPerS, 0)), to.ID)
+		formatNumber(others.RequestsPerS), from.ID, formatNumber(max(to.loadAfterMoves().RequestsPerS, 0)), to.ID)
 }
 
 // rejectRelief returns the reasons why a move to at would not help a throttled workspace or is not allowed.
 func (r *regionModel) rejectRelief(from, at *cellModel, t *Tenant) []string {
-	others := from.Load.Less(t.Expected)
+	others, load := from.loadAfterMoves().Less(t.Expected), at.loadAfterMoves()
 	// Overload inflates the cost of requests, so the target must have fewer of them too.
-	quieter := at.Load.RequestsPerS < minActiveRate || at.perCore(at.Load.Cost) <= maxTargetCost*from.perCore(others.Cost) &&
-		at.perCore(at.Load.RequestsPerS) <= maxTargetRatio*from.perCore(others.RequestsPerS)
+	quieter := load.RequestsPerS < minActiveRate || at.perCore(load.Cost) <= maxTargetCost*from.perCore(others.Cost) &&
+		at.perCore(load.RequestsPerS) <= maxTargetRatio*from.perCore(others.RequestsPerS)
 	switch v := evaluate(r.rules, *r.state, t.Request, *at.Cell); {
 	case !v.OK:
 		return v.Reasons
@@ -123,7 +123,7 @@ func (r *regionModel) rejectRelief(from, at *cellModel, t *Tenant) []string {
 		return []string{"its build does not report usage"}
 	case !quieter:
 		return []string{"it is not clearly less busy than the rest of " + string(from.ID)}
-	case at.Cores < from.Cores && at.spareCores(at.Load) < from.spareCores(others):
+	case at.Cores < from.Cores && at.spareCores(load) < from.spareCores(others):
 		return []string{"it has fewer spare cores"}
 	default:
 		return nil
@@ -140,6 +140,10 @@ func noReliefReason(rejected []string) string {
 	}
 	return "no cell would be better (" + strings.Join(rejected, "; ") + ")"
 }
+
+// loadAfterMoves returns the cell's load once the moves in progress have ended. With the current load, a throttled workspace
+// could follow its neighbor to the same cell.
+func (at *cellModel) loadAfterMoves() Load { return at.Load.Plus(at.arriving).Less(at.leaving) }
 
 func (at *cellModel) perCore(v float64) float64 { return v / float64(max(at.Cores, 1)) }
 

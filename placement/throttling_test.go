@@ -96,6 +96,13 @@ func TestBalance_Throttling(t *testing.T) {
 			o.addCell("eu-3")
 			o.tenants[hot].Stays, o.tenants[hot].MovingTo = true, "eu-2"
 		}, "", "already moving to eu-2"},
+		"the neighbor is moving away": {func(o *overloaded) {
+			o.tenants[light].Stays, o.tenants[light].MovingTo = true, "eu-2"
+		}, "", "no other workspace is active"},
+		"an equally busy workspace is moving to the target": {func(o *overloaded) {
+			other := o.add("other", "eu-1", o.tenants[light].Expected)
+			other.Stays, other.MovingTo = true, "eu-2"
+		}, "", "eu-2: it is not clearly less busy"},
 		"an equally busy target": {func(o *overloaded) { o.add("other", "eu-2", o.tenants[light].Expected) }, "", "eu-2: it is not clearly less busy"},
 		"overload inflates the neighbor's cost": {func(o *overloaded) {
 			o.add("other", "eu-2", placement.Load{RequestsPerS: 5, Cost: 0.001})
