@@ -109,20 +109,24 @@ func engineNetworkDrills() (out []Drill) {
 	return out
 }
 
-// injectNetworkFaults temporarily applies faults to an engine's proxies. It fails if no traffic was
-// affected.
+// maxFaultPeriods limits the repetitions of a network fault. Under a light load, one period of random resets may hit no packet.
+const maxFaultPeriods = 8
+
+// injectNetworkFaults applies faults to an engine's proxies for periods of length d, until they have affected traffic.
 func (w *cluster) injectNetworkFaults(ctx context.Context, engine string, faults fault.StreamFaults, d time.Duration) error {
 	proxies := w.proxiesFor(engine)
-	for _, to := range proxies {
-		to.Set(faults)
+	for range maxFaultPeriods {
+		for _, to := range proxies {
+			to.Set(faults)
+		}
+		err := sleep.For(ctx, w.outageLength(d))
+		affected := int64(0)
+		for _, to := range proxies {
+			affected += to.Set(fault.StreamFaults{})
+		}
+		if err != nil || affected > 0 {
+			return err
+		}
 	}
-	err := sleep.For(ctx, w.outageLength(d))
-	affected := int64(0)
-	for _, to := range proxies {
-		affected += to.Set(fault.StreamFaults{})
-	}
-	if err == nil && affected == 0 {
-		err = fmt.Errorf("the injected network fault affected no traffic to or from %s", engine)
-	}
-	return err
+	return fmt.Errorf("the injected network fault affected no traffic to or from %s", engine)
 }
