@@ -32,10 +32,9 @@ func (w *cluster) outageLength(d time.Duration) time.Duration {
 	return w.scaled(d)
 }
 
-// consistencyTimeout is how long the target cell's workers may take to catch up after the last
-// drill.
 const (
-	consistencyTimeout  = 3 * time.Minute
+	catchUpTimeout      = 3 * time.Minute  // for the target cell's workers, after the last drill
+	consistencyTimeout  = 30 * time.Minute // for all passes of the check; each reads everything that the drills wrote
 	consistencyInterval = 5 * time.Second
 )
 
@@ -45,13 +44,14 @@ const (
 func (w *cluster) waitForConsistentStores(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, consistencyTimeout)
 	defer cancel()
-	for {
-		out, err := w.cli(ctx, "check", "stores", "--config", w.ConfigFile(w.targetCell().processes[0].name))
+	for deadline := time.Now().Add(catchUpTimeout); ; {
+		last := time.Now().After(deadline)
+		out, err := w.CLI().WithTimeout(consistencyTimeout).Output(ctx, "check", "stores", "--config", w.ConfigFile(w.targetCell().processes[0].name))
 		if err == nil {
 			fmt.Fprintf(w.cfg.Out, "the stores of %s are consistent:\n%s", w.targetCell().id, out)
 			return nil
 		}
-		if sleep.For(ctx, consistencyInterval) != nil {
+		if last || sleep.For(ctx, consistencyInterval) != nil {
 			return fmt.Errorf("consistency check of the stores of %s failed: %w: %s", w.targetCell().id, err, out)
 		}
 	}

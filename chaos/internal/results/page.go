@@ -161,7 +161,12 @@ func (p *page) summary() {
 		fmt.Fprintf(p, "- Users of another cell (the control group) waited at most %s for an ack, in %s.\n", report.Duration(time.Duration(control.Report.ControlPosts.MaxUS)*time.Microsecond), control.label())
 	}
 	if r := p.set.Find(Key{Drill: drill.ConsistencyCheck, Engines: true}); r != nil && r.OK {
-		fmt.Fprint(p, "- After the drills on engines, the cell's stores were consistent with each other.\n")
+		fmt.Fprint(p, "- After the last drills on engines, the cell's stores were consistent with each other.\n")
+	}
+	for _, r := range p.set.Runs {
+		if r.Drill == drill.ConsistencyCheck && len(r.Notes) > 0 {
+			fmt.Fprintf(p, "- %s: %s.\n", r.label(), strings.Join(r.Notes, "; "))
+		}
 	}
 	p.repeats()
 	p.gaps()
@@ -171,7 +176,7 @@ func (p *page) summary() {
 func (p *page) repeats() {
 	var names []string
 	for _, r := range p.set.Runs {
-		if r.failure() != "" && p.set.Find(r.Key).hasResult() && !slices.Contains(names, r.label()) {
+		if found := p.set.Find(r.Key); r.failure() != "" && (found.OK || found.hasResult()) && !slices.Contains(names, r.label()) {
 			names = append(names, r.label())
 		}
 	}

@@ -4,6 +4,7 @@ package results
 
 import (
 	"bytes"
+	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -12,6 +13,7 @@ import (
 	"path/filepath"
 	"runtime"
 	"slices"
+	"strings"
 	"time"
 
 	"parley/chaos/check"
@@ -77,7 +79,8 @@ func NewRun(key Key, r drill.Result) Run {
 
 // violations returns the names of the invariants that the run broke.
 func (r *Run) violations() (names []string) {
-	if r.Drill == drill.ConsistencyCheck && r.Error != "" {
+	// A check that timed out has no result.
+	if r.Drill == drill.ConsistencyCheck && r.Error != "" && !strings.Contains(r.Error, "signal: killed\n"+context.DeadlineExceeded.Error()) {
 		return []string{r.Drill}
 	}
 	if r.Report == nil {

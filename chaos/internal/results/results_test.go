@@ -1,6 +1,7 @@
 package results_test
 
 import (
+	"context"
 	"encoding/xml"
 	"errors"
 	"os"
@@ -126,6 +127,17 @@ func TestWritePage_ReportsBothRunsIfTheFirstHasAnOutsideCause(t *testing.T) {
 	expect(t, page, true, "earlier run of `wan` broke an invariant:** walls", "the machine was suspended", "| 0.50 / 1.00 | – |")
 	page, _ = render(t, explained, broken, run(key, time.Second))
 	expect(t, page, true, "**`wan` broke an invariant:** walls", "kept every invariant: 0,")
+}
+
+func TestWritePage_DoesNotCountATimeoutAsAnInconsistency(t *testing.T) {
+	key := results.Key{Drill: drill.ConsistencyCheck, Engines: true}
+	timeout := results.NewRun(key, drill.Result{Err: errors.Join(errors.New("signal: killed"), context.DeadlineExceeded)})
+	page, _ := render(t, timeout)
+	expect(t, page, true, "`store-consistency` on engines has no result")
+	expect(t, page, false, "broke an invariant:", "were consistent")
+	timeout.Notes = []string{"a second check found no difference"}
+	page, _ = render(t, timeout, results.NewRun(key, drill.Result{}))
+	expect(t, page, true, "were consistent", "a second check found no difference", "Repeated after a run without a result: `store-consistency`")
 }
 
 func TestAdd_RemovesTheDirectoryFromFileNames(t *testing.T) {
