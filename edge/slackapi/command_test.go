@@ -3,6 +3,7 @@ package slackapi_test
 import (
 	"encoding/json"
 	"net/http"
+	"strconv"
 	"strings"
 	"testing"
 
@@ -27,7 +28,7 @@ func (in *inbox) run(ch topology.ChannelID, text string) (socketFrame, <-chan er
 	go func() {
 		for {
 			_, err := w.ann.RunCommand(w.t.Context(), ch, chat.RunCommandRequest{Command: "deploy", Text: text})
-			if err == nil || !strings.Contains(err.Error(), "did not run") {
+			if !didNotRun(err) {
 				result <- err
 				return
 			}
@@ -35,6 +36,9 @@ func (in *inbox) run(ch topology.ChannelID, text string) (socketFrame, <-chan er
 	}()
 	return in.nextOfType("slash_commands"), result
 }
+
+// didNotRun reports whether the cell canceled a command before it reached its bot.
+func didNotRun(err error) bool { return err != nil && strings.Contains(err.Error(), "did not run") }
 
 // userSocket is a user's chat session.
 type userSocket struct {
@@ -172,9 +176,18 @@ func TestCommands_RetryRunsOnce(t *testing.T) {
 	in.connect(0)
 	f, _ := in.run(w.general, "the bot is listening")
 	f.ack("")
-	once := chat.RunCommandRequest{Command: "deploy", Text: "once", ClientMsgID: "key"}
-	go func() { _, _ = w.ann.RunCommand(t.Context(), w.general, once) }()
+	ran := make(chan chat.RunCommandRequest, 1)
+	go func() {
+		for attempt := 0; ; attempt++ { // a canceled command stays canceled, so each attempt needs its own key
+			req := chat.RunCommandRequest{Command: "deploy", Text: "once", ClientMsgID: "key-" + strconv.Itoa(attempt)}
+			if _, err := w.ann.RunCommand(t.Context(), w.general, req); !didNotRun(err) {
+				ran <- req
+				return
+			}
+		}
+	}()
 	in.nextOfType("slash_commands").ack("")
+	once := <-ran
 	for range 2 {
 		w.eventually("the retry succeeds", func() error { _, err := w.ann.RunCommand(t.Context(), w.general, once); return err })
 	}
