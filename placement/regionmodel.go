@@ -26,7 +26,7 @@ type cellModel struct {
 	tenants []*Tenant // workspaces eligible to move
 	before  float64   // relative load before the plan
 
-	throttled   []*Tenant // workspaces that the cell is throttling, whether or not they can move
+	throttled   []*Tenant // workspaces that the cell throttles or just did, whether or not they can move
 	highestCost float64   // of any of its workspaces
 	throttling  bool      // it throttles a workspace or will receive a throttled one, so it gets no other
 	held        bool      // a throttled workspace is leaving or may soon, so no other one leaves

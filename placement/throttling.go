@@ -17,6 +17,9 @@ const ThrottleWindow = 30 * time.Second
 const (
 	// sustainedThrottling is the throttled time per window at which a workspace should move.
 	sustainedThrottling = 20 * time.Second
+	// intermittentThrottling replaces sustainedThrottling once throttling has lasted for maxThrottleWait. A cell
+	// that waits for slow engines throttles a workspace only part of the time.
+	intermittentThrottling = 10 * time.Second
 	// maxTargetThrottling is the throttled time per window at which a cell stops receiving moves.
 	maxTargetThrottling = 3 * time.Second
 	// maxThrottleWait limits how long a cell's other moves wait to see whether throttling is sustained.
@@ -37,7 +40,16 @@ type Throttling struct {
 	Age     time.Duration // time since throttling began, ignoring gaps shorter than ThrottleWindow
 }
 
-func (t Throttling) sustained() bool { return t.Ongoing && t.Recent >= sustainedThrottling }
+// threshold returns the throttled time per window at which the workspace should move.
+func (t Throttling) threshold() time.Duration {
+	if t.Age < maxThrottleWait {
+		return sustainedThrottling
+	}
+	return intermittentThrottling
+}
+
+// undecided reports whether the next load reports may still lead to a move.
+func (t Throttling) undecided() bool { return t.Age < maxThrottleWait || t.Recent >= t.threshold() }
 
 // Skipped is a throttled workspace that a plan does not move.
 type Skipped struct {
@@ -82,9 +94,12 @@ func (r *regionModel) relief(from *cellModel, t *Tenant) (to *cellModel, why str
 		return nil, "it is pinned to " + string(t.Pin)
 	case t.Stays:
 		return nil, "it has moved or failed over recently"
-	case !t.Throttling.sustained():
-		from.held = from.held || t.Expected.Cost >= from.highestCost && t.Throttling.Age < maxThrottleWait
-		return nil, fmt.Sprintf("a move needs at least %.0f s", sustainedThrottling.Seconds())
+	case !t.Throttling.Ongoing || t.Throttling.Recent < t.Throttling.threshold():
+		from.held = from.held || t.Expected.Cost >= from.highestCost && t.Throttling.undecided()
+		if !t.Throttling.Ongoing {
+			return nil, "it is not throttled at the moment"
+		}
+		return nil, fmt.Sprintf("a move needs at least %.0f s", t.Throttling.threshold().Seconds())
 	case from.held:
 		return nil, "another workspace with a high cost may leave " + string(from.ID) + " first"
 	case others.RequestsPerS < minActiveRate:
@@ -153,7 +168,7 @@ func (at *cellModel) spareCores(l Load) float64 { return float64(at.Cores) - l.C
 // the workspace is moving to, or nil.
 func (at *cellModel) countThrottling(t *Tenant, target *cellModel) {
 	at.highestCost = max(at.highestCost, t.Expected.Cost)
-	if t.Throttling.Ongoing {
+	if t.Throttling.Ongoing || t.Throttling.Recent >= maxTargetThrottling {
 		at.throttled = append(at.throttled, t)
 	}
 	if t.Throttling.Recent < maxTargetThrottling {

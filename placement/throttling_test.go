@@ -84,7 +84,23 @@ func TestBalance_Throttling(t *testing.T) {
 		"occasional throttling does not block rebalancing": {func(o *overloaded) {
 			o.posting()
 			o.tenants[hot].Throttling = placement.Throttling{Recent: 5 * time.Second, Ongoing: true, Age: time.Minute}
-		}, "light→eu-2", "a move needs at least 20 s"},
+		}, "light→eu-2", "a move needs at least 10 s"},
+		"lasting intermittent throttling": {func(o *overloaded) {
+			o.posting()
+			o.tenants[hot].Throttling = placement.Throttling{Recent: 15 * time.Second, Ongoing: true, Age: time.Minute}
+		}, "hot→eu-2", "throttled for 15 of the last 30 s"},
+		"an early gap in throttling keeps the neighbor in place": {func(o *overloaded) {
+			o.posting()
+			o.tenants[hot].Throttling = placement.Throttling{Recent: 9 * time.Second, Age: 12 * time.Second}
+		}, "", "not throttled at the moment"},
+		"a late gap in throttling keeps the neighbor in place": {func(o *overloaded) {
+			o.posting()
+			o.tenants[hot].Throttling = placement.Throttling{Recent: 15 * time.Second, Age: time.Minute}
+		}, "", "not throttled at the moment"},
+		"rebalancing resumes after throttling has ended": {func(o *overloaded) {
+			o.posting()
+			o.tenants[hot].Throttling = placement.Throttling{Recent: 9 * time.Second, Age: time.Minute}
+		}, "light→eu-2", ""},
 		"throttling has ended": {func(o *overloaded) { o.tenants[hot].Throttling.Ongoing = false }, "", ""},
 		"it is pinned":         {func(o *overloaded) { o.tenants[hot].Pin = "eu-1" }, "", "pinned"},
 		"it is pinned, and the neighbor is throttled": {func(o *overloaded) {
