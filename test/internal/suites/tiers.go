@@ -49,7 +49,7 @@ func ciSuites(enginePackages []string) []suite {
 		conformance = append(conformance, p)
 	}
 	provider := packages{module: "terraform", patterns: []string{"./..."}, tests: true}
-	// The suites that always run contain every test that reads the manual.
+	// The suites with these inputs must contain no test that reads the manual.
 	allCode := []part{{files: measurement.CodePaths()}}
 	return []suite{
 		{args: "test"},
