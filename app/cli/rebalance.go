@@ -23,7 +23,8 @@ func rebalanceCommand() *cobra.Command {
 			"the last minute. A relative load of 1 is the region's mean, weighted by capacity if every cell\n" +
 			"declares one.\n\n" +
 			"A workspace that its cell has throttled for 20 of the last 30 seconds moves first, if it competes\n" +
-			"with other workspaces and another cell of the region is clearly less busy.",
+			"with other workspaces and another cell of the region is clearly less busy. Once throttling has\n" +
+			"recurred for 45 seconds, 10 of the last 30 are enough.",
 	}
 	batch := &batchFlags{}
 	f := cmd.Flags()
