@@ -3,6 +3,7 @@ package report
 import (
 	"fmt"
 	"io"
+	"slices"
 	"strings"
 
 	"parley/bench/workload"
@@ -49,10 +50,11 @@ func (p *page) gaps(w io.Writer) {
 	list("Measured again after an attempt that had errors or was aborted", repeated)
 }
 
-// tableForManual withholds the values of a row that had errors or an aborted run.
+// tableForManual withholds the values of a row that had errors or an aborted run, and lists the errors by kind.
 func tableForManual(w io.Writer, rows []workload.Row) {
 	fmt.Fprintf(w, "\n| workload | metric | Parley | baseline | ratio | errors |\n| --- | --- | --- | --- | --- | --- |\n")
 	ranges := strings.NewReplacer(" … ", "–")
+	var faults []string
 	for i, r := range rows {
 		name, values := r.Workload, ranges.Replace(formatStat(&r.Parley)+" | "+formatBaseline(r)+" | "+formatRatio(r))
 		if i > 0 && name == rows[i-1].Workload {
@@ -60,9 +62,11 @@ func tableForManual(w io.Writer, rows []workload.Row) {
 		}
 		if r.Counts.Faults() > 0 {
 			values = "**no result: the runs had errors** | – | –"
+			faults = append(faults, fmt.Sprintf("\nErrors of **%s**: %s. %d posts succeeded.\n", r.Workload, r.Counts.DescribeFaults(), r.Counts.Posts))
 		} else if r.Aborted {
 			values = "**no result: a run was aborted** | – | –"
 		}
 		fmt.Fprintf(w, "| %s | %s | %s | %d |\n", name, r.Measure, values, r.Counts.Faults())
 	}
+	fmt.Fprint(w, strings.Join(slices.Compact(faults), ""))
 }

@@ -41,7 +41,7 @@ func TestRender_ShowsOnlyValidResultsAndNoTargets(t *testing.T) {
 	}
 	page := c.read(c.cfg.Markdown)
 	c.expect(page, true, "(data/benchmarks.json)", "| 600 k (500 k–700 k) | raw hub: 1.00 M | 0.60 | 0 |", "(benchmarks-open-loop.svg)",
-		"had errors** | – | – | 3 |", "a run was aborted", "Not measured yet: open-loop TLS, fan-out,", " scheduled,")
+		"had errors** | – | – | 3 |", "**: 3 lost, 0 duplicated,", "a run was aborted", "Not measured yet: open-loop TLS, fan-out,", " scheduled,")
 	c.expect(page, false, "target", "required", " pass", " miss ", "invalid", "a note", "benchmarks-workspaces.svg")
 	if n := strings.Count(page, "600 k"); n != 1 {
 		t.Errorf("the page has the values of %d rows, want only those of the valid one", n)
