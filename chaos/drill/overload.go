@@ -106,9 +106,9 @@ func (w *cluster) floodUntilMoved(ctx context.Context, site region) error {
 	if err != nil {
 		return err
 	}
-	w.reportNote("the rebalancer began to move the hot workspace after %s, and took %s; of its %d posts, %d were acknowledged and %d refused; peak RSS of its cell %d MB and its edge %d MB",
+	w.reportNote("the rebalancer began to move the hot workspace after %s, and took %s; of its %d posts, %d were acknowledged, %d were refused, and %d timed out or failed; peak RSS of its cell %d MB and its edge %d MB",
 		report.Duration(time.UnixMicro(m.Begun).Sub(began)), report.Duration(time.Duration(m.Ended-m.Begun)*time.Microsecond),
-		n.sent.Load(), n.acked.Load(), n.limited.Load()+n.other.Load(), peaks[string(site.cell.id)]/1e6, peaks[string(site.edge.id)]/1e6)
+		n.sent.Load(), n.acked.Load(), n.limited.Load(), n.other.Load(), peaks[string(site.cell.id)]/1e6, peaks[string(site.edge.id)]/1e6)
 	if n.limited.Load() == 0 {
 		return errors.New("the cell refused none of the hot workspace's posts")
 	}
