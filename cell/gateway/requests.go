@@ -44,11 +44,21 @@ func newRequestHandler(deps Deps, posts prometheus.Counter, tasks *taskGroup) *r
 	}
 }
 
+const (
+	// postQueueTimeout limits how long a post waits for the session's earlier ones. After 10 s the edge reports an
+	// unknown outcome, so a long queue would otherwise fill the cell with posts that nobody waits for.
+	postQueueTimeout = 7 * time.Second
+	// shortPostQueue is the number of a session's requests that wait without that limit, so that a stall does not
+	// reorder a user's messages.
+	shortPostQueue = 16
+)
+
 // queuedPost is a post that a session has received.
 type queuedPost struct {
 	frame.Post
 
 	arrived time.Time
+	startBy time.Time // zero in a short queue
 }
 
 // post queues a client's message. A session's posts to one channel are processed sequentially, in
@@ -61,14 +71,15 @@ func (h *requestHandler) post(s *session, f frame.Post) {
 	}
 	if s.inFlight >= postsMax {
 		s.mu.Unlock()
-		s.respond(f.Channel, f.Req, &problem.Error{
-			Kind: problem.Exhausted, Msg: "too many posts are in flight on this connection", RetryAfter: time.Second,
-		}, frame.AnswerBody{})
+		s.respond(f.Channel, f.Req, errTooManyPosts(), frame.AnswerBody{})
 		return
 	}
 	s.inFlight++
 	busy := s.oldestPost(f.Channel) >= 0
-	p := queuedPost{f, time.Now()}
+	p := queuedPost{Post: f, arrived: time.Now()}
+	if busy && s.inFlight > shortPostQueue {
+		p.startBy = h.now().Add(postQueueTimeout)
+	}
 	s.posts = append(s.posts, p)
 	s.mu.Unlock()
 	if !busy {
@@ -76,11 +87,20 @@ func (h *requestHandler) post(s *session, f frame.Post) {
 	}
 }
 
+func errTooManyPosts() error {
+	return &problem.Error{Kind: problem.Exhausted, Msg: "too many posts are in flight on this connection", RetryAfter: time.Second}
+}
+
 // drainPosts processes f and then the session's later posts to the same channel. If the session
 // closes, the current post still completes, and the edge retries unacknowledged posts elsewhere.
 func (h *requestHandler) drainPosts(ctx context.Context, s *session, f queuedPost) {
 	for more := true; more; f, more = s.finishPost(f.Channel) {
-		if !s.isClosed() {
+		switch {
+		case s.isClosed():
+		case !f.startBy.IsZero() && h.now().After(f.startBy):
+			h.admission.RecordTimeout(admission.Post, s.place.Workspace)
+			s.respond(f.Channel, f.Req, errTooManyPosts(), frame.AnswerBody{})
+		default:
 			h.postOne(h.deadlines.next(ctx, requestTimeout), s, f)
 		}
 	}

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -14,6 +15,7 @@ import (
 	"parley/cell/gateway"
 	"parley/cell/presence"
 	"parley/cell/unread"
+	"parley/internal/admission"
 	"parley/internal/problem"
 	"parley/internal/testutil"
 	"parley/internal/topology"
@@ -46,7 +48,8 @@ func TestGateway_PostsKeepTheirOrderAndAreBounded(t *testing.T) {
 	c := newCell(t)
 	us := c.people(2)
 	ref := c.channel("C1", false, us[0])
-	e := c.edge(c.gateway("gw"), 1)
+	began := time.Now() // on a slow machine, the queue would time out
+	e := c.edge(c.gateway("gw", func(_ *gateway.Config, d *gateway.Deps) { d.Now = func() time.Time { return began } }), 1)
 	s := e.open(us[0], nil)
 	s.live("C1")
 	gate := make(chan struct{})
@@ -88,6 +91,45 @@ func TestGateway_PostsKeepTheirOrderAndAreBounded(t *testing.T) {
 	out.post(9, "C1", "hello?")
 	if a := out.answer(9); a.Kind != problem.Denied {
 		t.Fatalf("post by a non-member: %+v", a)
+	}
+}
+
+// A post that ran after the edge's timeout would use the stores although its sender gets no acknowledgement.
+func TestGateway_RefusesPostsThatWaitedTooLongInALongQueue(t *testing.T) {
+	c := newCell(t)
+	us := c.people(1)
+	c.channel("C1", false, us[0])
+	var elapsed atomic.Int64
+	began, controller := time.Now(), admission.New(nil)
+	s := c.edge(c.gateway("gw", func(_ *gateway.Config, d *gateway.Deps) {
+		d.Admission, d.Now = controller, func() time.Time { return began.Add(time.Duration(elapsed.Load())) }
+	}), 1).open(us[0], nil)
+	s.live("C1")
+	gate := make(chan struct{})
+	unblock := sync.OnceFunc(func() { close(gate) })
+	defer unblock()
+	c.servers.tap(func(t *tappedServers) { t.post = func(context.Context, channel.Post) { <-gate } })
+	const shortQueue, limit = 16, 64
+	for i := range uint64(limit + 1) {
+		s.post(i+1, "C1", "queued")
+	}
+	s.answer(limit + 1) // its refusal shows that the others are queued
+	elapsed.Store(int64(8 * time.Second))
+	unblock()
+	var last topology.Seq
+	for req := uint64(1); req <= limit; req++ {
+		a := s.answer(req)
+		if refused := a.Kind == problem.Exhausted && a.RetryMS > 0; refused != (req > shortQueue) {
+			t.Fatalf("response %d: %+v", req, a)
+		}
+		last = max(last, a.Seq)
+	}
+	s.post(100, "C1", "later")
+	if a := s.answer(100); a.Kind != "" || a.Seq != last+1 {
+		t.Errorf("the post after seq %d: %+v", last, a)
+	}
+	if u := controller.TakeUsage()[place.Workspace]; u.Refused != limit-shortQueue {
+		t.Errorf("usage: %+v", u)
 	}
 }
 

@@ -44,8 +44,9 @@ type account struct {
 	lastActive      time.Time
 	lastTightened   time.Time
 	lastThrottled   time.Time
-	shed            bool // a request was refused in the current interval, and not by a rate limit
-	inFlight        int  // requests that wait or run
+	lastTimeout     time.Time // see RecordTimeout
+	shed            bool      // a request was refused in the current interval, and not by a rate limit
+	inFlight        int       // requests that wait or run
 	usage           Usage
 	classes         [numClasses]classLoad
 	slowUntil       time.Time // see SlowPosts
@@ -166,6 +167,20 @@ func (c *Controller) recordRefusal(a *account, class Class, err error) {
 	a.usage.Refused++
 }
 
+// RecordTimeout counts a request that the caller has refused because it waited too long before Admit. Slow stores
+// cause that while the process itself is idle.
+func (c *Controller) RecordTimeout(class Class, ws topology.WorkspaceID) {
+	if c == nil {
+		return
+	}
+	c.metrics.shed[class].Inc()
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	a, now := c.account(ws), time.Now()
+	a.lastActive, a.lastTimeout = now, now
+	a.usage.Refused++
+}
+
 // Done ends a request that has received and sent the given number of bytes.
 func (t Ticket) Done(bytes int) {
 	if t.c == nil {
@@ -193,8 +208,8 @@ type Usage struct {
 	Limited           int64 // the part of Refused that an operator's rate limit caused
 	Bytes             int64
 	Cost              [numClasses]time.Duration // estimated processor and store time, by Class
-	// Throttled is the time for which the workspace's requests were held back because the process was
-	// overloaded. An operator's rate limit does not count.
+	// Throttled is the time for which the workspace's requests were held back because the process or
+	// its stores were overloaded. An operator's rate limit does not count.
 	Throttled time.Duration
 }
 

@@ -159,6 +159,39 @@ func TestController_DoesNotThrottleTheNeighbourOfAFlood(t *testing.T) {
 	})
 }
 
+func TestController_ReportsAWorkspaceThatSaturatesTheStores(t *testing.T) {
+	for _, tc := range []struct {
+		name          string
+		inProgress    int
+		timeouts      bool
+		wantThrottled bool
+	}{
+		{"many connections with timeouts", 256, true, true},
+		{"many connections without timeouts", 256, false, false},
+		{"one connection with timeouts", 64, true, false},
+	} {
+		t.Run(tc.name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				m := newMachine(t, 0, nil) // the process is idle
+				posts := m.caller(admission.Post, of("A", "1"), 1, 500*time.Millisecond)
+				posts.loops = tc.inProgress
+				var gateway sync.WaitGroup
+				gateway.Go(func() {
+					for i := 0; tc.timeouts && i < 20; i++ {
+						m.RecordTimeout(admission.Post, "A")
+						<-time.After(time.Second)
+					}
+				})
+				runFor(t, 20*time.Second, m.acquire, posts)
+				gateway.Wait()
+				if u := m.TakeUsage()["A"]; tc.wantThrottled && u.Throttled < 19*time.Second || !tc.wantThrottled && u.Throttled > 0 {
+					t.Errorf("usage: %+v", u)
+				}
+			})
+		})
+	}
+}
+
 func TestController_ThrottlesLowPrioritiesFirst(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		m := newMachine(t, 200*time.Microsecond, nil)

@@ -19,6 +19,8 @@ const (
 	sharedTarget, soloTarget = 2 * time.Millisecond, 25 * time.Millisecond
 	// activeFor is how long after its latest request a workspace counts as active.
 	activeFor = 10 * time.Second
+	// manyRequests is the most that one connection can have in progress.
+	manyRequests = 64
 	// accountTTL is how long an idle workspace's account is kept.
 	accountTTL = time.Minute
 	// Throttling begins only above startLoad, in cost per second and core, and never goes below minLoad.
@@ -172,7 +174,7 @@ func (c *Controller) endInterval(now time.Time, elapsed time.Duration, busy bool
 			waiting := a.inFlight > 0 && c.queues[class].waitingFor(ws) > 0
 			a.classes[class].endInterval(class, now, elapsed, waiting)
 		}
-		if a.hasBacklog() && (now.Sub(a.lastTightened) < cautionFor || busy && a.shed) {
+		if a.hasBacklog() && (now.Sub(a.lastTightened) < cautionFor || busy && a.shed) || c.saturatesStores(a, now) {
 			a.usage.Throttled += elapsed
 			throttled++
 			a.lastThrottled, c.lastThrottled = now, now
@@ -182,6 +184,12 @@ func (c *Controller) endInterval(now time.Time, elapsed time.Duration, busy bool
 	}
 	c.metrics.throttled.Set(float64(throttled))
 	return heaviest
+}
+
+// saturatesStores reports whether a workspace's requests time out although it has many in progress. The latter
+// excludes a single client that sends faster than its connection allows.
+func (c *Controller) saturatesStores(a *account, now time.Time) bool {
+	return now.Sub(a.lastTimeout) < overloadedFor && a.inFlight > manyRequests
 }
 
 // tighten lowers the limit of the lowest class that causes a significant part of a workspace's load
