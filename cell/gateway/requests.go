@@ -46,7 +46,7 @@ func newRequestHandler(deps Deps, posts prometheus.Counter, tasks *taskGroup) *r
 
 const (
 	// postQueueTimeout limits how long a post waits for the session's earlier ones. After 10 s the edge reports an
-	// unknown outcome, so a long queue would otherwise fill the cell with posts that nobody waits for.
+	// unknown outcome, so the cell would otherwise spend its capacity on posts that have already timed out.
 	postQueueTimeout = 7 * time.Second
 	// shortPostQueue is the number of a session's requests that wait without that limit, so that a stall does not
 	// reorder a user's messages.
