@@ -97,7 +97,7 @@ func (c *cell) useStores(stores *celltest.Cell, log *weakStore) {
 
 func (c *cell) newProcess(checkpoints *checkpoint.Writer) *process {
 	p := &process{checkpoints: checkpoints, Cell: c.stores.NewProcess(), readers: replica.NewReaders(c.marks)}
-	p.partners = link.NewRequests(c.certificate("standbys", c.host(0)).Client(pki.RoleGateway), c.net.of(c.host(0)))
+	p.partners = link.NewRequests(c.certificate("standbys", c.host(0)).Client(pki.RoleGateway), c.net.Host(c.host(0)))
 	p.sender = standby.NewSender(standby.SenderDeps{
 		Directory: p.Cache, Web: faultyTransport{p.partners, &c.partnerFault, &c.partnerStreams}, Gateways: c.leases.apiAddrs, Bus: p.Bus, Log: c.log,
 		Checkpoints: checkpoints,
@@ -108,7 +108,7 @@ func (c *cell) newProcess(checkpoints *checkpoint.Writer) *process {
 	p.inbox = &inbox.Service{Directory: p.Cache, Channels: p.Servers, Store: p.forwarder, Unread: p.unread, Bus: p.Bus, Now: time.Now}
 	p.source = &replica.Source{Directory: p.Cache, Channels: p.Servers, Log: c.store, History: p.DB.History(), Marks: p.readers, Readers: p.readers, Presence: p.Presence}
 	p.source.JournalClaim = p.sender.JournalClaim
-	p.requests = link.NewRequests(c.certificate("moves", c.host(0)).Client(pki.RoleGateway), c.net.of(c.host(0)))
+	p.requests = link.NewRequests(c.certificate("moves", c.host(0)).Client(pki.RoleGateway), c.net.Host(c.host(0)))
 	p.orders = replica.NewOrders(replica.Target{
 		Directory: p.Cache, Channels: p.Servers, Marks: p.readers, Web: p.requests, Own: p.source, Log: c.log,
 	}, p.Bus)
@@ -219,14 +219,14 @@ func (c *cell) startGateway(i int) {
 		ID: id, Cell: c.id, Incarnation: c.run(), LinkAddr: fmt.Sprintf("%s:%d", at, linkPort), APIAddr: fmt.Sprintf("%s:%d", at, apiPort),
 	}
 	g, err := gateway.New(gateway.Config{
-		ID: id, Cell: c.id, Region: "eu", Incarnation: entry.Incarnation, Listen: entry.LinkAddr, Net: c.net.of(at),
+		ID: id, Cell: c.id, Region: "eu", Incarnation: entry.Incarnation, Listen: entry.LinkAddr, Net: c.net.Host(at),
 	}, gateway.Deps{
 		TLS: b.Server(pki.RoleEdge), Directory: c.Cache.Fresh(), Servers: c.Servers, Bus: c.Bus, Unread: c.unread, Inbox: c.inbox, Presence: c.Presence,
 		Now: time.Now, Log: c.log,
 	})
 	testutil.Must(c.t, err)
 	serve := &h3.Server{
-		Addr: entry.APIAddr, TLS: b.Server(pki.RoleEdge, pki.RoleControl, pki.RoleGateway), Log: c.log, Net: c.net.of(at),
+		Addr: entry.APIAddr, TLS: b.Server(pki.RoleEdge, pki.RoleControl, pki.RoleGateway), Log: c.log, Net: c.net.Host(at),
 		Handler: api.Handler(api.Deps{
 			Cell: c.id, Directory: c.Cache, Roles: c.Cache, Roster: c.Roster, Channels: c.Servers, Unread: c.unread, Inbox: c.inbox,
 			Marks: c.forwarder, Now: time.Now, Log: c.log, Moves: c.orders, Source: c.source, Standbys: c.standbys, Presence: c.Presence,

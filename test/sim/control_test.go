@@ -24,6 +24,7 @@ import (
 	"parley/internal/failpoint"
 	controlv1 "parley/internal/gen/parley/control/v1"
 	"parley/internal/gen/parley/control/v1/controlv1connect"
+	"parley/internal/network/networktest"
 	"parley/internal/pki"
 	"parley/internal/testutil"
 )
@@ -41,7 +42,7 @@ const (
 type council struct {
 	*parts
 	ca    *pki.Authority
-	net   *wires
+	net   *networktest.Network
 	dir   string
 	peers []controlplane.Peer
 	web   *http.Transport
@@ -54,7 +55,7 @@ func nodeHost(i int) string { return fmt.Sprintf("10.0.3.%d", i+1) }
 func newCouncil(t *testing.T, seed uint64) *council {
 	t.Helper()
 	dir := t.TempDir()
-	c := &council{parts: newParts(t), net: newWires(seed), dir: dir}
+	c := &council{parts: newParts(t), net: networktest.New(seed), dir: dir}
 	var err error
 	c.ca, err = pki.OpenAuthority(filepath.Join(dir, "ca"))
 	testutil.Must(t, err)
@@ -67,7 +68,7 @@ func newCouncil(t *testing.T, seed uint64) *council {
 	testutil.Must(t, err)
 	tls := operator.Public()
 	tls.Certificates, tls.RootCAs = nil, c.ca.CAPool()
-	c.web = &http.Transport{DialContext: c.net.of("192.0.2.1").DialContext, TLSClientConfig: tls, ForceAttemptHTTP2: true}
+	c.web = &http.Transport{DialContext: c.net.Host("192.0.2.1").DialContext, TLSClientConfig: tls, ForceAttemptHTTP2: true}
 	t.Cleanup(func() {
 		c.web.CloseIdleConnections()
 		c.stopAll()
@@ -87,7 +88,7 @@ func (c *council) startNode(i int) {
 	n, err := controlplane.New(controlplane.Config{
 		ID: p.ID, RaftAddr: p.RaftAddr, APIAddr: strings.TrimPrefix(p.APIURL, "https://"), Peers: c.peers, Dir: filepath.Join(c.dir, p.ID),
 		BootstrapToken: controltest.Secret, SnapshotEvery: 128,
-	}, controlplane.Deps{Identity: cert, Now: time.Now, Log: slog.New(slog.DiscardHandler), Net: c.net.of(nodeHost(i))})
+	}, controlplane.Deps{Identity: cert, Now: time.Now, Log: slog.New(slog.DiscardHandler), Net: c.net.Host(nodeHost(i))})
 	testutil.Must(c.t, err)
 	c.start(p.ID, n.Run)
 }
@@ -256,7 +257,7 @@ func councilFaults() []func(c *council, r *rand.Rand) {
 			var heal []func()
 			for j := range nodes {
 				if j != i {
-					heal = append(heal, c.net.cutOff(nodeHost(i), nodeHost(j)), c.net.cutOff(nodeHost(j), nodeHost(i)))
+					heal = append(heal, c.net.CutOff(nodeHost(i), nodeHost(j)), c.net.CutOff(nodeHost(j), nodeHost(i)))
 				}
 			}
 			time.Sleep(while(r, time.Second, 30*time.Second))
@@ -266,7 +267,7 @@ func councilFaults() []func(c *council, r *rand.Rand) {
 		},
 		func(c *council, r *rand.Rand) { // one-way partition between two nodes
 			i := r.IntN(nodes)
-			heal := c.net.cutOff(nodeHost(i), nodeHost((i+1+r.IntN(nodes-1))%nodes))
+			heal := c.net.CutOff(nodeHost(i), nodeHost((i+1+r.IntN(nodes-1))%nodes))
 			time.Sleep(while(r, time.Second, 30*time.Second))
 			heal()
 		},

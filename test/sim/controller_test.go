@@ -91,7 +91,7 @@ func (c *controller) start() (name string) {
 	c.mu.Unlock()
 	name = fmt.Sprintf("%s-%d", controllerName, l.term)
 	id := c.w.ca.Issue(pki.RoleControl, "", controllerName, controllerHost)
-	requests := link.NewRequests(id.Client(pki.RoleGateway), c.w.net.of(controllerHost))
+	requests := link.NewRequests(id.Client(pki.RoleGateway), c.w.net.Host(controllerHost))
 	l.MoveOrders = controlplane.NewMoveOrders(requests, c.w.leases.gateways)
 	c.mu.Lock()
 	c.orders = l.MoveOrders

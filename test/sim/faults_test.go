@@ -122,13 +122,13 @@ func moves() []fault {
 			if r.IntN(2) == 0 {
 				from, to = to, from
 			}
-			heal := c.net.cutOff(from, to)
+			heal := c.net.CutOff(from, to)
 			time.Sleep(while(r, time.Second, 20*time.Second))
 			heal()
 		}},
 		{"an edge is cut off from a gateway", func(c *cell, r *rand.Rand) {
 			a, b := edgeHost(r.IntN(edges)), c.host(1+r.IntN(gateways))
-			there, back := c.net.cutOff(a, b), c.net.cutOff(b, a)
+			there, back := c.net.CutOff(a, b), c.net.CutOff(b, a)
 			time.Sleep(while(r, time.Second, 20*time.Second))
 			there()
 			back()
@@ -140,9 +140,9 @@ func moves() []fault {
 func allFaults() []fault {
 	return append(append(append(takeovers(), ghosts()...), moves()...),
 		fault{"the weather is bad", func(c *cell, r *rand.Rand) {
-			c.net.weather(0.01+0.1*r.Float64(), while(r, 0, 100*time.Millisecond), while(r, 0, 100*time.Millisecond))
+			c.net.SetConditions(0.01+0.1*r.Float64(), while(r, 0, 100*time.Millisecond), while(r, 0, 100*time.Millisecond))
 			time.Sleep(while(r, 5*time.Second, 30*time.Second))
-			c.net.weather(0, time.Millisecond, time.Millisecond)
+			c.net.SetConditions(0, time.Millisecond, time.Millisecond)
 		}},
 		fault{"publishes are lost", func(c *cell, r *rand.Rand) {
 			c.during(while(r, time.Second, 10*time.Second), failpoint.Order{Name: failpoint.ChannelPublish, Do: "drop", Count: 1 + r.IntN(5)})

@@ -94,12 +94,12 @@ func pauses() []mishap {
 	return []mishap{
 		{"a cell stalls", func(m *movement, r *rand.Rand) {
 			c := m.either(r)
-			goOn := c.net.hold(c.hosts()...)
+			goOn := c.net.Hold(c.hosts()...)
 			defer goOn()
 			c.still(while(r, 10*time.Millisecond, 6*time.Second))
 		}},
 		{"the controller stalls", func(m *movement, r *rand.Rand) {
-			goOn := m.net.hold(controllerHost)
+			goOn := m.net.Hold(controllerHost)
 			defer goOn()
 			time.Sleep(while(r, 10*time.Millisecond, 6*time.Second))
 		}},
@@ -121,7 +121,7 @@ func pauses() []mishap {
 func cuts() []mishap {
 	part := func(most time.Duration, sides func(m *movement, r *rand.Rand) (these, others []string)) func(*movement, *rand.Rand) {
 		return func(m *movement, r *rand.Rand) {
-			heal := m.net.part(sides(m, r))
+			heal := m.net.Partition(sides(m, r))
 			time.Sleep(while(r, 10*time.Millisecond, most))
 			heal()
 		}
@@ -145,9 +145,9 @@ func cuts() []mishap {
 			return c.hosts(), append(append(other.hosts(), controllerHost), edgeHosts()...)
 		})},
 		{"the weather is bad", func(m *movement, r *rand.Rand) {
-			m.net.weather(0.01+0.1*r.Float64(), while(r, 0, 50*time.Millisecond), while(r, 0, 50*time.Millisecond))
+			m.net.SetConditions(0.01+0.1*r.Float64(), while(r, 0, 50*time.Millisecond), while(r, 0, 50*time.Millisecond))
 			time.Sleep(while(r, time.Second, 6*time.Second))
-			m.net.weather(0, time.Millisecond, time.Millisecond)
+			m.net.SetConditions(0, time.Millisecond, time.Millisecond)
 		}},
 	}
 }

@@ -99,7 +99,7 @@ func (w *world) isolate(c *cell) (heal func()) {
 			others = append(others, other.hosts()...)
 		}
 	}
-	resume, reconnect := w.leases.withholdRoutes(0), w.net.part(append(c.hosts(), edgeHost(0)), others)
+	resume, reconnect := w.leases.withholdRoutes(0), w.net.Partition(append(c.hosts(), edgeHost(0)), others)
 	return func() {
 		reconnect()
 		resume()
@@ -201,7 +201,7 @@ func primaryOutages() []outage {
 		{"the primary is wiped", func(c *controller, p placement, _ *rand.Rand) { c.wipe(p.primary) }},
 		{"the primary is rolled back", (*controller).rollBackPrimary},
 		{"the primary pauses", func(c *controller, p placement, r *rand.Rand) {
-			defer c.w.net.hold(p.primary.hosts()...)()
+			defer c.w.net.Hold(p.primary.hosts()...)()
 			p.primary.still(pastFailover(r))
 		}},
 		{"the primary is partitioned with an edge", func(c *controller, p placement, r *rand.Rand) {
@@ -223,7 +223,7 @@ func primaryOutages() []outage {
 			}
 		}},
 		{"an operator fails over a running primary", func(c *controller, p placement, r *rand.Rand) {
-			defer c.w.net.part(p.primary.hosts(), []string{controllerHost})()
+			defer c.w.net.Partition(p.primary.hosts(), []string{controllerHost})()
 			_ = c.failOver(p.primary, p.standby) // it is refused if the standby is not ready
 			time.Sleep(while(r, 0, 5*time.Second))
 		}},
@@ -236,7 +236,7 @@ func standbyOutages() []outage {
 		{"the standby crashes", func(_ *controller, p placement, r *rand.Rand) { p.standby.crash(while(r, 0, 6*time.Second)) }},
 		{"the standby is wiped", func(c *controller, p placement, _ *rand.Rand) { c.wipe(p.standby) }},
 		{"the standby is partitioned, and then the primary crashes", func(c *controller, p placement, r *rand.Rand) {
-			heal := c.w.net.part(p.primary.hosts(), p.standby.hosts())
+			heal := c.w.net.Partition(p.primary.hosts(), p.standby.hosts())
 			time.Sleep(while(r, time.Second, 5*time.Second))
 			heal()
 			time.Sleep(while(r, 0, 2*time.Second))

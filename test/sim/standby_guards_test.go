@@ -183,7 +183,7 @@ func (s *fixture) partitioned(do func()) {
 func (s *fixture) depose() (heal func()) {
 	s.t.Helper()
 	resume := s.leases.withholdRoutes(0)
-	reconnect := s.net.part(s.a.hosts(), []string{controllerHost})
+	reconnect := s.net.Partition(s.a.hosts(), []string{controllerHost})
 	testutil.Must(s.t, s.control.failOver(s.a, s.b))
 	s.awaitPrimary(s.b)
 	return func() {
@@ -255,7 +255,7 @@ func replayDegradedAssignment(s *fixture) {
 // standby cannot fetch the directory change.
 func leaveWhileJournalIsUnreachable(s *fixture) {
 	s.protect(s.b)
-	defer s.net.part(s.a.hosts(), []string{controllerHost})() // the standby stays ready
+	defer s.net.Partition(s.a.hosts(), []string{controllerHost})() // the standby stays ready
 	restore := s.b.alterRequests(func(req *http.Request, next http.RoundTripper) (*http.Response, error) {
 		if req.URL.Path != cellapi.PathHeartbeat {
 			return nil, errLost

@@ -20,6 +20,7 @@ import (
 	"parley/edge"
 	"parley/internal/celltest"
 	"parley/internal/network"
+	"parley/internal/network/networktest"
 	"parley/internal/pki"
 	"parley/internal/testutil"
 	"parley/internal/token"
@@ -44,7 +45,7 @@ var acme = topology.Place{Workspace: "W00000000000000000000000001", Generation: 
 type world struct {
 	ca     *celltest.CA
 	key    token.Key
-	net    *wires
+	net    *networktest.Network
 	log    *slog.Logger
 	rec    *history.Recorder
 	leases *leases
@@ -58,7 +59,7 @@ type world struct {
 
 func newWorld(t *testing.T, sc scenario, rec *history.Recorder, cells ...topology.CellID) *world {
 	t.Helper()
-	w := &world{ca: celltest.NewCA(t), net: newWires(sc.seed), log: slog.New(slog.DiscardHandler), rec: rec, parts: newParts(t)}
+	w := &world{ca: celltest.NewCA(t), net: networktest.New(sc.seed), log: slog.New(slog.DiscardHandler), rec: rec, parts: newParts(t)}
 	if name := os.Getenv("PARLEY_TEST_LOG"); name != "" {
 		f, err := os.Create(name)
 		testutil.Must(t, err)
@@ -112,7 +113,7 @@ func (w *world) startEdge(i int) {
 	at := edgeHost(i)
 	e, err := edge.New(edge.Config{
 		ID: topology.EdgeID(edgeName(i)), Region: "eu", Incarnation: w.run(), Listen: fmt.Sprintf("%s:%d", at, edgePort),
-		PlainHTTP: true, PublicURL: edgeURL(i), Net: w.net.of(at), DrainSpread: 2 * time.Second,
+		PlainHTTP: true, PublicURL: edgeURL(i), Net: w.net.Host(at), DrainSpread: 2 * time.Second,
 	}, edge.Deps{Routes: table{w.leases.tables[i]}, Identity: w.ca.Issue(pki.RoleEdge, "", edgeName(i), at), Log: w.log})
 	testutil.Must(w.t, err)
 	p := w.start(edgeName(i), e.Run)
@@ -120,4 +121,4 @@ func (w *world) startEdge(i int) {
 }
 
 // people returns the clients' view of the network, from a host outside the cluster.
-func (w *world) people() network.Network { return w.net.of("192.0.2.1") }
+func (w *world) people() network.Network { return w.net.Host("192.0.2.1") }
