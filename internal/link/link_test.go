@@ -9,10 +9,12 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"parley/internal/link"
 	"parley/internal/network"
+	"parley/internal/network/networktest"
 	"parley/internal/pki"
 	"parley/internal/testutil"
 	"parley/internal/topology"
@@ -107,10 +109,12 @@ func (r *recorder) awaitClosed(tb testing.TB) error {
 
 // world holds a CA and certificates for one gateway and one edge.
 type world struct {
-	ca      *pki.Authority
-	gateway *pki.Bundle
-	edge    *pki.Bundle
-	local   *network.InProcess // nil for QUIC
+	ca        *pki.Authority
+	gateway   *pki.Bundle
+	edge      *pki.Bundle
+	local     *network.InProcess // nil for QUIC
+	net       network.Network    // carries QUIC
+	simulated bool               // the test runs in simulated time
 }
 
 func onEachTransport(t *testing.T, test func(*testing.T, *world)) {
@@ -123,10 +127,35 @@ func onEachTransport(t *testing.T, test func(*testing.T, *world)) {
 	})
 }
 
+// inRealAndSimulatedTime runs test on each transport twice: in real time, where QUIC uses UDP
+// sockets, and in simulated time, where checkLatency enforces its limit.
+func inRealAndSimulatedTime(t *testing.T, test func(*testing.T, *world)) {
+	t.Helper()
+	onEachTransport(t, test)
+	for name, local := range map[string]*network.InProcess{"QUIC": nil, "in process": {}} {
+		t.Run("simulated "+name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				w := newWorld(t)
+				w.local, w.net, w.simulated = local, networktest.New(1).Host("127.0.0.1"), true
+				test(t, w)
+			})
+		})
+	}
+}
+
+// checkLatency stops the test if more than limit has passed since start in simulated time. In real
+// time, the latency depends on the machine's load.
+func (w *world) checkLatency(t *testing.T, what string, start time.Time, limit time.Duration) {
+	t.Helper()
+	if took := time.Since(start); w.simulated && took > limit {
+		t.Fatalf("%s took %s, want at most %s", what, took, limit)
+	}
+}
+
 // dialer returns the edge's network, which has no UDP if the gateway is in its process.
 func (w *world) dialer() network.Network {
 	if w.local == nil {
-		return network.Network{}
+		return w.net
 	}
 	return network.Network{Local: w.local, Packets: func(*net.UDPAddr) (net.PacketConn, error) { return nil, errors.ErrUnsupported }}
 }
@@ -176,6 +205,9 @@ func (w *world) serve(tb testing.TB, o serverOptions) *running {
 		o.accept = func(frame.Hello, pki.Identity) (frame.Welcome, link.Handler, error) {
 			return frame.Welcome{Gateway: "gw-1", Cell: "eu-1", Incarnation: 7}, o.handler, nil
 		}
+	}
+	if o.net.Packets == nil {
+		o.net = w.net
 	}
 	o.net.Offer = w.local
 	s, err := link.NewServer(link.ServerConfig{
@@ -334,12 +366,13 @@ func TestLink_LargeFrames(t *testing.T) {
 // I2 and I3: a peer that stops reading a lane blocks neither the sender nor the other lanes. The
 // link eventually closes with ErrOverrun.
 func TestLink_I2_I3_StalledLanes(t *testing.T) {
-	onEachTransport(t, func(t *testing.T, w *world) { //nolint:thelper // the body of the test
+	inRealAndSimulatedTime(t, func(t *testing.T, w *world) { //nolint:thelper // the body of the test
 		r := newRecorder()
-		release := make(chan struct{})
+		stalled, release := context.WithCancel(t.Context())
+		defer release()
 		r.block = func(lane int) {
 			if lane >= 2 {
-				<-release
+				<-stalled.Done()
 			}
 		}
 		s := w.serve(t, serverOptions{handler: r})
@@ -361,9 +394,7 @@ func TestLink_I2_I3_StalledLanes(t *testing.T) {
 			}
 			c.Flush()
 			r.await(t, 1, i+1)
-			if d := time.Since(start); d > 2*time.Second && !testing.Short() {
-				t.Fatalf("the healthy lane took %s behind stalled ones", d)
-			}
+			w.checkLatency(t, "a frame on the healthy lane", start, 2*time.Second)
 		}
 		var err error
 		for range 2 * link.LaneBytesMax / (32 << 10) {
@@ -375,7 +406,7 @@ func TestLink_I2_I3_StalledLanes(t *testing.T) {
 		if !errors.Is(err, link.ErrOverrun) || !errors.Is(c.Err(), link.ErrOverrun) || !errors.Is(err, net.ErrClosed) {
 			t.Errorf("error %v, want ErrOverrun", err)
 		}
-		close(release)
+		release()
 		if err := sender.awaitClosed(t); !errors.Is(err, link.ErrOverrun) {
 			t.Errorf("closed with %v, want ErrOverrun", err)
 		}
@@ -431,9 +462,10 @@ func TestLink_I4_ClosedIsCalledOnceAndLast(t *testing.T) {
 
 // I5: a link detects a peer whose reader hangs while its QUIC stack still acknowledges packets.
 func TestLink_I5_DetectsAHungPeer(t *testing.T) {
-	onEachTransport(t, func(t *testing.T, w *world) { //nolint:thelper // the body of the test
+	inRealAndSimulatedTime(t, func(t *testing.T, w *world) { //nolint:thelper // the body of the test
 		r := newRecorder()
 		release := make(chan struct{})
+		defer close(release)
 		r.block = func(lane int) {
 			if lane == frame.Control {
 				<-release
@@ -451,10 +483,7 @@ func TestLink_I5_DetectsAHungPeer(t *testing.T) {
 		if err := down.awaitClosed(t); !errors.Is(err, link.ErrDead) {
 			t.Errorf("closed with %v, want ErrDead", err)
 		}
-		if d := time.Since(start); d > 3*time.Second && !testing.Short() {
-			t.Errorf("detecting the hung peer took %s", d)
-		}
-		close(release)
+		w.checkLatency(t, "detecting the hung peer", start, 3*time.Second)
 	})
 }
 
@@ -465,18 +494,39 @@ func TestRestart_ResetKeyKillsOldLinks(t *testing.T) {
 	first := w.serve(t, serverOptions{handler: newRecorder(), reset: key})
 	relay := newRelay(t, first.Addr())
 	down := newRecorder()
-	w.mustDial(t, relay.addr(), down)
+	// On a slow machine, the default pong timeout could close the link before the restart.
+	w.mustDial(t, relay.addr(), down, func(d *link.DialConfig) { d.Liveness = link.Liveness{PingEvery: link.PingEvery, DeadAfter: patience} })
 	relay.cut()
 	first.stop()
 	second := w.serve(t, serverOptions{handler: newRecorder(), reset: key})
-	start := time.Now()
 	relay.to(t, second.Addr())
-	err := down.awaitClosed(t)
-	if !errors.Is(err, link.ErrDead) || !strings.Contains(err.Error(), "restarted") {
+	expectRestart(t, down)
+}
+
+func TestRestart_IsDetectedPromptly(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const host = "127.0.0.1"
+		w, memory := newWorld(t), networktest.New(1)
+		w.net, w.simulated = memory.Host(host), true
+		key := &link.ResetKey{1, 2, 3}
+		first := w.serve(t, serverOptions{handler: newRecorder(), reset: key})
+		down := newRecorder()
+		w.mustDial(t, first.Addr(), down)
+		heal := memory.CutOff(host, host) // the first server stops without notifying the client
+		first.stop()
+		w.serve(t, serverOptions{addr: first.Addr(), handler: newRecorder(), reset: key})
+		start := time.Now()
+		heal()
+		expectRestart(t, down)
+		w.checkLatency(t, "detecting the restart", start, 3*time.Second)
+	})
+}
+
+// expectRestart waits for the link to close because its peer has restarted.
+func expectRestart(t *testing.T, r *recorder) {
+	t.Helper()
+	if err := r.awaitClosed(t); !errors.Is(err, link.ErrDead) || !strings.Contains(err.Error(), "restarted") {
 		t.Errorf("closed with %v, want ErrDead that names the restart", err)
-	}
-	if d := time.Since(start); d > 3*time.Second && !testing.Short() {
-		t.Errorf("detecting the restart took %s", d)
 	}
 }
 
