@@ -21,6 +21,8 @@ import (
 
 	"parley/edge"
 	"parley/internal/link"
+	"parley/internal/network"
+	"parley/internal/network/networktest"
 	"parley/internal/pki"
 	"parley/internal/testutil"
 	"parley/internal/token"
@@ -63,6 +65,7 @@ type world struct {
 	log   *slog.Logger         // the edge's logger
 	quick bool                 // use short liveness timeouts
 	told  *prometheus.Registry // the edge's metrics
+	net   network.Network      // the operating system's network, unless the world is simulated
 	mu    sync.Mutex
 	now   regions.Contents
 }
@@ -83,6 +86,14 @@ func newWorld(t *testing.T) *world {
 	w.now.Edges = []regions.Edge{{ID: "us-edge-1", Region: "us", URL: "https://us.example"}}
 	w.table.Fill(w.now)
 	w.table.Prefer(topology.Route{Workspace: "W1", Cell: "eu-1", Epoch: 1})
+	return w
+}
+
+// newSimulatedWorld returns a world with an in-memory network, for a test that runs in synctest.
+func newSimulatedWorld(t *testing.T) *world {
+	t.Helper()
+	w := newWorld(t)
+	w.net = networktest.New(1).Host("127.0.0.1")
 	return w
 }
 
@@ -184,7 +195,7 @@ func (w *world) gatewayWith(t *testing.T, id topology.GatewayID, cell topology.C
 	}
 	bundle := w.issue(t, pki.RoleGateway, string(id))
 	srv, err := link.NewServer(link.ServerConfig{
-		Addr: "127.0.0.1:0", TLS: bundle.Server(pki.RoleEdge), Liveness: w.liveness(),
+		Addr: "127.0.0.1:0", TLS: bundle.Server(pki.RoleEdge), Liveness: w.liveness(), Net: w.net,
 		Accept: func(frame.Hello, pki.Identity) (frame.Welcome, link.Handler, error) {
 			f.mu.Lock()
 			f.linked++
@@ -205,7 +216,7 @@ func (w *world) gatewayWith(t *testing.T, id topology.GatewayID, cell topology.C
 	})
 	<-ready
 	f.info.LinkAddr = srv.Addr()
-	socket, err := net.ListenPacket("udp", "127.0.0.1:0")
+	socket, err := w.net.UDP(&net.UDPAddr{IP: net.IPv4(127, 0, 0, 1)})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -347,7 +358,7 @@ func (w *world) edge(t *testing.T, change ...func(*edge.Config)) *edge.Edge {
 
 func (w *world) edgeStop(t *testing.T, change ...func(*edge.Config)) (*edge.Edge, func()) {
 	t.Helper()
-	cfg := edge.Config{ID: "eu-edge-1", Region: "eu", Incarnation: 1, Listen: "127.0.0.1:0", PlainHTTP: true, Liveness: w.liveness()}
+	cfg := edge.Config{ID: "eu-edge-1", Region: "eu", Incarnation: 1, Listen: "127.0.0.1:0", PlainHTTP: true, Liveness: w.liveness(), Net: w.net}
 	for _, c := range change {
 		c(&cfg)
 	}
@@ -387,7 +398,7 @@ type socket struct {
 
 func (w *world) connect(t *testing.T, e *edge.Edge, user topology.UserID, query string) *socket {
 	t.Helper()
-	s, res := dial(t, "ws://"+e.Addr()+"/connect?token="+w.token(t, user)+query, nil)
+	s, res := dial(t, "ws://"+e.Addr()+"/connect?token="+w.token(t, user)+query, nil, func(d *websocket.Dialer) { d.NetDialContext = w.net.DialContext })
 	if s == nil {
 		t.Fatalf("connect: %d %s", res.code, res.body)
 	}

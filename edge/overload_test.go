@@ -10,6 +10,7 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/gorilla/websocket"
@@ -155,31 +156,29 @@ func TestPost_ARefusedRetryHasAnUnknownOutcome(t *testing.T) {
 
 func TestPost_TheEdgeRefusesPostsThatIgnoreTheRetryDelay(t *testing.T) {
 	t.Parallel()
-	w := newWorld(t)
-	g := w.gateway(t, "gw-1", "eu-1")
-	s, o := w.open(t, w.edge(t, func(c *edge.Config) { c.HoldMax = 5 * time.Second }), g, "U1")
-	post := func(id string) { s.write(`{"type":"post","id":"` + id + `","channel_id":"C1","text":"x"}`) }
-	post("a")
-	first := await[frame.Post](g, 1)[0]
-	began := time.Now()
-	g.onC1(frame.Answer{Session: o.Session, Req: first.Req, Body: frame.AnswerBody{Kind: problem.Exhausted, Channel: "C1", RetryMS: 1200}})
-	s.errorEvent()
-	post("b")
-	post("c")
-	s.write(`{"type":"ping"}`)
-	if b := s.read(); time.Since(began) > time.Second {
-		t.Skipf("the machine was too slow to post during the backoff; got %s", b)
-	}
-	for _, id := range []string{"b", "c"} {
-		if e := s.errorEvent(); e.ID != id || e.Kind != "exhausted" || e.RetryMS != 1200 {
-			t.Errorf("error %+v", e)
+	synctest.Test(t, func(t *testing.T) {
+		w := newSimulatedWorld(t)
+		g := w.gateway(t, "gw-1", "eu-1")
+		s, o := w.open(t, w.edge(t, func(c *edge.Config) { c.HoldMax = 5 * time.Second }), g, "U1")
+		post := func(id string) { s.write(`{"type":"post","id":"` + id + `","channel_id":"C1","text":"x"}`) }
+		post("a")
+		first := await[frame.Post](g, 1)[0]
+		g.onC1(frame.Answer{Session: o.Session, Req: first.Req, Body: frame.AnswerBody{Kind: problem.Exhausted, Channel: "C1", RetryMS: 1200}})
+		s.errorEvent()
+		post("b")
+		post("c")
+		s.quiet()
+		for _, id := range []string{"b", "c"} {
+			if e := s.errorEvent(); e.ID != id || e.Kind != "exhausted" || e.RetryMS != 1200 {
+				t.Errorf("error %+v", e)
+			}
 		}
-	}
-	if n := len(all[frame.Post](g)); n != 1 {
-		t.Errorf("%d posts reached the gateway", n)
-	}
-	post("d")
-	await[frame.Post](g, 2)
+		if n := len(all[frame.Post](g)); n != 1 {
+			t.Errorf("%d posts reached the gateway", n)
+		}
+		post("d")
+		await[frame.Post](g, 2)
+	})
 }
 
 func TestProxy_RetryBudget(t *testing.T) {

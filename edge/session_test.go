@@ -6,6 +6,7 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/google/go-cmp/cmp"
@@ -271,7 +272,24 @@ func manyCursors(n int) string {
 
 func TestResume_TimesOut(t *testing.T) {
 	t.Parallel()
-	w := newWorld(t)
+	t.Run("TCP", func(t *testing.T) { // the edge reads from a TCP socket through its poller
+		t.Parallel()
+		awaitResumeTimeout(t, newWorld(t))
+	})
+	t.Run("simulated", func(t *testing.T) {
+		t.Parallel()
+		synctest.Test(t, func(t *testing.T) {
+			if took := awaitResumeTimeout(t, newSimulatedWorld(t)); took > 7*time.Second {
+				t.Errorf("the edge waited %s for the resume frame, want about %s", took, chat.ResumeWait)
+			}
+		})
+	})
+}
+
+// awaitResumeTimeout connects without sending the announced resume frame, and returns the time from
+// the hello to the error.
+func awaitResumeTimeout(t *testing.T, w *world) time.Duration {
+	t.Helper()
 	w.gateway(t, "gw-1", "eu-1")
 	e := w.edge(t)
 	dialed := time.Now()
@@ -281,12 +299,14 @@ func TestResume_TimesOut(t *testing.T) {
 	if ee := s.errorEvent(); ee.Field != "type" {
 		t.Errorf("error %+v", ee)
 	}
-	if d := time.Since(start); time.Since(dialed) < 4*time.Second || (d > 7*time.Second && !testing.Short()) {
-		t.Errorf("after %s, want about %s", d, chat.ResumeWait)
+	took := time.Since(start)
+	if d := time.Since(dialed); d < 4*time.Second {
+		t.Errorf("the edge waited only %s for the resume frame, want about %s", d, chat.ResumeWait)
 	}
 	if ce := s.closed(); ce.Code != 4002 {
 		t.Errorf("closed with %v", ce)
 	}
+	return took
 }
 
 func TestClientFrames_InvalidFramesAreExplained(t *testing.T) {

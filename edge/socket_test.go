@@ -11,6 +11,7 @@ import (
 	"runtime"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/gorilla/websocket"
@@ -25,7 +26,20 @@ import (
 // E2: the edge disconnects a client that stops reading, with a close code that tells it to resume.
 // Other clients keep receiving all events.
 func TestSlowSocket_E2_IsClosedWithoutDelayingOthers(t *testing.T) {
-	w := newWorld(t)
+	t.Run("TCP", func(t *testing.T) { overflowSlowSocket(t, newWorld(t)) })
+	t.Run("simulated", func(t *testing.T) {
+		synctest.Test(t, func(t *testing.T) {
+			if worst := overflowSlowSocket(t, newSimulatedWorld(t)); worst > time.Second {
+				t.Errorf("a frame took %s while another socket was stalled", worst)
+			}
+		})
+	})
+}
+
+// overflowSlowSocket sends events to two sockets, of which one does not read, and checks that the
+// edge closes only that one. It returns the maximum latency of the other.
+func overflowSlowSocket(t *testing.T, w *world) (worst time.Duration) {
+	t.Helper()
 	g := w.gateway(t, "gw-1", "eu-1")
 	e := w.edge(t, func(c *edge.Config) { c.QueueBytesMax = 256 << 10 })
 	slow, o1 := w.open(t, e, g, "U1")
@@ -40,9 +54,7 @@ func TestSlowSocket_E2_IsClosedWithoutDelayingOthers(t *testing.T) {
 		if b := fast.read(); len(b) != len(payload) {
 			t.Fatalf("the fast socket got %d bytes", len(b))
 		}
-		if d := time.Since(start); d > time.Second && !testing.Short() {
-			t.Fatalf("frame %d took %s while another socket was stalled", i, d)
-		}
+		worst = max(worst, time.Since(start))
 	}
 	got := 0
 	_ = slow.ws.SetReadDeadline(time.Now().Add(patience))
@@ -66,6 +78,7 @@ func TestSlowSocket_E2_IsClosedWithoutDelayingOthers(t *testing.T) {
 	}
 	await[frame.Close](g, 1)
 	fast.quiet()
+	return worst
 }
 
 // A client that is only slightly behind still receives the close frame.
@@ -247,13 +260,14 @@ func TestTicket_IsSingleUse(t *testing.T) {
 	w := newWorld(t)
 	w.gateway(t, "gw-1", "eu-1")
 	e := w.edge(t)
+	sent := time.Now().Truncate(time.Microsecond)
 	res := w.request(t, e, "POST", "/api/v1/tickets", "", "Authorization", "Bearer "+w.token(t, "U1"))
 	if res.code != http.StatusCreated {
 		t.Fatalf("status %d", res.code)
 	}
 	tk := decode[chat.TicketResponse](t, res)
-	if until := time.Until(tk.ExpiresTS.Time()); until < 25*time.Second || until > 31*time.Second {
-		t.Errorf("ticket expires in %s, want about 30s", until)
+	if issued := tk.ExpiresTS.Time().Add(-30 * time.Second); issued.Before(sent) || issued.After(time.Now()) {
+		t.Errorf("the ticket expires %s after the request, want 30s", tk.ExpiresTS.Time().Sub(sent))
 	}
 	url := "ws://" + e.Addr() + "/connect?ticket=" + tk.Ticket
 	s, _ := dial(t, url, nil)
