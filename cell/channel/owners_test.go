@@ -6,6 +6,7 @@ import (
 	"slices"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/google/go-cmp/cmp"
@@ -297,28 +298,30 @@ func TestOwners_Invariant6_RetryOnANewOwnerReturnsTheSamePost(t *testing.T) {
 // The old owner is not notified and does not write, so reads must trigger its fence check.
 func TestOwners_ReadersDoNotTrustADeposedOwner(t *testing.T) {
 	t.Parallel()
-	c := newCell(t)
-	counted := &countedLog{Store: c.log}
-	live := func(id topology.ServerID) func(*channel.Config, *channel.Deps) {
-		return func(cfg *channel.Config, d *channel.Deps) {
-			cfg.OwnershipEvery = 5 * time.Second // so that only reads check the fence
-			d.Live = func() []topology.ServerID { return []topology.ServerID{id} }
-			d.Peers = nil
+	synctest.Test(t, func(t *testing.T) {
+		c := newCell(t)
+		counted := &countedLog{Store: c.log}
+		live := func(id topology.ServerID) func(*channel.Config, *channel.Deps) {
+			return func(cfg *channel.Config, d *channel.Deps) {
+				cfg.OwnershipEvery = 5 * time.Second // so that only reads check the fence
+				d.Live = func() []topology.ServerID { return []topology.ServerID{id} }
+				d.Peers = nil
+			}
 		}
-	}
-	old := c.start("old", live("old"), func(_ *channel.Config, d *channel.Deps) { d.Log = counted })
-	ref := topology.ChannelRef{Place: place, Channel: "C1"}
-	c.dir.put(ref, channel.Info{Number: 1}, "U1")
-	if _, err := old.Member(c.ctx(), channel.Member{Channel: ref, Kind: change.Created, Author: "U1"}); err != nil {
-		t.Fatal(err)
-	}
-	looks := counted.fences.Load()
-	began := time.Now()
-	c.start("new", live("new"))
-	testutil.Eventually(t, "the old owner detects the takeover", func() bool { return owned(old, []topology.ChannelRef{ref}) == 0 })
-	if took := time.Since(began); (took > 3*time.Second && !testing.Short()) || counted.fences.Load() == looks {
-		t.Errorf("detection took %v and %d fence reads", took, counted.fences.Load()-looks)
-	}
+		old := c.start("old", live("old"), func(_ *channel.Config, d *channel.Deps) { d.Log = counted })
+		ref := topology.ChannelRef{Place: place, Channel: "C1"}
+		c.dir.put(ref, channel.Info{Number: 1}, "U1")
+		if _, err := old.Member(c.ctx(), channel.Member{Channel: ref, Kind: change.Created, Author: "U1"}); err != nil {
+			t.Fatal(err)
+		}
+		looks := counted.fences.Load()
+		began := time.Now()
+		c.start("new", live("new"))
+		testutil.Eventually(t, "the old owner detects the takeover", func() bool { return owned(old, []topology.ChannelRef{ref}) == 0 })
+		if took := time.Since(began); took > 3*time.Second || counted.fences.Load() == looks {
+			t.Errorf("detection took %v and %d fence reads", took, counted.fences.Load()-looks)
+		}
+	})
 }
 
 // A write is applied, but its responses are lost until the commit times out. The server steps down,

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"parley/cell/change"
@@ -14,6 +15,8 @@ import (
 	"parley/cell/msglog"
 	"parley/cell/router"
 	"parley/internal/celltest"
+	"parley/internal/network"
+	"parley/internal/network/networktest"
 	"parley/internal/pki"
 	"parley/internal/problem"
 	"parley/internal/testutil"
@@ -38,6 +41,8 @@ type cell struct {
 	table *regions.Table
 	ca    *celltest.CA
 
+	memory *networktest.Network // nil unless the test runs in simulated time
+
 	standby channel.Standby
 
 	outdated      string // name of a process that runs the previous release
@@ -52,6 +57,60 @@ func newCell(tb testing.TB) *cell {
 	c := &cell{tb: tb, dir: newPeople(), table: regions.NewTable("eu"), ca: celltest.NewCA(tb), entries: map[topology.ServerID]regions.Server{}}
 	c.Cell = celltest.New(tb, celltest.Config{ID: cellID, Bus: router.NewLocal(router.LocalConfig{}), FakeDirectory: c.dir})
 	return c
+}
+
+// inRealAndSimulatedTime runs test twice: over TCP in real time, and over an in-memory network in
+// simulated time, where checkLatency enforces its limit.
+func inRealAndSimulatedTime(t *testing.T, test func(*testing.T, *cell)) {
+	t.Helper()
+	t.Run("TCP", func(t *testing.T) { test(t, newCell(t)) })
+	t.Run("simulated", func(t *testing.T) {
+		synctest.Test(t, func(t *testing.T) {
+			c := newCell(t)
+			c.memory = networktest.New(1)
+			test(t, c)
+		})
+	})
+}
+
+// checkLatency logs a latency, and fails the test if it exceeds limit in simulated time. In real
+// time, the latency depends on the machine's load.
+func (c *cell) checkLatency(what string, took, limit time.Duration) {
+	c.tb.Helper()
+	c.tb.Logf("%s: a post took %s", what, took.Round(time.Millisecond))
+	if c.memory != nil && took > limit {
+		c.tb.Errorf("%s: a post took %s, want at most %s", what, took, limit)
+	}
+}
+
+// network returns the network between the cell's processes.
+func (c *cell) network() network.Network {
+	if c.memory == nil {
+		return network.Network{}
+	}
+	return c.memory.Host("127.0.0.1")
+}
+
+func (c *cell) freeAddr() string {
+	c.tb.Helper()
+	if c.memory == nil {
+		return testutil.FreeAddr(c.tb)
+	}
+	return fmt.Sprint("127.0.0.1:", c.memory.FreePort())
+}
+
+// endpoint is a channelnet.Server or a channelnet.Peers.
+type endpoint interface {
+	Run(ctx context.Context, ready func()) error
+	RunOn(ctx context.Context, via network.Network, ready func()) error
+}
+
+// onNetwork returns a part that runs e on the cell's network.
+func (c *cell) onNetwork(e endpoint) part {
+	if c.memory == nil {
+		return part{run: e.Run}
+	}
+	return part{run: func(ctx context.Context, ready func()) error { return e.RunOn(ctx, c.network(), ready) }}
 }
 
 // register changes the registry's entries.
@@ -96,8 +155,8 @@ func (c *cell) start(name string, ids ...topology.ServerID) *process {
 	var parts []part
 	identity := c.ca.Issue(pki.RoleGateway, cellID, name)
 	if len(ids) > 0 {
-		listen := testutil.FreeAddr(c.tb)
-		p.relay = newRelay(c.tb, listen)
+		listen := c.freeAddr()
+		p.relay = c.newRelay(listen)
 		self = p.relay.addr
 		s, err := channelnet.NewServer(channelnet.ServerConfig{
 			Cell: cellID, Process: name, Listen: listen, Identity: identity, Known: c.dir.Known, Log: log,
@@ -106,14 +165,14 @@ func (c *cell) start(name string, ids ...topology.ServerID) *process {
 		if name == c.outdated {
 			s.SetLevel(uint32(c.outdatedLevel))
 		}
-		parts = append(parts, part{run: s.Run})
+		parts = append(parts, c.onNetwork(s))
 	}
 	peers, err := channelnet.NewPeers(channelnet.PeersConfig{Cell: cellID, Process: name, Self: self, Identity: identity, Log: log}, p.cluster, c.table)
 	testutil.Must(c.tb, err)
 	if name == c.outdated {
 		peers.SetLevel(uint32(c.outdatedLevel))
 	}
-	parts = append(parts, part{run: peers.Run})
+	parts = append(parts, c.onNetwork(peers))
 	for _, id := range ids {
 		s := base.NewServer(id, func(_ *channel.Config, d *channel.Deps) {
 			d.Log, d.Live, d.Standby, d.Logger = p.store, c.live, c.standby, log

@@ -1,15 +1,17 @@
 package channelnet_test
 
 import (
+	"bytes"
 	"context"
 	"maps"
 	"net"
 	"slices"
 	"sync"
-	"testing"
+	"time"
 
 	"parley/cell/channel"
 	"parley/cell/msglog"
+	"parley/internal/network"
 	"parley/internal/problem"
 	"parley/internal/testutil"
 	"parley/internal/topology"
@@ -143,11 +145,20 @@ func (s *stoppable) Repair(ctx context.Context, sh topology.Shard, t topology.To
 	return s.Store.Repair(ctx, sh, t, seals)
 }
 
+// The relay's latency and bandwidth in simulated time. Without latency, the writers of a load would
+// never block, and the clock would not advance.
+const (
+	simulatedLatency     = 5 * time.Millisecond
+	simulatedTimePerByte = 10 * time.Nanosecond // 100 MB/s
+)
+
 // relay is a TCP proxy in front of a process. It can pause traffic and drop connections.
 type relay struct {
-	addr, to string
-	ln       net.Listener
-	work     sync.WaitGroup
+	addr, to  string
+	via       network.Network
+	simulated bool
+	ln        net.Listener
+	work      sync.WaitGroup
 
 	mu    sync.Mutex
 	gone  bool
@@ -155,11 +166,11 @@ type relay struct {
 	conns map[net.Conn]struct{}
 }
 
-func newRelay(tb testing.TB, to string) *relay {
-	tb.Helper()
-	ln, err := new(net.ListenConfig).Listen(tb.Context(), "tcp", "127.0.0.1:0")
-	testutil.Must(tb, err)
-	r := &relay{addr: ln.Addr().String(), to: to, ln: ln, conns: map[net.Conn]struct{}{}}
+func (c *cell) newRelay(to string) *relay {
+	c.tb.Helper()
+	ln, err := c.network().ListenTCP(c.tb.Context(), c.freeAddr())
+	testutil.Must(c.tb, err)
+	r := &relay{addr: ln.Addr().String(), to: to, via: c.network(), simulated: c.memory != nil, ln: ln, conns: map[net.Conn]struct{}{}}
 	r.work.Go(r.accept)
 	return r
 }
@@ -170,13 +181,13 @@ func (r *relay) accept() {
 		if err != nil {
 			return
 		}
-		out, err := net.Dial("tcp", r.to)
+		out, err := r.via.DialTCP(context.Background(), r.to)
 		if err != nil || !r.keep(in, out) {
 			_ = in.Close()
 			continue
 		}
-		r.work.Go(func() { r.copy(out, in) })
-		r.work.Go(func() { r.copy(in, out) })
+		r.forward(out, in)
+		r.forward(in, out)
 	}
 }
 
@@ -192,23 +203,59 @@ func (r *relay) keep(cs ...net.Conn) bool {
 	return !r.gone
 }
 
-func (r *relay) copy(to, from net.Conn) {
-	defer func() { _ = to.Close(); _ = from.Close() }()
+// chunk is the result of one read, on its way through a relay.
+type chunk struct {
+	data []byte
+	due  time.Time
+}
+
+// forward starts to copy one direction of a connection. Its queue replaces the socket buffer that
+// an in-memory connection lacks: a blocked TLS write holds a mutex, and simulated time does not
+// advance while a goroutine waits for one.
+func (r *relay) forward(to, from net.Conn) {
+	queue := make(chan chunk, 4096)
+	r.work.Go(func() {
+		defer close(queue)
+		r.receive(queue, from)
+	})
+	r.work.Go(func() {
+		r.deliver(to, queue)
+		_, _ = to.Close(), from.Close()
+		for range queue { // unblocks receive
+		}
+	})
+}
+
+func (r *relay) receive(queue chan<- chunk, from net.Conn) {
 	buf := make([]byte, 64<<10)
+	var due time.Time
 	for {
 		n, err := from.Read(buf)
+		if r.simulated {
+			due = time.Now().Add(max(simulatedLatency, time.Until(due)) + time.Duration(n)*simulatedTimePerByte)
+		}
+		queue <- chunk{bytes.Clone(buf[:n]), due}
+		if err != nil {
+			return
+		}
+	}
+}
+
+func (r *relay) deliver(to net.Conn, queue <-chan chunk) {
+	for c := range queue {
+		if r.simulated {
+			<-time.After(time.Until(c.due))
+		}
 		r.mu.Lock()
 		hold := r.hold
 		r.mu.Unlock()
 		if hold != nil {
 			<-hold
 		}
-		if n > 0 {
-			if _, err := to.Write(buf[:n]); err != nil {
-				return
-			}
+		if len(c.data) == 0 {
+			continue
 		}
-		if err != nil {
+		if _, err := to.Write(c.data); err != nil {
 			return
 		}
 	}

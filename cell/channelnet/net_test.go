@@ -140,59 +140,59 @@ func TestNet_N1_DisconnectLeavesTheOutcomeUnknown(t *testing.T) {
 // A caller that times out gets the known outcome: the request was not applied if the owner had not
 // started it. The owner then drops the request.
 func TestNet_N1_DeadlinesPropagate(t *testing.T) {
-	c := newCell(t)
-	owner, from := c.start("a", "cs-a"), c.start("c")
-	ref := from.channels(1)[0]
-	owner.store.stop(true)
-	ctx, cancel := context.WithTimeout(context.Background(), 300*time.Millisecond)
-	defer cancel()
-	began := time.Now()
-	_, err := from.cluster.Post(ctx, channel.Post{Channel: ref, Author: "U1", Text: "late", Key: "late"})
-	if took := time.Since(began); took > 2*time.Second && !testing.Short() {
-		t.Errorf("the post took %s", took)
-	}
-	if !problem.Is(err, problem.Unknown) && !problem.Is(err, problem.Unavailable) {
-		t.Errorf("got %v", err)
-	}
-	owner.store.stop(false)
-	_, err = from.cluster.Post(c.ctx(), channel.Post{Channel: ref, Author: "U1", Text: "late", Key: "late"})
-	testutil.Must(t, err)
+	inRealAndSimulatedTime(t, func(t *testing.T, c *cell) { //nolint:thelper // the body of the test
+		owner, from := c.start("a", "cs-a"), c.start("c")
+		ref := from.channels(1)[0]
+		owner.store.stop(true)
+		ctx, cancel := context.WithTimeout(context.Background(), 300*time.Millisecond)
+		defer cancel()
+		began := time.Now()
+		_, err := from.cluster.Post(ctx, channel.Post{Channel: ref, Author: "U1", Text: "late", Key: "late"})
+		c.checkLatency("with a 300 ms deadline", time.Since(began), 2*time.Second)
+		if !problem.Is(err, problem.Unknown) && !problem.Is(err, problem.Unavailable) {
+			t.Errorf("got %v", err)
+		}
+		owner.store.stop(false)
+		_, err = from.cluster.Post(c.ctx(), channel.Post{Channel: ref, Author: "U1", Text: "late", Key: "late"})
+		testutil.Must(t, err)
+	})
 }
 
 // Large page responses do not block posts.
 func TestNet_LargeResponsesDoNotBlockPosts(t *testing.T) {
-	c := newCell(t)
-	c.start("a", "cs-a")
-	from := c.start("c")
-	refs := from.channels(2)
-	text := "x" + strings.Repeat("\x01", 39_999)
-	for range 60 {
-		_, err := from.cluster.Post(c.ctx(), channel.Post{Channel: refs[0], Author: "U1", Text: text})
-		testutil.Must(t, err)
-	}
-	stop := make(chan struct{})
-	var readers sync.WaitGroup
-	for range 2 {
-		readers.Go(func() {
-			for {
-				select {
-				case <-stop:
-					return
-				default:
+	inRealAndSimulatedTime(t, func(t *testing.T, c *cell) { //nolint:thelper // the body of the test
+		c.start("a", "cs-a")
+		from := c.start("c")
+		refs := from.channels(2)
+		text := "x" + strings.Repeat("\x01", 39_999)
+		for range 60 {
+			_, err := from.cluster.Post(c.ctx(), channel.Post{Channel: refs[0], Author: "U1", Text: text})
+			testutil.Must(t, err)
+		}
+		stop := make(chan struct{})
+		var readers sync.WaitGroup
+		for range 2 {
+			readers.Go(func() {
+				for {
+					select {
+					case <-stop:
+						return
+					default:
+					}
+					if ms, err := from.cluster.Page(c.ctx(), refs[0], history.PageQuery{Limit: 60}); err != nil || len(ms) != 60 {
+						t.Errorf("%d messages, %v", len(ms), err)
+						return
+					}
 				}
-				if ms, err := from.cluster.Page(c.ctx(), refs[0], history.PageQuery{Limit: 60}); err != nil || len(ms) != 60 {
-					t.Errorf("%d messages, %v", len(ms), err)
-					return
-				}
-			}
-		})
-	}
-	l := from.load(refs[1:], 4)
-	l.More(100)
-	close(stop)
-	readers.Wait()
-	within(l, "during large page reads", 2*time.Second)
-	l.End()
+			})
+		}
+		l := from.load(refs[1:], 4)
+		l.More(100)
+		close(stop)
+		readers.Wait()
+		c.checkLatency("during large page reads", l.Worst(), 2*time.Second)
+		l.End()
+	})
 }
 
 func (c *cell) peersOf(t *testing.T, role pki.Role, cell topology.CellID, alter ...func(*channelnet.Peers)) *channel.Cluster {
@@ -264,23 +264,22 @@ func TestNet_N5_VersionMismatchIsExplained(t *testing.T) {
 // Calls to a peer that accepts connections but never responds fail promptly.
 func TestNet_N3_UnresponsivePeerFailsPromptly(t *testing.T) {
 	t.Parallel()
-	c := newCell(t)
-	a := c.start("a", "cs-a")
-	from := c.start("c")
-	ref := from.channels(1)[0]
-	a.relay.pause(true)
-	ctx, cancel := context.WithTimeout(context.Background(), waitMax)
-	defer cancel()
-	began := time.Now()
-	done := make(chan error, 1)
-	go func() { // no key, so that no retry hides the disconnect
-		_, err := from.cluster.Post(ctx, channel.Post{Channel: ref, Author: "U1", Text: "x"})
-		done <- err
-	}()
-	wantKind(t, <-done, problem.Unknown)
-	if took := time.Since(began); took > 5*time.Second*patience && !testing.Short() {
-		t.Errorf("the post took %s to fail", took)
-	}
+	inRealAndSimulatedTime(t, func(t *testing.T, c *cell) { //nolint:thelper // the body of the test
+		a := c.start("a", "cs-a")
+		from := c.start("c")
+		ref := from.channels(1)[0]
+		a.relay.pause(true)
+		ctx, cancel := context.WithTimeout(context.Background(), waitMax)
+		defer cancel()
+		began := time.Now()
+		done := make(chan error, 1)
+		go func() { // no key, so that no retry hides the disconnect
+			_, err := from.cluster.Post(ctx, channel.Post{Channel: ref, Author: "U1", Text: "x"})
+			done <- err
+		}()
+		wantKind(t, <-done, problem.Unknown)
+		c.checkLatency("with an unresponsive peer", time.Since(began), 5*time.Second)
+	})
 }
 
 // The server rejects clients without a certificate.

@@ -11,15 +11,14 @@ import (
 	"parley/regions"
 )
 
-// three starts a cell of three processes: a and b run channel servers, and from generates the load.
-func three(t *testing.T) (c *cell, a, b, from *process, refs []topology.ChannelRef) {
+// three starts three processes: a and b run channel servers, and from generates the load.
+func three(t *testing.T, c *cell) (a, b, from *process, refs []topology.ChannelRef) {
 	t.Helper()
-	c = newCell(t)
 	a, from = c.start("a", "cs-a"), c.start("c")
 	refs = from.channels(24)
 	b = c.start("b", "cs-b")
 	shared(t, refs, a, b)
-	return c, a, b, from, refs
+	return a, b, from, refs
 }
 
 func shared(t *testing.T, refs []topology.ChannelRef, a, b *process) {
@@ -41,74 +40,69 @@ func (p *process) reach(refs []topology.ChannelRef) {
 	}
 }
 
-// within fails the test if a post exceeded the latency budget for the fault. Like a short drill, a
-// short run only logs the latency.
-func within(l *celltest.Load, what string, limit time.Duration) {
-	l.TB.Helper()
-	worst := l.Worst()
-	l.TB.Logf("%s: maximum post latency %s", what, worst.Round(time.Millisecond))
-	if limit *= patience; worst > limit && !testing.Short() {
-		l.TB.Errorf("%s: a post took %s, more than %s", what, worst, limit)
-	}
-}
-
 func (p *process) load(refs []topology.ChannelRef, writers int) *celltest.Load {
 	return (&celltest.Load{TB: p.c.tb, Servers: p.cluster, Channels: refs}).Start(writers)
 }
 
 func TestOwners_HandOverBetweenProcesses(t *testing.T) {
 	t.Parallel()
-	c, a, b, from, refs := three(t)
-	l := from.load(refs, 16)
-	l.More(200)
-	l.Worst()
-	a.stop()
-	l.More(200)
-	within(l, "SIGTERM", time.Second)
-	if n := b.owned(refs); n != len(refs) {
-		t.Errorf("the other process has %d of %d channels", n, len(refs))
-	}
-	a = c.start("a2", "cs-a")
-	shared(t, refs, a, b)
-	l.More(200)
-	within(l, "a process joins", time.Second)
-	l.End()
+	inRealAndSimulatedTime(t, func(t *testing.T, c *cell) { //nolint:thelper // the body of the test
+		a, b, from, refs := three(t, c)
+		l := from.load(refs, 16)
+		l.More(200)
+		l.Worst()
+		a.stop()
+		l.More(200)
+		c.checkLatency("SIGTERM", l.Worst(), time.Second)
+		if n := b.owned(refs); n != len(refs) {
+			t.Errorf("the other process has %d of %d channels", n, len(refs))
+		}
+		a = c.start("a2", "cs-a")
+		shared(t, refs, a, b)
+		l.More(200)
+		c.checkLatency("a process joins", l.Worst(), time.Second)
+		l.End()
+	})
 }
 
 func TestOwners_ProcessKilledUnderLoad(t *testing.T) {
 	t.Parallel()
-	c, _, b, from, refs := three(t)
-	l := from.load(refs, 16)
-	for i := range 3 {
+	inRealAndSimulatedTime(t, func(t *testing.T, c *cell) { //nolint:thelper // the body of the test
+		_, b, from, refs := three(t, c)
+		l := from.load(refs, 16)
+		for i := range 3 {
+			l.More(200)
+			l.Worst()
+			b.crash()
+			l.More(200)
+			c.checkLatency("kill -9", l.Worst(), 4*time.Second)
+			b = c.start("b"+string(rune('1'+i)), "cs-b")
+			testutil.Eventually(t, "the new process has channels", func() bool { return b.owned(refs) > 0 })
+		}
 		l.More(200)
-		l.Worst()
-		b.crash()
-		l.More(200)
-		within(l, "kill -9", 4*time.Second)
-		b = c.start("b"+string(rune('1'+i)), "cs-b")
-		testutil.Eventually(t, "the new process has channels", func() bool { return b.owned(refs) > 0 })
-	}
-	l.More(200)
-	l.End()
+		l.End()
+	})
 }
 
 // A process is paused, loses its shards to another and resumes. The store fences it, and callers
 // learn of the takeover from the new owner.
 func TestOwners_PausedProcessLosesItsShards(t *testing.T) {
 	t.Parallel()
-	_, a, b, from, refs := three(t)
-	l := from.load(refs, 16)
-	l.More(200)
-	l.Worst()
-	a.pause(true)
-	testutil.Eventually(t, "the other process owns all channels", func() bool { return b.owned(refs) == len(refs) })
-	l.More(200)
-	within(l, "SIGSTOP", 4*time.Second)
-	a.pause(false)
-	shared(t, refs, a, b)
-	l.More(200)
-	within(l, "SIGCONT", 4*time.Second)
-	l.End()
+	inRealAndSimulatedTime(t, func(t *testing.T, c *cell) { //nolint:thelper // the body of the test
+		a, b, from, refs := three(t, c)
+		l := from.load(refs, 16)
+		l.More(200)
+		l.Worst()
+		a.pause(true)
+		testutil.Eventually(t, "the other process owns all channels", func() bool { return b.owned(refs) == len(refs) })
+		l.More(200)
+		c.checkLatency("SIGSTOP", l.Worst(), 4*time.Second)
+		a.pause(false)
+		shared(t, refs, a, b)
+		l.More(200)
+		c.checkLatency("SIGCONT", l.Worst(), 4*time.Second)
+		l.End()
+	})
 }
 
 // Repeated connection resets cause no failover, because a process that responds to the next attempt
@@ -116,32 +110,36 @@ func TestOwners_PausedProcessLosesItsShards(t *testing.T) {
 // reset would make that attempt fail.
 func TestOwners_ConnectionResetsCauseNoFailover(t *testing.T) {
 	t.Parallel()
-	_, a, b, from, refs := three(t)
-	l := from.load(refs, 16)
-	x, y := a.owned(refs), b.owned(refs)
-	for range 5 {
-		for _, cut := range []*process{a, b} {
-			l.More(50)
-			cut.relay.reset()
-			for _, p := range []*process{a, b, from} {
-				p.reach(refs)
+	inRealAndSimulatedTime(t, func(t *testing.T, c *cell) { //nolint:thelper // the body of the test
+		a, b, from, refs := three(t, c)
+		l := from.load(refs, 16)
+		x, y := a.owned(refs), b.owned(refs)
+		for range 5 {
+			for _, cut := range []*process{a, b} {
+				l.More(50)
+				cut.relay.reset()
+				for _, p := range []*process{a, b, from} {
+					p.reach(refs)
+				}
 			}
 		}
-	}
-	within(l, "resets", 2*time.Second)
-	if a.owned(refs) != x || b.owned(refs) != y {
-		t.Errorf("%d and %d channels became %d and %d", x, y, a.owned(refs), b.owned(refs))
-	}
-	l.End()
+		c.checkLatency("resets", l.Worst(), 2*time.Second)
+		if a.owned(refs) != x || b.owned(refs) != y {
+			t.Errorf("%d and %d channels became %d and %d", x, y, a.owned(refs), b.owned(refs))
+		}
+		l.End()
+	})
 }
 
 // A responsive process still receives requests after it drops out of the registry.
 func TestPeers_ResponsivePeerIsUsedAfterLeavingTheRegistry(t *testing.T) {
-	c, _, _, from, refs := three(t)
-	l := from.load(refs, 4)
-	l.More(50)
-	c.register(func(m map[topology.ServerID]regions.Server) { clear(m) })
-	l.More(200)
-	within(l, "without a registry", 2*time.Second)
-	l.End()
+	inRealAndSimulatedTime(t, func(t *testing.T, c *cell) { //nolint:thelper // the body of the test
+		_, _, from, refs := three(t, c)
+		l := from.load(refs, 4)
+		l.More(50)
+		c.register(func(m map[topology.ServerID]regions.Server) { clear(m) })
+		l.More(200)
+		c.checkLatency("without a registry", l.Worst(), 2*time.Second)
+		l.End()
+	})
 }
