@@ -444,17 +444,20 @@ func TestScreen_LongMessage(t *testing.T) {
 	e.say("C1", strings.Repeat("word ", chat.TextRunesMax/5-1)+"end.")
 	s := sit(t, 100, 24, e)
 	s.sees("more lines: open the thread to see all")
-	// The fastest keystroke does not depend on the machine's load, but would be slow if every one
-	// laid out the long message again.
-	fastest := time.Hour
-	for range 200 {
-		began := time.Now()
+	// A change of width lays out the long message again, but a keystroke must not. Allocations
+	// measure that work independently of the machine's load.
+	width := 110
+	resize := testing.AllocsPerRun(9, func() {
+		width--
+		s.update(tea.WindowSizeMsg{Width: width, Height: 24})
+		s.screen()
+	})
+	keystroke := testing.AllocsPerRun(50, func() {
 		s.types("x")
 		s.screen()
-		fastest = min(fastest, time.Since(began))
-	}
-	if fastest > 10*time.Millisecond {
-		t.Errorf("every keystroke took at least %v", fastest)
+	})
+	if keystroke > resize/2 {
+		t.Errorf("a keystroke made %.0f allocations and a resize %.0f, want at most half as many", keystroke, resize)
 	}
 	s.press(ctrlU, up, enter)
 	s.sees("end.")

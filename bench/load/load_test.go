@@ -149,18 +149,29 @@ func TestLoad_L1_KeepsAFixedRateUntilStopped(t *testing.T) {
 		}
 		return []string{message(7+n, f), ack(f)}
 	})
-	l, err := load.Connect(t.Context(), load.Config{Name: "test", Sockets: []load.Socket{{Addr: addr, Token: "x"}}})
+	// The load computes the time left, sends the posts that are due and then reports its progress.
+	// It has therefore sent all posts for the reported time, however slow the machine is.
+	const planned = time.Minute
+	var began time.Time
+	var least, most float64
+	end := make(chan struct{})
+	stop := func(p load.Progress) {
+		if p.Doing == "run" && planned-p.Left >= 500*time.Millisecond {
+			least, most = perS*(planned-p.Left).Seconds()-1, perS*time.Since(began).Seconds()
+			close(end)
+		}
+	}
+	l, err := load.Connect(t.Context(), load.Config{Name: "test", Sockets: []load.Socket{{Addr: addr, Token: "x"}}, Progress: stop})
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer l.Close()
-	end := make(chan struct{})
-	time.AfterFunc(time.Second, func() { close(end) })
-	r, err := l.Run(t.Context(), load.Plan{PerS: perS, For: time.Minute, Until: end, Drain: 200 * time.Millisecond})
+	began = time.Now()
+	r, err := l.Run(t.Context(), load.Plan{PerS: perS, For: planned, Until: end, Drain: 200 * time.Millisecond})
 	if err != nil {
 		t.Fatal(err)
 	}
-	if sent, due := float64(r.Posts+r.TimedOut), perS*r.Took.Seconds(); r.Took > 30*time.Second || sent < due*0.9 || sent > due*1.1 || r.Posts*2 > r.TimedOut*2+2 {
+	if sent := float64(r.Posts + r.TimedOut); r.Took > 30*time.Second || sent < least || sent > most || r.Posts*2 > r.TimedOut*2+2 {
 		t.Errorf("%d acked and %d unacked posts in %s, want %d per second", r.Posts, r.TimedOut, r.Took, perS)
 	}
 	if _, err := l.Run(t.Context(), load.Plan{PerS: perS, InFlight: 1, For: time.Second}); err == nil {

@@ -356,16 +356,16 @@ func statusOf(c *cell, u topology.UserID) presence.Status {
 
 func TestGateway_PresenceEndsWithTheGateway(t *testing.T) {
 	t.Parallel()
-	c := newCell(t)
+	c, frozen := newCell(t), time.Now()
+	c.there = presence.NewMemory(func() time.Time { return frozen }) // the lease cannot expire, so the gateway must release it
 	us := c.people(1)
 	c.channel("C1", false, us...)
 	g := c.gateway("gw")
 	s := c.edge(g, 1).open(us[0], nil)
 	s.live("C1")
 	testutil.Eventually(t, "presence is stored", func() bool { return statusOf(c, us[0]) == presence.Online })
-	begun := time.Now()
 	g.stop()
-	if statusOf(c, us[0]) != presence.Offline || time.Since(begun) > 10*time.Second {
+	if statusOf(c, us[0]) != presence.Offline {
 		t.Fatal("the lease outlives the gateway")
 	}
 }
