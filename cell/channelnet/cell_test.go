@@ -63,8 +63,12 @@ func newCell(tb testing.TB) *cell {
 // simulated time, where checkLatency enforces its limit.
 func inRealAndSimulatedTime(t *testing.T, test func(*testing.T, *cell)) {
 	t.Helper()
-	t.Run("TCP", func(t *testing.T) { test(t, newCell(t)) })
+	t.Run("TCP", func(t *testing.T) {
+		t.Parallel()
+		test(t, newCell(t))
+	})
 	t.Run("simulated", func(t *testing.T) {
+		t.Parallel()
 		synctest.Test(t, func(t *testing.T) {
 			c := newCell(t)
 			c.memory = networktest.New(1)

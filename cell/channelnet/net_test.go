@@ -140,6 +140,7 @@ func TestNet_N1_DisconnectLeavesTheOutcomeUnknown(t *testing.T) {
 // A caller that times out gets the known outcome: the request was not applied if the owner had not
 // started it. The owner then drops the request.
 func TestNet_N1_DeadlinesPropagate(t *testing.T) {
+	t.Parallel()
 	inRealAndSimulatedTime(t, func(t *testing.T, c *cell) { //nolint:thelper // the body of the test
 		owner, from := c.start("a", "cs-a"), c.start("c")
 		ref := from.channels(1)[0]
@@ -160,6 +161,7 @@ func TestNet_N1_DeadlinesPropagate(t *testing.T) {
 
 // Large page responses do not block posts.
 func TestNet_LargeResponsesDoNotBlockPosts(t *testing.T) {
+	t.Parallel()
 	inRealAndSimulatedTime(t, func(t *testing.T, c *cell) { //nolint:thelper // the body of the test
 		c.start("a", "cs-a")
 		from := c.start("c")

@@ -133,6 +133,7 @@ func TestOwners_ConnectionResetsCauseNoFailover(t *testing.T) {
 
 // A responsive process still receives requests after it drops out of the registry.
 func TestPeers_ResponsivePeerIsUsedAfterLeavingTheRegistry(t *testing.T) {
+	t.Parallel()
 	inRealAndSimulatedTime(t, func(t *testing.T, c *cell) { //nolint:thelper // the body of the test
 		_, _, from, refs := three(t, c)
 		l := from.load(refs, 4)
