@@ -21,7 +21,7 @@ import (
 // TestBackupRestore_NewCluster follows backups.md with nothing but the backup and its key.
 func TestBackupRestore_NewCluster(t *testing.T) {
 	t.Parallel()
-	testRestoreIntoNewCluster(t, startCluster(t, shape{}), func() *cluster { return startCluster(t, shape{controls: 3}) })
+	testRestoreIntoNewCluster(t, startCluster(t, shape{}), func() *cluster { return startCluster(t, shape{controls: 3, stableLeader: true}) })
 }
 
 func testRestoreIntoNewCluster(t *testing.T, old *cluster, startNew func() *cluster) *backedUp {

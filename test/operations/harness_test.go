@@ -18,7 +18,13 @@ import (
 const region = "eu"
 
 // shape is the initial size of a cluster. Zero means one.
-type shape struct{ controls, etcds, cells, edges int }
+type shape struct {
+	controls, etcds, cells, edges int
+	stableLeader                  bool // for a test with several control nodes that stops none of them
+}
+
+// stableElectionTimeout lets the leader keep its lease, which is half as long, while a busy machine stalls its process.
+const stableElectionTimeout = "6s"
 
 // cluster is an installation with one region, set up as docs/guides/large-installation.md describes. Each
 // node has its own loopback address and uses the ports of the manual.
@@ -66,7 +72,11 @@ func newCluster(t *testing.T) *cluster {
 func (c *cluster) addNodes(s shape) {
 	c.t.Helper()
 	c.AddEtcdCluster(region, max(s.etcds, 1), nil)
-	c.AddControlPlane(max(s.controls, 1))
+	for _, n := range c.AddControlPlane(max(s.controls, 1)) {
+		if s.stableLeader {
+			n.Config["election"] = stableElectionTimeout
+		}
+	}
 	for i := range max(s.cells, 1) {
 		c.AddCell(region, fmt.Sprintf("%s-%d", region, i+1))
 	}

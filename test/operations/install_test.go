@@ -7,7 +7,7 @@ import "testing"
 // TestInstallAndDrain follows large-installation.md, and then drains a cell as moves.md describes.
 func TestInstallAndDrain(t *testing.T) {
 	t.Parallel()
-	c := startCluster(t, shape{controls: 3, etcds: 3, cells: 2, edges: 2})
+	c := startCluster(t, shape{controls: 3, etcds: 3, cells: 2, edges: 2, stableLeader: true})
 	c.createWorkspace("acme", "eu-1")
 	users := c.startUsers("acme")
 	c.Eventually("status")
