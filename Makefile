@@ -2,17 +2,23 @@
 
 GO      ?= go
 DATA    ?= data
-LINT    := $(GO) tool -modfile=tools/go.mod golangci-lint
 BUF_MOD := tools/buf/go.mod
 
 # Without debug information, as in a release, a binary links faster. Stack traces and profiles do not need it.
 GO_LDFLAGS ?= -s -w
 
 # Go's result cache does not track the programs that a test starts, so such tests use TEST and the
-# others CACHED_TEST. `make lint` runs vet. Most parallel tests wait, so more run than there are cores.
-GO_TEST     = $(GO) test -vet=off $(if $(SHORT),-short)
+# others CACHED_TEST. `make lint` runs vet.
+GO_TEST     = $(GO) test -vet=off $(if $(SHORT),-short) $(TEST_FLAGS)
 TEST        = $(GO_TEST) -count=1
 CACHED_TEST = $(GO_TEST) $(if $(UNCACHED),-count=1)
+
+# Raft's lease and etcd's calls time out when a cluster gets no CPU time for a second or so. Tests with real clusters
+# therefore run two at a time, and Go compiles nothing beside them.
+TWO_CLUSTERS := -p 1 -parallel 2
+
+# The compiler and the linter run faster with a larger heap. Tests must not inherit this.
+LARGE_HEAP := GOGC=400 GOMEMLIMIT=6GiB
 
 # Disabling cgo saves a tenth of the first build and makes bin/parley run on any Linux. -trimpath lets
 # all clones share compiled packages. All targets share these settings so that they
@@ -63,62 +69,120 @@ test-package: $(if $(RUN),,test-install) ## Grow, replace and upgrade three mach
 
 ##@ Test (docs/contributing/testing.md)
 
-# The simulation uses one core and the unit tests often wait, so they run together. The end-to-end tests start
-# dozens of processes, which would stall the unit tests for seconds. The build comes first, because concurrent
-# go commands would each compile the dependencies.
+# The simulation uses one core and the unit tests often wait, so they run together. The build comes first, because
+# concurrent go commands would each compile the dependencies.
 .PHONY: test
 test: build ## Run the unit and conformance tests, the short simulation and the end-to-end tests (UNCACHED=1: ignore earlier results)
-	$(MAKE) -j2 test-short sim-short
-	$(MAKE) -o build walk
+	$(MAKE) -o build -j1 test-short test-clusters walk
 
-.PHONY: sim-short
+.PHONY: test-short sim-short test-clusters
+test-short:
+	$(MAKE) -j2 unit-light sim-short SHORT=1 OMIT="$(TOOLING)"
 sim-short:
 	nice $(MAKE) sim SHORT=1
+test-clusters:
+	$(MAKE) unit-system SHORT=1 OMIT="$(TOOLING)"
 
-# While the earlier suites wait, ci compiles the race tests at the lowest priority.
-.PHONY: ci test-all
-ci test-all: export PARLEY_TEST_PYTHON = $(shell tools/engines/engines path http-ece)
-ci test-all: export MAILPIT = $(shell tools/engines/engines path mailpit)
-ci: test-tools ## Run make test and the other suites of .ci/run, skipping those whose inputs have not changed (UNCACHED=1: skip none)
-	@CGO_ENABLED=1 nice -n 19 $(GO) list -export -test $(RACE) ./... >/dev/null 2>&1 & \
-		trap "kill $$! 2>/dev/null || :" EXIT; $(GO) run ./test/internal/suites ci
-test-all: test-tools ## Run every suite at full length without cached results; resumes an unfinished run (UNCACHED=1: start again)
-	@$(GO) run ./test/internal/suites all
+.PHONY: test-system
+test-system: ## Run the gate's tests on real clusters: packages with Raft or etcd, walk, three drills and one browser file (UNCACHED=1: ignore earlier results)
+	$(MAKE) -j1 test-clusters walk e2e-gate test-browser ONLY=chat.test
+
+# The runner replaces the shell, so that it receives the signal that make forwards. go run would not pass it on.
+.PHONY: ci test-gate test-changed test-all
+ci test-gate test-changed test-all: export PARLEY_TEST_PYTHON = $(shell tools/engines/engines path http-ece)
+ci test-gate test-changed test-all: export MAILPIT = $(shell tools/engines/engines path mailpit)
+test-gate: bin/suites ## Run the checks that every change must pass, skipping those that have passed with the same inputs (UNCACHED=1: skip none)
+	@exec bin/suites gate
+test-changed: bin/suites ## Run every other suite whose inputs have changed; resumable (BASE=commit or none; DRY_RUN=1: only list them)
+	@exec bin/suites changed
+ci: bin/suites ## Run the gate, and then the suites without a current pass that fit in 45 minutes overall
+	@exec bin/suites ci
+test-all: bin/suites test-tools ## Run every suite at full length without cached results; resumes an unfinished run (UNCACHED=1: start again)
+	@exec bin/suites all
+
+.PHONY: bin/suites
+bin/suites:
+	@$(GO) build -o $@ ./test/internal/suites
+
+# The runner reads the lists of packages with this.
+print-%:
+	@echo $($*)
+
+.PHONY: compile
+compile:
+	$(LARGE_HEAP) $(MAKE) -j1 build drill-binaries
+	$(call compile-tests,$(light) $(clustered) $(uncached))
+compile: OMIT = $(TOOLING)
 
 .PHONY: test-tools
 test-tools: ## Install the outside programs that tests run against: mailpit, http_ece, Pebble, an OIDC provider, Slack's SDKs, Alertmanager, nginx and Caddy
 	for program in mailpit http-ece pebble oidc-provider slack-clients alertmanager nginx caddy; do tools/engines/engines path $$program || exit; done
 
+# These packages test tools for benchmarks, drills and the manual. Each links the whole product, so almost every change would
+# rerun them. make test omits them, and make test-changed runs each when its own files change.
+TOOLING := $(addprefix parley/,app/roles/configdoc bench/command bench/floor/hub bench/report bench/workload \
+	chaos/command chaos/drill chaos/internal/results test/monitoring)
+
+.PHONY: test-tooling
+test-tooling: ## Test the tools for benchmarks, drills and the manual, which make test omits (PKG=./bench/report)
+	$(MAKE) unit SHORT=1 PKG="$(or $(PKG),$(TOOLING))"
+
 # A package whose tests import a way to start programs is never cached, unless it is listed here
 # because its tests start only their own binary.
-STARTS_ITSELF := parley/cell/directory parley/cell/pebbledb parley/cmd/parley parley/regions parley/test/monitoring
-if-starts      = {{if eq . "os/exec" "parley/internal/process" "parley/internal/testcluster"}}{{$$.ImportPath}} {{end}}
-list-packages  = $(filter-out $(OMIT),$(sort $(shell $(GO) list -e -f '$(1)' $(or $(PKG),./...))))
-uncached       = $(filter-out $(STARTS_ITSELF),$(call list-packages,{{range .TestImports}}$(if-starts){{end}}{{range .XTestImports}}$(if-starts){{end}}))
-cached         = $(filter-out $(uncached),$(call list-packages,{{if or .TestGoFiles .XTestGoFiles .Error}}{{.ImportPath}}{{end}}))
-test-packages  = $(if $(2),$(1) $(or $(UNIT_FLAGS),-parallel 8) -p 4 -timeout $(if $(SHORT),30m,2h) $(2))
+STARTS_ITSELF  := parley/cell/directory parley/cell/pebbledb parley/cmd/parley parley/regions parley/test/monitoring
+STARTS_PROGRAM := "os/exec" "parley/internal/process" "parley/internal/testcluster"
+STARTS_CLUSTER := "parley/app/devcluster" "parley/app/roles" "parley/controlplane/controltest" "go.etcd.io/etcd/server/v3/embed"
+list-packages   = $(filter-out $(OMIT),$(sort $(shell $(GO) list -e $(tags) -f '$(1)' $(or $(PKG),./...))))
+tests-importing = $(call list-packages,$(foreach list,TestImports XTestImports,{{range .$(list)}}{{if eq . $(1)}}{{$$.ImportPath}} {{end}}{{end}}))
+uncached        = $(filter-out $(STARTS_ITSELF),$(call tests-importing,$(STARTS_PROGRAM)))
+clustered       = $(filter-out $(uncached),$(call tests-importing,$(STARTS_CLUSTER)))
+light           = $(filter-out $(uncached) $(clustered),$(call list-packages,{{if or .TestGoFiles .XTestGoFiles .Error}}{{.ImportPath}}{{end}}))
+tags            = $(if $(TAGS),-tags $(TAGS))
+compile-tests   = @$(LARGE_HEAP) $(GO) list -export -test $(1) >/dev/null
+test-packages   = $(if $(2),$(1) $(tags) $(UNIT_FLAGS) $(if $(value RUN),-run '$(value RUN)') -timeout $(if $(SHORT),30m,2h) $(2),:)
 
-.PHONY: unit
-unit: ## Run the unit, conformance and fuzz seed tests (SHORT=1: fewer random cases; PKG=./edge)
-	@$(call test-packages,$(CACHED_TEST),$(cached))
-	@$(call test-packages,$(TEST),$(uncached))
+# Most parallel tests of the light packages wait, so more run than there are cores.
+LIGHT_LIMITS := -p 3 -parallel 8
+
+# The control plane's own tests wait for elections with long timeouts, and leave the processors idle.
+IDLE_CLUSTERS := parley/controlplane
+IDLE_LIMITS   := -p 1 -parallel 6
+
+.PHONY: unit unit-light unit-system unit-clustered unit-idle unit-uncached
+unit: ## Run the unit, conformance and fuzz seed tests (PKG=./edge RUN=pattern TAGS=failpoints TEST_FLAGS=-v; SHORT=1: fewer random cases)
+	@$(MAKE) -j1 unit-light unit-system
+unit-system: unit-clustered unit-idle unit-uncached
+unit-light:
+	@$(call test-packages,$(CACHED_TEST) $(LIGHT_LIMITS),$(light))
+unit-clustered:
+	@$(call test-packages,$(CACHED_TEST) $(TWO_CLUSTERS),$(filter-out $(IDLE_CLUSTERS),$(clustered)))
+unit-idle:
+	@$(call test-packages,$(CACHED_TEST) $(IDLE_LIMITS),$(filter $(IDLE_CLUSTERS),$(clustered)))
+unit-uncached:
+	@$(call test-packages,$(TEST) $(TWO_CLUSTERS),$(uncached))
 
 # SQLite is machine-translated C with its own allocator. Instrumenting it makes the directory
-# tests several times slower and checks none of our code. Instrumented tests are CPU-bound, so they
-# keep the default of -parallel.
-RACE := -race $(foreach p,sqlite/lib libc/... memory,-gcflags='modernc.org/$(p)=-race=false')
+# tests several times slower and checks none of our code. Race reports need no debug information.
+RACE := -race -gcflags=all=-dwarf=false $(foreach p,sqlite/lib libc/... memory,-gcflags='modernc.org/$(p)=-race=false -dwarf=false')
 
-# These packages take about as long under the race detector as all others together, which CI has no time for. Their
-# tests mostly send one request at a time or process bulk data.
+# The gate runs the race detector on the packages that carry a message.
+RACE_CORE := $(addprefix parley/,edge cell/channel cell/channelnet cell/gateway cell/msglog cell/replica cell/router cell/standby \
+	internal/admission internal/link)
+
+# These packages take about as long under the race detector as all others together. Their tests mostly send one request at a
+# time or process bulk data, so make test-changed runs each only when its own files change.
 RACE_SLOW := $(addprefix parley/,cell/api cell/backup cell/directory cell/pebbledb cell/retention chaos/check)
 
+# Instrumented tests are CPU-bound, so they keep the default of -parallel.
 .PHONY: test-race
 test-race: ## Run the tests of unit with the race detector, which needs a C compiler (SHORT=1 also omits six slow packages; PKG=./edge)
-	GORACE=atexit_sleep_ms=0 $(MAKE) unit CGO_ENABLED=1 UNIT_FLAGS="$(RACE)" $(if $(SHORT),$(if $(PKG),,OMIT="$(RACE_SLOW)"))
+	GORACE=atexit_sleep_ms=0 $(MAKE) unit CGO_ENABLED=1 UNIT_FLAGS="$(RACE)" LIGHT_LIMITS='-p 3' $(if $(SHORT),$(if $(PKG),,OMIT="$(RACE_SLOW)"))
 
-.PHONY: test-short
-test-short:
-	$(MAKE) unit SHORT=1
+.PHONY: test-race-core
+test-race-core: export CGO_ENABLED := 1
+test-race-core:
+	$(call compile-tests,$(RACE) $(RACE_CORE))
+	$(MAKE) test-race SHORT=1 PKG="$(RACE_CORE)"
 
 .PHONY: sim
 sim: ## Simulate hours of cell, Raft, move and failover faults, and check protocol mutants (SEEDS=20; SHORT=1)
@@ -133,15 +197,15 @@ sim-moves: ## Test the move protocol in depth: random schedules (MOVES=1000000),
 
 .PHONY: walk
 walk: build ## Run the end-to-end tests: import, posts through both edges, terminal chat, restart, full disk
-	$(TEST) -tags e2e -parallel 4 -timeout 15m ./test/e2e
+	$(TEST) -tags e2e $(TWO_CLUSTERS) -timeout 15m ./test/e2e
 
 .PHONY: test-operations
 test-operations: build etcd ## Follow the manual's procedures on real processes while users post, and run the network drills (SHORT=1: one drill; PARLEY_BIN=/usr/bin/parley; RUN=pattern)
-	$(TEST) -tags e2e -p 1 -parallel 5 -timeout 30m $(if $(RUN),-run '$(RUN)') ./internal/testcluster ./test/operations
+	$(TEST) -tags e2e $(TWO_CLUSTERS) -timeout 45m $(if $(RUN),-run '$(RUN)') ./internal/testcluster ./test/operations
 
 .PHONY: test-adoption
 test-adoption: build ## Test parley serve, sign-in, export and the Slack API with outside programs (SHORT=1 skips the slow tests; PARLEY_BIN=/usr/bin/parley; RUN=pattern)
-	$(TEST) -tags e2e -parallel 6 -timeout 30m $(if $(RUN),-run '$(RUN)') ./test/adoption
+	$(TEST) -tags e2e $(TWO_CLUSTERS) -timeout 45m $(if $(RUN),-run '$(RUN)') ./test/adoption
 
 # Drills need a parley binary with failpoints, and an etcd binary.
 .PHONY: drill-binaries
@@ -176,6 +240,10 @@ e2e-short: drill-binaries ## Run every drill with short waits, checking invarian
 .PHONY: e2e-smoke
 e2e-smoke: DRILLS = cell-kill server-pause lost-publish all-gone one-way-cut slow-readers clock-steps disk-full move notify-files primary-wipe machine-loss
 e2e-smoke: e2e-short ## Run one short drill per kind of fault
+
+.PHONY: e2e-gate
+e2e-gate: DRILLS = cell-kill move machine-loss
+e2e-gate: e2e-short
 
 .PHONY: e2e-upgrade
 e2e-upgrade: drill-binaries ## Upgrade a cluster from an earlier release under load (OLD_BINARY=parley; default: built from git history)
@@ -342,8 +410,15 @@ screenshots: browser ## Capture every screen into bin/screens, in both themes an
 	cd test/web && SHOTS="$(CURDIR)/bin/screens" SCREEN="$(SCREEN)" node_modules/.bin/vitest run screens.test
 
 .PHONY: test-web
-test-web: build browser ## Run the web unit tests, then the browser tests on a local cluster (ONLY=chat; SHORT=1 skips the slow files)
+test-web: ## Run the web unit tests, then the browser tests (ONLY=chat; SHORT=1 skips the slow files)
+	$(MAKE) -j1 test-web-unit test-browser
+
+.PHONY: test-web-unit
+test-web-unit: web/node_modules/.stamp
 	cd web && npm run --silent test
+
+.PHONY: test-browser
+test-browser: build browser ## Run the browser tests on a local cluster (ONLY=chat; SHORT=1 skips the slow files, and SLOW=1 the others)
 	cd test/web && node_modules/.bin/vitest run $(ONLY)
 
 .PHONY: measure-web
@@ -352,21 +427,36 @@ measure-web: build browser ## Measure chat load time, sign-in time, input latenc
 
 ##@ Code maintenance
 
-.PHONY: lint
+# Building the linter takes minutes, so it comes from conda-forge where micromamba is installed.
+LINT_VERSION := 2.12.2
+LINT_DIR     := bin/tools/golangci-lint-$(LINT_VERSION)
+LINT         := $(LARGE_HEAP) "$(CURDIR)/$(LINT_DIR)/bin/golangci-lint"
+
+$(LINT_DIR)/bin/golangci-lint:
+	if command -v micromamba >/dev/null; \
+	then micromamba create -y -q -p "$(CURDIR)/$(LINT_DIR)" --override-channels -c conda-forge --no-deps golangci-lint=$(LINT_VERSION); \
+	else GOBIN="$(CURDIR)/$(@D)" $(GO) install github.com/golangci/golangci-lint/v2/cmd/golangci-lint@v$(LINT_VERSION); fi
+
+.PHONY: lint lint-main lint-untagged lint-modules
 lint: ## Lint the Go code
+	$(MAKE) -j1 lint-main lint-untagged lint-modules
+lint-main: $(LINT_DIR)/bin/golangci-lint
 	$(LINT) run --build-tags failpoints,e2e,engines ./...
-	$(LINT) run ./internal/failpoint ./app/roles ./cell/msglog # these have files that the failpoints tag excludes
-	cd terraform && $(GO) tool -modfile=../tools/go.mod golangci-lint run ./...
-	cd examples/dicebot && $(GO) tool -modfile=../../tools/go.mod golangci-lint run ./...
+# These packages have files that the failpoints tag excludes.
+lint-untagged: $(LINT_DIR)/bin/golangci-lint
+	$(LINT) run ./internal/failpoint ./app/roles ./cell/msglog
+lint-modules: $(LINT_DIR)/bin/golangci-lint
+	cd terraform && $(LINT) run ./...
+	cd examples/dicebot && $(LINT) run ./...
 
 .PHONY: linters
 linters:
 	$(MAKE) -j1 lint lint-web check-web
 
 .PHONY: format
-format: ## Format the Go code
+format: $(LINT_DIR)/bin/golangci-lint ## Format the Go code
 	$(LINT) fmt ./...
-	cd terraform && $(GO) tool -modfile=../tools/go.mod golangci-lint fmt ./...
+	cd terraform && $(LINT) fmt ./...
 
 .PHONY: generate
 generate: ## Generate the control API's code from proto/, and the Go client's type aliases

@@ -1,15 +1,15 @@
 import { availableParallelism } from 'node:os'
 import { defaultExclude, defineConfig } from 'vitest/config'
 
-const { MEASURE, SHORT } = process.env
+const { MEASURE, SHORT, SLOW } = process.env
 const slow = ['balancer.test.ts', 'screens.test.ts', 'screens.scroll.test.ts']
 
 export default defineConfig({
   test: {
-    include: MEASURE ? ['**/*.measure.ts'] : ['**/*.test.ts'],
+    include: MEASURE ? ['**/*.measure.ts'] : SLOW ? slow : ['**/*.test.ts'],
     exclude: [...defaultExclude, ...(SHORT ? slow : [])],
-    // Each file has its own cluster and browser, and keeps about one core busy.
-    maxWorkers: Math.min(availableParallelism(), 4),
+    // Each file has its own cluster and browser, and keeps about one core busy. More than two clusters starve each other.
+    maxWorkers: Math.min(availableParallelism(), 2),
     testTimeout: 180_000,
     hookTimeout: 120_000,
     // Clusters fetch link previews only from the page server of daily/previews.ts, and look up no names.

@@ -5,7 +5,6 @@ import (
 	"context"
 	"crypto/sha256"
 	"encoding/hex"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -20,65 +19,84 @@ import (
 	"parley/internal/measurement"
 )
 
-// listed is a package as go list prints it.
-type listed struct {
-	ImportPath, Dir, ForTest    string
-	DepOnly                     bool
-	GoFiles, SFiles, EmbedFiles []string
-	Module                      *struct{ Path, Version, Sum string }
+// snapshot computes fingerprints in one working tree. It lists each module and reads each file once, so it
+// does not see later edits.
+type snapshot struct {
+	root     string // an absolute path
+	listings map[listingKey]listing
+	hashes   map[string]string // by absolute path
 }
 
-// list returns the downloaded modules that the packages depend on, their source files in the
-// repository, and the testdata directories of their tests.
-func (sel packages) list(ctx context.Context, root string) (modules, files, testdata []string, err error) {
-	args := []string{"list", "-deps", fmt.Sprint("-test=", sel.tests), "-tags", sel.tags, "-json=ImportPath,Dir,ForTest,DepOnly,GoFiles,SFiles,EmbedFiles,Module"}
-	lines, err := output(ctx, filepath.Join(root, sel.module), "go", append(args, sel.patterns...)...)
+func newSnapshot(root string) *snapshot {
+	return &snapshot{root: root, listings: map[listingKey]listing{}, hashes: map[string]string{}}
+}
+
+// fingerprints returns a hash for each part of a suite. It covers the suite's commands and their scripts, the Go
+// version, and the part's files and module versions. It is the same in every clone.
+func (s *snapshot) fingerprints(ctx context.Context, su suite) ([]string, error) {
+	commands, err := s.commands(ctx, su)
 	if err != nil {
-		return nil, nil, nil, err
+		return nil, err
 	}
-	for d := json.NewDecoder(strings.NewReader(strings.Join(lines, "\n"))); d.More(); {
-		var p listed
-		if err := d.Decode(&p); err != nil {
-			return nil, nil, nil, err
-		}
-		switch {
-		case p.Module == nil || strings.HasSuffix(p.ImportPath, ".test"): // the standard library, or a generated main package
-		case !strings.HasPrefix(p.Dir+"/", root+"/"):
-			modules = append(modules, fmt.Sprint(*p.Module))
-		default:
-			for _, file := range slices.Concat(p.GoFiles, p.SFiles, p.EmbedFiles) {
-				files = append(files, filepath.Join(p.Dir, file))
-			}
-			if p.ForTest != "" && !p.DepOnly {
-				testdata = append(testdata, filepath.Join(p.Dir, "testdata"))
-			}
-		}
-	}
-	return modules, files, testdata, nil
-}
-
-// fingerprint hashes everything that the result of a part depends on: the Makefile, the Go version,
-// the versions of the modules that it uses, and its files. It is the same in every clone.
-func fingerprint(ctx context.Context, root, args string, p part) (string, error) {
-	facts := []string{"make " + args, "package " + p.pkg, "go " + runtime.Version()}
-	paths := append([]string{"Makefile"}, p.files...)
-	var files []string
-	for _, sel := range p.packages {
-		modules, sources, testdata, err := sel.list(ctx, root)
+	scripts := regexp.MustCompile(`\b\w[\w/-]*\.sh\b`).FindAllString(strings.Join(commands, "\n"), -1)
+	keys := make([]string, len(su.parts))
+	for i, p := range su.parts {
+		in, err := s.inputs(ctx, p, scripts)
 		if err != nil {
-			return "", err
+			return nil, err
 		}
-		facts, files, paths = append(facts, modules...), append(files, sources...), append(paths, testdata...)
+		facts := slices.Concat([]string{"make " + su.args, "package " + p.pkg}, commands, in.modules)
+		if keys[i], err = s.hash(facts, in.files); err != nil {
+			return nil, err
+		}
 	}
-	read, err := readByTests(root, files)
+	return keys, nil
+}
+
+// commands returns the commands that make would run for a suite, and the Makefile's exported variables. Other
+// edits of the Makefile therefore do not rerun the suite.
+func (s *snapshot) commands(ctx context.Context, su suite) ([]string, error) {
+	// The empty variables do not affect what a suite checks.
+	args := append(strings.Fields(su.args), "--dry-run", "--always-make", "--no-print-directory", "UNCACHED=", "BASE=")
+	if su.perPackage() {
+		args = append(args, "PKG=./PACKAGES")
+	}
+	lines, err := output(ctx, s.root, "make", args...)
 	if err != nil {
-		return "", err
+		return nil, err
 	}
-	others, err := sourceFiles(ctx, root, slices.Concat(paths, read)...)
+	makefile, err := os.ReadFile(filepath.Join(s.root, "Makefile"))
 	if err != nil {
-		return "", err
+		return nil, err
 	}
-	return hash(root, facts, append(files, others...))
+	lines = append(lines, regexp.MustCompile(`(?m)^export .*`).FindAllString(string(makefile), -1)...)
+	for i, line := range lines {
+		lines[i] = strings.Join(strings.Fields(strings.ReplaceAll(line, s.root, "")), " ")
+	}
+	return lines, nil
+}
+
+// inputs are what the result of a part depends on.
+type inputs struct {
+	modules []string // downloaded modules with their versions
+	files   []string // absolute paths
+	paths   []string // Git pathspecs of further files
+}
+
+func (s *snapshot) inputs(ctx context.Context, p part, scripts []string) (inputs, error) {
+	in := inputs{paths: slices.Concat(p.files, scripts)}
+	for _, sel := range p.packages {
+		if err := s.addPackages(ctx, &in, sel); err != nil {
+			return in, err
+		}
+	}
+	read, err := readByTests(s.root, in.files)
+	if err != nil {
+		return in, err
+	}
+	others, err := sourceFiles(ctx, s.root, append(in.paths, read...)...)
+	in.files = append(in.files, others...)
+	return in, err
 }
 
 // readByTests returns the paths in the repository that test files name with a literal such as
@@ -110,11 +128,14 @@ func treeFingerprint(ctx context.Context, root string) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	return hash(root, []string{"go " + runtime.Version()}, files)
+	return newSnapshot(root).hash(nil, files)
 }
 
 // sourceFiles returns the absolute paths of the files under paths that Git does not ignore.
 func sourceFiles(ctx context.Context, root string, paths ...string) ([]string, error) {
+	if len(paths) == 0 {
+		return nil, nil // Git would list all files
+	}
 	list := []string{"-c", "core.quotePath=false", "ls-files", "--cached", "--others", "--exclude-standard", "--"}
 	files, err := output(ctx, root, "git", append(list, paths...)...)
 	for i, file := range files {
@@ -123,17 +144,20 @@ func sourceFiles(ctx context.Context, root string, paths ...string) ([]string, e
 	return files, err
 }
 
-// hash combines facts with the names and contents of files, whatever their order.
-func hash(root string, facts, files []string) (string, error) {
-	slices.Sort(files)
-	for _, file := range slices.Compact(files) {
-		content, err := os.ReadFile(file)
-		if errors.Is(err, fs.ErrNotExist) { // deleted, but still in Git's index
-			continue
-		} else if err != nil {
-			return "", err
+// hash combines the Go version and facts with the names and contents of files, whatever their order.
+func (s *snapshot) hash(facts, files []string) (string, error) {
+	facts = append(slices.Clip(facts), "go "+runtime.Version())
+	for _, file := range files {
+		if _, ok := s.hashes[file]; !ok {
+			content, err := os.ReadFile(file)
+			if errors.Is(err, fs.ErrNotExist) { // deleted, but still in Git's index
+				continue
+			} else if err != nil {
+				return "", err
+			}
+			s.hashes[file] = fmt.Sprintf("%s %x", strings.TrimPrefix(file, s.root), sha256.Sum256(content))
 		}
-		facts = append(facts, fmt.Sprintf("%s %x", strings.TrimPrefix(file, root), sha256.Sum256(content)))
+		facts = append(facts, s.hashes[file])
 	}
 	slices.Sort(facts)
 	sum := sha256.Sum256([]byte(strings.Join(slices.Compact(facts), "\n")))
@@ -144,10 +168,10 @@ func hash(root string, facts, files []string) (string, error) {
 func output(ctx context.Context, dir, program string, args ...string) ([]string, error) {
 	var stderr bytes.Buffer
 	cmd := exec.CommandContext(ctx, program, args...) //nolint:gosec // the suites are constants
-	cmd.Dir, cmd.Stderr = dir, &stderr
+	cmd.Dir, cmd.Stderr, cmd.WaitDelay = dir, &stderr, outputTimeout
 	out, err := cmd.Output()
 	if err != nil {
-		return nil, fmt.Errorf("list test inputs with %s: %w: %s", program, err, stderr.Bytes())
+		return nil, fmt.Errorf("list test inputs with %s: %w: %s", program, err, bytes.TrimSpace(stderr.Bytes()))
 	}
 	return strings.FieldsFunc(string(out), func(r rune) bool { return r == '\n' }), nil
 }

@@ -1,10 +1,13 @@
-// Command suites runs the make targets of a test tier in order, and prints their results and times.
+// Command suites runs the make targets of a test tier in order, and prints their results and times. It continues
+// after a failure, and skips what has passed with the same inputs.
 //
-//	suites ci    stop at the first failure, and skip the suites that have passed with the same inputs
-//	suites all   run every suite, and resume an unfinished run of the same code
+//	suites gate      run the checks that every change must pass
+//	suites changed   run the other suites whose inputs differ from those in the commit BASE
+//	suites ci        run the gate, and then the other suites that fit in the time budget
+//	suites all       run every suite at full length, and resume an unfinished run of the same code
 //
 // It runs in the repository's root. UNCACHED=1 makes it ignore earlier results, which it keeps in
-// PARLEY_SUITE_RECORDS (default: parley/suites in the user's cache directory).
+// PARLEY_SUITE_RECORDS (default: parley/suites in the user's cache directory). DRY_RUN=1 makes changed run nothing.
 package main
 
 import (
@@ -14,47 +17,96 @@ import (
 	"os"
 	"os/signal"
 	"path/filepath"
+	"slices"
+	"strconv"
 	"syscall"
+	"time"
+)
+
+// Both count from the start of .ci/run, which is cut off after 90 minutes.
+const (
+	ciBudget   = 45 * time.Minute
+	ciDeadline = 80 * time.Minute
 )
 
 func main() {
-	if len(os.Args) != 2 || (os.Args[1] != "ci" && os.Args[1] != "all") {
-		fmt.Fprintln(os.Stderr, "usage: suites ci|all")
+	if len(os.Args) != 2 || !slices.Contains([]string{"gate", "changed", "ci", "all"}, os.Args[1]) {
+		fmt.Fprintln(os.Stderr, "usage: suites gate|changed|ci|all")
 		os.Exit(2)
 	}
-	if err := runTier(os.Args[1]); err != nil {
-		if !errors.Is(err, errFailed) { // the report already names the failures
-			fmt.Fprintln(os.Stderr, "suites:", err)
-		}
-		os.Exit(1)
-	}
+	os.Exit(execute(func(ctx context.Context, r runner) ([]result, error) { return r.runTier(ctx, os.Args[1]) }))
 }
 
-func runTier(tier string) error {
-	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
+// execute calls run in the working directory, cleans up after it, prints the report and returns the exit code.
+func execute(run func(context.Context, runner) ([]result, error)) int {
+	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM, syscall.SIGHUP, syscall.SIGPIPE)
 	defer stop()
+	r, temp, err := newRunner()
+	if err != nil {
+		fmt.Fprintln(os.Stderr, "suites:", err)
+		return 1
+	}
+	defer func() { _ = temp.lock.Close() }() // it was only read
+	results, err := run(ctx, r)
+	stopDescendants()
+	if succeeded(results) || ctx.Err() != nil {
+		err = errors.Join(err, temp.remove())
+	} else {
+		fmt.Fprintf(r.out, "\nThe logs of failed drills and of the engines stay in %s until the next run.\n", temp.path)
+	}
+	if ctx.Err() != nil {
+		err = errors.Join(err, errors.New("interrupted; the next run resumes after the suites that passed"))
+	}
+	failure := report(r.out, results)
+	if err != nil {
+		fmt.Fprintln(os.Stderr, "suites:", err)
+	}
+	if err != nil || failure != nil {
+		return 1
+	}
+	return 0
+}
+
+func newRunner() (r runner, temp *tempDir, err error) {
 	dir := os.Getenv("PARLEY_SUITE_RECORDS")
 	if dir == "" {
 		cache, err := os.UserCacheDir()
 		if err != nil {
-			return fmt.Errorf("choose a directory for results: %w; set PARLEY_SUITE_RECORDS", err)
+			return r, nil, fmt.Errorf("choose a directory for results: %w; set PARLEY_SUITE_RECORDS", err)
 		}
 		dir = filepath.Join(cache, "parley", "suites")
 	}
-	root, err := os.Getwd()
-	if err != nil {
-		return err
+	r = runner{records: records(dir), uncached: os.Getenv("UNCACHED") != "", out: os.Stdout}
+	if r.root, err = syscall.Getwd(); err != nil { // without symbolic links, like make's CURDIR
+		return r, nil, err
 	}
-	r := runner{root: root, records: records(dir), uncached: os.Getenv("UNCACHED") != "", out: os.Stdout}
-	if err := r.records.prepare(); err != nil {
-		return err
+	if err := errors.Join(r.records.prepare(), adoptOrphans()); err != nil {
+		return r, nil, err
 	}
+	if temp, err = newTempDir(r.root); err == nil {
+		r.temp = temp.path
+	}
+	return r, temp, err
+}
+
+func (r runner) runTier(ctx context.Context, tier string) ([]result, error) {
 	if tier == "all" {
 		return r.runAll(ctx, allSuites())
 	}
-	packages, err := output(ctx, r.root, "bash", "tools/engines/test.sh", "--list", "suite")
-	if err != nil {
-		return err
+	start := time.Now()
+	if seconds, err := strconv.ParseInt(os.Getenv("PARLEY_CI_START"), 10, 64); err == nil {
+		start = time.Unix(seconds, 0)
 	}
-	return r.runCI(ctx, ciSuites(packages))
+	lists, err := readPackageLists(ctx, r.root)
+	if err != nil {
+		return nil, err
+	}
+	switch tier {
+	case "gate":
+		return r.runCI(ctx, gateSuites(lists), otherSuites(lists), budget{})
+	case "ci":
+		return r.runCI(ctx, gateSuites(lists), otherSuites(lists), budget{start.Add(ciBudget), start.Add(ciDeadline)})
+	}
+	r.dryRun = os.Getenv("DRY_RUN") != ""
+	return r.runChangedSince(ctx, otherSuites(lists), os.Getenv("BASE"))
 }

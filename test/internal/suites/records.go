@@ -14,8 +14,18 @@ import (
 // current versions of the programs that come from the operating system.
 const recordTTL = 30 * 24 * time.Hour
 
-// records is a directory with one file for each passed run. The file holds the run's duration.
+// records is a directory with one file for each recorded run. The file holds the run's duration.
 type records string
+
+type record struct {
+	at   time.Time
+	took time.Duration
+}
+
+// A pass is recorded under the fingerprint of its inputs. These keys record the other facts.
+func failureKey(fingerprint string) string { return "failure of " + fingerprint }
+func lastPassKey(s suite) string           { return "last pass of " + s.args }
+func fullPassKey(s suite) string           { return "last pass of all parts of " + s.args }
 
 // prepare creates the directory and deletes its expired records.
 func (r records) prepare() error {
@@ -24,7 +34,7 @@ func (r records) prepare() error {
 	}
 	entries, err := os.ReadDir(string(r))
 	for _, entry := range entries {
-		if info, statErr := entry.Info(); statErr == nil && filepath.Ext(entry.Name()) == ".passed" && time.Since(info.ModTime()) > recordTTL {
+		if info, statErr := entry.Info(); statErr == nil && filepath.Ext(entry.Name()) == ".run" && time.Since(info.ModTime()) > recordTTL {
 			err = errors.Join(err, os.Remove(filepath.Join(string(r), entry.Name())))
 		}
 	}
@@ -32,17 +42,23 @@ func (r records) prepare() error {
 }
 
 func (r records) path(key string) string {
-	return filepath.Join(string(r), fmt.Sprintf("%x.passed", sha256.Sum256([]byte(key))))
+	return filepath.Join(string(r), fmt.Sprintf("%x.run", sha256.Sum256([]byte(key))))
 }
 
-// get reports whether the run passed, and how long it took. An unreadable record counts as none.
-func (r records) get(key string) (time.Duration, bool) {
-	text, err := os.ReadFile(r.path(key))
-	if err != nil {
-		return 0, false
-	}
+// get returns a record. An unreadable record counts as none.
+func (r records) get(key string) (record, bool) {
+	info, statErr := os.Stat(r.path(key))
+	text, readErr := os.ReadFile(r.path(key))
 	took, err := time.ParseDuration(string(text))
-	return took, err == nil
+	if errors.Join(statErr, readErr, err) != nil {
+		return record{}, false
+	}
+	return record{info.ModTime(), took}, true
+}
+
+func (r records) has(key string) bool {
+	_, ok := r.get(key)
+	return ok
 }
 
 func (r records) put(key string, took time.Duration) error {

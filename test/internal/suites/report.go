@@ -1,10 +1,11 @@
 package main
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io"
-	"regexp"
+	"path"
 	"slices"
 	"strings"
 	"text/tabwriter"
@@ -13,14 +14,18 @@ import (
 
 var errFailed = errors.New("a suite failed or did not finish")
 
+// slowestTests is the number of tests whose times the report lists.
+const slowestTests = 20
+
 type status string
 
 const (
 	passed      status = "passed"
-	skipped     status = "skipped"
+	skipped     status = "skipped" // its inputs have not changed
+	left        status = "left"    // it has no current pass, and this run was not meant to include it
 	failed      status = "FAILED"
 	interrupted status = "interrupted"
-	notRun      status = "not run"
+	notRun      status = "not run" // it follows an interrupted suite
 )
 
 type result struct {
@@ -28,20 +33,24 @@ type result struct {
 	status   status
 	took     time.Duration
 	note     string
+	tests    []timing
+	packages []string // the import paths of the packages that passed
 	failures []string // the lines of output that name what failed
 }
 
-func pending(suites []suite) []result {
-	results := make([]result, len(suites))
-	for i, s := range suites {
-		results[i] = result{args: s.args, status: notRun}
-	}
-	return results
+// passedPackage reports whether the package in a directory such as ./edge passed.
+func (r result) passedPackage(dir string) bool {
+	return dir != "" && slices.Contains(r.packages, path.Join(modulePath, dir))
 }
 
-// report prints the table of results, followed by the failures. It returns errFailed unless every
-// suite passed or was skipped.
+func succeeded(results []result) bool {
+	return !slices.ContainsFunc(results, func(r result) bool { return r.status == failed || r.status == interrupted || r.status == notRun })
+}
+
+// report prints the slowest tests, the table of results and the failures. It returns errFailed if a suite failed
+// or the run was interrupted.
 func report(out io.Writer, results []result) error {
+	reportSlowest(out, results)
 	var total time.Duration
 	count := map[status]int{}
 	table := tabwriter.NewWriter(out, 0, 0, 2, ' ', 0)
@@ -55,49 +64,34 @@ func report(out io.Writer, results []result) error {
 	if err := table.Flush(); err != nil {
 		return err
 	}
-	fmt.Fprintf(out, "\nsuites: %d passed, %d failed, %d skipped\n", count[passed], count[failed], count[skipped])
+	fmt.Fprintf(out, "\nsuites: %d passed, %d failed, %d skipped, %d left\n", count[passed], count[failed], count[skipped], count[left])
+	if count[left] > 0 {
+		fmt.Fprintln(out, "The suites marked \"left\" have not passed with their current inputs. make test-changed BASE=none runs them all.")
+	}
 	for _, r := range results {
 		if r.status == failed {
 			fmt.Fprintf(out, "\n== FAILED: make %s\n%s\n", r.args, strings.Join(r.failures, "\n"))
 		}
 	}
-	if count[passed]+count[skipped] < len(results) {
+	if !succeeded(results) {
 		return errFailed
 	}
 	return nil
 }
 
-// tail keeps at least the last tailBytes of a suite's output.
-type tail []byte
-
-const (
-	tailBytes    = 16 << 20
-	failureLines = 40
-)
-
-func (t *tail) Write(p []byte) (int, error) {
-	if *t = append(*t, p...); len(*t) > 2*tailBytes {
-		*t = (*t)[len(*t)-tailBytes:]
+func reportSlowest(out io.Writer, results []result) {
+	var tests []timing
+	for _, r := range results {
+		for _, t := range r.tests {
+			tests = append(tests, timing{fmt.Sprintf("%s (make %s)", t.name, r.args), t.took})
+		}
 	}
-	return len(p), nil
-}
-
-// failures returns the last lines that name a failed test, a race, or a compiler or linter error, followed by
-// the first message of the first failed test.
-func (t *tail) failures() []string {
-	failure := regexp.MustCompile(`(?m)^(?: *(?:--- FAIL|FAIL|panic:|WARNING: DATA RACE|\S+\.go:\d+:\d+:)|.*(?:FAILED|\*\*\* )).*$`)
-	lines := failure.FindAllString(string(*t), -1)
-	lines = slices.CompactFunc(lines, func(a, b string) bool { return strings.HasPrefix(a, "make") && strings.HasPrefix(b, "make") })
-	return append(lines[max(0, len(lines)-failureLines):], t.firstMessage()...)
-}
-
-// firstMessage returns the beginning of the first message after a "--- FAIL" line. Go indents a message's further lines.
-func (t *tail) firstMessage() []string {
-	_, rest, _ := strings.Cut(string(*t), "--- FAIL")
-	message := regexp.MustCompile(`(?m)^ +\S+\.go:\d+: .*(?:\n {8}.*){0,5}`).FindString(rest)
-	var lines []string
-	for line := range strings.Lines(message) {
-		lines = append(lines, fmt.Sprintf("%.200s", strings.TrimRight(line, "\n")))
+	if len(tests) == 0 {
+		return
 	}
-	return lines
+	slices.SortFunc(tests, func(a, b timing) int { return cmp.Or(cmp.Compare(b.took, a.took), cmp.Compare(a.name, b.name)) })
+	fmt.Fprintln(out, "\nSLOWEST GO TESTS")
+	for _, t := range tests[:min(len(tests), slowestTests)] {
+		fmt.Fprintf(out, "%7.1fs  %s\n", t.took.Seconds(), t.name)
+	}
 }

@@ -1,91 +1,133 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"io"
-	"os/exec"
-	"strings"
-	"syscall"
+	"slices"
 	"time"
 )
-
-// stopTimeout is how long an interrupted suite has to stop its servers.
-const stopTimeout = time.Minute
 
 // runner runs suites in a repository and keeps their results.
 type runner struct {
 	root     string // an absolute path
+	temp     string // the suites' TMPDIR
 	records  records
 	uncached bool // ignore the records of earlier runs
+	dryRun   bool // list the suites that must run, and run none
 	out      io.Writer
 }
 
-// runCI runs the suites whose inputs have changed, and stops at the first failure.
-func (r runner) runCI(ctx context.Context, suites []suite) error {
-	results := pending(suites)
-	for i, s := range suites {
-		var err error
-		if results[i], err = r.runChanged(ctx, s); err != nil {
-			return err
-		}
-		if results[i].status == failed || ctx.Err() != nil {
-			break
+// runChangedSince is runChanged for the value of BASE.
+func (r runner) runChangedSince(ctx context.Context, suites []suite, given string) ([]result, error) {
+	commit, err := baseCommit(ctx, r.root, given)
+	if err != nil {
+		return nil, err
+	}
+	var base *snapshot
+	if commit != "" {
+		fmt.Fprintf(r.out, "== comparing the suites' inputs with those in commit %.8s (BASE=commit or none)\n", commit)
+		if base, err = checkOut(ctx, r.root, commit, r.temp); err != nil {
+			return nil, err
 		}
 	}
-	return report(r.out, results)
+	return r.runChanged(ctx, suites, base)
 }
 
-// runChanged runs the parts of a suite that have not passed with their current inputs.
-func (r runner) runChanged(ctx context.Context, s suite) (result, error) {
-	changed := map[string]part{}
-	var selected, variables []string
-	for _, p := range s.parts {
-		key, err := fingerprint(ctx, r.root, s.args, p)
-		if err != nil {
-			return result{}, err
-		}
-		if _, ok := r.records.get(key); ok && !r.uncached {
-			fmt.Fprintf(r.out, "\n== skipped make %s: it has passed with the same inputs\n", strings.TrimSpace(s.args+" "+p.pkg))
-			continue
-		}
-		changed[key] = p
-		if p.pkg != "" {
-			selected = append(selected, p.pkg)
+// runChanged runs the suites whose inputs have changed since their last pass and, if base is not nil, since that
+// commit. It continues after a failure.
+func (r runner) runChanged(ctx context.Context, suites []suite, base *snapshot) ([]result, error) {
+	plans, err := r.plan(ctx, suites, base)
+	if err != nil {
+		return nil, err
+	}
+	var results []result
+	for _, p := range plans {
+		res, err := r.runPlan(ctx, p)
+		if results = append(results, res); err != nil {
+			return results, err
 		}
 	}
-	if len(s.parts) > 0 && len(changed) == 0 {
-		return result{args: s.args, status: skipped}, nil
+	return results, nil
+}
+
+// budget limits the suites that follow the gate.
+type budget struct {
+	end time.Time // a suite starts only if it is expected to finish by then
+	// deadline stops a suite that takes much longer than expected. A slow machine is no failure, and the
+	// suites' own timeouts detect hangs.
+	deadline time.Time
+}
+
+// runCI runs the gate. If that passes, it runs the other suites without a current pass that fit in the budget. The
+// suite whose last pass is oldest comes first, and among those that never passed, the longest.
+func (r runner) runCI(ctx context.Context, gate, others []suite, b budget) ([]result, error) {
+	results, err := r.runChanged(ctx, gate, nil)
+	if err != nil || ctx.Err() != nil {
+		return results, err
 	}
-	if len(selected) > 0 {
-		variables = []string{"PKG=" + strings.Join(selected, " ")}
+	gateFailed := slices.ContainsFunc(results, func(res result) bool { return res.status == failed })
+	plans, err := r.plan(ctx, others, nil)
+	if err != nil {
+		return results, err
 	}
-	res := r.runMake(ctx, s, variables...)
-	if n := len(s.parts) - len(changed); n > 0 {
-		res.note = fmt.Sprintf("skipped %d of %d packages", n, len(s.parts))
-	}
-	for key, p := range changed {
-		if err := r.records.delete(key); err != nil {
-			return res, err
+	slices.SortStableFunc(plans, func(a, b plan) int {
+		return cmp.Or(a.lastPass.Compare(b.lastPass), cmp.Compare(b.expected, a.expected))
+	})
+	limited, cancel := context.WithDeadline(ctx, b.deadline)
+	defer cancel()
+	for _, p := range plans {
+		res := result{args: p.args, status: left, note: p.describe()}
+		if p.skips() || !gateFailed && p.expected <= time.Until(b.end) {
+			res, err = r.runPlan(limited, p)
 		}
-		// If a file was edited during the run, it is unknown which version was tested.
-		if now, err := fingerprint(ctx, r.root, s.args, p); res.status != passed || err != nil || now != key {
-			continue
+		if (res.status == interrupted || res.status == notRun) && ctx.Err() == nil {
+			res.status, res.note = left, "stopped at CI's time limit"
 		}
-		if err := r.records.put(key, res.took); err != nil {
-			return res, err
+		if results = append(results, res); err != nil {
+			return results, err
 		}
 	}
-	return res, nil
+	return results, nil
+}
+
+// runPlan runs the parts of a suite that are due, and records their outcome.
+func (r runner) runPlan(ctx context.Context, p plan) (result, error) {
+	switch {
+	case p.skips() && p.inBase:
+		return result{args: p.args, status: skipped, note: "same inputs as in the base commit"}, nil
+	case p.skips():
+		return result{args: p.args, status: skipped, note: "passed with the same inputs"}, nil
+	case r.dryRun:
+		return result{args: p.args, status: left, note: p.describe()}, nil
+	}
+	res := r.runMake(ctx, p.suite, p.variables()...)
+	if res.status == notRun {
+		return res, nil
+	}
+	if len(p.due) < len(p.parts) {
+		res.note = fmt.Sprintf("%d of %d packages", len(p.due), len(p.parts))
+	}
+	return res, r.record(ctx, p, res)
+}
+
+// describe says how much work a suite has left.
+func (p plan) describe() string {
+	minutes := max(1, p.expected.Round(time.Minute)/time.Minute)
+	if len(p.due) < len(p.parts) {
+		return fmt.Sprintf("%d of %d packages; all take about %d min", len(p.due), len(p.parts), minutes)
+	}
+	return fmt.Sprintf("takes about %d min", minutes)
 }
 
 // runAll runs every suite without Go's result cache, and continues after a failure. Until all have
 // passed, another run on the same source tree repeats only the suites that have not.
-func (r runner) runAll(ctx context.Context, suites []suite) error {
+func (r runner) runAll(ctx context.Context, suites []suite) ([]result, error) {
 	tree, err := treeFingerprint(ctx, r.root)
 	if err != nil {
-		return err
+		return nil, err
 	}
 	reset := func() (err error) {
 		for _, s := range suites {
@@ -95,52 +137,32 @@ func (r runner) runAll(ctx context.Context, suites []suite) error {
 	}
 	if r.uncached {
 		if err := reset(); err != nil {
-			return err
+			return nil, err
 		}
 	}
-	results := pending(suites)
-	for i, s := range suites {
-		if took, ok := r.records.get(tree + s.args); ok {
-			results[i] = result{args: s.args, status: passed, took: took, note: "in an earlier run of this source tree"}
-			continue
-		}
-		if ctx.Err() != nil {
-			continue
-		}
-		results[i] = r.runMake(ctx, s, "UNCACHED=1")
-		// Recording needs no live context: a suite that passed just before an interrupt counts.
-		if now, err := treeFingerprint(context.WithoutCancel(ctx), r.root); err != nil || now != tree {
-			results[i].note = "not recorded, because the source tree has changed"
-		} else if results[i].status == passed {
-			if err := r.records.put(tree+s.args, results[i].took); err != nil {
-				return err
-			}
+	var results []result
+	for _, s := range suites {
+		res, err := r.runOnce(ctx, s, tree)
+		if results = append(results, res); err != nil {
+			return results, err
 		}
 	}
-	if err := report(r.out, results); err != nil {
-		return err
+	if !succeeded(results) {
+		return results, nil
 	}
-	return reset()
+	return results, reset()
 }
 
-// runMake runs a suite and copies its output.
-func (r runner) runMake(ctx context.Context, s suite, variables ...string) result {
-	args := append(strings.Fields(s.args), variables...)
-	fmt.Fprintf(r.out, "\n== make %s\n", strings.Join(args, " "))
-	var log tail
-	cmd := exec.CommandContext(ctx, "make", args...) //nolint:gosec // the suites are constants
-	cmd.Dir, cmd.WaitDelay = r.root, stopTimeout
-	cmd.Cancel = func() error { return cmd.Process.Signal(syscall.SIGTERM) }
-	cmd.Stdout = io.MultiWriter(r.out, &log)
-	cmd.Stderr = cmd.Stdout
-	start := time.Now()
-	err := cmd.Run()
-	res := result{args: s.args, status: passed, took: time.Since(start)}
-	switch {
-	case err != nil && ctx.Err() != nil:
-		res.status = interrupted
-	case err != nil:
-		res.status, res.failures = failed, append(log.failures(), "make: "+err.Error())
+// runOnce runs a suite unless it has passed on the source tree.
+func (r runner) runOnce(ctx context.Context, s suite, tree string) (result, error) {
+	if earlier, ok := r.records.get(tree + s.args); ok {
+		return result{args: s.args, status: passed, took: earlier.took, note: "in an earlier run of this source tree"}, nil
 	}
-	return res
+	res := r.runMake(ctx, s, "UNCACHED=1")
+	if now, err := treeFingerprint(context.WithoutCancel(ctx), r.root); err != nil || now != tree {
+		res.note = "not recorded, because the source tree has changed"
+	} else if res.status == passed {
+		return res, r.records.put(tree+s.args, res.took)
+	}
+	return res, nil
 }

@@ -6,6 +6,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -14,13 +15,21 @@ import (
 
 func TestMain(m *testing.M) {
 	// The tests' make must not inherit the variables of the make that runs the tests.
-	if err := errors.Join(os.Unsetenv("MAKEFLAGS"), os.Unsetenv("PKG")); err != nil {
-		panic(err)
+	for _, name := range []string{"MAKEFLAGS", "PKG", "RUN", "SHORT", "TEST_FLAGS", "UNCACHED", "PARLEY_ENGINES_DIR"} {
+		if err := os.Unsetenv(name); err != nil {
+			panic(err)
+		}
+	}
+	if target := os.Getenv(runnerTarget); target != "" {
+		os.Exit(execute(func(ctx context.Context, r runner) ([]result, error) {
+			return r.runChanged(ctx, []suite{{args: target}, {args: "second"}}, nil)
+		}))
 	}
 	m.Run()
 }
 
-// repository is a small module with a Makefile whose targets log their names to the file "ran".
+// repository is a small module with a Makefile whose targets log their names to the file "ran". Its tests cannot
+// run in parallel, because the runner stops all children of the process after each suite.
 type repository struct {
 	runner
 	t   *testing.T
@@ -35,19 +44,21 @@ func newRepository(t *testing.T, dir records) repository {
 		}
 	}
 	log := &strings.Builder{}
-	r := repository{runner{root: t.TempDir(), records: dir, out: log}, t, log}
+	r := repository{runner{root: t.TempDir(), temp: t.TempDir(), records: dir, out: log}, t, log}
 	for file, content := range map[string]string{
 		".gitignore": "ran\nbroken\n",
 		"Makefile": "first second drivers:\n\t@echo $@ $(PKG) >> ran\n\t@if grep -qs $@ broken; then echo '--- FAIL: TestBroken'; echo '    log output'; echo '    a_test.go:7: got 1'; echo '        want 2'; exit 1; fi\n" +
-			"edit:\n\t@echo edit >> ran; echo '// edited' >> shared/shared.go\n",
-		"go.mod":              "module example\n\ngo 1.26\n",
+			"edit:\n\t@echo edit >> ran; echo '// edited' >> shared/shared.go\n" +
+			"hang:\n\t@echo hang >> ran; echo hanging; sleep 600\n" +
+			"unit:\n\t@echo unit $(PKG) >> ran; go test -vet=off $(TEST_FLAGS) $(PKG)\n",
+		"go.mod":              "module parley\n\ngo 1.26\n",
 		"shared/shared.go":    "package shared\n\nimport _ \"embed\"\n\n//go:embed schema.sql\nvar Schema string\n",
 		"shared/schema.sql":   "one",
 		"shared/x_test.go":    "package shared\n",
 		"fixture/fixture.go":  "package fixture\n",
-		"a/a.go":              "package a\n\nimport _ \"example/shared\"\n",
+		"a/a.go":              "package a\n\nimport _ \"parley/shared\"\n",
 		"b/b.go":              "package b\n",
-		"b/engine_test.go":    "//go:build engines\n\npackage b_test\n\nimport _ \"example/fixture\"\n\nconst page, root = \"../docs/b.md\", \"../\"\n",
+		"b/engine_test.go":    "//go:build engines\n\npackage b_test\n\nimport _ \"parley/fixture\"\n\nconst page, root = \"../docs/b.md\", \"../\"\n",
 		"b/testdata/data.txt": "one",
 		"docs/b.md":           "one",
 		"docs/drills.md":      "one",
@@ -55,10 +66,31 @@ func newRepository(t *testing.T, dir records) repository {
 	} {
 		r.append(file, content)
 	}
-	if _, err := output(t.Context(), r.root, "git", "init", "-q"); err != nil {
-		t.Fatal(err)
-	}
+	r.git("init", "-q")
 	return r
+}
+
+func (r repository) git(args ...string) {
+	r.t.Helper()
+	identity := []string{"-c", "user.name=Test", "-c", "user.email=test@example.com", "-c", "commit.gpgSign=false"}
+	if _, err := output(r.t.Context(), r.root, "git", append(identity, args...)...); err != nil {
+		r.t.Fatal(err)
+	}
+}
+
+func (r repository) commit() {
+	r.t.Helper()
+	r.git("add", "-A")
+	r.git("commit", "-q", "--no-verify", "-m", "Change")
+}
+
+// finish prints the report, and returns the error of the run or of the report.
+func (r repository) finish(results []result, err error) error {
+	return errors.Join(err, report(r.log, results))
+}
+
+func (r repository) changed(suites []suite) error {
+	return r.finish(r.runChanged(r.t.Context(), suites, nil))
 }
 
 func (r repository) append(file, text string) {
@@ -90,10 +122,9 @@ func driverSuite(args string) []suite {
 	return []suite{s}
 }
 
-func TestCI_RunsThePackagesWhoseInputsChanged(t *testing.T) {
-	t.Parallel()
+func TestChanged_RunsThePackagesWhoseInputsChanged(t *testing.T) {
 	r, suites := newRepository(t, records(t.TempDir())), driverSuite("drivers")
-	r.expect(r.runCI(t.Context(), suites), nil, "drivers ./a ./b")
+	r.expect(r.changed(suites), nil, "drivers ./a ./b")
 	for _, c := range [][]string{
 		{"shared/shared.go", "drivers ./a"},
 		{"shared/schema.sql", "drivers ./a"},
@@ -101,93 +132,216 @@ func TestCI_RunsThePackagesWhoseInputsChanged(t *testing.T) {
 		{"b/testdata/new.txt", "drivers ./b"},
 		{"docs/b.md", "drivers ./b"},
 		{"scripts/start.sh", "drivers ./a ./b"},
-		{"Makefile", "drivers ./a ./b"},
 		{"shared/x_test.go"},
 		{"docs/other.md"},
 	} {
 		t.Log("changing", c[0])
 		r.append(c[0], "\n")
-		r.expect(r.runCI(t.Context(), suites), nil, c[1:]...)
+		r.expect(r.changed(suites), nil, c[1:]...)
 	}
-	if !strings.Contains(r.log.String(), "skipped make drivers ./a") {
-		t.Errorf("the output does not name the skipped package:\n%s", r.log)
+	if !strings.Contains(r.log.String(), "1 of 2 packages") {
+		t.Errorf("the output does not count the skipped package:\n%s", r.log)
 	}
 }
 
-func TestCI_SkipsTheBrowserTestsOnlyAfterAChangeToTheManual(t *testing.T) {
-	t.Parallel()
-	r, all := newRepository(t, records(t.TempDir())), ciSuites(nil)
-	web := all[slices.IndexFunc(all, func(s suite) bool { return strings.HasPrefix(s.args, "test-web") })]
-	suites := []suite{{"first", web.parts}}
-	r.expect(r.runCI(t.Context(), suites), nil, "first")
+func TestChanged_RunsTheBrowserTestsAfterAChangeToTheBinaryOrTheClients(t *testing.T) {
+	r, all := newRepository(t, records(t.TempDir())), gateSuites(packageLists{})
+	r.append("cmd/parley/main.go", "package main\n\nimport _ \"parley/shared\"\n")
+	web := all[slices.IndexFunc(all, func(s suite) bool { return strings.HasPrefix(s.args, "test-browser") })]
+	suites := []suite{{args: "first", parts: web.parts}}
+	r.expect(r.changed(suites), nil, "first")
 	for _, c := range [][]string{
 		{"docs/data/drills.json"},
 		{"README.md"},
 		{"shared/schema.sql", "first"},
-		{"shared/x_test.go", "first"},
+		{"shared/x_test.go"},
 		{"web/new.ts", "first"},
 	} {
 		t.Log("changing", c[0])
 		r.append(c[0], "\n")
-		r.expect(r.runCI(t.Context(), suites), nil, c[1:]...)
+		r.expect(r.changed(suites), nil, c[1:]...)
 	}
 }
 
-func TestCI_RecordsApplyToOtherClonesUntilTheyExpire(t *testing.T) {
-	t.Parallel()
+func TestChanged_RecordsApplyToOtherClonesUntilTheyExpire(t *testing.T) {
 	dir, suites := records(t.TempDir()), driverSuite("drivers")
 	r, clone := newRepository(t, dir), newRepository(t, dir)
-	r.expect(r.runCI(t.Context(), suites), nil, "drivers ./a ./b")
-	clone.expect(errors.Join(dir.prepare(), clone.runCI(t.Context(), suites)), nil)
+	r.expect(r.changed(suites), nil, "drivers ./a ./b")
+	clone.expect(errors.Join(dir.prepare(), clone.changed(suites)), nil)
 	files, _ := filepath.Glob(filepath.Join(string(dir), "*"))
 	for _, file := range files {
 		if err := os.Chtimes(file, time.Time{}, time.Now().Add(-recordTTL-time.Hour)); err != nil {
 			t.Fatal(err)
 		}
 	}
-	clone.expect(errors.Join(dir.prepare(), clone.runCI(t.Context(), suites)), nil, "drivers ./a ./b")
+	clone.expect(errors.Join(dir.prepare(), clone.changed(suites)), nil, "drivers ./a ./b")
 }
 
-func TestCI_StopsAtAFailureAndRepeatsTheFailedSuite(t *testing.T) {
-	t.Parallel()
+func TestChanged_ContinuesAfterAFailureAndRepeatsTheFailedSuite(t *testing.T) {
 	r, suites := newRepository(t, records(t.TempDir())), append(driverSuite("drivers"), suite{args: "second"})
-	r.expect(r.runCI(t.Context(), suites), nil, "drivers ./a ./b", "second")
+	r.expect(r.changed(suites), nil, "drivers ./a ./b", "second")
 	r.append("broken", "drivers")
 	r.uncached = true
-	r.expect(r.runCI(t.Context(), suites), errFailed, "drivers ./a ./b")
+	r.expect(r.changed(suites), errFailed, "drivers ./a ./b", "second")
 	if _, last, _ := strings.Cut(r.log.String(), "== FAILED: make drivers\n"); !strings.HasPrefix(last, "--- FAIL: TestBroken") ||
 		!strings.Contains(last, "a_test.go:7: got 1\n        want 2\n") || strings.Contains(last, "log output") {
 		t.Errorf("the output does not end with the failure:\n%s", r.log)
 	}
 	r.uncached = false
-	r.expect(r.runCI(t.Context(), suites), nil, "drivers ./a ./b", "second")
+	r.expect(r.changed(suites), nil, "drivers ./a ./b", "second")
 }
 
-func TestCI_DoesNotRecordInputsThatChangedDuringTheRun(t *testing.T) {
-	t.Parallel()
+func TestChanged_DoesNotRecordInputsThatChangedDuringTheRun(t *testing.T) {
 	dir, suites := records(t.TempDir()), driverSuite("edit drivers")
 	r, clone := newRepository(t, dir), newRepository(t, dir)
-	r.expect(r.runCI(t.Context(), suites), nil, "edit", "drivers ./a ./b")
-	clone.expect(clone.runCI(t.Context(), suites), nil, "edit", "drivers ./a")
+	r.expect(r.changed(suites), nil, "edit", "drivers ./a ./b")
+	clone.expect(clone.changed(suites), nil, "edit", "drivers ./a")
 }
 
 func TestAll_ResumesOnlyAnUnfinishedRunOfTheSameTree(t *testing.T) {
-	t.Parallel()
 	r, suites := newRepository(t, records(t.TempDir())), []suite{{args: "first"}, {args: "second"}}
 	fail := func() {
 		r.append("broken", "first")
-		r.expect(r.runAll(t.Context(), suites), errFailed, "first", "second")
+		r.expect(r.finish(r.runAll(t.Context(), suites)), errFailed, "first", "second")
 	}
 	fail()
 	for _, file := range []string{"docs/drills.md", "docs/data/drills.json", "README.md", "b/README.md"} {
 		r.append(file, "a result")
 	}
-	r.expect(r.runAll(t.Context(), suites), nil, "first")
+	r.expect(r.finish(r.runAll(t.Context(), suites)), nil, "first")
 	fail()
 	r.append("b/b.go", "\n")
 	fail()
 	r.uncached = true
 	fail()
+}
+
+func TestChanged_DependsOnlyOnTheSuitesOwnCommands(t *testing.T) {
+	r, suites := newRepository(t, records(t.TempDir())), []suite{{args: "own", parts: whole("b")}}
+	r.append("Makefile", "own:\n\t@echo own $(FLAGS) >> ran; : scripts/start.sh\n")
+	r.expect(r.changed(suites), nil, "own")
+	for _, c := range [][]string{
+		{"Makefile", "# a comment\nother:\n\ttrue\n"},
+		{"Makefile", "FLAGS = -v\n", "own -v"},
+		{"Makefile", "export CGO_ENABLED := 1\n", "own -v"},
+		{"scripts/start.sh", "two", "own -v"},
+	} {
+		t.Logf("appending %q to %s", c[1], c[0])
+		r.append(c[0], c[1])
+		r.expect(r.changed(suites), nil, c[2:]...)
+	}
+}
+
+func TestChanged_OwnFilesExcludeDependencies(t *testing.T) {
+	r, suites := newRepository(t, records(t.TempDir())), []suite{{args: "first", parts: whole("", ownFiles("engines", "./a", "./b"))}}
+	r.expect(r.changed(suites), nil, "first")
+	for _, c := range [][]string{{"shared/shared.go"}, {"fixture/fixture.go"}, {"a/a.go", "first"}, {"b/engine_test.go", "first"}, {"docs/b.md", "first"}} {
+		t.Log("changing", c[0])
+		r.append(c[0], "\n")
+		r.expect(r.changed(suites), nil, c[1:]...)
+	}
+	if err := r.changed([]suite{{args: "first", parts: whole("", code("./renamed"))}}); err == nil || !strings.Contains(err.Error(), "./renamed") {
+		t.Errorf("a missing package gave the error %v", err)
+	}
+}
+
+func TestChanged_SkipsWhatIsTheSameInTheBaseCommit(t *testing.T) {
+	r, suites := newRepository(t, records(t.TempDir())), driverSuite("drivers")
+	since := func(base string) error {
+		r.temp = t.TempDir()
+		return r.finish(r.runChangedSince(t.Context(), suites, base))
+	}
+	r.commit()
+	r.expect(since(""), nil)
+
+	r.append("shared/schema.sql", "two")
+	r.append("c/c.go", "package c\n")
+	suites[0].parts = append(suites[0].parts, part{pkg: "./c", packages: []packages{code("./c")}})
+	r.commit()
+	r.expect(since("HEAD"), nil)
+	r.dryRun = true
+	r.expect(since(""), nil)
+	if !strings.Contains(r.log.String(), "1 left") {
+		t.Errorf("the dry run does not list the suite:\n%s", r.log)
+	}
+	r.dryRun = false
+	r.expect(since(""), nil, "drivers ./a ./c")
+
+	r.append("broken", "drivers")
+	r.expect(since(noBase), errFailed, "drivers ./b")
+	r.expect(since("HEAD"), nil, "drivers ./b") // it is known to fail
+	if err := since("misspelled"); err == nil || !strings.Contains(err.Error(), "BASE=misspelled") {
+		t.Errorf("an unknown commit gave the error %v", err)
+	}
+}
+
+func TestChanged_ResumesAfterThePackagesThatPassed(t *testing.T) {
+	r, suites := newRepository(t, records(t.TempDir())), driverSuite("unit")
+	r.append("a/a_test.go", "package a\n\nimport \"testing\"\n\nfunc TestGood(t *testing.T) { t.Log(\"quiet\") }\n")
+	r.append("b/b_test.go", `package b
+
+import "testing"
+
+func TestFine(t *testing.T) { t.Log("quiet") }
+func TestBad(t *testing.T)  { t.Run("case", func(t *testing.T) { t.Error("got 1") }) }
+func TestPanic(*testing.T)  { go panic("out of range"); select {} }
+`)
+	r.expect(r.changed(suites), errFailed, "unit ./a ./b")
+	out := r.log.String()
+	_, slowest, _ := strings.Cut(out, "SLOWEST GO TESTS")
+	_, last, _ := strings.Cut(out, "== FAILED: make unit\n")
+	for _, c := range [][2]string{
+		{slowest, "parley/b TestFine (make unit)"}, {last, "--- FAIL: TestBad/case"}, {last, "b_test.go:6: got 1"}, {last, "panic: out of range"},
+	} {
+		if !strings.Contains(c[0], c[1]) {
+			t.Errorf("the report lacks %q:\n%s", c[1], out)
+		}
+	}
+	if strings.Contains(out, "quiet") || strings.Contains(out, `"Action"`) {
+		t.Errorf("the output has JSON or the log of a passed test:\n%s", out)
+	}
+	r.append("b/broken.go", "package b\n\nvar _ = undeclared\n")
+	r.expect(r.changed(suites), errFailed, "unit ./b")
+	if out := r.log.String(); !strings.Contains(out[strings.LastIndex(out, "== FAILED"):], "undefined: undeclared") {
+		t.Errorf("the output does not end with the compiler's error:\n%s", out)
+	}
+}
+
+func TestCI_FillsItsBudgetWithTheSuitesThatHaveWaitedLongest(t *testing.T) {
+	r := newRepository(t, records(t.TempDir()))
+	r.append("Makefile", "short medium long:\n\t@echo $@ >> ran\n")
+	gate := []suite{{args: "first", parts: whole("a")}, {args: "second", parts: whole("a")}}
+	others := []suite{{"short", time.Hour, whole("b")}, {"medium", 2 * time.Hour, whole("b")}, {"long", 4 * time.Hour, whole("b")}}
+	ci := func(available time.Duration) error {
+		r.log.Reset()
+		end := time.Now().Add(available)
+		return r.finish(r.runCI(t.Context(), gate, others, budget{end, end}))
+	}
+	r.append("broken", "first second")
+	r.expect(ci(3*time.Hour), errFailed, "first", "second")
+	if out := r.log.String(); strings.Count(out, "== FAILED") != 2 || !strings.Contains(out, "3 left") {
+		t.Errorf("the report must have both failures, and leave the other suites:\n%s", out)
+	}
+	r.expect(ci(3*time.Hour), nil, "first", "second", "medium", "short")
+	if !regexp.MustCompile(`make long +left .* 240 min`).MatchString(r.log.String()) {
+		t.Errorf("the report does not name the suite that did not fit:\n%s", r.log)
+	}
+
+	r.append("b/b.go", "\n")
+	if err := os.Chtimes(r.records.path(lastPassKey(others[0])), time.Time{}, time.Now().Add(-time.Hour)); err != nil {
+		t.Fatal(err)
+	}
+	r.expect(ci(5*time.Hour), nil, "long", "short", "medium")
+	r.append("b/b.go", "\n")
+	r.expect(ci(-time.Minute), nil)
+}
+
+func TestCI_LeavesASuiteThatRunsPastTheDeadline(t *testing.T) {
+	r := newRepository(t, records(t.TempDir()))
+	results, err := r.runCI(t.Context(), nil, []suite{{args: "hang"}}, budget{time.Now().Add(time.Hour), time.Now().Add(time.Second)})
+	if err := r.finish(results, err); err != nil || results[0].status != left {
+		t.Errorf("the error is %v; output:\n%s", err, r.log)
+	}
 }
 
 // cancelOn cancels a run when it prints text.
@@ -204,14 +358,13 @@ func (c cancelOn) Write(p []byte) (int, error) {
 }
 
 func TestAll_ResumesAfterAnInterrupt(t *testing.T) {
-	t.Parallel()
 	r, suites := newRepository(t, records(t.TempDir())), []suite{{args: "first"}, {args: "second"}, {args: "drivers"}}
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
 	stopped := r.runner
 	stopped.out = cancelOn{"== make second", cancel}
-	r.expect(stopped.runAll(ctx, suites), errFailed, "first")
-	r.expect(r.runAll(t.Context(), suites), nil, "second", "drivers")
+	r.expect(r.finish(stopped.runAll(ctx, suites)), errFailed, "first")
+	r.expect(r.finish(r.runAll(t.Context(), suites)), nil, "second", "drivers")
 	if !strings.Contains(r.log.String(), "3 passed, 0 failed") {
 		t.Errorf("the table leaves out the suite that passed before the interrupt:\n%s", r.log)
 	}

@@ -1,0 +1,118 @@
+package main
+
+import (
+	"bytes"
+	"fmt"
+	"os"
+	"os/exec"
+	"os/signal"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"golang.org/x/sys/unix"
+)
+
+const (
+	// stopTimeout is how long a process has between SIGTERM and SIGKILL. The suites' data is discarded, so it is short.
+	stopTimeout  = 5 * time.Second
+	killTimeout  = 30 * time.Second
+	pollInterval = 50 * time.Millisecond
+)
+
+// adoptOrphans makes this process the parent of every descendant whose own parent exits, such as an engine that
+// runs as a daemon. It also makes the kernel send SIGTERM if this process loses its parent.
+func adoptOrphans() error {
+	for option, value := range map[int]uintptr{unix.PR_SET_CHILD_SUBREAPER: 1, unix.PR_SET_PDEATHSIG: uintptr(unix.SIGTERM)} {
+		if err := unix.Prctl(option, value, 0, 0, 0); err != nil {
+			return fmt.Errorf("track the processes of the suites: prctl: %w", err)
+		}
+	}
+	return nil
+}
+
+type process struct {
+	pid, parent int
+	name        string
+	zombie      bool
+}
+
+// descendants returns the processes below this one.
+func descendants() []process {
+	files, _ := filepath.Glob("/proc/[0-9]*/stat") // the pattern is valid
+	children := map[int][]process{}
+	for _, file := range files {
+		stat, _ := os.ReadFile(file) // empty if the process has exited
+		// The format is "pid (name) state parent …", and the name may contain any character; see proc(5).
+		open, end := bytes.IndexByte(stat, '('), bytes.LastIndexByte(stat, ')')
+		if fields := strings.Fields(string(stat[end+1:])); open > 0 && len(fields) > 1 {
+			p := process{name: string(stat[open+1 : end]), zombie: fields[0] == "Z"}
+			p.pid, _ = strconv.Atoi(string(stat[:open-1]))
+			p.parent, _ = strconv.Atoi(fields[1])
+			children[p.parent] = append(children[p.parent], p)
+		}
+	}
+	found := children[os.Getpid()]
+	for i := 0; i < len(found); i++ {
+		found = append(found, children[found[i].pid]...)
+		delete(children, found[i].pid) // a reused pid must not form a cycle
+	}
+	return found
+}
+
+// stopDescendants ends every process below this one, and returns the names of those that were running.
+func stopDescendants() []string {
+	running := func() []process { return slices.DeleteFunc(descendants(), func(p process) bool { return p.zombie }) }
+	var names []string
+	for _, p := range running() {
+		names = append(names, p.name)
+		_ = unix.Kill(p.pid, unix.SIGTERM) // it may have exited
+		_ = unix.Kill(p.pid, unix.SIGCONT) // a drill may have suspended it
+	}
+	poll := time.NewTicker(pollInterval)
+	defer poll.Stop()
+	for start := time.Now(); time.Since(start) < killTimeout; <-poll.C {
+		remaining := running()
+		if len(remaining) == 0 {
+			break
+		}
+		for _, p := range remaining {
+			if time.Since(start) > stopTimeout {
+				_ = unix.Kill(p.pid, unix.SIGKILL) // it may have exited
+			}
+		}
+	}
+	return names
+}
+
+// reapOrphans collects the exit status of the adopted processes that have ended. Until then they keep their pids, and a
+// test that waits for one to disappear would hang. except is a child for which os/exec waits.
+func reapOrphans(except int) {
+	for _, p := range descendants() {
+		if p.zombie && p.parent == os.Getpid() && p.pid != except {
+			_, _ = unix.Wait4(p.pid, nil, unix.WNOHANG, nil) // nothing depends on the status
+		}
+	}
+}
+
+// runAndReap runs a command, and reaps the orphans among its descendants in the meantime.
+func runAndReap(cmd *exec.Cmd) error {
+	exited := make(chan os.Signal, 1)
+	signal.Notify(exited, unix.SIGCHLD)
+	defer signal.Stop(exited)
+	if err := cmd.Start(); err != nil {
+		return err
+	}
+	done := make(chan error, 1)
+	go func() { done <- cmd.Wait() }()
+	for {
+		select {
+		case <-exited:
+			reapOrphans(cmd.Process.Pid)
+		case err := <-done:
+			return err
+		}
+	}
+}
