@@ -2,9 +2,12 @@
 package randomtest
 
 import (
+	"fmt"
 	"math/rand/v2"
 	"os"
+	"runtime/debug"
 	"strconv"
+	"strings"
 	"testing"
 )
 
@@ -19,6 +22,27 @@ func Seed(tb testing.TB) uint64 {
 			tb.Fatalf("SEED: %v", err)
 		}
 	}
-	tb.Logf("to reproduce: SEED=%d go test -run '^%s$'", seed, tb.Name())
+	tb.Logf("to reproduce: SEED=%d %s", seed, command(tb.Name()))
 	return seed
+}
+
+// command returns the make command that runs a test with this binary's flags. A bare go test has other
+// flags, and would compile all dependencies again.
+func command(test string) string {
+	target, variables := "unit", ""
+	if build, ok := debug.ReadBuildInfo(); ok {
+		variables = " PKG=." + strings.TrimSuffix(strings.TrimPrefix(build.Path, build.Main.Path), ".test")
+		for _, s := range build.Settings {
+			switch s.Key {
+			case "-race":
+				target = "test-race"
+			case "-tags":
+				variables += " TAGS=" + s.Value
+			}
+		}
+	}
+	if testing.Short() {
+		variables += " SHORT=1"
+	}
+	return fmt.Sprintf("make %s%s RUN='^%s$'", target, variables, test)
 }
