@@ -18,7 +18,7 @@ const runnerTarget = "SUITES_TEST_TARGET"
 
 // litter leaves a file, a mount if it may, and three processes: an ordinary one, a suspended one, and a daemon in its
 // own session that ignores SIGTERM. It writes their pids to the file "pids".
-const litter = `echo data > $TMPDIR/data
+const litter = `echo data > $TMPDIR/litter.data
 mkdir $TMPDIR/mount && mount --bind shared $TMPDIR/mount 2>/dev/null
 sleep 600 >/dev/null 2>&1 & echo $! >> pids
 sleep 600 >/dev/null 2>&1 & echo $! >> pids; kill -STOP $!
@@ -94,25 +94,26 @@ func TestInterrupt_LeavesNoProcessesOrFiles(t *testing.T) {
 	}
 }
 
-func TestFailure_KeepsItsFilesUntilTheNextRun(t *testing.T) {
+func TestFailure_KeepsOnlyItsFilesUntilTheNextRun(t *testing.T) {
 	r := newRepository(t, records(t.TempDir()))
+	r.append("Makefile", "second: write\nwrite:\n\t@echo data > $$TMPDIR/second.data\n")
 	cmd, rest := startRunner(t, r, "sh litter.sh -; false")
 	out, _ := io.ReadAll(rest)
 	if err := cmd.Wait(); err == nil || !strings.Contains(string(out), "left behind") {
 		t.Errorf("the runner ended with %v:\n%s", err, out)
 	}
 	expectNoProcesses(t, r)
-	kept, _ := filepath.Glob(filepath.Join(r.temp, "*", "data"))
+	kept, _ := filepath.Glob(filepath.Join(r.temp, "*", "*.data"))
 
 	t.Setenv("TMPDIR", r.temp)
 	next, err := newTempDir(r.root)
 	if err != nil {
 		t.Fatal(err)
 	}
-	if now, _ := filepath.Glob(filepath.Join(r.temp, "*", "*")); len(kept) != 1 || len(now) > 0 {
+	if now, _ := filepath.Glob(filepath.Join(r.temp, "*", "*")); len(kept) != 1 || filepath.Base(kept[0]) != "litter.data" || len(now) > 0 {
 		t.Errorf("the failed run kept %v, and the next run starts with %v", kept, now)
 	}
-	if err := next.remove(); err != nil {
+	if err := removeTree(next.path); err != nil {
 		t.Error(err)
 	}
 	expectNoFiles(t, r)

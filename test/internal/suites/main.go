@@ -50,9 +50,9 @@ func execute(run func(context.Context, runner) ([]result, error)) int {
 	results, err := run(ctx, r)
 	stopDescendants()
 	if succeeded(results) || ctx.Err() != nil {
-		err = errors.Join(err, temp.remove())
+		err = errors.Join(err, removeTree(temp.path))
 	} else {
-		fmt.Fprintf(r.out, "\nThe logs of failed drills and of the engines stay in %s until the next run.\n", temp.path)
+		fmt.Fprintf(r.out, "\nThe temporary files of the failed suites, such as logs, stay in %s until the next run.\n", temp.path)
 	}
 	if ctx.Err() != nil {
 		err = errors.Join(err, errors.New("interrupted; the next run resumes after the suites that passed"))

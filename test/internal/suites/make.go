@@ -33,7 +33,7 @@ func (r runner) runMake(ctx context.Context, s suite, variables ...string) resul
 		stopDescendants()
 		return nil
 	}
-	start := time.Now()
+	start, ofFailedSuites := time.Now(), entries(r.temp)
 	err := runAndReap(cmd)
 	tests.flush()
 	res := result{args: s.args, status: passed, took: time.Since(start), tests: tests.timings, packages: log.passedPackages()}
@@ -42,6 +42,9 @@ func (r runner) runMake(ctx context.Context, s suite, variables ...string) resul
 	}
 	switch {
 	case err == nil || errors.Is(err, exec.ErrWaitDelay):
+		if err := removeEntries(r.temp, ofFailedSuites); err != nil { // the drills keep gigabytes of data
+			fmt.Fprintf(r.out, "== cannot delete the temporary files of make %s: %v\n", s.args, err)
+		}
 	case ctx.Err() != nil:
 		res.status = interrupted
 	default:

@@ -36,7 +36,7 @@ func newTempDir(root string) (*tempDir, error) {
 	// The name is short, because the path of a Unix socket has at most 107 bytes.
 	sum := sha256.Sum256(fmt.Append(nil, os.Getuid(), root))
 	d := &tempDir{filepath.Join(parent, fmt.Sprintf("parley-%x", sum[:3])), lock}
-	if err = d.remove(); err == nil {
+	if err = removeTree(d.path); err == nil {
 		err = os.Mkdir(d.path, 0o700)
 	}
 	if err == nil {
@@ -48,20 +48,39 @@ func newTempDir(root string) (*tempDir, error) {
 	return d, nil
 }
 
-// remove deletes the directory. It first unmounts what an interrupted test has mounted there, and deletes nothing if
-// that fails, because a bind mount leads to files outside.
-func (d *tempDir) remove() error {
+// entries returns the paths in a directory, or none if it cannot be read.
+func entries(dir string) (paths []string) {
+	list, _ := os.ReadDir(dir)
+	for _, entry := range list {
+		paths = append(paths, filepath.Join(dir, entry.Name()))
+	}
+	return paths
+}
+
+// removeEntries deletes everything in dir except the paths in keep.
+func removeEntries(dir string, keep []string) (err error) {
+	for _, path := range entries(dir) {
+		if !slices.Contains(keep, path) {
+			err = errors.Join(err, removeTree(path))
+		}
+	}
+	return err
+}
+
+// removeTree deletes a file or directory. It first unmounts what an interrupted test has mounted there, and deletes
+// nothing if that fails, because a bind mount leads to files outside.
+func removeTree(path string) error {
 	table, err := os.ReadFile("/proc/self/mounts")
 	if err != nil {
 		return err
 	}
 	unescape := strings.NewReplacer(`\040`, " ", `\011`, "\t", `\012`, "\n", `\134`, `\`)
 	for _, line := range slices.Backward(slices.Collect(strings.Lines(string(table)))) {
-		if point := unescape.Replace(strings.Fields(line)[1]); strings.HasPrefix(point, d.path+"/") {
+		if point := unescape.Replace(strings.Fields(line)[1]); strings.HasPrefix(point+"/", path+"/") {
 			if err := unix.Unmount(point, unix.MNT_DETACH); err != nil {
 				return fmt.Errorf("unmount %s: %w", point, err)
 			}
 		}
 	}
-	return os.RemoveAll(d.path)
+	return os.RemoveAll(path)
 }
