@@ -9,6 +9,7 @@ import (
 	"os"
 	"path/filepath"
 	"strconv"
+	"syscall"
 
 	"golang.org/x/sys/unix"
 
@@ -60,6 +61,13 @@ func Next(ctx context.Context) (int, error) {
 
 // IsFree reports whether a port on 127.0.0.1 is free for TCP and UDP.
 func IsFree(ctx context.Context, port int) bool {
+	// A child that is forked during the probe would hold a copy of its socket, and thus the port, until its exec.
+	// The first use of a process makes package os fork without the lock, to test for pidfd support, so that comes first.
+	if self, err := os.FindProcess(os.Getpid()); err == nil {
+		_ = self.Release() // it cannot fail for a process that was just found
+	}
+	syscall.ForkLock.RLock()
+	defer syscall.ForkLock.RUnlock()
 	addr := net.JoinHostPort("127.0.0.1", strconv.Itoa(port))
 	l, err := new(net.ListenConfig).Listen(ctx, "tcp", addr)
 	if err != nil {
