@@ -369,3 +369,10 @@ func TestAll_ResumesAfterAnInterrupt(t *testing.T) {
 		t.Errorf("the table leaves out the suite that passed before the interrupt:\n%s", r.log)
 	}
 }
+
+func TestFailures_NameAFailedBrowserTest(t *testing.T) {
+	log := tail("\x1b[41m\x1b[1m FAIL \x1b[22m chat.test.ts > reading\n\x1b[31mAssertionError\x1b[22m: expected 58\nother\n")
+	if got, want := strings.Join(log.failures(), "\n"), " FAIL  chat.test.ts > reading\nAssertionError: expected 58"; got != want {
+		t.Errorf("the failures are %q, want %q", got, want)
+	}
+}

@@ -38,8 +38,9 @@ func (t *tail) passedPackages() []string {
 // failures returns the last lines that name a failed test, a race, or a compiler or linter error, followed by
 // the first message of the first failed test.
 func (t *tail) failures() []string {
-	failure := regexp.MustCompile(`(?m)^(?: *(?:--- FAIL|FAIL|panic:|WARNING: DATA RACE|\S+\.go:\d+:\d+:)|.*(?:FAILED|\*\*\* )).*$`)
-	lines := failure.FindAllString(string(*t), -1)
+	failure := regexp.MustCompile(`(?m)^(?: *(?:--- FAIL|FAIL|panic:|\w*Error: |WARNING: DATA RACE|\S+\.go:\d+:\d+:)|.*(?:FAILED|\*\*\* )).*$`)
+	color := regexp.MustCompile(`\x1b\[[0-9;]*m`) // vitest colors its output even in a pipe
+	lines := failure.FindAllString(color.ReplaceAllString(string(*t), ""), -1)
 	lines = slices.CompactFunc(lines, func(a, b string) bool { return strings.HasPrefix(a, "make") && strings.HasPrefix(b, "make") })
 	return append(lines[max(0, len(lines)-failureLines):], t.firstMessage()...)
 }
