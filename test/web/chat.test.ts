@@ -235,8 +235,16 @@ describe('reading', () => {
     await ann.post('and mine')
     await expect.poll(() => inView(ann, 'and mine')).toBe(true)
     // Scroll up several pages with the wheel. Loading history must not shift the visible messages.
+    // Each older page arrives only after the list has reached its top, as on a slow network.
+    await ann.messages.getByText('Sending').waitFor({ state: 'detached' })
+    await ann.page.route(/[?&]before=/, async (route) => {
+      const list = ann.messages.locator('xpath=descendant-or-self::section').first()
+      await until('the list is at its top', 30_000, () => list.evaluate((box) => box.scrollTop === 0))
+      await route.continue()
+    })
     await ann.messages.getByText('and mine', { exact: true }).hover()
     const moved = await ann.page.evaluate(wheelUp)
+    await ann.page.unrouteAll({ behavior: 'ignoreErrors' })
     expect(moved.rows).toBeGreaterThan(40)
     expect(moved.most).toBeLessThanOrEqual(2)
   })
@@ -305,7 +313,7 @@ async function wheelUp(): Promise<{ most: number; rows: number }> {
     box = box.parentElement as HTMLElement
   const seen = new Set<string>()
   let most = 0
-  for (let n = 0; n < 400 && seen.size < 50; n++) {
+  for (const deadline = performance.now() + 90_000; performance.now() < deadline && seen.size < 50; ) {
     const { top, height } = box.getBoundingClientRect()
     const middle = [...box.querySelectorAll('article')].find((a) => a.getBoundingClientRect().bottom > top + height / 2)
     if (!middle) break

@@ -166,7 +166,11 @@
     const under = box.scrollHeight - above - height
     if (above <= minOverscan * height) {
       if (from > 0) head = items[Math.max(0, from - step)]
-      else if (!timeline.atStart) load(() => timeline.older())
+      else if (!timeline.atStart) {
+        // Render the page as it arrives. The first row then shrinks, and at the top there is no room to correct that.
+        head = undefined
+        load(() => timeline.older())
+      }
     } else if (above > maxOverscan * height) {
       head = rows[firstBelow(list.children, edge.top - (maxOverscan - 1) * height)] ?? head
     }
@@ -214,7 +218,8 @@
   }
 
   function watch(element: HTMLElement) {
-    anchor = new ScrollAnchor(element, () => (list ?? element).children)
+    const firstMayShrink = () => from === 0 && !timeline.atStart
+    anchor = new ScrollAnchor(element, () => (list ?? element).children, firstMayShrink)
     // Runs between layout and paint, for example when images or fonts load or the on-screen keyboard opens.
     const size = new ResizeObserver(() => {
       if (!placed) return

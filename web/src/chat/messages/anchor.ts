@@ -20,6 +20,8 @@ export class ScrollAnchor {
   constructor(
     readonly box: HTMLElement,
     readonly rows: () => HTMLCollection,
+    /** Whether the first row may lose its date and author when older messages load, so that it cannot be the anchor. */
+    readonly firstMayShrink: () => boolean,
   ) {}
 
   /** Handles a scroll event. `newest` is true if the last rendered row is the newest message. */
@@ -53,7 +55,8 @@ export class ScrollAnchor {
   #remember(): void {
     const rows = this.rows()
     this.#top = this.box.scrollTop
-    this.#row = rows[firstBelow(rows, this.box.getBoundingClientRect().top)]
+    const first = rows.length > 1 && this.firstMayShrink() ? 1 : 0
+    this.#row = rows[Math.max(first, firstBelow(rows, this.box.getBoundingClientRect().top))]
     if (this.#row) this.#offset = this.#offsetOf(this.#row)
   }
 
