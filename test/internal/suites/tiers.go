@@ -134,7 +134,7 @@ func packageSuites(l packageLists) []suite {
 	return []suite{
 		{"test-tooling", 2 * time.Minute, tooling},
 		{"test-race SHORT=1", 25 * time.Minute, race},
-		{"sim", 13 * time.Minute, whole("", ownFiles("failpoints", "./test/sim"), protocols)},
+		{"sim", 8 * time.Minute, whole("", ownFiles("failpoints", "./test/sim"), protocols)},
 	}
 }
 
