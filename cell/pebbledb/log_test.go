@@ -40,6 +40,8 @@ type instance struct {
 	db     *pebbledb.DB
 	broken atomic.Pointer[error]
 	full   atomic.Bool
+	// refused is set when an operation has failed because of full.
+	refused atomic.Bool
 }
 
 var errDisk = errors.New("the disk takes no more")
@@ -52,6 +54,7 @@ func (in *instance) open() error {
 			return *err
 		}
 		if in.full.Load() && takesRoom(op.Kind) {
+			in.refused.Store(true)
 			return syscall.ENOSPC
 		}
 		return nil

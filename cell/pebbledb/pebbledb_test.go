@@ -20,6 +20,7 @@ import (
 	"parley/cell/msglog"
 	"parley/cell/pebbledb"
 	"parley/internal/problem"
+	"parley/internal/testutil"
 	"parley/internal/topology"
 )
 
@@ -125,7 +126,7 @@ func TestDB_I1_FailureIsLatched(t *testing.T) {
 		const writers = 8
 		var wg sync.WaitGroup
 		acked := make([]topology.Rev, writers)
-		started := make(chan struct{}, writers)
+		started, broken := make(chan struct{}, writers), make(chan struct{})
 		for i := range writers {
 			ch := ref
 			ch.Workspace = topology.WorkspaceID(fmt.Sprint("W", i))
@@ -143,6 +144,9 @@ func TestDB_I1_FailureIsLatched(t *testing.T) {
 					if rev == 20 {
 						started <- struct{}{}
 					}
+					if rev == 40 { // Pebble ends the process if the disk fails while it switches to a new WAL
+						<-broken
+					}
 				}
 			})
 		}
@@ -150,6 +154,7 @@ func TestDB_I1_FailureIsLatched(t *testing.T) {
 			<-started
 		}
 		in.broken.Store(&cause)
+		close(broken)
 		wg.Wait()
 		<-in.db.Failed()
 		if !errors.Is(in.db.Err(), cause) {
@@ -212,9 +217,7 @@ func TestDB_I3_RecoversFromAFullDisk(t *testing.T) {
 					case problem.Is(err, problem.Full):
 						runtime.Gosched()
 					default:
-						if !crash {
-							t.Errorf("rev %d: %v", rev, err)
-						}
+						t.Errorf("rev %d: %v", rev, err)
 						return
 					}
 				}
@@ -249,14 +252,15 @@ func TestDB_I3_RecoversFromAFullDisk(t *testing.T) {
 		for i := range acked {
 			left[i] = acked[i].Load()
 		}
-		if crash {
-			err = in.Crash()
-		} else {
-			in.full.Store(false)
-		}
+		// The writers finish before the database closes. Closing fails their writes, and Pebble ends the
+		// process if one of them is switching to a new WAL.
+		crashed := in.mem.CrashClone(vfs.CrashCloneCfg{})
+		in.full.Store(false)
 		wg.Wait()
-		if err != nil {
-			t.Fatal(err)
+		if crash {
+			testutil.Must(t, in.Close())
+			in.mem = crashed
+			testutil.Must(t, in.open())
 		}
 		for i := range writers {
 			ch := ref
@@ -273,6 +277,25 @@ func TestDB_I3_RecoversFromAFullDisk(t *testing.T) {
 			t.Error(err)
 		}
 	}
+}
+
+func TestDB_I3_CloseAbortsAWriteThatWaitsForSpace(t *testing.T) {
+	in, err := newInstance()
+	testutil.Must(t, err)
+	claim(t, in.Store(), 0)
+	testutil.Must(t, appendRow(t, in.Store(), 1, 1))
+	in.full.Store(true)
+	store, blocked := in.Store(), make(chan error, 1)
+	go func() { blocked <- appendRow(t, store, 1, 2) }()
+	await(t, "a write that finds the disk full", func() bool { return in.refused.Load() })
+	testutil.Must(t, in.Crash())
+	if err := <-blocked; !problem.Is(err, problem.Unknown) {
+		t.Errorf("the aborted write returned %v; want kind unknown", err)
+	}
+	if rows, err := in.Store().Tail(t.Context(), ref, 1, 10); err != nil || len(rows) != 1 {
+		t.Errorf("%d rows are left, %v; want 1", len(rows), err)
+	}
+	testutil.Must(t, in.Close())
 }
 
 func await(t *testing.T, what string, is func() bool) {
