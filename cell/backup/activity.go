@@ -136,6 +136,15 @@ func (s watchedStore) Put(ctx context.Context, u readstate.User, ch topology.Cha
 	return s.Store.Put(ctx, u, ch, m)
 }
 
+// PutPositions implements readstate.Batcher.
+func (s watchedStore) PutPositions(ctx context.Context, us []readstate.Update) ([]readstate.Position, error) {
+	stored, err := readstate.PutPositions(ctx, s.Store, us)
+	for _, u := range us {
+		s.activity.wrote(u.User.Workspace)
+	}
+	return stored, err
+}
+
 // PutRecords implements readstate.Store.
 func (s watchedStore) PutRecords(ctx context.Context, rs []readstate.Record) error {
 	err := s.Store.PutRecords(ctx, rs)

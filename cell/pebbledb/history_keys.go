@@ -89,7 +89,7 @@ func (h *historyStore) keyHours() (*keyHours, error) {
 	if hs := h.hours.Load(); hs != nil {
 		return hs, nil
 	}
-	it, err := h.db.pebble.NewIter(nil)
+	it, err := h.db.newIter(nil)
 	if err != nil {
 		return nil, h.db.readError(err)
 	}

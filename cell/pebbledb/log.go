@@ -67,7 +67,7 @@ func (d *DB) Log() msglog.Store { return d.logStore } //nolint:ireturn // the co
 
 func openLog(d *DB) (*logStore, error) {
 	l := &logStore{db: d}
-	it, err := d.pebble.NewIter(prefixBounds([]byte{prefixFence}))
+	it, err := d.newIter(prefixBounds([]byte{prefixFence}))
 	if err != nil {
 		return nil, d.readError(err)
 	}
@@ -289,7 +289,7 @@ func (l *logStore) loadChannel(s topology.Shard, ch topology.ChannelRef, key []b
 	if k, ok := st.channels[ch]; ok {
 		return k, nil
 	}
-	it, err := l.db.pebble.NewIter(prefixBounds(key))
+	it, err := l.db.newIter(prefixBounds(key))
 	if err != nil {
 		return channelState{}, l.db.readError(err)
 	}

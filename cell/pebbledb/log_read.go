@@ -48,7 +48,7 @@ func (l *logStore) scanRows(prefix []byte, first, last topology.Rev, visit func(
 	if last != ^topology.Rev(0) {
 		o.UpperBound = appendUint64(slices.Clip(prefix), last+1)
 	}
-	it, err := l.db.pebble.NewIter(o)
+	it, err := l.db.newIter(o)
 	if err != nil {
 		return l.db.readError(err)
 	}
@@ -86,7 +86,7 @@ func (l *logStore) Dirty(ctx context.Context, s topology.Shard) ([]topology.Chan
 	}
 	defer l.db.end()
 	prefix := appendShard([]byte{prefixDirty}, s)
-	it, err := l.db.pebble.NewIter(prefixBounds(prefix))
+	it, err := l.db.newIter(prefixBounds(prefix))
 	if err != nil {
 		return nil, l.db.readError(err)
 	}

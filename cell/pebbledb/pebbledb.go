@@ -5,10 +5,10 @@
 package pebbledb
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
-	"hash/maphash"
 	"log/slog"
 	"path/filepath"
 	"sync"
@@ -32,7 +32,12 @@ const (
 	// must check each table or its Bloom filter. Writes stall at l0StallTables.
 	l0CompactTables = 8
 	l0StallTables   = 6 * l0CompactTables
-	cacheBytes      = 32 << 20
+	// memTablesInCache is the number of memtables that Pebble subtracts from the block cache's size: the
+	// current one, and one that it is flushing or keeps for reuse.
+	memTablesInCache = 2
+	// The defaults of Config.
+	defaultBlockCacheBytes    = 32 << 20
+	defaultPositionCacheBytes = 8 << 20
 	// filterBits is the number of Bloom filter bits per key, for a 1% false positive rate.
 	filterBits = 10
 )
@@ -44,6 +49,9 @@ type Config struct {
 	Log *slog.Logger // nil disables logging
 	// Now is the clock for event log retention. It defaults to time.Now.
 	Now func() time.Time
+
+	BlockCacheBytes    int64 // memory for cached blocks, in addition to the memtables; defaults to 32 MiB
+	PositionCacheBytes int64 // memory for cached read positions; defaults to 8 MiB
 }
 
 // DB is an open database. It is safe for concurrent use.
@@ -58,7 +66,10 @@ type Config struct {
 //     are rejected before the disk fills up (see spaceMonitor).
 type DB struct {
 	pebble *pebble.DB
+	blocks *pebble.Cache // valid until pebble is closed
 	log    *slog.Logger
+
+	reads, syncs atomic.Uint64 // see Stats
 
 	failure atomic.Pointer[error] // the first fatal error; set once
 	failed  chan struct{}         // closed when failure is set
@@ -94,7 +105,9 @@ func Open(cfg Config) (*DB, error) {
 	}
 	d := &DB{log: cfg.Log, failed: make(chan struct{}), clock: cfg.Now}
 	d.history, d.events = &historyStore{db: d}, &eventLog{db: d}
-	d.readState = &readStateStore{db: d, seed: maphash.MakeSeed()}
+	d.readState = &readStateStore{db: d, positions: newPositionCache(cmp.Or(cfg.PositionCacheBytes, defaultPositionCacheBytes))}
+	d.blocks = pebble.NewCache(cmp.Or(cfg.BlockCacheBytes, defaultBlockCacheBytes) + memTablesInCache*memTableBytes)
+	defer d.blocks.Unref() // Pebble holds its own reference
 	d.retrier = disk.NewRetrier(cfg.Log.With("dir", cfg.Dir))
 	d.space = newSpaceMonitor(cfg.FS, filepath.Clean(cfg.Dir), d.retrier)
 	d.eraser = newEraser(d, retryFS{cfg.FS, d.retrier}, filepath.Clean(cfg.Dir))
@@ -103,7 +116,7 @@ func Open(cfg Config) (*DB, error) {
 		Logger:             pebbleLogger{d},
 		FormatMajorVersion: pebble.FormatNewest,
 		MemTableSize:       memTableBytes,
-		CacheSize:          cacheBytes,
+		Cache:              d.blocks,
 
 		L0CompactionThreshold: 2 * l0CompactTables, // Pebble counts each L0 sublevel twice
 		L0StopWritesThreshold: l0StallTables,
@@ -239,6 +252,7 @@ func (d *DB) safeApply(b *pebble.Batch, o *pebble.WriteOptions) (err error) {
 		}
 	}()
 	if o.Sync {
+		d.syncs.Add(1)
 		return d.pebble.ApplyNoSyncWait(b, o)
 	}
 	return d.pebble.Apply(b, o)

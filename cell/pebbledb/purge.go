@@ -90,7 +90,7 @@ func (h *historyStore) dropKeys(b *pebble.Batch, ch topology.ChannelRef) error {
 	if err != nil {
 		return err
 	}
-	it, err := h.db.pebble.NewIter(nil)
+	it, err := h.db.newIter(nil)
 	if err != nil {
 		return h.db.readError(err)
 	}
@@ -121,7 +121,7 @@ func (s *readStateStore) ForgetReading(ctx context.Context, p topology.Place, us
 		return err
 	}
 	defer s.db.end()
-	it, err := s.db.pebble.NewIter(nil)
+	it, err := s.db.newIter(nil)
 	if err != nil {
 		return s.db.readError(err)
 	}
@@ -141,7 +141,7 @@ func (s *readStateStore) ForgetReading(ctx context.Context, p topology.Place, us
 	if err = errors.Join(err, s.db.readError(it.Close())); err != nil || b.Empty() {
 		return errors.Join(err, b.Close())
 	}
-	return s.db.commit(b, true)
+	return s.commitDeletion(b)
 }
 
 // EachReading implements purge.Reading.
@@ -206,7 +206,7 @@ func (d *DB) readRefPage(ctx context.Context, prefix byte, from []byte, cut func
 		return nil, nil, err
 	}
 	defer d.end()
-	it, err := d.pebble.NewIter(prefixBounds([]byte{prefix}))
+	it, err := d.newIter(prefixBounds([]byte{prefix}))
 	if err != nil {
 		return nil, nil, d.readError(err)
 	}

@@ -5,7 +5,6 @@ import (
 	"context"
 	"encoding/binary"
 	"errors"
-	"hash/maphash"
 	"sync"
 
 	"parley/cell/change"
@@ -14,15 +13,11 @@ import (
 	"parley/internal/topology"
 )
 
-// userLocks is the number of lock stripes for read position updates.
-const userLocks = 64
-
 // readStateStore implements readstate.Store. Read positions are synced; mentions are derived data
 // and are not.
 type readStateStore struct {
-	db    *DB
-	seed  maphash.Seed
-	locks [userLocks]sync.Mutex
+	db        *DB
+	positions *positionCache
 
 	recordsMu sync.Mutex // held from reading records until their merged values are visible
 }
@@ -71,44 +66,6 @@ func decodeReadPosition(v []byte) (readstate.Position, error) {
 	return m, f.err("read state")
 }
 
-// Put implements readstate.Store. Writes reach the disk in the order they were applied, so when
-// concurrent calls update the same user, the later one returns only after the earlier one's
-// position is also durable.
-func (s *readStateStore) Put(ctx context.Context, u readstate.User, ch topology.ChannelID, m readstate.Position) (readstate.Position, error) {
-	if err := s.db.begin(ctx); err != nil {
-		return readstate.Position{}, err
-	}
-	defer s.db.end()
-	if err := checkUser(u, ch); err != nil {
-		return readstate.Position{}, err
-	}
-	key := appendName(userPrefix(prefixRead, u), ch)
-	mu := &s.locks[maphash.Bytes(s.seed, key)%userLocks]
-	mu.Lock()
-	defer mu.Unlock()
-	v, err := s.db.get(key)
-	if err != nil {
-		return readstate.Position{}, err
-	}
-	if v != nil {
-		stored, err := decodeReadPosition(v)
-		if err != nil {
-			return stored, err
-		}
-		if m = stored.With(m); m == stored {
-			return stored, nil
-		}
-	}
-	if err := s.db.space.admit(len(key)); err != nil {
-		return readstate.Position{}, err
-	}
-	b := s.db.pebble.NewBatch()
-	if err := b.Set(key, encodeReadPosition(m), nil); err != nil {
-		return readstate.Position{}, errors.Join(err, b.Close())
-	}
-	return m, s.db.commit(b, true)
-}
-
 // Marks implements readstate.Store.
 func (s *readStateStore) Marks(ctx context.Context, u readstate.User) (map[topology.ChannelID]readstate.Position, error) {
 	if err := s.db.begin(ctx); err != nil {
@@ -128,26 +85,6 @@ func (s *readStateStore) Marks(ctx context.Context, u readstate.User) (map[topol
 	})
 	if err != nil {
 		return nil, err
-	}
-	return out, nil
-}
-
-// MarksIn implements readstate.Store.
-func (s *readStateStore) MarksIn(ctx context.Context, u readstate.User, chs []topology.ChannelID) (map[topology.ChannelID]readstate.Position, error) {
-	if err := s.db.begin(ctx); err != nil {
-		return nil, err
-	}
-	defer s.db.end()
-	out := make(map[topology.ChannelID]readstate.Position, len(chs))
-	prefix := userPrefix(prefixRead, u)
-	for _, ch := range chs {
-		v, err := s.db.get(appendName(prefix, ch))
-		if v != nil {
-			out[ch], err = decodeReadPosition(v)
-		}
-		if err != nil {
-			return nil, err
-		}
 	}
 	return out, nil
 }

@@ -89,7 +89,7 @@ func (s *readStateStore) Records(ctx context.Context, qs []readstate.Query) ([][
 		return nil, err
 	}
 	defer s.db.end()
-	it, err := s.db.pebble.NewIter(nil)
+	it, err := s.db.newIter(nil)
 	if err != nil {
 		return nil, s.db.readError(err)
 	}

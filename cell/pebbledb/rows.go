@@ -12,6 +12,7 @@ import (
 
 // get returns a copy of the value for key, or nil if the key does not exist.
 func (d *DB) get(key []byte) ([]byte, error) {
+	d.reads.Add(1)
 	v, closer, err := d.pebble.Get(key)
 	if errors.Is(err, pebble.ErrNotFound) {
 		return nil, nil
@@ -26,6 +27,11 @@ func (d *DB) get(key []byte) ([]byte, error) {
 	return out, d.readError(closer.Close())
 }
 
+func (d *DB) newIter(o *pebble.IterOptions) (*pebble.Iterator, error) {
+	d.reads.Add(1)
+	return d.pebble.NewIter(o)
+}
+
 // scan calls do for the rows in [lower, upper) of a consistent snapshot, in ascending order, until
 // do returns false. A nil upper is unbounded. k and v are valid only during the call.
 func (d *DB) scan(lower, upper []byte, do func(k, v []byte) (bool, error)) error {
@@ -38,7 +44,7 @@ func (d *DB) scanBack(lower, upper []byte, do func(k, v []byte) (bool, error)) e
 }
 
 func (d *DB) walk(lower, upper []byte, first, next func(*pebble.Iterator) bool, do func(k, v []byte) (bool, error)) (err error) {
-	it, err := d.pebble.NewIter(&pebble.IterOptions{LowerBound: lower, UpperBound: upper})
+	it, err := d.newIter(&pebble.IterOptions{LowerBound: lower, UpperBound: upper})
 	if err != nil {
 		return d.readError(err)
 	}

@@ -5,6 +5,8 @@ package readstate
 import (
 	"context"
 
+	"parley/cell/change"
+	"parley/internal/problem"
 	"parley/internal/topology"
 )
 
@@ -32,6 +34,23 @@ func (m Position) With(o Position) Position {
 	}
 	m.Rev = max(m.Rev, o.Rev)
 	return m
+}
+
+// PositionAt returns the read position of a user who has read m. Reading a reply does not mark any
+// top-level message as read.
+func PositionAt(m topology.MessageID) (Position, error) {
+	if m == "" {
+		return Position{}, problem.Field("last_read_message_id", "is required")
+	}
+	id, err := change.ParseID(m)
+	switch {
+	case err != nil:
+		return Position{}, problem.Field("last_read_message_id", "must be the ID of a message or reply")
+	case id.ReplyRev != 0:
+		return Position{Rev: id.ReplyRev}, nil
+	default:
+		return Position{Seq: id.Seq, Message: m}, nil
+	}
 }
 
 // User identifies a user within a workspace generation.

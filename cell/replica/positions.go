@@ -6,6 +6,8 @@ import (
 	"hash/maphash"
 	"net/http"
 	"net/url"
+	"slices"
+	"sync"
 	"time"
 
 	"golang.org/x/sync/errgroup"
@@ -16,7 +18,7 @@ import (
 	"parley/internal/wire/cellapi"
 )
 
-// positionConcurrency limits the number of users whose read positions are written concurrently.
+// positionConcurrency limits the number of users whose read positions are looked up concurrently.
 const positionConcurrency = 16
 
 // positionCopyInterval is how often read positions are copied until cutover is near. Copying them
@@ -72,7 +74,7 @@ func (c *copier) copyMarks(ctx context.Context) (final bool, err error) {
 		c.updateProgress(func(p *cellapi.CopyProgress) { p.Bytes += int64(size) })
 		final = final && page.Final
 		c.records.supported = c.records.supported || page.Records
-		return forEachUser(ctx, page.Users, c.mergePositions)
+		return c.mergePositions(ctx, page.Users)
 	})
 	if err == nil {
 		c.positionsToken = next
@@ -131,45 +133,62 @@ func hashPositions(marks []cellapi.CopyMark) (hash uint64) {
 
 var hashSeed = maphash.MakeSeed() //nolint:gochecknoglobals // one seed per process
 
-func (c *copier) mergePositions(ctx context.Context, u cellapi.CopyUser) error {
-	hash := hashPositions(u.Marks)
+// mergePositions stores the positions of the users for whom they differ from those that it stored last.
+func (c *copier) mergePositions(ctx context.Context, users []cellapi.CopyUser) error {
 	c.mu.Lock()
-	same := c.positionHashes[u.User] == hash
+	changed := slices.DeleteFunc(slices.Clone(users), func(u cellapi.CopyUser) bool { return c.positionHashes[u.User] == hashPositions(u.Marks) })
 	c.mu.Unlock()
-	if same { // the common case after the first pass
-		return nil
-	}
-	if err := c.putUserMarks(ctx, u); err != nil {
+	if err := c.PutMarks(ctx, changed); err != nil {
 		return err
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.positionHashes[u.User] = hash
+	for _, u := range changed {
+		c.positionHashes[u.User] = hashPositions(u.Marks)
+	}
 	return nil
 }
 
+// positionBatchSize limits the read positions in one write.
+const positionBatchSize = 1024
+
 // PutMarks merges read positions into the copy.
 func (w *Writer) PutMarks(ctx context.Context, users []cellapi.CopyUser) error {
-	return forEachUser(ctx, users, w.putUserMarks)
+	var mu sync.Mutex
+	var all []readstate.Update
+	err := forEachUser(ctx, users, func(ctx context.Context, u cellapi.CopyUser) error {
+		newer, err := w.newerPositions(ctx, u)
+		mu.Lock()
+		defer mu.Unlock()
+		all = append(all, newer...)
+		return err
+	})
+	if err != nil {
+		return err
+	}
+	for batch := range slices.Chunk(all, positionBatchSize) {
+		if _, err := readstate.PutPositions(ctx, w.Marks, batch); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
-func (w *Writer) putUserMarks(ctx context.Context, u cellapi.CopyUser) error {
+// newerPositions returns those of a user's positions that would change the copy.
+func (w *Writer) newerPositions(ctx context.Context, u cellapi.CopyUser) (newer []readstate.Update, _ error) {
 	user, channels := readstate.User{Place: w.place, ID: u.User}, make([]topology.ChannelID, len(u.Marks))
 	for i, m := range u.Marks {
 		channels[i] = m.Channel
 	}
 	have, err := w.Marks.MarksIn(ctx, user, channels)
 	if err != nil {
-		return err
+		return nil, err
 	}
 	for _, m := range u.Marks {
 		mark := readstate.Position{Version: m.Version, Seq: m.Seq, Rev: m.Rev, Message: m.Message}
-		if have[m.Channel].With(mark) == have[m.Channel] {
-			continue
-		}
-		if _, err := w.Marks.Put(ctx, user, m.Channel, mark); err != nil {
-			return err
+		if have[m.Channel].With(mark) != have[m.Channel] {
+			newer = append(newer, readstate.Update{User: user, Channel: m.Channel, Position: mark})
 		}
 	}
-	return nil
+	return newer, nil
 }

@@ -46,6 +46,17 @@ func (r *Readers) Put(ctx context.Context, u readstate.User, ch topology.Channel
 	return now, err
 }
 
+// PutPositions implements readstate.Batcher, with the same guarantee as Put.
+func (r *Readers) PutPositions(ctx context.Context, us []readstate.Update) ([]readstate.Position, error) {
+	stored, err := readstate.PutPositions(ctx, r.Store, us)
+	for _, t := range r.positions {
+		for _, u := range us {
+			t.markDirty(u.User.Place, positionKey{u.User.ID, u.Channel})
+		}
+	}
+	return stored, err
+}
+
 // PutRecords implements readstate.Store, with the same guarantee as Put.
 func (r *Readers) PutRecords(ctx context.Context, rs []readstate.Record) error {
 	err := r.Store.PutRecords(ctx, rs)

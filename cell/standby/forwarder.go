@@ -63,11 +63,33 @@ func NewForwarder(store readstate.Store, s *Sender) *Forwarder {
 func (f *Forwarder) Put(ctx context.Context, u readstate.User, ch topology.ChannelID, m readstate.Position) (readstate.Position, error) {
 	now, err := f.Store.Put(ctx, u, ch, m)
 	if err == nil && f.hasStandby(ctx, u.Place) {
-		f.add(u.Place, updateBytes, func(to *updates) {
-			to.marks[u.ID] = append(to.marks[u.ID], cellapi.CopyMark{Channel: ch, Version: now.Version, Seq: now.Seq, Rev: now.Rev, Message: now.Message})
-		})
+		f.addPosition(u, ch, now)
 	}
 	return now, err
+}
+
+// PutPositions implements readstate.Batcher.
+func (f *Forwarder) PutPositions(ctx context.Context, us []readstate.Update) ([]readstate.Position, error) {
+	stored, err := readstate.PutPositions(ctx, f.Store, us)
+	if err != nil {
+		return nil, err
+	}
+	replicated := map[topology.Place]bool{}
+	for i, u := range us {
+		if _, known := replicated[u.User.Place]; !known {
+			replicated[u.User.Place] = f.hasStandby(ctx, u.User.Place)
+		}
+		if replicated[u.User.Place] {
+			f.addPosition(u.User, u.Channel, stored[i])
+		}
+	}
+	return stored, nil
+}
+
+func (f *Forwarder) addPosition(u readstate.User, ch topology.ChannelID, m readstate.Position) {
+	f.add(u.Place, updateBytes, func(to *updates) {
+		to.marks[u.ID] = append(to.marks[u.ID], cellapi.CopyMark{Channel: ch, Version: m.Version, Seq: m.Seq, Rev: m.Rev, Message: m.Message})
+	})
 }
 
 // PutRecords implements readstate.Store.

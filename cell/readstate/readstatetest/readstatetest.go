@@ -42,6 +42,7 @@ func Run(t *testing.T, h Harness) {
 		{"C1_PutIsMonotonic", putIsMonotonic},
 		{"C1_PutMerges", putMerges},
 		{"C1_PutIsDurable", putIsDurable},
+		{"C1_BatchesMergeAndAreDurable", batchesMergeAndAreDurable},
 		{"C1_ConcurrentPuts", concurrentPuts},
 		{"C1_ConcurrentPutsThenCrash", concurrentPutsThenCrash},
 		{"C2_MarksByChannel", marksByChannel},
@@ -117,6 +118,24 @@ func wantMarks(t testutil.TB, s readstate.Store, u readstate.User, want marks) {
 	if d := cmp.Diff(want, got, cmpopts.EquateEmpty()); d != "" {
 		t.Fatalf("read positions of %v (-want +got):\n%s", u, d)
 	}
+}
+
+func batchesMergeAndAreDurable(t *testing.T, in Instance) {
+	bob := sibling(ann(), "Ubob")
+	put(t, in.Store(), bob, "C1", position(1, 2), position(1, 2))
+	got, err := readstate.PutPositions(t.Context(), in.Store(), []readstate.Update{
+		{User: ann(), Channel: "C1", Position: position(0, 7)},
+		{User: bob, Channel: "C1", Position: position(0, 7)},
+		{User: ann(), Channel: "C2", Position: position(0, 5)},
+		{User: ann(), Channel: "C2", Position: readstate.Position{Rev: 9}},
+		{User: ann(), Channel: "C2", Position: position(0, 3)},
+	})
+	if err != nil || len(got) != 5 || got[0] != position(0, 7) || got[1] != position(1, 2) {
+		t.Fatalf("PutPositions = %v, %v", got, err)
+	}
+	testutil.Must(t, in.Crash())
+	wantMarks(t, in.Store(), ann(), marks{"C1": position(0, 7), "C2": withRev(position(0, 5), 9)})
+	wantMarks(t, in.Store(), bob, marks{"C1": position(1, 2)})
 }
 
 func mention(t testutil.TB, s readstate.Store, ms ...readstate.Mention) {
