@@ -63,6 +63,8 @@ type Cell struct {
 
 	SessionsMax int `yaml:"sessions_max" doc:"maximum concurrent sessions per gateway, 1 to 1000000; 0 selects the default"`
 
+	CacheBytes int64 `yaml:"cache_bytes" doc:"memory for caches in bytes, 32 MiB to 1 TiB; 0 selects an eighth of the memory of the machine or cgroup, up to 256 MiB"`
+
 	Stores Engines `yaml:"stores" doc:"external databases. A store without one is embedded in the process and keeps its files in dir. A cell can run as several processes only if all five databases are configured"`
 
 	Secrets       Secrets       `yaml:"secrets" doc:"encryption of TOTP secrets, OIDC client secrets, signing secrets of apps and queued email in the directory"`
@@ -119,6 +121,7 @@ func (c Cell) Validate() error {
 	c.Notifications.validate(&f)
 	f.check(c.WorkspacePostsPerS >= 0 && c.WorkspacePostsPerS <= maxPostRate, "workspace_posts_per_s", "must be between 0 and %d", maxPostRate)
 	f.check(c.SessionsMax >= 0 && c.SessionsMax <= 1_000_000, "sessions_max", "must be between 1 and 1000000, or 0 for the default")
+	f.check(c.CacheBytes == 0 || c.CacheBytes >= minCacheBytes && c.CacheBytes <= maxCacheBytes, "cache_bytes", "must be between %d (32 MiB) and %d, or 0 for the default", minCacheBytes, int64(maxCacheBytes))
 	names := map[string]bool{}
 	checkUnique := func(field, name string) {
 		f.check(name != "" && !names[name], field, "name %q is empty or duplicated", name)
@@ -288,7 +291,7 @@ func (w *cell) prepare(ctx context.Context) (err error) {
 
 // serveStores runs the cell's components. It returns a *storeFault if the stores are not the cell's.
 func (w *cell) serveStores(ctx context.Context, ready func()) error {
-	for _, wire := range []func() error{w.wireRegistry, w.wireAdmission, w.wireStoreCheck, w.wireCheckpoints, w.wireCluster, w.wireSender, w.wireServers, func() error { return w.wireFiles(ctx) }, w.wireNotifications, w.wireServices, w.wireWorkers, w.wireGateways} {
+	for _, wire := range []func() error{w.wireRegistry, w.wireAdmission, w.wireStoreCheck, w.wireCheckpoints, w.wireCluster, w.wireCacheMetrics, w.wireSender, w.wireServers, func() error { return w.wireFiles(ctx) }, w.wireNotifications, w.wireServices, w.wireWorkers, w.wireGateways} {
 		if err := wire(); err != nil {
 			return err
 		}
@@ -340,6 +343,7 @@ func (w *cell) addSwitch(name string, parts func() ([]lifecycle.Part, error)) {
 func (w *cell) makeServer(id topology.ServerID) ([]lifecycle.Part, error) {
 	cfg := channel.Default()
 	cfg.ID, cfg.Cell = id, w.ID
+	cfg.CacheBytes, cfg.ChannelsMax = w.cacheSizes().channelBytes, w.cacheSizes().channels
 	// A workspace's channels are spread over all servers, but one channel can carry most of its
 	// load, so each server allows the full rate limit.
 	cfg.PostsPerS, cfg.PostsBurst = float64(w.WorkspacePostsPerS), 2*w.WorkspacePostsPerS
@@ -451,7 +455,7 @@ func (w *cell) makeGateway(g Gateway) ([]lifecycle.Part, error) {
 	}
 	gw, err := gateway.New(gateway.Config{
 		ID: g.ID, Cell: w.ID, Region: w.Region, Incarnation: run, Listen: cmp.Or(g.LinkListen, g.LinkAddr), ResetKey: w.resetKey, TurnsMax: concurrency,
-		SessionsMax: w.SessionsMax, Net: w.Net,
+		SessionsMax: w.SessionsMax, CatchUpBytes: int(w.cacheSizes().catchUpBytes), Net: w.Net,
 	}, gateway.Deps{
 		TLS: w.identity.Server(pki.RoleEdge), Directory: w.cached.Fresh(), Servers: w.servers, Bus: w.bus, Unread: w.unread, Inbox: w.inbox,
 		Presence: w.presence, Now: time.Now, Log: w.log, Tracer: w.tracer, Admission: w.admission,

@@ -79,7 +79,7 @@ func (c Cell) checkIdentity(id pki.Identity) error {
 // has handed off its shards.
 func (w *cell) wireCluster() error {
 	w.servers = channel.NewCluster(channel.ClusterConfig{Cell: w.ID, Logger: w.log})
-	w.cached = directory.NewCache(w.directory, directory.CacheConfig{})
+	w.cached = directory.NewCache(w.directory, directory.CacheConfig{EntriesMax: w.cacheSizes().directoryEntries})
 	if !w.sharedStores() || len(w.Servers)+len(w.Gateways) == 0 {
 		return nil
 	}

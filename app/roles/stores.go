@@ -36,6 +36,7 @@ type stores struct {
 	presence  presence.Store
 	directory *directory.Directory
 	index     search.Index
+	pebble    *pebbledb.DB // nil if no store uses it
 
 	failed  func() <-chan struct{} // closed when a store fails permanently; nil if none can
 	failure func() error           // cause of the permanent failure
@@ -92,13 +93,16 @@ func (o *storeOpener) openEmbedded(context.Context) error {
 	if e := o.c.Stores; e.cassandra() && e.kafka() && e.redis() {
 		return nil
 	}
-	db, err := pebbledb.Open(pebbledb.Config{Dir: filepath.Join(o.c.Dir, "store"), Log: o.log})
+	sizes := o.c.cacheSizes()
+	db, err := pebbledb.Open(pebbledb.Config{
+		Dir: filepath.Join(o.c.Dir, "store"), Log: o.log, BlockCacheBytes: sizes.blockBytes, PositionCacheBytes: sizes.positionBytes,
+	})
 	if err != nil {
 		return err
 	}
 	o.closers = append(o.closers, db.Close)
 	o.messages, o.history, o.events, o.marks = db.Log(), db.History(), db.Events(), db.ReadState()
-	o.failed, o.failure = db.Failed, db.Err
+	o.pebble, o.failed, o.failure = db, db.Failed, db.Err
 	o.bus, o.presence = router.NewLocal(router.LocalConfig{}), presence.NewMemory(time.Now)
 	return nil
 }
@@ -147,7 +151,8 @@ func (o *storeOpener) openDirectory(ctx context.Context) (err error) {
 		o.directory, err = directory.OpenPostgres(ctx, o.c.Stores.Postgres, time.Now, o.log)
 		err = withSection("stores.postgres", err)
 	} else {
-		o.directory, err = directory.Open(ctx, filepath.Join(o.c.Dir, "directory.db"), time.Now, o.log)
+		cfg := directory.SQLiteConfig{File: filepath.Join(o.c.Dir, "directory.db"), CacheBytes: o.c.cacheSizes().sqliteBytes}
+		o.directory, err = directory.OpenSQLite(ctx, cfg, time.Now, o.log)
 	}
 	if err == nil {
 		o.closers = append(o.closers, o.directory.Close)

@@ -55,6 +55,8 @@ type Config struct {
 	ClusterPort  int           `yaml:"cluster_port" doc:"first of ten consecutive ports for traffic within the cluster; other machines connect to the first six, with TCP and UDP"`
 	CertLifetime time.Duration `yaml:"internal_cert_lifetime" doc:"lifetime of the internal certificates, 4s to 8760h; they are renewed after half of it"`
 
+	CacheBytes int64 `yaml:"cache_bytes" doc:"memory for this machine's caches in bytes, 32 MiB to 1 TiB; 0 selects an eighth of the memory of the machine or cgroup, up to 256 MiB"`
+
 	Outbound     outbound.Config    `yaml:",inline"`
 	LinkPreviews roles.LinkPreviews `yaml:",inline"`
 	Apps         roles.Apps         `yaml:",inline"`

@@ -210,7 +210,7 @@ func (c Config) cell(id identity, a addresses) roles.Cell {
 	r.Servers = []topology.ServerID{topology.ServerID(id.Name + "-cs-1")}
 	r.Gateways = []roles.Gateway{{ID: topology.GatewayID(id.Name + "-gw-1"), LinkAddr: a.Link, APIAddr: a.API}}
 	r.Files, r.Backup, r.Notifications, r.SSO = c.Files, c.backup(), c.notifications(), c.SSO
-	r.Outbound, r.Secrets, r.LinkPreviews = c.Outbound, c.Secrets, c.LinkPreviews
+	r.Outbound, r.Secrets, r.LinkPreviews, r.CacheBytes = c.Outbound, c.Secrets, c.LinkPreviews, c.CacheBytes
 	return r
 }
 

@@ -319,6 +319,7 @@ func (c *Cache) ChannelsOf(ctx context.Context, p topology.Place, u topology.Use
 func (c *Cache) LatelyChannelsOf(ctx context.Context, p topology.Place, u topology.UserID) ([]Membership, error) {
 	k := userKey{p, u}
 	if got, ok := c.lists.Get(k); ok && c.lists.now().Before(got.expires) {
+		c.lists.lookups.Add(1, 0)
 		return got.value, nil
 	}
 	return c.ChannelsOf(ctx, p, u)

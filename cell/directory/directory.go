@@ -296,6 +296,7 @@ type Directory struct {
 	now          func() time.Time
 	log          *slog.Logger
 	keys         secretKeys
+	usage        sqliteUsage
 
 	confirmer atomic.Pointer[Confirmer]
 	confirmed confirmedPositions

@@ -31,8 +31,21 @@ const readConns = 4
 // the schema, its statements and its pages.
 const readConnIdleTimeout = 15 * time.Second
 
-// Open opens the directory in a SQLite file, creating the file if necessary.
+// SQLiteConfig configures a directory in a SQLite file.
+type SQLiteConfig struct {
+	File string
+	// CacheBytes is the memory for the page caches of all connections that read. The minimum and default is 1 MiB.
+	CacheBytes int64
+}
+
+// Open is like OpenSQLite with the default settings.
 func Open(ctx context.Context, file string, now func() time.Time, log *slog.Logger) (*Directory, error) {
+	return OpenSQLite(ctx, SQLiteConfig{File: file}, now, log)
+}
+
+// OpenSQLite opens the directory in a SQLite file, creating the file if necessary.
+func OpenSQLite(ctx context.Context, cfg SQLiteConfig, now func() time.Time, log *slog.Logger) (*Directory, error) {
+	file := cfg.File
 	if file == "" {
 		return nil, problem.Field("file", "must name a file for the directory")
 	}
@@ -44,14 +57,15 @@ func Open(ctx context.Context, file string, now func() time.Time, log *slog.Logg
 	dsn := "file:" + uriPathEscaper.Replace(file) + "?_pragma=journal_mode(WAL)&_pragma=synchronous(FULL)&_pragma=secure_delete(ON)&_pragma=busy_timeout(5000)&_txlock=immediate"
 	d := (&Directory{engine: sqliteEngine{}, now: now, log: log}).initCoalescers()
 	var err error
-	if d.write, err = openCaching(dsn, 1, writeCacheCapacity); err != nil { // SQLite has one writer
+	if d.write, err = openCaching(dsn, 1, writeCacheCapacity, &d.usage); err != nil { // SQLite has one writer
 		return nil, problem.Wrap(err, problem.Internal, "failed to open directory database %s", file)
 	}
 	if err := migrateSQLite(ctx, d.write, file, log); err != nil {
 		_ = d.write.Close() // report the original error
 		return nil, err
 	}
-	if d.read, err = openCaching(dsn+"&_pragma=query_only(1)&_pragma=cache_size(-256)", readConns, readCacheCapacity); err != nil {
+	cacheKiB := strconv.FormatInt(max(cfg.CacheBytes, 1<<20)/readConns>>10, 10)
+	if d.read, err = openCaching(dsn+"&_pragma=query_only(1)&_pragma=cache_size(-"+cacheKiB+")", readConns, readCacheCapacity, &d.usage); err != nil {
 		_ = d.write.Close() // report the original error
 		return nil, problem.Wrap(err, problem.Internal, "failed to open directory database %s", file)
 	}

@@ -27,12 +27,12 @@ const (
 )
 
 // openCaching returns a pool of SQLite connections that cache their prepared statements.
-func openCaching(dsn string, conns, capacity int) (*sql.DB, error) {
+func openCaching(dsn string, conns, capacity int, usage *sqliteUsage) (*sql.DB, error) {
 	connector, err := sqlite.NewConnector(dsn)
 	if err != nil {
 		return nil, err
 	}
-	db := sql.OpenDB(cachingConnector{connector, capacity})
+	db := sql.OpenDB(cachingConnector{connector, capacity, usage})
 	db.SetMaxOpenConns(conns)
 	db.SetMaxIdleConns(conns)
 	return db, nil
@@ -42,6 +42,7 @@ type cachingConnector struct {
 	driver.Connector
 
 	capacity int
+	usage    *sqliteUsage
 }
 
 // Connect implements driver.Connector.
@@ -54,7 +55,7 @@ func (c cachingConnector) Connect(ctx context.Context) (driver.Conn, error) {
 	if !ok {
 		return nil, errors.Join(fmt.Errorf("the SQLite driver's %T lacks a required method", opened), opened.Close())
 	}
-	return &cachingConn{sqliteConn: conn, capacity: c.capacity, byQuery: map[string]*list.Element{}}, nil
+	return &cachingConn{sqliteConn: conn, usage: c.usage, capacity: c.capacity, byQuery: map[string]*list.Element{}}, nil
 }
 
 // sqliteConn is the part of the driver's connection that database/sql uses.
@@ -64,6 +65,7 @@ type sqliteConn interface {
 	driver.ConnPrepareContext
 	driver.SessionResetter
 	driver.Validator
+	sqlite.DBStatus
 }
 
 // sqliteStmt is the part of the driver's statement that cachingConn uses.
@@ -78,6 +80,8 @@ type sqliteStmt interface {
 type cachingConn struct {
 	sqliteConn
 
+	usage          *sqliteUsage
+	pageBytes      int // the size of the page cache that usage includes
 	capacity, size int
 	byQuery        map[string]*list.Element
 	recent         list.List // of *statement, most recently used first
@@ -118,6 +122,7 @@ func (c *cachingConn) QueryContext(ctx context.Context, query string, args []dri
 // acquire returns a prepared statement for query. It removes the statement from the cache, so that a
 // transaction can repeat a query while it still reads the earlier rows.
 func (c *cachingConn) acquire(ctx context.Context, query string) (*statement, error) {
+	c.usage.statements.Add(1)
 	if e, ok := c.byQuery[query]; ok {
 		return c.remove(e), nil
 	}
@@ -135,6 +140,7 @@ func (c *cachingConn) acquire(ctx context.Context, query string) (*statement, er
 // release caches or closes a statement that the driver has reset. Closing one cannot fail. A pragma is
 // not cached, because SQLite executes some of them when it compiles them.
 func (c *cachingConn) release(s *statement) {
+	c.reportPages()
 	if c.byQuery[s.query] != nil || s.size() > c.capacity/maxStatementShare || strings.HasPrefix(s.query, "PRAGMA") {
 		_ = s.Close()
 		return
@@ -160,6 +166,7 @@ func (c *cachingConn) remove(e *list.Element) *statement {
 // Close implements driver.Conn. SQLite keeps the file open until every statement is closed.
 func (c *cachingConn) Close() error {
 	c.evictTo(0)
+	c.usage.pageBytes.Add(-int64(c.pageBytes))
 	return c.sqliteConn.Close()
 }
 

@@ -49,7 +49,7 @@ func (d *Directory) CountPrepared(t *testing.T) *int {
 func openNumbers(t *testing.T, capacity int) (db *sql.DB, file string) {
 	t.Helper()
 	file = filepath.Join(t.TempDir(), "d.db")
-	db, err := openCaching("file:"+file+"?_pragma=journal_mode(WAL)", 1, capacity)
+	db, err := openCaching("file:"+file+"?_pragma=journal_mode(WAL)", 1, capacity, new(sqliteUsage))
 	testutil.Must(t, err)
 	t.Cleanup(func() { _ = db.Close() })
 	_, err = db.ExecContext(t.Context(), `CREATE TABLE numbers (n BIGINT PRIMARY KEY); INSERT INTO numbers VALUES (1), (2), (3)`)

@@ -25,6 +25,7 @@ type ttlCache[K comparable, V any] struct {
 	// tracked.
 	tracked func(V) bool
 
+	lookups        cache.Counter // every call of refresh is a miss
 	embedded       bool
 	sweepScheduled atomic.Bool
 }
@@ -74,6 +75,7 @@ func (a *ttlCache[K, V]) sweep() {
 // get returns the cached value if it is valid, and otherwise calls load.
 func (a *ttlCache[K, V]) get(k K, load func() (V, error)) (V, error) {
 	if got, ok := a.Get(k); ok && (a.now().Before(got.expires) || a.tracked != nil && a.tracked(got.value)) {
+		a.lookups.Add(1, 0)
 		return got.value, nil
 	}
 	return a.refresh(k, 0, load)
@@ -82,6 +84,7 @@ func (a *ttlCache[K, V]) get(k K, load func() (V, error)) (V, error) {
 // refresh calls load and caches the result. It falls back to a stale entry only if the database is
 // unreachable. callerTTL is how long the caller will itself cache the value.
 func (a *ttlCache[K, V]) refresh(k K, callerTTL time.Duration, load func() (V, error)) (V, error) {
+	a.lookups.Add(0, 1)
 	began, version := a.now(), a.Version()
 	v, err := load()
 	switch {
@@ -106,6 +109,8 @@ func (a *ttlCache[K, V]) stale(k K, callerTTL time.Duration, err error) (v V, ok
 	got, ok := a.Get(k)
 	return got.value, ok && a.permits(got.value)
 }
+
+func (a *ttlCache[K, V]) stats() cache.Stats { return a.lookups.Stats(int64(a.Len()), 0) }
 
 func (a *ttlCache[K, V]) has(k K) bool {
 	_, ok := a.Get(k)
