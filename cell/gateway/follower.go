@@ -39,6 +39,7 @@ type follower struct {
 	catchUps  int     // sessions that are catching up
 	recent    []event // the events since catchUps was last 0, contiguous and ending at rev
 	bytes     int     // total payload size of recent
+	newest    newestPosts
 }
 
 // followerDeps holds the dependencies that all followers share.
@@ -168,6 +169,7 @@ func (f *follower) handleEvent(e router.Event) {
 func (f *follower) emit(e event) {
 	from := f.rev + 1
 	f.advanceTo(e.rev)
+	f.newest.record(e.payload)
 	if e.deletesMessage() {
 		f.dropCached()
 	}
@@ -379,6 +381,7 @@ func (f *follower) skipToHead(ctx context.Context) error {
 		}
 	}
 	f.dropCached()
+	f.newest = newestPosts{}
 	f.advanceTo(heads[0].Rev)
 	return nil
 }

@@ -138,6 +138,8 @@ type Inbox interface {
 // Unread derives read states; see package unread.
 type Unread interface {
 	MarkRead(ctx context.Context, p topology.Place, u topology.UserID, ch topology.ChannelID, m topology.MessageID) (chat.ReadState, error)
+	CheckMark(ctx context.Context, u readstate.User, ch topology.ChannelID, m topology.MessageID) (readstate.Position, error)
+	Advance(ctx context.Context, us []readstate.Update) ([]readstate.Position, error)
 	State(ctx context.Context, p topology.Place, u topology.UserID, ch topology.ChannelID) (chat.ReadState, error)
 	All(ctx context.Context, p topology.Place, u topology.UserID) ([]chat.ReadState, error)
 }

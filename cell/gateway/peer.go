@@ -40,6 +40,7 @@ type peerDeps struct {
 	admission  *sessionCounter
 	sessions   *sessionLifecycle
 	requests   *requestHandler
+	marks      *readMarker
 	watcher    *presenceWatcher
 }
 
@@ -234,7 +235,7 @@ func (p *peer) handleFrame(f frame.Frame) bool {
 		}
 	case frame.MarkRead:
 		if s := p.find(f.Session); s != nil {
-			p.deps.requests.markRead(s, f)
+			p.deps.marks.markRead(s, f)
 		}
 	case frame.Typing:
 		if s := p.find(f.Session); s != nil {

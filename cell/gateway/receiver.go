@@ -44,6 +44,9 @@ func (r *receiver) Lost() {
 	for i := range topology.Shards {
 		r.followers.refreshShard(topology.Shard(i))
 	}
+	for _, u := range r.users.all() {
+		u.clearOwnNotices()
+	}
 	r.tasks.Go(r.urevs.compareAll)
 	r.tasks.Go(r.moves.announceAll)
 }

@@ -26,7 +26,6 @@ type requestHandler struct {
 	now       func() time.Time
 	dir       Directory
 	servers   channel.Servers
-	unread    Unread
 	bus       router.Bus
 	tracer    *tracing.Tracer
 	posts     prometheus.Counter
@@ -39,7 +38,7 @@ type requestHandler struct {
 
 func newRequestHandler(deps Deps, posts prometheus.Counter, tasks *taskGroup) *requestHandler {
 	return &requestHandler{
-		now: deps.Now, dir: deps.Directory, servers: deps.Servers, unread: deps.Unread, bus: deps.Bus, tracer: deps.Tracer,
+		now: deps.Now, dir: deps.Directory, servers: deps.Servers, bus: deps.Bus, tracer: deps.Tracer,
 		posts: posts, tasks: tasks, admission: deps.Admission,
 	}
 }
@@ -179,43 +178,6 @@ func (h *requestHandler) commit(ctx context.Context, p channel.Post, arrived tim
 	return h.servers.Post(ctx, p)
 }
 
-// storeReadPosition waits for the turn of a mark_read request and executes it.
-func (h *requestHandler) storeReadPosition(ctx context.Context, s *session, f frame.MarkRead) error {
-	ticket, err := h.admission.Admit(ctx, admission.Read, admission.Request{Workspace: s.place.Workspace, User: s.open.User})
-	if err != nil {
-		return err
-	}
-	defer ticket.Done(0)
-	_, err = h.unread.MarkRead(ctx, s.place, s.open.User, f.Channel, f.Message)
-	return err
-}
-
-// markRead updates the user's read position. The user's sessions learn of it through a router
-// notice.
-func (h *requestHandler) markRead(s *session, f frame.MarkRead) {
-	if !s.admitRequest() {
-		s.respond(f.Channel, f.Req, problem.New(problem.Exhausted, "too many requests are in flight on this connection"), frame.AnswerBody{})
-		return
-	}
-	h.tasks.Go(func(ctx context.Context) {
-		ctx, cancel := context.WithTimeout(ctx, requestTimeout)
-		defer cancel()
-		err := h.storeReadPosition(ctx, s, f)
-		for problem.Is(err, problem.Moved) && s.servedAfterCutover(ctx) && sleep.For(ctx, movedRetryDelay) == nil {
-			err = h.storeReadPosition(ctx, s, f)
-		}
-		if err == nil {
-			if serving, _ := stillServes(ctx, h.dir, s.place); !serving {
-				err = errMoved()
-			}
-		}
-		s.respond(f.Channel, f.Req, err, frame.AnswerBody{Channel: f.Channel})
-		s.mu.Lock()
-		s.inFlight--
-		s.mu.Unlock()
-	})
-}
-
 func (s *session) admitRequest() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -229,6 +191,12 @@ func (s *session) admitRequest() bool {
 // respond sends the response to a request. If the workspace has moved, it sends none: the edge
 // keeps the request and retries it in the owning cell.
 func (s *session) respond(ch topology.ChannelID, req uint64, err error, body frame.AnswerBody) {
+	s.queueResponse(ch, req, err, body)
+	s.peer.flush()
+}
+
+// queueResponse is like respond, but the caller must flush the link.
+func (s *session) queueResponse(ch topology.ChannelID, req uint64, err error, body frame.AnswerBody) {
 	var timeline topology.Timeline // an error has no rev, and may precede the handshake that sets s.timeline
 	if err == nil {
 		timeline = s.timeline
@@ -244,7 +212,6 @@ func (s *session) respond(ch topology.ChannelID, req uint64, err error, body fra
 		}
 	}
 	s.peer.send(frame.LaneOf(string(ch)), timeline, frame.Answer{Session: s.open.Session, Req: req, Body: body})
-	s.peer.flush()
 }
 
 // typingInterval is the minimum interval between a user's typing events in a channel. typedMax

@@ -28,6 +28,9 @@ type user struct {
 	dirtyReads    map[router.Notice]struct{}       // state that needs to be sent
 	allReadsDirty bool                             // all read states and the inbox need to be sent
 	typed         map[topology.ChannelID]time.Time // time of the last typing event per channel
+	// ownNotices counts the read state notices that this gateway has published and not yet received,
+	// and whose state it has already sent.
+	ownNotices map[topology.ChannelID]int
 
 	// readStateMu is held from loading read states until they are sent, so that an older state
 	// cannot overwrite a newer one. It must be acquired before any other lock.
@@ -51,10 +54,46 @@ func (u *user) handleNotice(n router.Notice) {
 	case router.NoticeURev:
 		u.requestSync()
 	case router.NoticeReadState, router.NoticeThread, router.NoticeInbox:
-		u.wake(func() { u.queueNotice(n) })
+		if n.Kind != router.NoticeReadState || !u.takeOwnNotice(n.Channel) {
+			u.wake(func() { u.queueNotice(n) })
+		}
 	case router.NoticeEvent:
 		u.sendTransient([]byte(n.Event))
 	}
+}
+
+// expectOwnNotice makes handleNotice ignore one read state notice for a channel. Notices do not name their
+// sender. If another process's notice is ignored instead, this gateway's follows and loads the state.
+func (u *user) expectOwnNotice(ch topology.ChannelID) {
+	u.mu.Lock()
+	defer u.mu.Unlock()
+	if u.ownNotices == nil {
+		u.ownNotices = map[topology.ChannelID]int{}
+	}
+	u.ownNotices[ch]++
+}
+
+// takeOwnNotice reports whether a notice for the channel was expected.
+func (u *user) takeOwnNotice(ch topology.ChannelID) bool {
+	u.mu.Lock()
+	defer u.mu.Unlock()
+	n := u.ownNotices[ch]
+	switch {
+	case n > 1:
+		u.ownNotices[ch]--
+	case n == 1 && len(u.ownNotices) == 1:
+		u.ownNotices = nil // an idle user should hold no map
+	default:
+		delete(u.ownNotices, ch)
+	}
+	return n > 0
+}
+
+// clearOwnNotices stops expecting notices, because the router may have dropped them.
+func (u *user) clearOwnNotices() {
+	u.mu.Lock()
+	defer u.mu.Unlock()
+	u.ownNotices = nil
 }
 
 // noticesPendingMax limits the notices that are queued individually for a user. Beyond it, all of

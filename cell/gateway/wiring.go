@@ -48,6 +48,7 @@ func newGateway(cfg Config, deps Deps, m *metrics) *Gateway {
 		peerDeps: &peerDeps{
 			drainAfter: cfg.DrainAfter, log: log, eventRevs: eventRevs(), peers: peers, admission: admitted,
 			sessions: sessions, requests: newRequestHandler(deps, m.posts, tasks), watcher: presence.watcher,
+			marks: newReadMarker(deps, tasks, peers),
 		},
 	}
 }

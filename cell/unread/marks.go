@@ -60,19 +60,25 @@ func (c *Counter) MarkChannelsRead(ctx context.Context, u readstate.User) error 
 	if err != nil {
 		return err
 	}
-	g, ctx := errgroup.WithContext(ctx)
-	g.SetLimit(putConcurrency)
+	updates := make([]readstate.Update, len(refs))
+	g, lookupCtx := errgroup.WithContext(ctx)
+	g.SetLimit(lookupConcurrency)
 	for i, ref := range refs {
 		g.Go(func() error {
-			last, err := c.messageAt(ctx, ref, heads[i].Seq)
-			if err == nil {
-				_, err = c.advance(ctx, u, ref.Channel, readstate.Position{Seq: last.Seq, Message: last.ID, Rev: heads[i].Rev})
-			}
+			last, err := c.messageAt(lookupCtx, ref, heads[i].Seq)
+			updates[i] = readstate.Update{User: u, Channel: ref.Channel, Position: readstate.Position{Seq: last.Seq, Message: last.ID, Rev: heads[i].Rev}}
 			return err
 		})
 	}
-	return g.Wait()
+	if err := g.Wait(); err != nil {
+		return err
+	}
+	_, err = c.advanceAndNotify(ctx, updates...)
+	return err
 }
+
+// lookupConcurrency limits the concurrent reads of one call.
+const lookupConcurrency = 64
 
 // messageAt returns the top-level message with the given seq, or the zero value for seq 0.
 func (c *Counter) messageAt(ctx context.Context, ch topology.ChannelRef, seq topology.Seq) (history.Message, error) {

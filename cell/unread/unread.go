@@ -72,21 +72,32 @@ func (c *Counter) MentionReader(u readstate.User) *mention.Reader {
 // the user's sessions and returns the new read state. The position never moves backwards.
 func (c *Counter) MarkRead(ctx context.Context, p topology.Place, u topology.UserID, ch topology.ChannelID, m topology.MessageID) (chat.ReadState, error) {
 	user := readstate.User{Place: p, ID: u}
-	member, err := c.membership(ctx, user, ch)
+	member, pos, err := c.checkMark(ctx, user, ch, m)
 	if err != nil {
 		return chat.ReadState{}, err
 	}
-	pos, err := positionAt(m)
+	stored, err := c.advanceAndNotify(ctx, readstate.Update{User: user, Channel: ch, Position: pos})
 	if err != nil {
 		return chat.ReadState{}, err
 	}
-	if err := c.checkExists(ctx, topology.ChannelRef{Place: p, Channel: ch}, m); err != nil {
-		return chat.ReadState{}, err
+	return c.stateAt(ctx, user, member, stored[0])
+}
+
+// CheckMark returns the read position for a message or reply, or an error if the channel has no such
+// message or the user is not a member.
+func (c *Counter) CheckMark(ctx context.Context, u readstate.User, ch topology.ChannelID, m topology.MessageID) (readstate.Position, error) {
+	_, pos, err := c.checkMark(ctx, u, ch, m)
+	return pos, err
+}
+
+func (c *Counter) checkMark(ctx context.Context, u readstate.User, ch topology.ChannelID, m topology.MessageID) (member directory.Membership, pos readstate.Position, err error) {
+	if member, err = c.membership(ctx, u, ch); err != nil {
+		return member, pos, err
 	}
-	if pos, err = c.advance(ctx, user, ch, pos); err != nil {
-		return chat.ReadState{}, err
+	if pos, err = readstate.PositionAt(m); err != nil {
+		return member, pos, err
 	}
-	return c.stateAt(ctx, user, member, pos)
+	return member, pos, c.checkExists(ctx, topology.ChannelRef{Place: u.Place, Channel: ch}, m)
 }
 
 func (c *Counter) membership(ctx context.Context, u readstate.User, ch topology.ChannelID) (directory.Membership, error) {
@@ -100,57 +111,56 @@ func (c *Counter) membership(ctx context.Context, u readstate.User, ch topology.
 // MarkAllRead advances the read positions of many members to a message or reply. Imports use it to
 // mark imported messages as read.
 func (c *Counter) MarkAllRead(ctx context.Context, p topology.Place, ch topology.ChannelID, us []topology.UserID, m topology.MessageID) error {
-	pos, err := positionAt(m)
+	pos, err := readstate.PositionAt(m)
 	if err != nil {
 		return err
 	}
-	g, ctx := errgroup.WithContext(ctx)
-	g.SetLimit(putConcurrency)
-	for _, u := range us {
-		g.Go(func() error {
-			_, err := c.advance(ctx, readstate.User{Place: p, ID: u}, ch, pos)
-			return err
-		})
+	updates := make([]readstate.Update, len(us))
+	for i, u := range us {
+		updates[i] = readstate.Update{User: readstate.User{Place: p, ID: u}, Channel: ch, Position: pos}
 	}
-	return g.Wait()
+	_, err = c.advanceAndNotify(ctx, updates...)
+	return err
 }
 
-// putConcurrency limits concurrent read position writes, which share the store's syncs.
-const putConcurrency = 64
-
-// advance merges m into the current version of a read position, notifies the user's sessions and
-// returns the result. Most positions have version 0 and need only one store call.
-func (c *Counter) advance(ctx context.Context, u readstate.User, ch topology.ChannelID, m readstate.Position) (readstate.Position, error) {
-	stored, err := c.store.Put(ctx, u, ch, m)
-	if err == nil && stored.Version > m.Version {
-		m.Version = stored.Version
-		stored, err = c.store.Put(ctx, u, ch, m)
+// Advance merges each update into the current version of its read position, and returns the results. The
+// caller must have checked the updates, and must notify the users' sessions. Most positions have version 0
+// and need only one write.
+func (c *Counter) Advance(ctx context.Context, us []readstate.Update) ([]readstate.Position, error) {
+	stored, err := readstate.PutPositions(ctx, c.store, us)
+	if err != nil {
+		return nil, err
 	}
-	if err == nil {
-		c.notify(u.ID, ch)
+	var outdated []readstate.Update
+	var indexes []int
+	for i, u := range us {
+		if stored[i].Version > u.Position.Version {
+			u.Position.Version = stored[i].Version
+			outdated, indexes = append(outdated, u), append(indexes, i)
+		}
+	}
+	again, err := readstate.PutPositions(ctx, c.store, outdated)
+	if err != nil {
+		return nil, err
+	}
+	for n, i := range indexes {
+		stored[i] = again[n]
+	}
+	return stored, nil
+}
+
+// advanceAndNotify calls Advance and notifies the users' sessions. It does that after an error too, because
+// some positions may have been stored.
+func (c *Counter) advanceAndNotify(ctx context.Context, us ...readstate.Update) ([]readstate.Position, error) {
+	stored, err := c.Advance(ctx, us)
+	for _, u := range us {
+		c.notify(u.User.ID, u.Channel)
 	}
 	return stored, err
 }
 
 func (c *Counter) notify(u topology.UserID, ch topology.ChannelID) {
 	c.bus.Publish(router.UserTopic(u), router.Notice{Kind: router.NoticeReadState, Channel: ch}.Encode())
-}
-
-// positionAt returns the read position of a user who has read m. Reading a reply does not mark any
-// top-level message as read.
-func positionAt(m topology.MessageID) (readstate.Position, error) {
-	if m == "" {
-		return readstate.Position{}, problem.Field("last_read_message_id", "is required")
-	}
-	id, err := change.ParseID(m)
-	switch {
-	case err != nil:
-		return readstate.Position{}, problem.Field("last_read_message_id", "must be the ID of a message or reply")
-	case id.ReplyRev != 0:
-		return readstate.Position{Rev: id.ReplyRev}, nil
-	default:
-		return readstate.Position{Seq: id.Seq, Message: m}, nil
-	}
 }
 
 // checkExists returns an error unless the channel has a message or reply with ID m.
