@@ -44,7 +44,7 @@ func Command() *cobra.Command {
 	f.StringVar(&e.Texts, "texts", "", "Slack export whose message texts open-loop workloads post (default: generated texts)")
 	f.StringVar(&e.Dir, "dir", "", "data directory for the clusters; its disk affects the results (default: $TMPDIR)")
 	cmd.AddCommand(
-		openLoopCommand(e), fanoutCommand(e), typicalCommand(e), duringImportCommand(e), indexingCommand(e), idleCommand(e), idleClusterCommand(e),
+		workdayCommand(e), openLoopCommand(e), fanoutCommand(e), typicalCommand(e), duringImportCommand(e), indexingCommand(e), idleCommand(e), idleClusterCommand(e),
 		idleMovesCommand(e), connectCommand(e), presenceCommand(e), autocompleteCommand(e), linkCommand(e), bytesCommand(e), routesCommand(e),
 		pushCommand(e), broadcastCommand(e), transferCommand(e), uploadMemoryCommand(e), signInCommand(e), standbyCommand(e),
 		workspacesCommand(e), channelsCommand(e), neighbourCommand(e), overloadCommand(e), scheduledCommand(e),

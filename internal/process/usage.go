@@ -27,6 +27,24 @@ func (p *Process) RSS() (int64, error) {
 	return pages * int64(os.Getpagesize()), err
 }
 
+// PeakRSS returns the highest resident memory that the running process has had, in bytes.
+func (p *Process) PeakRSS() (int64, error) {
+	pid, err := p.PID()
+	if err != nil {
+		return 0, err
+	}
+	b, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", pid))
+	if err != nil {
+		return 0, err
+	}
+	_, rest, _ := strings.Cut(string(b), "VmHWM:")
+	var kib int64
+	if _, err := fmt.Sscan(rest, &kib); err != nil {
+		return 0, fmt.Errorf("cannot parse /proc/%d/status: %w", pid, err)
+	}
+	return kib << 10, nil
+}
+
 // CPU returns the user and system CPU time used by the process.
 func (p *Process) CPU() (time.Duration, error) {
 	pid, err := p.PID()

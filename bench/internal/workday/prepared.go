@@ -1,0 +1,180 @@
+package workday
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"time"
+
+	"golang.org/x/sys/unix"
+
+	"parley/client"
+	"parley/internal/problem"
+	"parley/internal/testcluster"
+)
+
+// Prepared is a company's data on disk. Creating it takes minutes, so it is kept for later benchmarks. Each run
+// starts from a copy.
+type Prepared struct {
+	manifest
+
+	dir      string
+	machines int
+	lock     *os.File
+	say      func(string)
+}
+
+// manifest is written when the data of the first machine is complete.
+type manifest struct {
+	Company Company   `json:"company"`
+	Subnet  string    `json:"subnet"` // the machines store each other's addresses
+	Expires time.Time `json:"expires"`
+}
+
+// PrepareConfig describes the data that Prepare returns.
+type PrepareConfig struct {
+	Population
+
+	Binary   string // creates the data, so it must be the oldest build that will open it
+	Dir      string // the data is in a subdirectory that is named after the population
+	Machines int    // 1 or 3
+	Say      func(progress string)
+}
+
+// Prepare returns a company's data, and first creates what does not exist. The caller must call Close.
+func Prepare(ctx context.Context, cfg PrepareConfig) (_ *Prepared, err error) {
+	p := &Prepared{dir: filepath.Join(cfg.Dir, cfg.name()), machines: cfg.Machines, say: cfg.Say}
+	if p.dir, err = filepath.Abs(p.dir); err == nil {
+		err = os.MkdirAll(p.dir, 0o700)
+	}
+	if err == nil {
+		p.lock, err = os.Open(p.dir)
+	}
+	if err != nil {
+		return nil, problem.Wrap(err, problem.Unavailable, "cannot create the directory for the prepared data: %v", err)
+	}
+	if unix.Flock(int(p.lock.Fd()), unix.LOCK_EX|unix.LOCK_NB) != nil {
+		return nil, errors.Join(problem.New(problem.Conflict, "another benchmark is using %s; wait for it, or choose another --dir", p.dir), p.lock.Close())
+	}
+	text, err := os.ReadFile(p.manifestFile())
+	if err != nil || json.Unmarshal(text, &p.manifest) != nil || time.Now().After(p.Expires) {
+		err = p.create(ctx, cfg)
+	}
+	if err == nil && !exists(p.snapshot(p.machines)) {
+		err = p.addMachines(ctx, cfg.Binary)
+	}
+	if err != nil {
+		return nil, errors.Join(err, p.lock.Close()) // the logs stay in the working copy
+	}
+	return p, nil
+}
+
+// Dir returns the directory of the data.
+func (p *Prepared) Dir() string { return p.dir }
+
+// Close deletes the working copy.
+func (p *Prepared) Close() error { return errors.Join(os.RemoveAll(p.workingCopy()), p.lock.Close()) }
+
+func (p *Prepared) manifestFile() string { return filepath.Join(p.dir, "company.json") }
+
+// workingCopy is where machines run. It is always the same path, because their settings contain it.
+func (p *Prepared) workingCopy() string { return filepath.Join(p.dir, "run") }
+
+func (p *Prepared) snapshot(machines int) string {
+	return filepath.Join(p.dir, fmt.Sprint("machines-", machines))
+}
+
+func exists(path string) bool {
+	_, err := os.Stat(path)
+	return err == nil
+}
+
+// create replaces the data with that of a new company on one machine.
+func (p *Prepared) create(ctx context.Context, cfg PrepareConfig) (err error) {
+	for _, old := range []string{p.manifestFile(), p.workingCopy(), p.snapshot(1), p.snapshot(3)} {
+		if err := os.RemoveAll(old); err != nil {
+			return unavailable(err)
+		}
+	}
+	p.Expires = time.Now().Add(tokenLifetime - 24*time.Hour)
+	if p.Subnet, err = testcluster.LoopbackSubnet(ctx); err != nil {
+		return err
+	}
+	s, err := newSite(cfg.Binary, p.workingCopy(), p.Subnet, 1)
+	if err != nil {
+		return err
+	}
+	defer s.Close()
+	if err := s.nodes[0].Start(ctx); err != nil {
+		return unavailable(err)
+	}
+	cli := s.nodes[0].LocalCLI()
+	if _, err = cli.Run(ctx, "workspace", "create", "--slug", workspace, "--name", "Workday", "--region", "main"); err == nil {
+		_, err = cli.Retry(ctx, "user", "list", "--workspace", workspace)
+	}
+	if err != nil {
+		return unavailable(err)
+	}
+	if p.Company, err = Populate(ctx, cli, client.Config{URL: s.Edges()[0], TLS: s.TLS}, workspace, cfg.Population, p.say); err != nil {
+		return err
+	}
+	if err := s.settle(ctx, p.say); err != nil {
+		return err
+	}
+	text, err := json.Marshal(p.manifest)
+	if err = errors.Join(err, s.nodes[0].Stop(), os.Rename(p.workingCopy(), p.snapshot(1))); err != nil {
+		return unavailable(err)
+	}
+	return unavailable(os.WriteFile(p.manifestFile(), text, 0o600))
+}
+
+// addMachines creates the data of several machines from that of one.
+func (p *Prepared) addMachines(ctx context.Context, binary string) error {
+	s, err := p.start(ctx, binary, 1)
+	if err != nil {
+		return err
+	}
+	defer s.Close()
+	for len(s.nodes) < p.machines {
+		if err := s.addMachine().Join(ctx, s.nodes[0]); err != nil {
+			return unavailable(err)
+		}
+	}
+	if err := s.settle(ctx, p.say); err != nil {
+		return err
+	}
+	s.Close() // in a graceful shutdown, the machines would hand the workspace to each other
+	return unavailable(os.Rename(p.workingCopy(), p.snapshot(p.machines)))
+}
+
+// Start runs a build on a new copy of the data. The caller must close the site before it calls Start again.
+func (p *Prepared) Start(ctx context.Context, binary string) (*Site, error) {
+	return p.start(ctx, binary, p.machines)
+}
+
+func (p *Prepared) start(ctx context.Context, binary string, machines int) (*Site, error) {
+	p.say("copying the prepared data")
+	if err := os.RemoveAll(p.workingCopy()); err != nil {
+		return nil, unavailable(err)
+	}
+	if out, err := exec.CommandContext(ctx, "cp", "-a", p.snapshot(machines), p.workingCopy()).CombinedOutput(); err != nil { //nolint:gosec // both paths are absolute
+		return nil, problem.Wrap(err, problem.Unavailable, "cannot copy the prepared data: %s", out)
+	}
+	// The copy's writeback would otherwise delay the server's syncs.
+	if err := unix.Syncfs(int(p.lock.Fd())); err != nil {
+		return nil, unavailable(err)
+	}
+	s, err := newSite(binary, p.workingCopy(), p.Subnet, machines)
+	if err != nil {
+		return nil, err
+	}
+	if err := s.start(ctx, p.say); err != nil {
+		s.Close()
+		return nil, err
+	}
+	return s, nil
+}

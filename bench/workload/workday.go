@@ -1,0 +1,269 @@
+package workload
+
+import (
+	"cmp"
+	"context"
+	"crypto/tls"
+	"errors"
+	"fmt"
+	"math"
+	"os"
+	"path/filepath"
+	"slices"
+	"time"
+
+	"parley/bench/archive"
+	"parley/bench/internal/workday"
+	"parley/client"
+	"parley/internal/problem"
+	"parley/internal/sleep"
+	"parley/internal/testcluster"
+)
+
+// Workday measures a company's working day, in which users mostly read.
+type Workday struct {
+	Users, Sockets, Messages int
+	Machines                 int     // 1 or 3
+	Load                     float64 // multiple of the day's rates; heartbeats do not change with it
+	Search                   bool    // find the highest multiple that passes, starting at Load
+	Event                    string  // machine-loss, move or restart; "" = none
+	// Cluster, if not nil, receives the load instead of servers that the workload starts.
+	Cluster *RunningCluster
+}
+
+// RunningCluster is a workspace in an operator's cluster.
+type RunningCluster struct {
+	Workspace string
+	Edges     []string // URLs
+	TLS       *tls.Config
+	// Flags and Env give parley commands an operator's access.
+	Flags, Env []string
+}
+
+// WorkdaySize returns the workload at its published size.
+func WorkdaySize() Workday {
+	return Workday{Users: 50_000, Sockets: 10_000, Messages: 1_000_000, Machines: 1, Load: 1}
+}
+
+const (
+	minWorkdayLoad, maxWorkdayLoad = 0.1, 1000
+	// bisections is the number of trials between a multiple that passed and one that failed. Each takes the
+	// square root of their ratio, which starts at 2.
+	bisections = 2
+)
+
+func (w Workday) population() workday.Population {
+	return workday.Population{Users: w.Users, Sockets: w.Sockets, Messages: w.Messages}
+}
+
+func (w Workday) validate(e *Env) error {
+	switch {
+	case w.Machines != 1 && w.Machines != 3:
+		return problem.Field("machines", "must be 1 or 3")
+	case !(w.Load >= minWorkdayLoad && w.Load <= maxWorkdayLoad):
+		return problem.Field("load", "must be 0.1 to 1,000")
+	case !slices.Contains([]workday.Event{"", workday.MachineLoss, workday.Move, workday.Restart}, workday.Event(w.Event)):
+		return problem.Field("event", "must be machine-loss, move or restart")
+	case w.Event != "" && (w.Machines != 3 || w.Search):
+		return problem.Field("event", "needs --machines 3, and excludes --search")
+	case w.Cluster != nil && (w.Machines != 1 || e.Before != "" || e.Profile > 0):
+		return problem.Field("workspace", "excludes --machines, --compare-with and --profile, which need servers that the benchmark starts")
+	case w.Cluster != nil && len(w.Cluster.Edges) == 0:
+		return problem.Field("edge", "is required with --workspace; give the URL of each edge that should get sockets")
+	}
+	return w.population().Validate()
+}
+
+// workdayRun holds the measurements of one run.
+type workdayRun struct {
+	workday.Result
+
+	load                        float64
+	serverCores, generatorCores float64
+	peakRSS                     int64 // of one server process
+}
+
+// workdayRunner runs a Workday.
+type workdayRunner struct {
+	Workday
+
+	env      *Env
+	company  workday.Company
+	prepared *workday.Prepared // nil for an operator's cluster
+	texts    []string
+}
+
+// Run measures this build and, in alternating runs, Env.Before.
+func (w Workday) Run(ctx context.Context, e *Env) (_ []Row, err error) {
+	if err := w.validate(e); err != nil {
+		return nil, err
+	}
+	r := &workdayRunner{Workday: w, env: e}
+	if err := r.prepare(ctx); err != nil {
+		return nil, err
+	}
+	if r.prepared != nil {
+		defer func() { err = errors.Join(err, r.prepared.Close()) }()
+	}
+	binaries := []string{e.Parley}
+	if e.Before != "" {
+		binaries = append(binaries, e.Before)
+	}
+	var trials [2][][]workdayRun // by build and round
+	for range e.Runs {
+		for i, binary := range binaries {
+			runs, err := r.round(ctx, binary)
+			if err != nil {
+				return nil, err
+			}
+			trials[i] = append(trials[i], runs)
+		}
+	}
+	rows := r.rows(trials)
+	rows[0].Profile, err = r.profile(ctx)
+	return rows, err
+}
+
+func (r *workdayRunner) prepare(ctx context.Context) (err error) {
+	e := r.env
+	if r.texts = archive.GenerateTexts(); e.Texts != "" {
+		if r.texts, err = archive.ReadTexts(e.Texts); err != nil {
+			return err
+		}
+	}
+	if c := r.Cluster; c != nil {
+		cli := testcluster.CLI{Binary: e.Parley, Flags: c.Flags, Env: c.Env}
+		r.company, err = workday.Populate(ctx, cli, client.Config{URL: c.Edges[0], TLS: c.TLS}, c.Workspace, r.population(), e.Say)
+		return err
+	}
+	dir := e.Dir
+	if dir == "" {
+		if dir, err = os.UserCacheDir(); err != nil {
+			return problem.Field("dir", "is required, because the user has no cache directory")
+		}
+		dir = filepath.Join(dir, "parley")
+	}
+	r.prepared, err = workday.Prepare(ctx, workday.PrepareConfig{Population: r.population(), Binary: cmp.Or(e.Before, e.Parley), Dir: dir, Machines: r.Machines, Say: e.Say})
+	if err == nil {
+		r.company = r.prepared.Company
+	}
+	return err
+}
+
+// round runs a build once, or searches for its highest passing multiple.
+func (r *workdayRunner) round(ctx context.Context, binary string) (runs []workdayRun, err error) {
+	passes := func(multiple float64) (bool, error) {
+		run, err := r.trial(ctx, binary, multiple, r.observe)
+		runs = append(runs, run)
+		return run.Failure() == "", err
+	}
+	if r.Search {
+		err = searchMultiple(r.Load, passes)
+	} else {
+		_, err = passes(r.Load)
+	}
+	return runs, err
+}
+
+// searchMultiple doubles or halves a multiple until one passes and one fails, and then bisects.
+func searchMultiple(start float64, passes func(multiple float64) (bool, error)) error {
+	var passed, failed float64
+	for at, left := start, bisections; at >= minWorkdayLoad && at <= maxWorkdayLoad; {
+		ok, err := passes(at)
+		if err != nil {
+			return err
+		}
+		if ok {
+			passed = at
+		} else {
+			failed = at
+		}
+		switch {
+		case failed == 0:
+			at *= 2
+		case passed == 0:
+			at /= 2
+		case left == 0:
+			return nil
+		default:
+			at, left = math.Sqrt(passed*failed), left-1
+		}
+	}
+	return nil
+}
+
+// observer is what happens in the measured period of a trial. site is nil for an operator's cluster.
+type observer = func(ctx context.Context, site *workday.Site, g *workday.Generator, run *workdayRun) error
+
+// trial starts a build on a copy of the data, connects the users and generates the load.
+func (r *workdayRunner) trial(ctx context.Context, binary string, multiple float64, observe observer) (run workdayRun, err error) {
+	say := func(progress string) {
+		r.env.Say(fmt.Sprintf("%s at %.3g ×: %s", filepath.Base(binary), multiple, progress))
+	}
+	cfg := workday.Config{Company: r.company, Texts: r.texts, Say: say}
+	var site *workday.Site
+	if r.Cluster != nil {
+		cfg.Edges, cfg.TLS = r.Cluster.Edges, r.Cluster.TLS
+	} else {
+		if site, err = r.prepared.Start(ctx, binary); err != nil {
+			return run, err
+		}
+		defer site.Close()
+		cfg.Edges, cfg.TLS = site.Edges(), site.TLS
+	}
+	g, err := workday.Connect(ctx, cfg)
+	if err != nil {
+		return run, err
+	}
+	defer g.Close()
+	run.load = multiple
+	result, err := g.Run(ctx, workday.Plan{Multiple: multiple, Warmup: r.env.Warm, Measure: func(ctx context.Context) error {
+		say("measuring")
+		return observe(ctx, site, g, &run)
+	}})
+	run.Result = result
+	return run, err
+}
+
+// observe causes the event, if there is one, and then lets Env.For pass. It measures CPU time and memory.
+func (r *workdayRunner) observe(ctx context.Context, site *workday.Site, g *workday.Generator, run *workdayRun) error {
+	if site == nil {
+		return sleep.For(ctx, r.env.For)
+	}
+	if r.Event != "" {
+		if err := site.Disrupt(ctx, workday.Event(r.Event), g); err != nil {
+			return err
+		}
+	}
+	before, err := site.Usage()
+	if err == nil {
+		err = sleep.For(ctx, r.env.For)
+	}
+	if err != nil {
+		return err
+	}
+	after, err := site.Usage()
+	cores := func(cpu time.Duration) float64 { return cpu.Seconds() / after.At.Sub(before.At).Seconds() }
+	run.serverCores, run.generatorCores, run.peakRSS = cores(after.ServerCPU-before.ServerCPU), cores(after.OwnCPU-before.OwnCPU), after.PeakRSS
+	return err
+}
+
+// profile records a CPU profile of this build in an extra run.
+func (r *workdayRunner) profile(ctx context.Context) ([]Share, error) {
+	e := r.env
+	if e.Profile <= 0 {
+		return nil, nil
+	}
+	file := filepath.Join(cmp.Or(e.Profiles, r.prepared.Dir()), "workday.pprof")
+	_, err := r.trial(ctx, e.Parley, r.Load, func(ctx context.Context, site *workday.Site, _ *workday.Generator, _ *workdayRun) error {
+		profile, err := site.Profile(ctx, e.Profile)
+		if err != nil {
+			return err
+		}
+		return os.WriteFile(file, profile, 0o600)
+	})
+	if err != nil {
+		return nil, err
+	}
+	return profileShares(ctx, file)
+}

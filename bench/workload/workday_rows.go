@@ -1,0 +1,137 @@
+package workload
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"time"
+
+	"parley/bench/internal/workday"
+	"parley/bench/load"
+)
+
+// workdayTable builds result rows from the trials of this build and of the earlier one, by round.
+type workdayTable struct {
+	name   string
+	trials [2][][]workdayRun
+	rows   []Row
+}
+
+// add appends a row with one value per round. Its targets apply to this build's values.
+func (t *workdayTable) add(measure string, targets []Target, of func(round []workdayRun) float64) *Row {
+	var values [2][]float64
+	for build, rounds := range t.trials {
+		for _, round := range rounds {
+			values[build] = append(values[build], of(round))
+		}
+	}
+	row := Row{Workload: t.name, Measure: measure, Targets: targets}
+	row.set(values[0], values[1])
+	t.rows = append(t.rows, row)
+	return &t.rows[len(t.rows)-1]
+}
+
+// addRun is like add, for rounds of one run.
+func (t *workdayTable) addRun(measure string, targets []Target, of func(workdayRun) float64) *Row {
+	return t.add(measure, targets, func(round []workdayRun) float64 { return of(round[0]) })
+}
+
+func (r *workdayRunner) rows(trials [2][][]workdayRun) []Row {
+	t := &workdayTable{name: fmt.Sprintf("working day at %g ×", r.Load), trials: trials}
+	switch {
+	case r.Search:
+		t.name = "working day"
+		t.add("highest passing multiple", atLeast(4, 10), highestPassing).Against = earlierBuild
+	case r.Event != "":
+		t.name += ", " + r.Event
+		t.addEvent(workday.Event(r.Event))
+	default:
+		t.addActions()
+	}
+	if r.Cluster == nil && !r.Search {
+		cpu := t.addRun("server CPU, cores", nil, func(run workdayRun) float64 { return run.serverCores })
+		if cpu.Against = earlierBuild; r.Event == "" && r.Machines == 1 && r.Load == 1 {
+			cpu.Targets = atMost(0.4, 0.25)
+		}
+		t.addRun("load generator CPU, cores", nil, func(run workdayRun) float64 { return run.generatorCores })
+		t.addRun("peak memory of a server, MB", atMost(1000), func(run workdayRun) float64 { return float64(run.peakRSS) / 1e6 })
+	}
+	first := &t.rows[0]
+	for _, run := range slices.Concat(trials[0]...) {
+		first.Counts = addCounts(first.Counts, r.faults(run))
+	}
+	for build, name := range []string{"Parley", earlierBuild} {
+		for _, run := range slices.Concat(trials[build]...) {
+			first.Notes = append(first.Notes, r.describe(name, run)...)
+		}
+	}
+	return t.rows
+}
+
+func highestPassing(round []workdayRun) (highest float64) {
+	for _, run := range round {
+		if run.Failure() == "" {
+			highest = max(highest, run.load)
+		}
+	}
+	return highest
+}
+
+func inMilliseconds(d time.Duration) float64 { return float64(d) / float64(time.Millisecond) }
+
+func (t *workdayTable) addActions() {
+	for _, a := range workday.Actions() {
+		var targets []Target
+		if a.HasLimit() {
+			targets = atMost(inMilliseconds(workday.P99Limit))
+		}
+		t.addRun(string(a)+" p99, ms", targets, func(run workdayRun) float64 { return inMilliseconds(run.Steady[a].P99) })
+	}
+}
+
+func (t *workdayTable) addEvent(e workday.Event) {
+	steady, displaced := atMost(2, 0.3), atMost(2, 0.3)
+	if e == workday.MachineLoss {
+		steady, displaced = atMost(5, 2), atMost(15, 5)
+	}
+	t.addRun("longest wait on a surviving edge, s", steady, func(run workdayRun) float64 { return run.Steady.LongestWait().Seconds() })
+	if e != workday.Move {
+		t.addRun("longest wait of a user who reconnects, s", displaced, func(run workdayRun) float64 { return run.Displaced.LongestWait().Seconds() })
+	}
+	t.addRun("failed posts on surviving sockets", atMost(0), func(run workdayRun) float64 { return float64(run.Steady[workday.Post].Failed()) })
+}
+
+// faults returns the errors that make the benchmark fail. A search overloads the server on purpose, and an event
+// may fail any action but a post on a surviving socket.
+func (r *workdayRunner) faults(run workdayRun) load.Counts {
+	c := load.Counts{Posts: run.Steady[workday.Post].Count, Delivered: run.Steady[workday.Delivery].Count, Lost: run.Skipped, Doubled: run.Duplicated}
+	if r.Search {
+		return c
+	}
+	c.Lost, c.Broken = c.Lost+run.Undelivered, run.Broken
+	for a, o := range run.Steady {
+		if r.Event == "" || a == workday.Post {
+			c.Refused, c.TimedOut, c.Rejection = c.Refused+o.Refused, c.TimedOut+o.TimedOut, cmp.Or(c.Rejection, o.Error)
+		}
+	}
+	return c
+}
+
+// describe returns notes on a run's verdict, its rates and its failed actions.
+func (r *workdayRunner) describe(build string, run workdayRun) []string {
+	verdict := "passed"
+	if failure := run.Failure(); failure != "" {
+		verdict = "did not pass: " + failure
+	}
+	perS := func(a workday.Action) float64 {
+		return float64(run.Steady[a].Count+run.Displaced[a].Count) / run.Took.Seconds()
+	}
+	notes := []string{fmt.Sprintf("%s at %.3g × %s; per second, %.0f posts, %.0f deliveries and %.0f read marks",
+		build, run.load, verdict, perS(workday.Post), perS(workday.Delivery), perS(workday.ReadMark))}
+	for _, a := range workday.Actions() {
+		if o := run.Steady[a]; o.Failed() > 0 && !r.Search {
+			notes = append(notes, fmt.Sprintf("%s: %s", build, o.Describe(a)))
+		}
+	}
+	return notes
+}
