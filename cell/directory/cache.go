@@ -295,6 +295,9 @@ func (c *Cache) MemberCount(ctx context.Context, p topology.Place, ch topology.C
 // caller must not modify the result.
 func (c *Cache) ChannelsOf(ctx context.Context, p topology.Place, u topology.UserID) ([]Membership, error) {
 	k := userKey{p, u}
+	if known, ok := c.sessionLists.find(k); ok {
+		return known.memberships, nil
+	}
 	ms, err := c.lists.refresh(k, 0, func() ([]Membership, error) {
 		if known, ok := c.prefetchedUser(ctx, k); ok {
 			return known.memberships, nil
@@ -364,18 +367,27 @@ func (c *Cache) ListOf(ctx context.Context, p topology.Place, u topology.UserID)
 		c.lists.put(k, known.memberships, asOf, version)
 		return known.urev, known.memberships, nil
 	}
-	urevs, err := c.URevs(ctx, p, []topology.UserID{u})
-	if err != nil {
-		return 0, nil, err
+	if known, ok := c.sessionLists.find(k); ok {
+		return known.urev, known.memberships, nil
 	}
-	ms, err := c.ChannelsOf(ctx, p, u)
-	return urevs[u], ms, err
+	list, err := c.sessionLists.load(k, func() (sessionList, error) {
+		urevs, err := c.URevs(ctx, p, []topology.UserID{u})
+		if err != nil {
+			return sessionList{}, err
+		}
+		ms, err := c.ChannelsOf(ctx, p, u)
+		return sessionList{urevs[u], ms}, err
+	})
+	return list.urev, list.memberships, err
 }
 
 // UserChanges returns the changes to a user's channel list after a urev, in ascending order. While
 // the database is unavailable, it succeeds only if the caller is already up to date.
 func (c *Cache) UserChanges(ctx context.Context, p topology.Place, u topology.UserID, after topology.URev, limit int) ([]UserChange, error) {
 	if known, ok := c.prefetchedUser(ctx, userKey{p, u}); ok && after >= known.urev {
+		return nil, nil
+	}
+	if known, ok := c.sessionLists.find(userKey{p, u}); ok && after >= known.urev {
 		return nil, nil
 	}
 	changes, err := c.Directory.UserChanges(ctx, p, u, after, limit)

@@ -297,6 +297,7 @@ type Directory struct {
 	log          *slog.Logger
 	keys         secretKeys
 	usage        sqliteUsage
+	sessionLists *sessionLists // nil unless the database is embedded
 
 	confirmer atomic.Pointer[Confirmer]
 	confirmed confirmedPositions

@@ -52,6 +52,7 @@ type txn struct {
 	writesBefore uint64      // that workspace's write counter before the transaction
 	firstChange  uint64      // the first change ID that the transaction took; 0 if none
 	countersOnly bool        // the transaction changes no workspace row, so replicationCache stays valid
+	listsChanged []userKey   // the users whose urev the transaction has incremented
 }
 
 const (
@@ -126,6 +127,7 @@ func (d *Directory) txOnce(ctx context.Context, tx *txn, do func(*txn) error) (e
 	if !tx.countersOnly {
 		defer d.replications.beginCommit()()
 	}
+	defer d.sessionLists.beginCommit(tx.listsChanged)()
 	if err = tx.Commit(); err != nil && !d.engine.rolledBack(err) {
 		return &problem.Error{
 			Kind: problem.Unknown, Msg: "the commit was not confirmed and the change may have been applied; check its result or try again", RetryAfter: retryAfter,

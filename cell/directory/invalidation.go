@@ -103,6 +103,7 @@ func (c *Cache) invalidateAfter(err error, inv Invalidation) {
 func mayHaveApplied(err error) bool { return !isUnreachable(err) || problem.Is(err, problem.Unknown) }
 
 func (c *Cache) evict(inv Invalidation) {
+	c.sessionLists.evict(inv)
 	if inv.All {
 		c.workspaces.InvalidateAll()
 		c.users.InvalidateAll()

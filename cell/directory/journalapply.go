@@ -185,5 +185,6 @@ func (c *Cache) MarkSeeded(ctx context.Context, p topology.Place, epoch topology
 // copyChanged evicts a copy's row and its prefetched data.
 func (c *Cache) copyChanged(p topology.Place) {
 	c.prefetched.drop(p)
+	c.sessionLists.evict(Invalidation{Workspaces: []topology.WorkspaceID{p.Workspace}})
 	c.workspaces.Invalidate(p.Workspace)
 }

@@ -258,6 +258,9 @@ func checkChannelLimit(ctx context.Context, tx *txn, p topology.Place, urevs []u
 
 // incrementURevs increments and returns the urevs of the given users.
 func incrementURevs(ctx context.Context, tx *txn, p topology.Place, us []topology.UserID) ([]userURev, error) {
+	for _, u := range us {
+		tx.listsChanged = append(tx.listsChanged, userKey{p, u})
+	}
 	args := []any{p.Workspace, p.Generation}
 	from, and := tx.inList("id", placeholders(&args, us))
 	out, err := queryRows(ctx, tx, scanURev, `UPDATE users SET urev = urev + 1`+from+`

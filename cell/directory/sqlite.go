@@ -56,6 +56,7 @@ func OpenSQLite(ctx context.Context, cfg SQLiteConfig, now func() time.Time, log
 	// overwrites deleted rows with zeros.
 	dsn := "file:" + uriPathEscaper.Replace(file) + "?_pragma=journal_mode(WAL)&_pragma=synchronous(FULL)&_pragma=secure_delete(ON)&_pragma=busy_timeout(5000)&_txlock=immediate"
 	d := (&Directory{engine: sqliteEngine{}, now: now, log: log}).initCoalescers()
+	d.sessionLists = newSessionLists(d)
 	var err error
 	if d.write, err = openCaching(dsn, 1, writeCacheCapacity, &d.usage); err != nil { // SQLite has one writer
 		return nil, problem.Wrap(err, problem.Internal, "failed to open directory database %s", file)

@@ -36,8 +36,12 @@ func (d *Directory) SQLiteStats() (statements uint64, pages cache.Stats) {
 
 // Stats returns the use of the caches for the most frequent queries, by the kind of their rows.
 func (c *Cache) Stats() map[string]cache.Stats {
-	return map[string]cache.Stats{
+	stats := map[string]cache.Stats{
 		"workspaces": c.workspaces.stats(), "users": c.users.stats(), "channels": c.channels.stats(),
 		"memberships": c.members.stats(), "channel_lists": c.lists.stats(),
 	}
+	if c.sessionLists != nil {
+		stats["session_lists"] = c.sessionLists.stats()
+	}
+	return stats
 }

@@ -107,7 +107,7 @@ const (
 )
 
 // Directory is the subset of the cell's directory that a gateway uses. ChannelsOf, URevs and
-// UserChanges determine what a user may receive (G2), so they must not be served from a cache. The
+// UserChanges determine what a user may receive (G2), so their results must never be stale. The
 // exception is a database outage: entries that changed before the outage are not served, and
 // nothing can change during it.
 type Directory interface { //nolint:interfacebloat // lists exactly the methods that the gateway calls

@@ -7,6 +7,8 @@ import (
 	"errors"
 	"sync"
 
+	"github.com/cockroachdb/pebble/v2"
+
 	"parley/cell/change"
 	"parley/cell/readstate"
 	"parley/internal/problem"
@@ -131,17 +133,22 @@ func (s *readStateStore) Mentions(ctx context.Context, u readstate.User, from ma
 }
 
 // ListMentions implements readstate.Store.
-func (s *readStateStore) ListMentions(ctx context.Context, u readstate.User, from map[topology.ChannelID]readstate.From) (map[topology.ChannelID][]readstate.MentionAt, error) {
+func (s *readStateStore) ListMentions(ctx context.Context, u readstate.User, from map[topology.ChannelID]readstate.From) (_ map[topology.ChannelID][]readstate.MentionAt, err error) {
 	if err := s.db.begin(ctx); err != nil {
 		return nil, err
 	}
 	defer s.db.end()
+	it, err := s.db.newIter(prefixBounds(appendPlace([]byte{prefixMention}, u.Place))) // opening one costs more than a seek
+	if err != nil {
+		return nil, s.db.readError(err)
+	}
+	defer func() { err = errors.Join(err, s.db.readError(it.Close())) }()
 	out := map[topology.ChannelID][]readstate.MentionAt{}
 	for ch, at := range from {
 		seen := make(map[topology.Rev]readstate.MentionAt) // keyed by rev, so that each change counts once
 		for _, target := range []topology.UserID{u.ID, change.MentionAll} {
-			if err := s.collectMentions(readstate.User{Place: u.Place, ID: target}, u.ID, ch, at, seen); err != nil {
-				return nil, err
+			if err := collectMentions(it, mentionPrefix(readstate.User{Place: u.Place, ID: target}, ch), u.ID, at, seen); err != nil {
+				return nil, s.db.readError(err)
 			}
 		}
 		for _, m := range seen {
@@ -151,19 +158,20 @@ func (s *readStateStore) ListMentions(ctx context.Context, u readstate.User, fro
 	return out, nil
 }
 
-// collectMentions adds the unread mentions of target (a user or change.MentionAll) to seen.
-func (s *readStateStore) collectMentions(target readstate.User, reader topology.UserID, ch topology.ChannelID, from readstate.From, seen map[topology.Rev]readstate.MentionAt) error {
-	if len(seen) >= readstate.MentionsMax {
-		return nil
-	}
-	prefix := mentionPrefix(target, ch)
+// collectMentions adds the unread mentions under a mentionPrefix to seen.
+func collectMentions(it *pebble.Iterator, prefix []byte, reader topology.UserID, from readstate.From, seen map[topology.Rev]readstate.MentionAt) error {
 	first := appendUint64(appendUint64(prefix, from.Seq), (from.Rev|readstate.ReplyBit)+1) // at from.Seq, only replies can be unread
-	return s.db.scan(first, keyEnd(prefix), func(k, v []byte) (bool, error) {
+	for ok := it.SeekGE(first); ok && bytes.HasPrefix(it.Key(), prefix) && len(seen) < readstate.MentionsMax; ok = it.Next() {
+		author, err := it.ValueAndErr()
+		if err != nil {
+			return err
+		}
+		k := it.Key()
 		seq := topology.Seq(binary.BigEndian.Uint64(k[len(k)-16:]))
 		rev := topology.Rev(binary.BigEndian.Uint64(k[len(k)-8:]))
-		if from.Counts(seq, rev) && topology.UserID(v) != reader {
+		if from.Counts(seq, rev) && topology.UserID(author) != reader {
 			seen[rev&^readstate.ReplyBit] = readstate.StoredMention(seq, rev)
 		}
-		return len(seen) < readstate.MentionsMax, nil
-	})
+	}
+	return it.Error()
 }

@@ -1,0 +1,45 @@
+package directory_test
+
+import (
+	"testing"
+
+	"parley/cell/directory"
+	"parley/internal/testutil"
+	"parley/internal/topology"
+)
+
+func TestSessionLists_SaveQueriesAndAreNeverStale(t *testing.T) {
+	cache, _, clock := cached(t, directory.CacheConfig{})
+	ctx, rows := t.Context(), cache.Directory // its writes bypass the cache's invalidation
+	// read opens a session, and returns the user's channels and the statements that later reads needed.
+	read := func() ([]directory.Membership, uint64) {
+		t.Helper()
+		urev, _, err := cache.ListOf(ctx, place, "U1")
+		testutil.Must(t, err)
+		before, _ := rows.SQLiteStats()
+		ms, err := cache.ChannelsOf(ctx, place, "U1")
+		testutil.Must(t, err)
+		if changes, err := cache.UserChanges(ctx, place, "U1", urev, 10); err != nil || len(changes) > 0 {
+			t.Fatalf("changes after urev %d: %v, %v", urev, changes, err)
+		}
+		after, _ := rows.SQLiteStats()
+		return ms, after - before
+	}
+	if ms, statements := read(); len(ms) != 0 || statements != 0 {
+		t.Fatalf("channels %v, with %d statements", ms, statements)
+	}
+	joined, err := rows.AddMembers(ctx, place, "C1", []topology.UserID{"U1"}, "U1", clock.now())
+	testutil.Must(t, err)
+	if ms, _ := read(); len(ms) != 1 {
+		t.Fatalf("channels after joining: %v", ms)
+	}
+	testutil.Must(t, rows.OutboxDone(ctx, joined, 2, 7))
+	if ms, statements := read(); len(ms) != 1 || ms[0].JoinedSeq != 7 || statements != 0 {
+		t.Fatalf("channels after the join was logged: %v, with %d statements", ms, statements)
+	}
+	_, err = rows.RemoveMember(ctx, place, "C1", "U1", "U1", clock.now())
+	testutil.Must(t, err)
+	if ms, err := cache.ChannelsOf(ctx, place, "U1"); err != nil || len(ms) != 0 {
+		t.Errorf("channels after leaving: %v, %v", ms, err)
+	}
+}
