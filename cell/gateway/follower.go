@@ -3,6 +3,7 @@ package gateway
 import (
 	"bytes"
 	"context"
+	"math"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -290,12 +291,18 @@ func (f *follower) drop(s *session) {
 }
 
 // sessions returns the sessions that receive the channel's live events.
-func (f *follower) sessions() []*session {
+func (f *follower) sessions() []*session { return f.sessionsUpTo(math.MaxInt) }
+
+// sessionsUpTo is like sessions, but returns nil if there are more than limit.
+func (f *follower) sessionsUpTo(limit int) []*session {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	n := 0
 	for _, gr := range f.groups {
 		n += len(gr.sessions)
+	}
+	if n > limit {
+		return nil
 	}
 	out := make([]*session, 0, n)
 	for _, gr := range f.groups {

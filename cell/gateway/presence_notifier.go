@@ -95,11 +95,7 @@ func (n *presenceNotifier) sendStatus(ctx context.Context, key userKey, status p
 		if f == nil || len(recipients) >= presenceRecipientsMax {
 			continue
 		}
-		present := f.sessions()
-		if len(present) > presenceFanoutMax {
-			continue
-		}
-		for _, s := range present {
+		for _, s := range f.sessionsUpTo(presenceFanoutMax) {
 			if !seen[s] && n.shouldNotify(s, key, status) {
 				seen[s] = true
 				recipients = append(recipients, s)
