@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"slices"
+	"strconv"
 	"sync/atomic"
 	"time"
 
@@ -116,7 +117,7 @@ func Populate(ctx context.Context, cli testcluster.CLI, edge client.Config, work
 	cli = cli.WithTimeout(populateTimeout)
 	err := cli.JSON(ctx, &issued, "workspace", "token", workspace, "--role", "admin", "--ttl", populateTimeout.String())
 	if err == nil {
-		err = cli.JSON(ctx, &seeded, "seed", "--workspace", workspace, "--prefix", "workday", "--users", fmt.Sprint(p.Sockets), "--channels", "0", "--ttl", tokenLifetime.String())
+		err = cli.JSON(ctx, &seeded, "seed", "--workspace", workspace, "--prefix", "workday", "--users", strconv.Itoa(p.Sockets), "--channels", "0", "--ttl", tokenLifetime.String())
 	}
 	if err != nil {
 		return Company{}, unavailable(err)

@@ -56,7 +56,8 @@ type channel struct {
 }
 
 func (c *channel) reached(rev uint64) {
-	for old := c.head.Load(); rev > old && !c.head.CompareAndSwap(old, rev); old = c.head.Load() { //nolint:revive // the condition does the work
+	for old := c.head.Load(); rev > old && !c.head.CompareAndSwap(old, rev); {
+		old = c.head.Load()
 	}
 }
 
