@@ -85,7 +85,7 @@ func TestSettings_OwnKeys(t *testing.T) {
 	}
 	slices.Sort(own)
 	if want := []string{
-		"admin", "advertise", "cluster_port", "data", "files.dir", "files.reserve_bytes", "http_listen", "internal_cert_lifetime", "join", "listen", "metrics_listen",
+		"admin", "advertise", "cache_bytes", "cluster_port", "data", "files.dir", "files.reserve_bytes", "http_listen", "internal_cert_lifetime", "join", "listen", "metrics_listen",
 		"notifications.email.folder", "outbound_proxy", "outbound_proxy_bypass", "outbound_proxy_password_file", "outbound_proxy_resolves", "previous_url", "region",
 		"secrets.key_file", "secrets.reset", "trace_endpoint", "witness",
 	}; !slices.Equal(own, want) {
