@@ -134,7 +134,7 @@ func packageSuites(l packageLists) []suite {
 	return []suite{
 		{"test-tooling", 2 * time.Minute, tooling},
 		{"test-race SHORT=1", 25 * time.Minute, race},
-		{"sim", 8 * time.Minute, whole("", ownFiles("failpoints", "./test/sim"), protocols)},
+		{"sim", 7 * time.Minute, whole("", ownFiles("failpoints", "./test/sim"), protocols)},
 	}
 }
 
@@ -142,12 +142,12 @@ func packageSuites(l packageLists) []suite {
 func binarySuites() []suite {
 	const browser = "test/web web/package-lock.json tools/engines"
 	return []suite{
-		{"e2e-smoke", 7 * time.Minute, whole("", binary("failpoints"))},
-		{"test-operations SHORT=1", 10 * time.Minute, whole("deploy docs/operations", binary(""), tests("e2e", "./test/operations", "./internal/testcluster"))},
-		{"test-tools test-adoption SHORT=1", 10 * time.Minute, whole("deploy examples tools/engines", binary(""), tests("e2e", "./test/adoption"))},
-		{"test-tools test-browser SHORT=1", 13 * time.Minute, whole(browser, binary(""))},
-		{"test-tools test-browser SLOW=1", 9 * time.Minute, whole(browser + " web/dist")},
-		{"e2e-upgrade PUBLISH=", 5 * time.Minute, whole("bench/build.sh", binary("failpoints"))},
+		{"e2e-smoke", 6 * time.Minute, whole("", binary("failpoints"))},
+		{"test-operations SHORT=1", 7 * time.Minute, whole("deploy docs/operations", binary(""), tests("e2e", "./test/operations", "./internal/testcluster"))},
+		{"test-tools test-adoption SHORT=1", 6 * time.Minute, whole("deploy examples tools/engines", binary(""), tests("e2e", "./test/adoption"))},
+		{"test-tools test-browser SHORT=1", 8 * time.Minute, whole(browser, binary(""))},
+		{"test-tools test-browser SLOW=1", 5 * time.Minute, whole(browser + " web/dist")},
+		{"e2e-upgrade PUBLISH=", 4 * time.Minute, whole("bench/build.sh", binary("failpoints"))},
 		{"e2e-short", 33 * time.Minute, whole("chaos/drill chaos/inject chaos/swarm :!*_test.go")},
 	}
 }
@@ -158,7 +158,7 @@ func deploymentSuites() []suite {
 	provider := packages{module: "terraform", patterns: []string{"./..."}, tests: true}
 	const chart = "deploy/helm Dockerfile tools/kubernetes.sh"
 	return []suite{
-		{"terraform", 8 * time.Minute, whole("terraform", tests("e2e", "./test/terraform"), provider, code("./controlplane"))},
+		{"terraform", 4 * time.Minute, whole("terraform", tests("e2e", "./test/terraform"), provider, code("./controlplane"))},
 		{"kubernetes", 12 * time.Minute, whole(chart+" terraform/modules", ownFiles("e2e", "./test/kubernetes", "./app/kubernetes"))},
 		{"test-package", 13 * time.Minute, whole("deploy :!deploy/helm :!deploy/monitoring", ownFiles("e2e", "./test/install", "./test/packaged", "./app/serve"))},
 	}
@@ -178,12 +178,12 @@ func engineSuites(l packageLists) []suite {
 	}
 	const wiring = "tools/engines app/engineset"
 	return []suite{
-		{"conformance-engines", 12 * time.Minute, conformance},
+		{"conformance-engines", 9 * time.Minute, conformance},
 		{"e2e-engines-short DRILLS=move", 6 * time.Minute, whole(wiring+" chaos/drill", drivers, code("./migration"))},
 		{"test-engines-secure", 3 * time.Minute, whole(wiring, ownFiles("engines,e2e", slices.Concat(l.secure, drivers.patterns)...))},
 		{"test-guide-engines", 3 * time.Minute, whole(wiring + " docs/guides/large-installation.md test/operations/guide*")},
 		{"test-engines-three-nodes", 8 * time.Minute, whole(wiring, ownFiles("engines", l.threeNodes...))},
-		{"e2e-engines-short", 23 * time.Minute, whole(wiring + " cell/cassandra cell/kafka cell/redisdb cell/search/elastic :!*_test.go")},
+		{"e2e-engines-short", 10 * time.Minute, whole(wiring + " cell/cassandra cell/kafka cell/redisdb cell/search/elastic :!*_test.go")},
 	}
 }
 
