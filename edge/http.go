@@ -370,7 +370,7 @@ func (e *Edge) proxy(w http.ResponseWriter, r *http.Request) {
 }
 
 func (e *Edge) forwardAndRelay(w http.ResponseWriter, r *http.Request) error {
-	return e.forward(w, r, func(res cellResponse) { relayResponse(w, res) })
+	return e.forward(w, r, func(res cellResponse) { relayResponse(w, e.compressor.compress(w.Header(), r, res)) })
 }
 
 // checkRateLimits applies the rate limits of the user and the workspace to a request.

@@ -13,6 +13,7 @@ import (
 	"strings"
 	"sync"
 
+	"parley/internal/acceptencoding"
 	"parley/internal/problem"
 )
 
@@ -184,7 +185,7 @@ func (f file) serve(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	b := f.plain
-	if acceptsGzip(r) {
+	if acceptencoding.Gzip(r) {
 		if z := f.gzipped(); z != nil {
 			h.Set("Content-Encoding", "gzip")
 			b = z
@@ -196,15 +197,4 @@ func (f file) serve(w http.ResponseWriter, r *http.Request) {
 	if r.Method != http.MethodHead {
 		_, _ = w.Write(b) // a write fails only if the client has disconnected
 	}
-}
-
-func acceptsGzip(r *http.Request) bool {
-	for s := range strings.SplitSeq(r.Header.Get("Accept-Encoding"), ",") {
-		name, weight, _ := strings.Cut(strings.ReplaceAll(s, " ", ""), ";q=")
-		if strings.EqualFold(name, "gzip") {
-			q, err := strconv.ParseFloat(weight, 64)
-			return weight == "" || err == nil && q > 0
-		}
-	}
-	return false
 }
