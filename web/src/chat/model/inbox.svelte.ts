@@ -53,6 +53,10 @@ export class Inbox {
 
   async load(): Promise<void> {
     await this.request<WireInbox>('GET', '/api/v1/inbox', (inbox) => this.#apply({ ...inbox, type: 'inbox' }))
+    this.#migrateOnce()
+  }
+
+  #migrateOnce(): void {
     this.#migration ??= this.#migrate().catch(() => (this.#migration = undefined))
   }
 
@@ -84,6 +88,7 @@ export class Inbox {
     this.#journal.record(e)
     this.#apply(e)
     this.#scheduleSave()
+    if (e.type === 'inbox') this.#migrateOnce()
   }
 
   #apply(e: InboxChange): void {

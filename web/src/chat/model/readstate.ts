@@ -18,6 +18,9 @@ import type { WirePage, WireReadState } from './wire'
 const raceWindowMs = 2_000
 const refetchDelayMs = 3_000
 const retryDelayMs = 1_000
+/** The first load requests the counts if hello takes this long, or the stream's counts take this much longer. */
+const helloTimeoutMs = 300
+const streamCountsTimeoutMs = 500
 const initialLoadTimeoutMs = 600
 
 interface Deps extends Pick<Workspace, 'api'> {
@@ -36,6 +39,7 @@ export class ReadState {
   #sending = new Map<string, Promise<void>>()
   readonly #journal = new Journal<WireReadState>()
   #check?: ReturnType<typeof setTimeout>
+  #stopped = false
 
   constructor(readonly ws: Deps) {}
 
@@ -149,6 +153,7 @@ export class ReadState {
   }
 
   onEvent(s: WireReadState): void {
+    this.#awaited?.delete(s.channel_id)
     this.#journal.record(s)
     this.#apply(s)
   }
@@ -183,6 +188,18 @@ export class ReadState {
 
   #loaded = false
   #first?: Promise<void>
+  /** The channels of the last hello whose read states have not arrived. */
+  #awaited?: Set<string>
+  #onStreamCounts?: () => void
+
+  onHello(channelIds: readonly string[]): void {
+    this.#awaited = new Set(channelIds)
+  }
+
+  /** Completes the initial counts. After a resume, the server sends all read states and then the inbox. */
+  onInbox(): void {
+    if (this.#awaited?.size === 0) this.#onStreamCounts?.()
+  }
 
   /**
    * Returns a promise that resolves when the initial counts load or a short timeout expires. Returns undefined after
@@ -190,11 +207,19 @@ export class ReadState {
    */
   countsReady(): Promise<void> | undefined {
     if (this.#loaded) return undefined
-    this.#first ??= Promise.race([
+    return (this.#first ??= this.#loadInitial().then(() => void (this.#loaded = true)))
+  }
+
+  /** Waits for the stream to deliver the counts and the inbox, and requests them only if it is slow. */
+  async #loadInitial(): Promise<void> {
+    const delivered = new Promise<boolean>((resolve) => (this.#onStreamCounts = () => resolve(true)))
+    const timeout = sleep(helloTimeoutMs).then(() => (this.#awaited ? sleep(streamCountsTimeoutMs) : undefined))
+    if ((await Promise.race([delivered, timeout])) || this.#stopped) return
+    await Promise.race([
+      delivered,
       Promise.allSettled([this.load(), this.ws.inbox.load()]),
       sleep(initialLoadTimeoutMs),
-    ]).then(() => void (this.#loaded = true))
-    return this.#first
+    ])
   }
 
   load(): Promise<void> {
@@ -227,6 +252,7 @@ export class ReadState {
   }
 
   stop(): void {
+    this.#stopped = true
     clearTimeout(this.#check)
   }
 }

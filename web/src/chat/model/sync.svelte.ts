@@ -53,7 +53,10 @@ interface Deps extends Pick<Workspace, 'me' | 'notifications' | 'retention'> {
   readonly notices: Pick<Notices, 'onMessage' | 'onThreadState'>
   readonly outbox: Pick<Outbox, 'drain' | 'dropAcked'>
   readonly presence: Pick<PresenceSubscription, 'apply' | 'resend'>
-  readonly readState: Pick<ReadState, 'loadClosed' | 'onEvent' | 'onMessage' | 'recount' | 'resend' | 'scheduleRefetch'>
+  readonly readState: Pick<
+    ReadState,
+    'loadClosed' | 'onEvent' | 'onHello' | 'onInbox' | 'onMessage' | 'recount' | 'resend' | 'scheduleRefetch'
+  >
   readonly recovery: Pick<RecoveryModel, 'onHello'>
   readonly stream: Pick<Stream, 'rev' | 'start' | 'stop'>
   readonly threads: Pick<Threads, 'invalidate' | 'unread'>
@@ -103,6 +106,7 @@ export class Sync implements Listener {
   hello(hello: Hello): Map<string, number> {
     const { cache, stream, channelList, readState } = this.ws
     this.ws.recovery.onHello(hello.urev)
+    readState.onHello(hello.channels.map((c) => c.id))
     const cursors = new Map([[userCursor, hello.urev]])
     let sum = 0
     let skipped = false
@@ -165,7 +169,6 @@ export class Sync implements Listener {
     // The user's keywords and groups decide which messages are mentions.
     const loads = [ws.notifications.load(settingsMaxAgeMs), ws.userCache.groups.load(settingsMaxAgeMs)]
     void Promise.allSettled(loads).then(() => ws.readState.recount())
-    void ws.inbox.load().catch(() => undefined)
     void ws.draftSync.load().catch(() => undefined)
     void ws.api.renewKey().catch(() => undefined)
     for (const t of ws.timelines.all) t.retry()
@@ -182,7 +185,8 @@ export class Sync implements Listener {
       case 'read_state':
         return ws.readState.onEvent(e)
       case 'inbox':
-        return ws.inbox.onEvent(e)
+        ws.inbox.onEvent(e)
+        return ws.readState.onInbox()
       case 'draft':
         return ws.draftSync.onRemote(e)
       case 'thread_state':

@@ -72,7 +72,7 @@ export class Account {
     return this.#thread(root)
   }
 
-  #inbox(): WireInbox {
+  inbox(): WireInbox {
     return {
       unread_threads: [...this.#threads.keys()].map((root) => this.#thread(root)).filter((s) => s.unread_count > 0),
       muted_channel_ids: [...this.muted],
@@ -84,7 +84,7 @@ export class Account {
   #toggle(set: Set<string>, id: string, method: string): object {
     if (method === 'PUT') set.add(id)
     else set.delete(id)
-    this.server.emit(this.id, { type: 'inbox', ...this.#inbox() })
+    this.server.emit(this.id, { type: 'inbox', ...this.inbox() })
     return {}
   }
 
@@ -119,7 +119,7 @@ export class Account {
     if (path[0] === 'drafts') return this.drafts.handle(method, channelId, body)
     switch (path.at(-1)) {
       case 'inbox':
-        return this.#inbox()
+        return this.inbox()
       case 'settings':
         return this.notifications
       case 'mute':
@@ -130,7 +130,7 @@ export class Account {
         return { messages: [...this.saved].map((id) => server.messages.get(id)) }
       case 'preferences':
         Object.assign(this.preferences, body.preferences)
-        server.emit(this.id, { type: 'inbox', ...this.#inbox() })
+        server.emit(this.id, { type: 'inbox', ...this.inbox() })
         return { preferences: this.preferences }
       case 'follow':
         return (

@@ -1,4 +1,4 @@
-import type { Event, WireMessage, WireReadState, WireSession, WireUser } from '../wire'
+import type { Event, WireInbox, WireMessage, WireReadState, WireSession, WireUser } from '../wire'
 import type { Room } from './room'
 
 /** The simulated network conditions between a page and an edge. */
@@ -27,7 +27,7 @@ interface Server {
   readonly maxReplay: number
   readonly timeline: number
   network(edge: string): Network
-  account(userId: string): { urev: number }
+  account(userId: string): { urev: number; inbox(): WireInbox }
   channelsOf(userId: string): Room[]
   mark(channelId: string, userId: string, messageId: string): void
   state(channelId: string, userId: string): WireReadState
@@ -167,6 +167,7 @@ export class Socket {
       this.emit({ type: 'resumed', channel_id: id, rev })
     }
     for (const id of this.cursors.keys()) this.emit({ type: 'read_state', ...this.server.state(id, this.userId) })
+    this.emit({ type: 'inbox', ...this.server.account(this.userId).inbox() })
   }
 
   /** Called by the page. */

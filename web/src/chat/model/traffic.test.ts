@@ -1,0 +1,45 @@
+import { describe, expect, it, vi } from 'vitest'
+import { browser, network, server, settled, texts, useWorkspace, visit } from './testing/fixture'
+import { advance, first } from './testing/page'
+
+useWorkspace()
+
+/** Returns the logged requests that match a pattern, without the API's prefix. */
+function requests(pattern = /./): string[] {
+  return server.requests.map((r) => r.replace('/api/v1', '')).filter((r) => pattern.test(r))
+}
+
+describe('the first load', () => {
+  it('takes the counts and the inbox from the stream, and requests the first page once', async () => {
+    server.post('C1', 'U2', 'hello')
+    server.account('U1').muted.add('C2')
+    network().ms = 20
+    const app = await browser.open()
+    const room = await settled(first(app).open('C1'))
+    expect(texts(room)).toEqual(['hello'])
+    expect([room.channel.unread, first(app).channel('C2')?.muted]).toEqual([1, true])
+    expect(requests(/closed=false|inbox/)).toEqual([])
+    expect(requests(/messages/)).toHaveLength(1)
+  })
+
+  it('waits longer for the counts once the stream has connected', async () => {
+    network().ms = 120
+    const app = await browser.open()
+    await advance(2_000)
+    expect(first(app).channel('C1')?.hasReadState).toBe(true)
+    expect(requests(/closed=false|inbox/)).toEqual([])
+  })
+
+  it('requests the counts and the inbox if the stream does not deliver them', async () => {
+    server.post('C1', 'U2', 'hello')
+    const app = await browser.open()
+    await settled()
+    app.close()
+    server.post('C1', 'U2', 'again')
+    const transport = server.transport()
+    vi.spyOn(server, 'transport').mockReturnValue({ ...transport, socket: () => ({ close() {} }) as WebSocket })
+    const { room } = await visit()
+    expect(room.channel.unread).toBe(2)
+    expect(requests(/closed=false|inbox/)).toEqual(['GET /unread?closed=false', 'GET /inbox'])
+  })
+})
