@@ -2,7 +2,7 @@ import type { Apps, AppSummary } from './app-types'
 import { allPages } from './pages'
 import type { Workspace } from './types'
 
-/** No event reports a new app, so opening a conversation reloads a list that is older than this. */
+/** No event reports a new app, so opening a conversation or reconnecting reloads a list that is older than this. */
 const listTtlMs = 5 * 60_000
 
 export class AppsModel implements Apps {
@@ -13,6 +13,7 @@ export class AppsModel implements Apps {
   #loading = Promise.resolve()
   #queued = false
   #loadedAt = Infinity
+  #failed = false
 
   constructor(readonly ws: Pick<Workspace, 'api'>) {}
 
@@ -30,10 +31,11 @@ export class AppsModel implements Apps {
     this.#queued = true
     const fetchList = async () => {
       this.#queued = false
+      this.#failed = false
       this.#loadedAt = Date.now()
       this.list = (await allPages<{ apps: AppSummary[] }>(this.ws.api, '/api/v1/apps')).flatMap((page) => page.apps)
     }
-    this.#loading = this.#loading.then(fetchList).catch(() => undefined)
+    this.#loading = this.#loading.then(fetchList).catch(() => void (this.#failed = true))
   }
 
   refresh(): void {
@@ -50,6 +52,7 @@ export class AppsModel implements Apps {
   invalidate(): void {
     this.modalChanges++
     this.homeChanges++
-    this.load()
+    if (this.#failed || !this.list) this.load()
+    else this.refresh()
   }
 }

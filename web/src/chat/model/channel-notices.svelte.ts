@@ -11,11 +11,21 @@ export class ChannelNoticesModel implements ChannelNotices {
   #timer?: ReturnType<typeof setTimeout>
   /** Identifies the latest request or dismissal, so that an older response is ignored. */
   #version = 0
+  /** True until the latest request has succeeded. */
+  #stale = true
 
   constructor(readonly ws: Pick<Workspace, 'api'>) {}
 
   added(channelId: string): ChannelNotice | undefined {
     return this.items.find((n) => n.kind === 'added' && n.channel_id === channelId)
+  }
+
+  /**
+   * Reloads the notices unless they are known to be current. A new notice comes with a channel change, but no event
+   * reports that another device has dismissed one.
+   */
+  onConnected(missedChanges: boolean): void {
+    if (missedChanges || this.#stale || this.items.length > 0) this.invalidate()
   }
 
   invalidate(): void {
@@ -29,13 +39,17 @@ export class ChannelNoticesModel implements ChannelNotices {
 
   async #load(): Promise<void> {
     const version = ++this.#version
+    this.#stale = true
     const { notices } = await this.ws.api.get<{ notices: ChannelNotice[] }>(path)
-    if (version === this.#version) this.items = notices
+    if (version !== this.#version) return
+    this.items = notices
+    this.#stale = false
   }
 
   async dismiss(notices: readonly ChannelNotice[]): Promise<void> {
     const ids = notices.map((n) => n.id)
     this.#version++
+    this.#stale = true
     this.items = this.items.filter((n) => !ids.includes(n.id))
     await this.ws.api.post(`${path}/dismiss`, { ids })
     this.invalidate()

@@ -2,6 +2,7 @@ import type { AccountModel } from './account.svelte'
 import type { Api } from './api'
 import type { AppsModel } from './apps.svelte'
 import type { MessageCache } from './cache'
+import type { ChannelNoticesModel } from './channel-notices.svelte'
 import type { Channels } from './channels.svelte'
 import type { CommandsModel } from './commands.svelte'
 import type { CustomEmojiModel } from './custom-emoji.svelte'
@@ -11,7 +12,6 @@ import type { FilesModel } from './files'
 import type { Inbox } from './inbox.svelte'
 import type { Lookup } from './lookup'
 import type { Messages } from './messages'
-import type { ChannelNotices } from './notice-types'
 import type { Notices } from './notices'
 import { settingsMaxAgeMs } from './notifications.svelte'
 import type { Outbox } from './outbox.svelte'
@@ -41,7 +41,7 @@ interface Deps extends Pick<Workspace, 'me' | 'notifications' | 'retention'> {
   readonly apps: Pick<AppsModel, 'invalidate' | 'of' | 'onEvent'>
   readonly cache: Pick<MessageCache, 'revs' | 'drop' | 'erase' | 'recordChange'>
   readonly channelList: Pick<Channels, 'getOrPlaceholder' | 'load' | 'markDirty' | 'onEvent' | 'setMemberships'>
-  readonly channelNotices: Pick<ChannelNotices, 'invalidate'>
+  readonly channelNotices: Pick<ChannelNoticesModel, 'invalidate' | 'onConnected'>
   readonly commands: Pick<CommandsModel, 'onEphemeral'>
   readonly emoji: Pick<CustomEmojiModel, 'invalidate'>
   readonly draftSync: Pick<DraftSync, 'load' | 'onRemote'>
@@ -70,6 +70,7 @@ export class Sync implements Listener {
   /** True between the browser's `offline` and `online` events. */
   browserOffline = $state(false)
   outage = $state('')
+  #hasConnected = false
   #disconnectTimer?: ReturnType<typeof setTimeout>
   #keyTimer?: ReturnType<typeof setInterval>
   /** The latest retention cutoff of each channel that waits for its reload. */
@@ -128,8 +129,10 @@ export class Sync implements Listener {
     // The cache cannot follow deletions in channels that are not on the stream.
     for (const id of [...cache.revs.keys()]) if (!cursors.has(id)) cache.drop(id)
     void channelList.setMemberships(new Set(hello.channels.map((c) => c.id)), skipped).catch(() => undefined)
+    const listChanged = hello.urev !== stream.rev(userCursor)
+    this.ws.channelNotices.onConnected(listChanged || skipped)
     // A closed conversation can only get messages by reopening, which advances urev.
-    if (hello.urev !== stream.rev(userCursor)) void readState.loadClosed().catch(() => undefined)
+    if (listChanged) void readState.loadClosed().catch(() => undefined)
     return cursors
   }
 
@@ -159,8 +162,9 @@ export class Sync implements Listener {
     ws.readState.resend()
     ws.presence.resend()
     ws.userCache.retry()
-    void ws.userCache.refresh(ws.me.id)
-    ws.channelNotices.invalidate()
+    // On later connections, the presence subscription reports whether the user's profile or role has changed.
+    if (!this.#hasConnected) void ws.userCache.refresh(ws.me.id)
+    this.#hasConnected = true
     ws.threads.invalidate()
     ws.emoji.invalidate()
     ws.apps.invalidate()
@@ -222,6 +226,7 @@ export class Sync implements Listener {
         this.#reload(e.channel_id)
         ws.feeds.invalidate()
         ws.files.invalidate()
+        ws.channelNotices.invalidate()
         return void ws.channelList.load().catch(() => undefined)
       default: {
         // Never store a cursor past a change that only a later client can apply.

@@ -43,3 +43,42 @@ describe('the first load', () => {
     expect(requests(/closed=false|inbox/)).toEqual(['GET /unread?closed=false', 'GET /inbox'])
   })
 })
+
+describe('a reconnect', () => {
+  async function reconnect(whileDown: () => unknown = () => undefined): Promise<void> {
+    server.requests.length = 0
+    server.cut()
+    whileDown()
+    await settled()
+  }
+
+  it('requests only the state whose events are not replayed', async () => {
+    const { ws } = await visit()
+    await reconnect(() => server.account('U1').muted.add('C2'))
+    expect(requests()).toEqual(['GET /drafts'])
+    expect(ws.channel('C2')?.muted).toBe(true)
+    await advance(60_000)
+    await reconnect()
+    expect(requests().sort()).toEqual(['GET /drafts', 'GET /notifications/settings', 'GET /user_groups'])
+  })
+
+  it('reloads the user and the channel notices if they may have changed', async () => {
+    const { ws } = await visit()
+    await reconnect(() => {
+      server.users.set('U1', { id: 'U1', name: 'ann', display_name: 'Annie', profile_version: 1 })
+      server.leave('C2', 'U1')
+      server.account('U1').urev++
+    })
+    expect(ws.me.displayName).toBe('Annie')
+    expect(requests(/channel_notices/)).toHaveLength(1)
+  })
+
+  it('repeats the requests that failed on the previous connection', async () => {
+    await browser.open()
+    server.outage = 'the cell is unavailable'
+    await advance(60_000)
+    server.outage = ''
+    await reconnect()
+    expect(requests(/channel_notices/)).toHaveLength(1)
+  })
+})

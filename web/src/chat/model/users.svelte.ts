@@ -24,6 +24,7 @@ export class UserCache {
   #idByName = new Map<string, string>()
   #idsByDisplayName = new Map<string, Set<string>>()
   #pendingIds = new Set<string>()
+  #failedIds = new Set<string>()
   #next?: Promise<void>
   #requestedNames = new Map<string, Promise<void>>()
   #pendingNames: string[] = []
@@ -165,11 +166,12 @@ export class UserCache {
     for (const p of id ? [this.get(id)] : this.#all.values()) p.update({ presence })
   }
 
-  /** Retries the users whose names failed to load. */
+  /** Retries the users who failed to load. */
   retry(): void {
     this.#requestedNames.clear()
     this.namesVersion++
-    for (const p of this.#all.values()) if (!p.known) void this.refresh(p.id)
+    for (const p of this.#all.values()) if (!p.known || this.#failedIds.has(p.id)) void this.refresh(p.id)
+    this.#failedIds.clear()
   }
 
   /** Loads a user with the next batch. */
@@ -194,6 +196,7 @@ export class UserCache {
       try {
         await this.#fetch(new Set(part))
       } catch {
+        for (const id of ids.slice(i)) this.#failedIds.add(id)
         break // retried after reconnecting
       }
     }

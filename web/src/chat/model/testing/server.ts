@@ -325,6 +325,8 @@ export class Server {
     if (what === 'unread')
       return { channels: this.channelsOf(userId, q.get('closed') === 'true').map((r) => this.state(r.info.id, userId)) }
     if (what === 'users') return this.#listUsers(id, q)
+    if (what === 'apps') return { apps: [] }
+    if (what === 'channel_notices') return { notices: [] }
     if (what === 'search') return this.#search(userId, q.get('q') ?? '')
     if (what !== 'channels') return { kind: 'not_found', detail: u.pathname }
     if (!id) return this.#channels(method, userId, q, body)
