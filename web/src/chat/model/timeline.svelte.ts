@@ -169,10 +169,21 @@ export class TimelineModel implements ChannelTimeline, Thread {
     const { unread, lastRead } = this.channel
     if (this.rootId || unread === 0) return false
     const expired = (err: unknown) => (isNotFound(err) ? this.#countBack(unread) : Promise.reject(err))
-    return (lastRead ? this.around(lastRead).catch(expired) : this.#countBack(unread)).then(
+    return (lastRead ? this.#toReadPosition(lastRead, unread).catch(expired) : this.#countBack(unread)).then(
       () => true,
       () => false,
     )
+  }
+
+  /** Tries the newest messages first if few are unread, because loading around a message takes three requests. */
+  async #toReadPosition(lastRead: string, unread: number): Promise<void> {
+    if (unread <= pageSize) {
+      const generation = ++this.#generation
+      const newest = await this.source.load(this, {}, Math.max(pageSize, unread + pageSize / 2))
+      if (generation !== this.#generation) return
+      if (this.#reaches(newest)) return this.#show(newest, false)
+    }
+    await this.around(lastRead)
   }
 
   /** Finds the first unread message by counting back from the end, for a user who has read nothing since joining. */

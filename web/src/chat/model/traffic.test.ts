@@ -82,3 +82,22 @@ describe('a reconnect', () => {
     expect(requests(/channel_notices/)).toHaveLength(1)
   })
 })
+
+describe('opening an unread channel', () => {
+  async function open(unread: number, own: number) {
+    const postMany = (user: string, text: string, length: number) =>
+      Array.from({ length }, (_, n) => server.post('C2', user, `${text} ${n}`).message_id)
+    server.mark('C2', 'U1', postMany('U2', 'read', 100).at(-1) ?? '')
+    const [firstUnread] = postMany('U2', 'unread', unread)
+    postMany('U1', 'own', own)
+    const { room } = await visit('C2')
+    expect(room.firstUnread).toBe(firstUnread)
+  }
+
+  it.each([1, 50])('takes one request for %i unread messages', async (unread) => {
+    await open(unread, 0)
+    expect(requests(/messages/)).toHaveLength(1)
+  })
+
+  it("finds the first unread message behind many of the user's own", () => open(1, 80))
+})
