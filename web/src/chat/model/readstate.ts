@@ -17,6 +17,7 @@ import type { WirePage, WireReadState } from './wire'
 /** A server count that arrives within this time after a message may or may not include that message. */
 const raceWindowMs = 2_000
 const refetchDelayMs = 3_000
+const recentMax = 200
 const retryDelayMs = 1_000
 /** The first load requests the counts if hello takes this long, or the stream's counts take this much longer. */
 const helloTimeoutMs = 300
@@ -40,6 +41,8 @@ export class ReadState {
   readonly #journal = new Journal<WireReadState>()
   #check?: ReturnType<typeof setTimeout>
   #stopped = false
+  /** The latest top-level messages from other users. The stream has skipped none after a channel's first one here. */
+  #recent: MessageModel[] = []
 
   constructor(readonly ws: Deps) {}
 
@@ -142,10 +145,21 @@ export class ReadState {
     const first = room?.sent[0]
     if (!c.live || !room?.atEnd || room.stale || !first || !c.lastRead || (!room.atStart && first.id > c.lastRead))
       return false
-    const unread = room.sent.filter((m) => !m.mine && !m.deleted && m.id > c.lastRead)
-    c.unread = unread.length
-    c.topLevelMentions = unread.filter((m) => m.mentionsMe && !m.broadcastOf).length
+    setCounts(c, room.sent)
     return true
+  }
+
+  /** Recounts from the stream's latest messages if they reach back to the read position. Reports whether it did. */
+  #countRecent(c: ChannelModel): boolean {
+    const recent = this.#recent.filter((m) => m.channelId === c.id)
+    if (!c.live || !recent.some((m) => m.id <= c.lastRead)) return false
+    setCounts(c, recent)
+    return true
+  }
+
+  /** Discards a channel's latest messages, because the stream has skipped changes. */
+  invalidate(channelId: string): void {
+    this.#recent = this.#recent.filter((m) => m.channelId !== channelId)
   }
 
   recount(): void {
@@ -164,13 +178,15 @@ export class ReadState {
     const markedUnread = c.hasReadState && (s.read_version ?? 0) > c.readVersion
     c.applyReadState(s)
     if (markedUnread) this.ws.timelines.get(c.id)?.onMarkedUnread()
-    if (!this.count(c) && Date.now() - c.lastReceivedAt < raceWindowMs) this.scheduleRefetch()
+    const mayHaveRaced = Date.now() - c.lastReceivedAt < raceWindowMs
+    if (!this.count(c) && mayHaveRaced && !this.#countRecent(c)) this.scheduleRefetch()
     if (c.unread > 0) this.ws.channelList.prefetch(c.id)
     this.ws.channelList.markDirty(c)
   }
 
   /** Counts a new top-level message from another user. */
   onMessage(m: MessageModel, c: ChannelModel, mention: boolean): void {
+    if (this.#recent.push(m) > recentMax) this.#recent.shift()
     if (m.id <= c.lastRead) return
     c.lastReceivedAt = Date.now()
     c.unread++
@@ -194,6 +210,7 @@ export class ReadState {
 
   onHello(channelIds: readonly string[]): void {
     this.#awaited = new Set(channelIds)
+    this.#recent = []
   }
 
   /** Completes the initial counts. After a resume, the server sends all read states and then the inbox. */
@@ -255,4 +272,11 @@ export class ReadState {
     this.#stopped = true
     clearTimeout(this.#check)
   }
+}
+
+/** Sets a channel's counts from messages that include all of its unread ones. */
+function setCounts(c: ChannelModel, messages: readonly MessageModel[]): void {
+  const unread = messages.filter((m) => !m.mine && !m.deleted && m.id > c.lastRead)
+  c.unread = unread.length
+  c.topLevelMentions = unread.filter((m) => m.mentionsMe && !m.broadcastOf).length
 }

@@ -55,7 +55,15 @@ interface Deps extends Pick<Workspace, 'me' | 'notifications' | 'retention'> {
   readonly presence: Pick<PresenceSubscription, 'apply' | 'resend'>
   readonly readState: Pick<
     ReadState,
-    'loadClosed' | 'onEvent' | 'onHello' | 'onInbox' | 'onMessage' | 'recount' | 'resend' | 'scheduleRefetch'
+    | 'invalidate'
+    | 'loadClosed'
+    | 'onEvent'
+    | 'onHello'
+    | 'onInbox'
+    | 'onMessage'
+    | 'recount'
+    | 'resend'
+    | 'scheduleRefetch'
   >
   readonly recovery: Pick<RecoveryModel, 'onHello'>
   readonly stream: Pick<Stream, 'rev' | 'start' | 'stop'>
@@ -138,8 +146,9 @@ export class Sync implements Listener {
 
   /** Reloads the messages in memory of a channel whose earlier changes the stream will not deliver. */
   #reload(channelId: string): void {
-    const { messages, outbox, timelines } = this.ws
+    const { messages, outbox, readState, timelines } = this.ws
     messages.invalidate(channelId)
+    readState.invalidate(channelId)
     outbox.dropAcked(channelId)
     for (const t of timelines.of(channelId)) t.invalidate()
   }
@@ -260,7 +269,9 @@ export class Sync implements Listener {
   #channel(e: ChannelChange): void {
     const { ws } = this
     if (e.rev) ws.cache.recordChange(e.channel_id, e.rev)
-    const { direct, archived } = ws.channelList.getOrPlaceholder(e.channel_id)
+    const c = ws.channelList.getOrPlaceholder(e.channel_id)
+    const { archived, noAccess } = c
+    const direct = c.direct || !!e.channel?.kind
     if (e.settings ? e.settings.archived !== archived : e.urev && !direct) ws.channelNotices.invalidate()
     ws.channelList.onEvent(e)
     if (e.user_ids) ws.lookup.onMembersChanged(e.channel_id)
@@ -268,7 +279,8 @@ export class Sync implements Listener {
     if (e.event !== 'gained') return
     this.#reload(e.channel_id)
     ws.feeds.invalidate()
-    ws.readState.scheduleRefetch()
+    // The stream delivers every message of a conversation from when it opens, so the client counts them itself.
+    if (noAccess || !direct) ws.readState.scheduleRefetch()
   }
 
   #scheduleExpiry(channelId: string, before: number): void {

@@ -101,3 +101,40 @@ describe('opening an unread channel', () => {
 
   it("finds the first unread message behind many of the user's own", () => open(1, 80))
 })
+
+describe('unread counts', () => {
+  it('follow another device that reads new messages, without a request', async () => {
+    const { ws } = await visit()
+    server.requests.length = 0
+    const read = server.post('C2', 'U2', 'one')
+    server.post('C2', 'U2', 'two @ann')
+    // The server computed this state before the second message.
+    const state = { channel_id: 'C2', last_read_message_id: read.message_id, unread_count: 0, mention_count: 0 }
+    server.emit('U1', { type: 'read_state', ...state })
+    await advance(5_000)
+    expect(ws.channel('C2')).toMatchObject({ unread: 1, mentions: 1 })
+    expect(requests(/unread/)).toEqual([])
+  })
+
+  it('are requested if a state races with a message and the client lacks earlier unread ones', async () => {
+    const read = server.post('C2', 'U2', 'one')
+    server.post('C2', 'U2', 'two')
+    const { ws } = await visit()
+    server.post('C2', 'U2', 'three')
+    server.room('C2').read.set('U1', read.message_id)
+    const state = { channel_id: 'C2', last_read_message_id: read.message_id, unread_count: 1, mention_count: 0 }
+    server.emit('U1', { type: 'read_state', ...state })
+    await advance(5_000)
+    expect(ws.channel('C2')?.unread).toBe(2)
+  })
+
+  it('include a new direct conversation, without a request', async () => {
+    const { ws } = await visit()
+    server.requests.length = 0
+    server.direct('D1', ['U1', 'U2'])
+    server.post('D1', 'U2', 'hello')
+    await advance(5_000)
+    expect(ws.channel('D1')?.unread).toBe(1)
+    expect(requests(/unread|notices/)).toEqual([])
+  })
+})
