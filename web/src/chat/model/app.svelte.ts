@@ -171,6 +171,7 @@ export class AppModel implements T.App {
   async signOut(workspaceId: string): Promise<void> {
     const w = this.workspace(workspaceId)
     if (!w) return
+    w.readState.flush()
     try {
       if (w.status !== 'signedout') await w.revokeSession(w.sessionInfo.session)
     } catch (err) {
@@ -204,8 +205,10 @@ export class AppModel implements T.App {
   /** Phones suspend a hidden page without warning, so a browser that receives push messages is idle once it is hidden. */
   #reportActivity(): void {
     const hidden = globalThis.document?.visibilityState === 'hidden'
-    for (const w of this.workspaces)
+    for (const w of this.workspaces) {
+      if (hidden || !this.#activity.active) w.readState.flush() // timers may not run again
       w.stream.setActive(this.#activity.active && !(hidden && localStorage.getItem(pushDeviceKey(w.id))))
+    }
   }
 
   close(): void {

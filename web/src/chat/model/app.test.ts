@@ -357,7 +357,7 @@ describe('unread state', () => {
     expect(ws.channel('C1')?.unread).toBe(1)
     room.markRead(room.items.at(-1)?.id ?? '')
     expect([ws.unread, ws.mentions]).toEqual([0, 0])
-    await advance(50)
+    await advance(1_050) // the second mark waits for the interval
     expect([ws.unread, other.unread, other.mentions]).toEqual([0, 0, 0])
   })
 

@@ -17,6 +17,8 @@ import type { WirePage, WireReadState } from './wire'
 /** A server count that arrives within this time after a message may or may not include that message. */
 const raceWindowMs = 2_000
 const refetchDelayMs = 3_000
+/** The minimum time between a channel's read marks, unless they are flushed. */
+const markIntervalMs = 1_000
 const recentMax = 200
 const retryDelayMs = 1_000
 /** The first load requests the counts if hello takes this long, or the stream's counts take this much longer. */
@@ -32,12 +34,22 @@ interface Deps extends Pick<Workspace, 'api'> {
   readonly timelines: Pick<Timelines, 'all' | 'get'>
 }
 
+/** The state of the loop that sends the read positions of a channel or thread. */
+interface MarkSender {
+  readonly channel: ChannelModel
+  readonly rootId: string
+  /** The position in the last request, until that finishes. */
+  inFlightId: string
+  /** Resolves when all requests so far have finished. */
+  requests: Promise<unknown>
+}
+
 /**
  * Tracks read positions and unread counts. The server sends counts when the read position changes, and the client
  * counts new messages in between. If all unread messages are loaded, the client counts them directly.
  */
 export class ReadState {
-  #sending = new Map<string, Promise<void>>()
+  readonly #senders = new Map<string, MarkSender>()
   readonly #journal = new Journal<WireReadState>()
   #check?: ReturnType<typeof setTimeout>
   #stopped = false
@@ -64,32 +76,59 @@ export class ReadState {
   }
 
   /**
-   * Sends a read position, one request at a time per channel or thread. Later updates are coalesced into the next
-   * request.
+   * Sends a read position, one request at a time per channel or thread. The first one is sent immediately, and later
+   * updates are coalesced into the next request.
    */
-  #send(c: ChannelModel, rootId: string): void {
-    const key = `${c.id}/${rootId}`
-    if (!this.#sending.has(key)) this.#sending.set(key, this.#sendLoop(c, rootId, key))
+  #send(channel: ChannelModel, rootId: string): void {
+    const key = `${channel.id}/${rootId}`
+    if (this.#senders.has(key)) return
+    const sender: MarkSender = { channel, rootId, inFlightId: '', requests: Promise.resolve() }
+    this.#senders.set(key, sender)
+    void this.#sendLoop(sender, key)
   }
 
-  async #sendLoop(c: ChannelModel, rootId: string, key: string): Promise<void> {
-    for (let id = c.marks.get(rootId); id; id = c.marks.get(rootId)) {
+  async #sendLoop(s: MarkSender, key: string): Promise<void> {
+    for (let id = s.channel.marks.get(s.rootId); id && !this.#stopped; id = s.channel.marks.get(s.rootId)) {
+      // A thread's mark is an HTTP request, which a closing page may cancel, so it is not delayed.
+      const interval = s.rootId ? undefined : sleep(markIntervalMs)
+      const retryAfterMs = await this.#sendMark(s, id)
+      if (retryAfterMs && !this.ws.stream.isLive) break // resent after reconnecting
+      await (retryAfterMs ? sleep(retryAfterMs) : interval)
+      await s.requests // `flush` may have added one
+    }
+    this.#senders.delete(key)
+  }
+
+  /** Sends one read position. Returns the delay before a retry, or 0 if it needs none. */
+  #sendMark(s: MarkSender, id: string): Promise<number> {
+    const { channel: c, rootId } = s
+    const send = async () => {
       try {
         if (rootId) await this.ws.threads.sendMark(c.id, rootId, id)
         else await this.ws.stream.request({ type: 'mark_read', channel_id: c.id, last_read_message_id: id })
       } catch (err) {
         const t = toApiError(err)
-        if (t.retryable && !this.ws.stream.isLive) break // resent after reconnecting
-        if (t.retryable) {
-          await sleep(Math.max(t.retryAfterMs, retryDelayMs))
-          continue
-        }
+        if (t.retryable) return Math.max(t.retryAfterMs, retryDelayMs)
+      } finally {
+        if (s.inFlightId === id) s.inFlightId = ''
       }
       if (c.marks.get(rootId) === id) c.marks.delete(rootId)
+      if (!c.marks.has(rootId)) this.ws.threads.settle(rootId)
+      this.ws.channelList.markDirty(c)
+      return 0
     }
-    if (!c.marks.has(rootId)) this.ws.threads.settle(rootId)
-    this.#sending.delete(key)
-    this.ws.channelList.markDirty(c)
+    const request = send()
+    s.inFlightId = id
+    s.requests = s.requests.then(() => request)
+    return request
+  }
+
+  /** Sends the delayed read positions now, because the user is leaving the channel or the page. */
+  flush(): void {
+    for (const s of this.#senders.values()) {
+      const id = s.channel.marks.get(s.rootId)
+      if (!s.rootId && id && id !== s.inFlightId) void this.#sendMark(s, id)
+    }
   }
 
   /** Moves the read position of a message's channel or thread to just before it. */
@@ -99,7 +138,7 @@ export class ReadState {
     if (t) t.keepUnread = true
     // An earlier read position must not reach the server after this request.
     c.marks.delete(m.threadRoot)
-    await this.#sending.get(`${c.id}/${m.threadRoot}`)
+    await this.#senders.get(`${c.id}/${m.threadRoot}`)?.requests
     this.ws.threads.settle(m.threadRoot)
     try {
       await this.#request(async () => [
@@ -131,9 +170,13 @@ export class ReadState {
     await Promise.allSettled([this.load(), this.loadClosed(), this.ws.inbox.load()])
   }
 
-  /** Resends unacknowledged read positions after a reconnect. */
+  /**
+   * Resends unacknowledged read positions after a reconnect. One that an earlier page stored waits for the channel's
+   * read state, which discards it if the user has marked the channel as unread since.
+   */
   resend(): void {
-    for (const c of this.ws.channelList.mine) for (const rootId of c.marks.keys()) this.#send(c, rootId)
+    for (const c of this.ws.channelList.mine)
+      for (const rootId of c.marks.keys()) if (rootId || c.hasReadState || !c.live) this.#send(c, rootId)
   }
 
   /**
@@ -177,6 +220,7 @@ export class ReadState {
     const c = this.ws.channelList.getOrPlaceholder(s.channel_id)
     const markedUnread = c.hasReadState && (s.read_version ?? 0) > c.readVersion
     c.applyReadState(s)
+    if (c.marks.has('')) this.#send(c, '')
     if (markedUnread) this.ws.timelines.get(c.id)?.onMarkedUnread()
     const mayHaveRaced = Date.now() - c.lastReceivedAt < raceWindowMs
     if (!this.count(c) && mayHaveRaced && !this.#countRecent(c)) this.scheduleRefetch()
@@ -269,6 +313,7 @@ export class ReadState {
   }
 
   stop(): void {
+    this.flush()
     this.#stopped = true
     clearTimeout(this.#check)
   }

@@ -1,6 +1,7 @@
 import { describe, expect, it, vi } from 'vitest'
-import { browser, network, server, settled, texts, useWorkspace, visit } from './testing/fixture'
+import { browser, message, network, server, settled, texts, useWorkspace, visit } from './testing/fixture'
 import { advance, first } from './testing/page'
+import { Socket } from './testing/socket'
 
 useWorkspace()
 
@@ -136,5 +137,81 @@ describe('unread counts', () => {
     await advance(5_000)
     expect(ws.channel('D1')?.unread).toBe(1)
     expect(requests(/unread|notices/)).toEqual([])
+  })
+})
+
+describe('read marks', () => {
+  /** Opens C1 and reads messages as they arrive, 100 ms apart. */
+  async function readBurst(count: number) {
+    const page = await visit()
+    const send = vi.spyOn(Socket.prototype, 'send')
+    const ids: string[] = []
+    for (let n = 0; n < count; n++) {
+      const id = server.post('C1', 'U2', `message ${n}`).message_id
+      await advance(100)
+      page.room.markRead(id)
+      ids.push(id)
+    }
+    const sent = () => send.mock.calls.flatMap(([frame]) => JSON.parse(frame).last_read_message_id ?? [])
+    return { ...page, ids, sent }
+  }
+
+  it('are sent immediately, and then once per second', async () => {
+    const { room, ids, sent } = await readBurst(9)
+    expect(sent()).toEqual([ids[0]])
+    expect(room.channel.unread).toBe(0)
+    await advance(5_000)
+    expect(sent()).toEqual([ids[0], ids[8]])
+    expect(server.state('C1', 'U1').unread_count).toBe(0)
+  })
+
+  it.each<[string, (page: Awaited<ReturnType<typeof visit>>) => unknown]>([
+    ['the user opens another channel', ({ ws }) => ws.open('C2')],
+    ['the user signs out', ({ app, ws }) => app.signOut(ws.id)],
+    ['the page closes', () => dispatchEvent(new Event('pagehide'))],
+    ['the client stops', ({ app }) => app.close()],
+    [
+      'the page is hidden',
+      () => {
+        vi.spyOn(document, 'visibilityState', 'get').mockReturnValue('hidden')
+        document.dispatchEvent(new Event('visibilitychange'))
+      },
+    ],
+  ])('are flushed when %s', async (_, leave) => {
+    const page = await readBurst(3)
+    leave(page)
+    expect(page.sent()).toEqual([page.ids[0], page.ids[2]])
+    await advance(5_000)
+    expect(page.sent()).toHaveLength(2)
+  })
+
+  it('are sent after a reconnect if the socket breaks while one is delayed', async () => {
+    await readBurst(3)
+    network().down = true
+    server.cut()
+    await advance(3_000)
+    network().down = false
+    await advance(10_000)
+    expect(server.state('C1', 'U1').unread_count).toBe(0)
+  })
+
+  it.each([
+    ['are sent by the next page if the last one could not', false, 0],
+    ['of a closed page do not undo a mark as unread on another device', true, 3],
+  ])('%s', async (_, markUnread, unread) => {
+    const { app, ids } = await readBurst(3)
+    for (const socket of server.sockets) socket.dead = true
+    app.close()
+    await settled()
+    if (markUnread) server.account('U1').handle('POST', ['channels', 'C1', 'mark_unread'], { message_id: ids[0] })
+    await visit()
+    expect(server.state('C1', 'U1').unread_count).toBe(unread)
+  })
+
+  it('do not undo a later mark as unread', async () => {
+    const { room } = await readBurst(3)
+    await settled(message(room, 'message 1').markUnread())
+    await advance(5_000)
+    expect(server.state('C1', 'U1').unread_count).toBe(2)
   })
 })

@@ -174,10 +174,10 @@ export class WorkspaceModel implements T.Workspace {
 
   /** Stops the stream and timers and flushes the cache. Stored data is kept. */
   async stop(): Promise<void> {
+    this.readState.stop() // sends its last marks, so the stream must still be open
     this.sync.stop()
     this.presence.stop()
     this.channelNotices.stop()
-    this.readState.stop()
     this.drafts.close()
     this.draftSync.stop()
     this.uploads.stop()
@@ -220,6 +220,7 @@ export class WorkspaceModel implements T.Workspace {
   /** Opens a timeline. It runs untracked so that components can call it inside a `$derived`. */
   #openTimeline(channelId: string, rootId: string): TimelineModel {
     return untrack(() => {
+      this.readState.flush()
       const t = this.timelines.getOrCreate(this.channelList.getOrPlaceholder(channelId), rootId)
       void t.open()
       return t
