@@ -26,8 +26,8 @@ const (
 // cacheSizes divides a process's cache memory.
 type cacheSizes struct {
 	blockBytes, positionBytes int64 // Pebble
-	sqliteBytes               int64
-	directoryEntries          int // takes SQLite's share on Postgres; beside SQLite, entries expire within seconds
+	sqliteBytes, listBytes    int64 // SQLite's pages, and the channel lists of active users
+	directoryEntries          int   // takes the lists' share on Postgres; beside SQLite, entries expire within seconds
 	channelBytes              int64
 	channels                  int
 	catchUpBytes              int64
@@ -36,8 +36,8 @@ type cacheSizes struct {
 func (c Cell) cacheSizes() cacheSizes {
 	eighth := cmp.Or(c.CacheBytes, defaultCacheBytes(memlimit.FromSystem, memlimit.FromCgroup)) / 8
 	return cacheSizes{
-		blockBytes: 3 * eighth, positionBytes: eighth, sqliteBytes: eighth, directoryEntries: int(eighth / directoryEntryBytes),
-		channelBytes: 2 * eighth, channels: int(2 * eighth / channelBytes), catchUpBytes: eighth,
+		blockBytes: 3 * eighth, positionBytes: eighth, sqliteBytes: eighth / 2, listBytes: eighth, directoryEntries: int(eighth / directoryEntryBytes),
+		channelBytes: 2 * eighth, channels: int(2 * eighth / channelBytes), catchUpBytes: eighth / 2,
 	}
 }
 

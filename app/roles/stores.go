@@ -151,7 +151,7 @@ func (o *storeOpener) openDirectory(ctx context.Context) (err error) {
 		o.directory, err = directory.OpenPostgres(ctx, o.c.Stores.Postgres, time.Now, o.log)
 		err = withSection("stores.postgres", err)
 	} else {
-		cfg := directory.SQLiteConfig{File: filepath.Join(o.c.Dir, "directory.db"), CacheBytes: o.c.cacheSizes().sqliteBytes}
+		cfg := directory.SQLiteConfig{File: filepath.Join(o.c.Dir, "directory.db"), CacheBytes: o.c.cacheSizes().sqliteBytes, ListCacheBytes: o.c.cacheSizes().listBytes}
 		o.directory, err = directory.OpenSQLite(ctx, cfg, time.Now, o.log)
 	}
 	if err == nil {

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"net/http"
+	"slices"
 
 	"parley/cell/change"
 	"parley/cell/channel"
@@ -235,12 +236,14 @@ func readMessages(ch topology.ChannelID, viewer topology.UserID, limit int, read
 		if err != nil {
 			return page, err
 		}
+		page.Messages = slices.Grow(page.Messages, len(batch))
 		for i := range batch {
-			m := history.ToWireFor(ch, &batch[i], viewer)
-			if page.HasMore = len(page.Messages) == limit || !budget.Add(&m); page.HasMore {
+			at := len(page.Messages)
+			longer := append(page.Messages, history.ToWireFor(ch, &batch[i], viewer)) //nolint:gocritic // kept only if the message fits
+			if page.HasMore = at == limit || !budget.Add(&longer[at]); page.HasMore {
 				return page, nil
 			}
-			page.Messages, last = append(page.Messages, m), batch[i].Seq
+			page.Messages, last = longer, batch[i].Seq
 		}
 		if len(batch) < n {
 			return page, nil

@@ -23,9 +23,10 @@ const KnownMax = time.Minute
 // new member can post immediately. No entry that all posts to a channel depend on has a TTL,
 // because its expiry would block every post to a busy channel on a slow directory.
 type admissionCache struct {
-	dir     Directory
-	mutable MutableDirectory // dir, or nil if its channels have no rules
-	now     func() time.Time
+	dir      Directory
+	mutable  MutableDirectory // dir, or nil if its channels have no rules
+	embedded bool             // see EmbeddedDirectory
+	now      func() time.Time
 
 	mu              sync.Mutex
 	openPlaces      map[topology.Place]struct{}  // workspaces found open since the last shard acquisition
@@ -50,8 +51,9 @@ type memberID struct {
 
 func newAdmissionCache(d Directory, now func() time.Time) *admissionCache {
 	mutable, _ := d.(MutableDirectory)
+	local, ok := d.(EmbeddedDirectory)
 	return &admissionCache{
-		dir: d, mutable: mutable, now: now, openPlaces: map[topology.Place]struct{}{}, infos: map[topology.ChannelRef]Info{},
+		dir: d, mutable: mutable, embedded: ok && local.IsEmbedded(), now: now, openPlaces: map[topology.Place]struct{}{}, infos: map[topology.ChannelRef]Info{},
 		members: map[memberID]time.Time{}, channelVersions: map[topology.ChannelRef]uint64{},
 		unreplicated: map[topology.Place]struct{}{}, copies: map[topology.Place]struct{}{},
 	}
@@ -69,6 +71,15 @@ func (c *admissionCache) invalidateAll() {
 	clear(c.infos)
 	clear(c.members)
 	clear(c.channelVersions)
+}
+
+// invalidateRows drops all cached memberships and channel rows.
+func (c *admissionCache) invalidateRows() {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.version++
+	clear(c.infos)
+	clear(c.members)
 }
 
 // invalidate drops a cached membership or, if u is empty, the channel's cached row.
@@ -120,6 +131,9 @@ func (s *Server) directoryChanged(ref topology.ChannelRef, u topology.UserID) {
 	if ref.Channel != "" {
 		s.admission.invalidate(ref, u)
 		return
+	}
+	if s.admission.embedded { // rows can be read again at any time
+		s.admission.invalidateRows()
 	}
 	for i := range s.held {
 		if sh := s.held[i].Load(); sh != nil {

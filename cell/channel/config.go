@@ -121,7 +121,7 @@ type Deps struct {
 	Logger *slog.Logger
 	// Metrics, if not nil, registers the server's metrics.
 	Metrics prometheus.Registerer
-	// Pacer, if not nil, throttles imports while users are posting.
+	// Pacer, if not nil, throttles imports while the process is busy.
 	Pacer *pace.Pacer
 	// Tap, if not nil, is called with all confirmed changes before they are acknowledged or
 	// published. Drills use it to write their append log. recovered is true for changes that a

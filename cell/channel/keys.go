@@ -9,6 +9,7 @@ import (
 
 	"parley/cell/change"
 	"parley/cell/history"
+	"parley/cell/pace"
 	"parley/internal/topology"
 )
 
@@ -34,7 +35,7 @@ type pastKeys struct {
 	from         topology.Rev // keys of changes below this rev remain to be loaded; 1 if there are none
 	missingUntil int64        // keys of changes with a Change.TS up to this value may be missing
 	lookups      int          // history store lookups made while keys were missing
-	reading      bool         // a page of older changes is being loaded; each post loads at most one
+	reading      bool         // a page of older changes is being loaded; each post starts at most one
 	filters      []keyFilter  // oldest first
 	bytes        int          // total size of the filters
 }
@@ -118,16 +119,26 @@ func (p *pastKeys) startBackfill(now time.Time) bool {
 	return p.reading
 }
 
-// backfillKeys loads the keys of one page of older changes if a backfill is due. Errors are
-// ignored; the keys just remain unloaded.
-func (c *openChannel) backfillKeys(ctx context.Context, now time.Time) {
+// backfillKeys starts loading the keys of one page of older changes if a backfill is due. No post waits for it.
+func (c *openChannel) backfillKeys(now time.Time) {
 	c.mu.Lock()
-	p := &c.tail.past
-	from, due := p.from, p.startBackfill(now)
+	from, due := c.tail.past.from, c.tail.past.startBackfill(now)
 	c.mu.Unlock()
-	if !due {
-		return
+	if due {
+		c.sh.group.Go(func() { c.loadKeys(from) }) // if the server is stopping, the keys are not needed
 	}
+}
+
+// loadKeys loads the page of changes below from. After an error, the keys just remain unloaded.
+func (c *openChannel) loadKeys(from topology.Rev) {
+	done, err := c.sh.s.deps.Pacer.Acquire(c.sh.ctx, pace.Old)
+	if err != nil {
+		return // the shard is closed
+	}
+	defer done()
+	ctx, cancel := context.WithTimeout(c.sh.ctx, openTimeout)
+	defer cancel()
+	p := &c.tail.past
 	first := topology.Rev(1)
 	if from > logPage {
 		first = from - logPage

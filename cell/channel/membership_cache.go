@@ -291,6 +291,9 @@ type memberLoad struct {
 // scheduleMemberLoad queues a load of the channel's member list if one is due. prefetch is true if
 // the trigger is a client's subscription rather than a post.
 func (sh *shard) scheduleMemberLoad(ref topology.ChannelRef, prefetch bool) {
+	if sh.s.admission.embedded {
+		return
+	}
 	r, due := sh.members.beginLoad(ref, time.Now(), prefetch)
 	if !due {
 		return

@@ -211,7 +211,7 @@ func TestMembershipCache_DetectsRemovalOfAQueuedAuthor(t *testing.T) {
 
 func TestMembershipCache_AHitReloadsAnOldList(t *testing.T) {
 	for age, want := range map[time.Duration]int{0: 0, memberListTTL: 1} {
-		sh := &shard{s: &Server{memberLoads: make(chan memberLoad, 2)}}
+		sh := &shard{s: &Server{admission: &admissionCache{}, memberLoads: make(chan memberLoad, 2)}}
 		loadedAt := time.Now().Add(-age)
 		list, _ := sh.members.beginLoad(rollRef, loadedAt, false)
 		sh.members.finishLoad(rollRef, list, []topology.UserID{"U1"}, true, nil, loadedAt)

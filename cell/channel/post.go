@@ -18,13 +18,10 @@ import (
 
 // Post commits a message if this server owns the shard.
 func (s *Server) Post(ctx context.Context, p Post) (change.Change, error) {
-	r := s.deps.Pacer.Begin()
+	s.deps.Pacer.Begin()
 	p.Trace = p.Trace.Child("channel server")
 	c, err := withReadmission(func() (change.Change, error) { return s.post(ctx, p) })
 	p.Trace.End(err)
-	if err == nil {
-		s.deps.Pacer.End(r)
-	}
 	s.countError(err)
 	return c, err
 }
@@ -313,7 +310,7 @@ func (c *openChannel) lookupKey(ctx context.Context, k keyID, now time.Time) (ke
 	if k.key == "" {
 		return keyLookup{}, nil
 	}
-	c.backfillKeys(ctx, now)
+	c.backfillKeys(now)
 	c.mu.Lock()
 	out := keyLookup{asOf: c.tail.applied, change: c.tail.findByKey(k, now)}
 	// The Bloom filters track their coverage by timestamp, which increases from post to post. That

@@ -297,10 +297,13 @@ func (v *view) backward(ctx context.Context, h history.Store, ch topology.Channe
 	if err != nil {
 		return nil, err
 	}
-	for _, m := range older {
-		out = append(out, v.withThread(m))
+	for i := range older {
+		older[i] = v.withThread(older[i])
 	}
-	return out, nil
+	if len(out) == 0 {
+		return older, nil
+	}
+	return append(out, older...), nil
 }
 
 // forward returns a page of messages with seq > After, oldest first. It reads messages older than

@@ -49,6 +49,12 @@ type AccountDirectory interface {
 	IsDeactivated(ctx context.Context, p topology.Place, u topology.UserID) bool
 }
 
+// EmbeddedDirectory is a Directory that may be in the server's process. The server then loads no member lists,
+// because such a directory has no outages, and looking up one member costs far less than loading all.
+type EmbeddedDirectory interface {
+	IsEmbedded() bool
+}
+
 // AppDirectory is a Directory that knows which apps may post without joining. ForChannels in package
 // directory returns one.
 type AppDirectory interface {

@@ -2,6 +2,7 @@ package directory
 
 import (
 	"context"
+	"maps"
 	"slices"
 	"time"
 
@@ -253,6 +254,9 @@ func (c *Cache) Member(ctx context.Context, p topology.Place, ch topology.Channe
 
 func (c *Cache) memberLoader(ctx context.Context, k memberKey) func() (member, error) {
 	return func() (member, error) {
+		if m, ok := c.sessionLists.findMembership(k); ok {
+			return member{m, true}, nil
+		}
 		if known, ok := c.prefetchedUser(ctx, userKey{k.Place, k.user}); ok {
 			if i := slices.IndexFunc(known.memberships, func(m Membership) bool { return m.Channel == k.channel }); i >= 0 {
 				return member{known.memberships[i], true}, nil
@@ -295,8 +299,9 @@ func (c *Cache) MemberCount(ctx context.Context, p topology.Place, ch topology.C
 // caller must not modify the result.
 func (c *Cache) ChannelsOf(ctx context.Context, p topology.Place, u topology.UserID) ([]Membership, error) {
 	k := userKey{p, u}
-	if known, ok := c.sessionLists.find(k); ok {
-		return known.memberships, nil
+	if c.sessionLists != nil {
+		_, ms, err := c.ListOf(ctx, p, u)
+		return ms, err
 	}
 	ms, err := c.lists.refresh(k, 0, func() ([]Membership, error) {
 		if known, ok := c.prefetchedUser(ctx, k); ok {
@@ -304,7 +309,7 @@ func (c *Cache) ChannelsOf(ctx context.Context, p topology.Place, u topology.Use
 		}
 		return c.Directory.ChannelsOf(ctx, p, u)
 	})
-	if err != nil || c.watcher == nil {
+	if err != nil {
 		return ms, err
 	}
 	if !c.lists.has(k) { // a concurrent write prevented caching
@@ -356,7 +361,18 @@ func (c *Cache) loadURevs(ctx context.Context, p topology.Place, us []topology.U
 			return map[topology.UserID]topology.URev{us[0]: known.urev}, nil
 		}
 	}
-	return c.Directory.URevs(ctx, p, us)
+	out := make(map[topology.UserID]topology.URev, len(us))
+	var missing []topology.UserID
+	for _, u := range us {
+		if known, ok := c.sessionLists.find(userKey{p, u}); ok {
+			out[u] = known.urev
+		} else {
+			missing = append(missing, u)
+		}
+	}
+	loaded, err := c.Directory.URevs(ctx, p, missing)
+	maps.Copy(out, loaded)
+	return out, err
 }
 
 // ListOf returns a user's channel list, and a urev that is no newer than the list.
@@ -364,21 +380,21 @@ func (c *Cache) ListOf(ctx context.Context, p topology.Place, u topology.UserID)
 	k := userKey{p, u}
 	asOf, version := c.now().Add(c.lists.ttl), c.lists.Version()
 	if known, ok := c.prefetchedUser(ctx, k); ok {
-		c.lists.put(k, known.memberships, asOf, version)
-		return known.urev, known.memberships, nil
-	}
-	if known, ok := c.sessionLists.find(k); ok {
-		return known.urev, known.memberships, nil
-	}
-	list, err := c.sessionLists.load(k, func() (sessionList, error) {
-		urevs, err := c.URevs(ctx, p, []topology.UserID{u})
-		if err != nil {
-			return sessionList{}, err
+		if c.sessionLists == nil {
+			c.lists.put(k, known.memberships, asOf, version)
 		}
-		ms, err := c.ChannelsOf(ctx, p, u)
-		return sessionList{urevs[u], ms}, err
-	})
-	return list.urev, list.memberships, err
+		return known.urev, known.memberships, nil
+	}
+	if c.sessionLists != nil {
+		list, err := c.sessionLists.get(ctx, k)
+		return list.urev, list.memberships, err
+	}
+	urevs, err := c.URevs(ctx, p, []topology.UserID{u})
+	if err != nil {
+		return 0, nil, err
+	}
+	ms, err := c.ChannelsOf(ctx, p, u)
+	return urevs[u], ms, err
 }
 
 // UserChanges returns the changes to a user's channel list after a urev, in ascending order. While

@@ -13,7 +13,7 @@ const (
 	// maxInFlight is the number of concurrent per-user queries beyond which callers are batched.
 	maxInFlight = 2
 	// maxBatchSize limits the number of IDs in one batched query.
-	maxBatchSize = 64
+	maxBatchSize = 128
 	// batchTimeout limits a batched query.
 	batchTimeout = 10 * time.Second
 	// coalescedReadTimeout limits a read that can outlive its callers.

@@ -49,7 +49,7 @@ func (d *Directory) Watch(ctx context.Context, staleMax time.Duration) (Outage, 
 	}
 	w.cancel() // stop background polling
 	w.work.Wait()
-	d.watcher = w
+	d.watcher, d.sessionLists = w, nil
 	return Outage{w, d}, nil
 }
 

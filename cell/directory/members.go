@@ -1,7 +1,6 @@
 package directory
 
 import (
-	"cmp"
 	"context"
 	"database/sql"
 	"encoding/json"
@@ -299,7 +298,7 @@ func scanMembership(s scanner) (Membership, error) {
 func (d *Directory) AllChannelsOf(ctx context.Context, p topology.Place, u topology.UserID) ([]Membership, error) {
 	// With ORDER BY channel, SQLite would scan the workspace's memberships by primary key.
 	ms, err := queryAll(ctx, d, scanMembership, `SELECT `+memberColumns+` FROM members WHERE workspace = $1 AND generation = $2 AND member = $3`, p.Workspace, p.Generation, u)
-	slices.SortFunc(ms, func(a, b Membership) int { return cmp.Compare(a.Channel, b.Channel) })
+	slices.SortFunc(ms, compareChannels)
 	return ms, err
 }
 

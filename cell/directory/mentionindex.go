@@ -138,6 +138,9 @@ type cachedChannelAdapter struct {
 
 var _ channel.GroupDirectory = cachedChannelAdapter{}
 
+// IsEmbedded implements channel.EmbeddedDirectory.
+func (f cachedChannelAdapter) IsEmbedded() bool { return f.cache.watcher == nil }
+
 // MentionIndex implements channel.GroupDirectory.
 func (f cachedChannelAdapter) MentionIndex(ctx context.Context, p topology.Place) (*mention.Index, error) {
 	return f.cache.mentionIndex(ctx, p)

@@ -1,27 +1,38 @@
 package directory
 
 import (
+	"cmp"
+	"context"
+	"errors"
 	"slices"
+	"strconv"
+	"strings"
 	"sync"
 	"time"
 
+	"parley/internal/cache"
 	"parley/internal/topology"
 )
 
 const (
-	// sessionListTTL covers the resumption of all sessions after a failover.
-	sessionListTTL = time.Minute
-	// sessionListRows limits the memberships in a sessionLists, which then takes about 30 MB.
-	sessionListRows = 500_000
+	// sessionListTTL is only a backstop, because every change evicts its list.
+	sessionListTTL = time.Hour
+	// sessionListRowBytes is the memory of a cached membership.
+	sessionListRowBytes = 100
+	// defaultListCacheBytes holds the lists of 10,000 typical users.
+	defaultListCacheBytes = 32 << 20
 )
 
-// sessionLists caches the channel lists of users who have just opened a session, which reads its list about
-// six times. Only an embedded directory has one, and the methods do nothing if it is nil.
+// sessionLists caches the channel lists of active users. Only an embedded directory has one, and the methods other
+// than get do nothing if it is nil.
 //
 // Sessions decide from these lists what a user may receive, so they are never stale. Every change to a list
 // increments its user's urev (D2), and such a transaction hides the entry from before its commit.
 type sessionLists struct {
-	*ttlCache[userKey, sessionList]
+	entries *cache.Cache[userKey, cacheEntry[sessionList]]
+	loader  *userBatcher[sessionList]
+	lookups cache.Counter
+	now     func() time.Time
 
 	mu         sync.Mutex                    // makes workspaces change together with the cache's version
 	workspaces map[topology.WorkspaceID]bool // those that may have entries
@@ -29,15 +40,15 @@ type sessionLists struct {
 
 type sessionList struct {
 	urev        topology.URev
-	memberships []Membership
+	memberships []Membership // sorted by channel
 }
 
-func newSessionLists(d *Directory) *sessionLists {
+func newSessionLists(d *Directory, bytes int64) *sessionLists {
 	l := &sessionLists{
-		ttlCache:   newTTLCache[userKey](CacheConfig{TTL: sessionListTTL, EntriesMax: sessionListRows}, d, always[sessionList]),
-		workspaces: map[topology.WorkspaceID]bool{},
+		entries: cache.New[userKey, cacheEntry[sessionList]](int(cmp.Or(bytes, defaultListCacheBytes) / sessionListRowBytes)),
+		loader:  newUserBatcher(d.loadSessionLists), now: d.now, workspaces: map[topology.WorkspaceID]bool{},
 	}
-	l.Size = func(e cacheEntry[sessionList]) int { return 1 + len(e.value.memberships) }
+	l.entries.Size = func(e cacheEntry[sessionList]) int { return 2 + len(e.value.memberships) }
 	return l
 }
 
@@ -46,31 +57,91 @@ func (l *sessionLists) find(k userKey) (sessionList, bool) {
 	if l == nil {
 		return sessionList{}, false
 	}
-	e, ok := l.Get(k)
+	e, ok := l.entries.Get(k)
 	if ok = ok && l.now().Before(e.expires); ok {
 		l.lookups.Add(1, 0)
 	}
 	return e.value, ok
 }
 
-// load calls read and caches its result, unless a list has changed meanwhile.
-func (l *sessionLists) load(k userKey, read func() (sessionList, error)) (sessionList, error) {
-	if l == nil {
-		return read()
+// get returns a user's list, and loads it if necessary.
+func (l *sessionLists) get(ctx context.Context, k userKey) (sessionList, error) {
+	if list, ok := l.find(k); ok {
+		return list, nil
 	}
-	l.lookups.Add(0, 1)
-	l.mu.Lock()
-	began, version := l.now(), l.Version()
-	l.workspaces[k.Workspace] = true
-	l.mu.Unlock()
-	list, err := read()
-	// Completing a join fills in its position without a new urev.
-	pending := slices.ContainsFunc(list.memberships, func(m Membership) bool { return m.JoinedSeq == pendingSeq })
-	if err == nil && !pending {
-		l.put(k, list, began.Add(l.ttl), version)
-	}
-	return list, err
+	lists, err := l.load(k.Place, []topology.UserID{k.user}, func() (map[topology.UserID]sessionList, error) { return l.loader.Do(ctx, k.Place, k.user) })
+	return lists[k.user], err
 }
+
+// load calls read and caches the lists of us, unless a list has changed meanwhile.
+func (l *sessionLists) load(p topology.Place, us []topology.UserID, read func() (map[topology.UserID]sessionList, error)) (map[topology.UserID]sessionList, error) {
+	l.lookups.Add(0, uint64(len(us)))
+	l.mu.Lock()
+	began, version := l.now(), l.entries.Version()
+	l.workspaces[p.Workspace] = true
+	l.mu.Unlock()
+	lists, err := read()
+	if err != nil {
+		return nil, err
+	}
+	// Completing a join fills in its position without a new urev.
+	isPending := func(m Membership) bool { return m.JoinedSeq == pendingSeq }
+	for _, u := range us {
+		if list, exists := lists[u]; exists && !slices.ContainsFunc(list.memberships, isPending) {
+			l.entries.PutIfCurrent(userKey{p, u}, cacheEntry[sessionList]{list, began.Add(sessionListTTL)}, version)
+		}
+	}
+	return lists, nil
+}
+
+// PreloadSessions returns the current rows of users who are opening sessions, omitting unknown ones. With an embedded
+// database, it also caches their channel lists and returns the channels in them, which may repeat.
+func (c *Cache) PreloadSessions(ctx context.Context, p topology.Place, us []topology.UserID) (map[topology.UserID]User, []topology.ChannelID, error) {
+	users, err := c.UsersByID(ctx, p, us)
+	if err != nil || c.sessionLists == nil {
+		return users, nil, err
+	}
+	var channels []topology.ChannelID
+	add := func(ms []Membership) {
+		for _, m := range ms {
+			channels = append(channels, m.Channel)
+		}
+	}
+	var missing []topology.UserID
+	for _, u := range us {
+		if list, ok := c.sessionLists.find(userKey{p, u}); ok {
+			add(list.memberships)
+		} else if known, ok := c.prefetchedUser(ctx, userKey{p, u}); ok {
+			add(known.memberships)
+		} else {
+			missing = append(missing, u)
+		}
+	}
+	for part := range slices.Chunk(missing, maxBatchSize) {
+		lists, err := c.sessionLists.load(p, part, func() (map[topology.UserID]sessionList, error) { return c.loadSessionLists(ctx, p, part) })
+		if err != nil {
+			return nil, nil, err
+		}
+		for _, list := range lists {
+			add(list.memberships)
+		}
+	}
+	return users, channels, nil
+}
+
+// findMembership returns a membership if the user's list is cached and has it.
+func (l *sessionLists) findMembership(k memberKey) (Membership, bool) {
+	list, _ := l.find(userKey{k.Place, k.user})
+	i, ok := slices.BinarySearchFunc(list.memberships, Membership{Channel: k.channel}, compareChannels)
+	if !ok {
+		return Membership{}, false
+	}
+	return list.memberships[i], true
+}
+
+func compareChannels(a, b Membership) int { return cmp.Compare(a.Channel, b.Channel) }
+
+func (l *sessionLists) stats() cache.Stats { return l.lookups.Stats(int64(l.entries.Len()), 0) }
 
 // beginCommit hides the lists of the given users until done is called, which evicts them.
 func (l *sessionLists) beginCommit(users []userKey) (done func()) {
@@ -79,7 +150,7 @@ func (l *sessionLists) beginCommit(users []userKey) (done func()) {
 	}
 	ends := make([]func(), len(users))
 	for i, k := range users {
-		ends[i] = l.BeginWrite(k)
+		ends[i] = l.entries.BeginWrite(k)
 	}
 	return func() {
 		for _, end := range ends {
@@ -98,9 +169,60 @@ func (l *sessionLists) evict(inv Invalidation) {
 	defer l.mu.Unlock()
 	if inv.All || slices.ContainsFunc(inv.Workspaces, func(ws topology.WorkspaceID) bool { return l.workspaces[ws] }) {
 		clear(l.workspaces)
-		l.InvalidateAll()
+		l.entries.InvalidateAll()
 	}
 	for _, m := range inv.Members {
-		l.Invalidate(userKey{m.Place, m.User})
+		l.entries.Invalidate(userKey{m.Place, m.User})
 	}
+}
+
+// loadSessionLists returns the lists of the given users, omitting unknown users. It has SQLite pack each list into
+// one value, which halves the cost of a row per membership.
+func (d *Directory) loadSessionLists(ctx context.Context, p topology.Place, us []topology.UserID) (map[topology.UserID]sessionList, error) {
+	out := make(map[topology.UserID]sessionList, len(us))
+	if us = filterStorable(us); len(us) == 0 {
+		return out, nil
+	}
+	const packed = `(SELECT COALESCE(group_concat(concat_ws(' ', joined_seq, joined_rev, direct, closed_seq, closed_rev, channel), char(0)), '')
+		FROM members m WHERE m.workspace = $1 AND m.generation = $2 AND member = id AND closed = 0)`
+	scan := func(s scanner) (none struct{}, err error) {
+		var (
+			id   topology.UserID
+			list sessionList
+			text string
+		)
+		if err = s.Scan(&id, &list.urev, &text); err == nil {
+			list.memberships, err = unpackMemberships(text)
+			out[id] = list
+		}
+		return none, err
+	}
+	args := []any{p.Workspace, p.Generation}
+	query := d.selectUsers(`id, urev, CAST(`+packed+` AS BLOB)`, `id`, placeholders(&args, us))
+	_, err := queryAll(ctx, d, scan, query, args...)
+	return out, err
+}
+
+// unpackMemberships parses a list from loadSessionLists. NUL separates the rows, because no stored text contains it.
+func unpackMemberships(text string) (_ []Membership, err error) {
+	if text == "" {
+		return nil, nil
+	}
+	ms := make([]Membership, 0, strings.Count(text, "\x00")+1)
+	for row := range strings.SplitSeq(text, "\x00") {
+		next := func() uint64 {
+			var field string
+			if field, row, _ = strings.Cut(row, " "); strings.HasPrefix(field, "-") { // the seq of a pending join
+				return uint64(pendingSeq)
+			}
+			n, parseErr := strconv.ParseUint(field, 10, 64)
+			err = errors.Join(err, parseErr)
+			return n
+		}
+		m := Membership{JoinedSeq: topology.Seq(next()), JoinedRev: topology.Rev(next()), Direct: next() != 0, ClosedSeq: topology.Seq(next()), ClosedRev: topology.Rev(next())}
+		m.Channel = topology.ChannelID(row)
+		ms = append(ms, m)
+	}
+	slices.SortFunc(ms, compareChannels)
+	return ms, err
 }

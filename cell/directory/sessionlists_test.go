@@ -1,6 +1,7 @@
 package directory_test
 
 import (
+	"slices"
 	"testing"
 
 	"parley/cell/directory"
@@ -41,5 +42,24 @@ func TestSessionLists_SaveQueriesAndAreNeverStale(t *testing.T) {
 	testutil.Must(t, err)
 	if ms, err := cache.ChannelsOf(ctx, place, "U1"); err != nil || len(ms) != 0 {
 		t.Errorf("channels after leaving: %v, %v", ms, err)
+	}
+}
+
+func TestSessionLists_EqualTheRows(t *testing.T) {
+	cache, _, clock := cached(t, directory.CacheConfig{})
+	ctx := t.Context()
+	joined, err := cache.AddMembers(ctx, place, "C1", []topology.UserID{"U1"}, "U1", clock.now())
+	testutil.Must(t, err)
+	for _, step := range []func() error{func() error { return nil }, func() error { return cache.OutboxDone(ctx, joined, 2, 7) }} {
+		testutil.Must(t, step())
+		want, err := cache.Directory.ChannelsOf(ctx, place, "U1")
+		testutil.Must(t, err)
+		users, channels, err := cache.PreloadSessions(ctx, place, []topology.UserID{"U1", "nobody"})
+		if err != nil || len(users) != 1 || len(channels) != len(want) {
+			t.Errorf("preloaded %v and %v: %v", users, channels, err)
+		}
+		if got, err := cache.ChannelsOf(ctx, place, "U1"); err != nil || !slices.Equal(got, want) {
+			t.Errorf("list %v, want %v: %v", got, want, err)
+		}
 	}
 }

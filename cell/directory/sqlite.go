@@ -23,9 +23,10 @@ import (
 // uriPathEscaper escapes the characters that are special in the path of a file URI.
 var uriPathEscaper = strings.NewReplacer("%", "%25", "?", "%3f", "#", "%23") //nolint:gochecknoglobals // a constant table
 
-// readConns is the number of concurrent reads. A few suffice, because SQLite reads from memory and
-// a cell process has few cores.
-const readConns = 4
+// readConns is the most concurrent reads. It is well above the number of cores, because on a busy process a reader
+// that had to wait for a connection holds it until it is scheduled, and so makes the next one wait too.
+// typicalReadConns is the number among which the page cache is divided.
+const readConns, typicalReadConns = 16, 4
 
 // readConnIdleTimeout closes the connections that a burst of reads has opened. Each holds its own copy of
 // the schema, its statements and its pages.
@@ -34,8 +35,11 @@ const readConnIdleTimeout = 15 * time.Second
 // SQLiteConfig configures a directory in a SQLite file.
 type SQLiteConfig struct {
 	File string
-	// CacheBytes is the memory for the page caches of all connections that read. The minimum and default is 1 MiB.
+	// CacheBytes is the memory for the page caches of the connections that read. A burst of reads can use four times
+	// as much for a few seconds. The minimum and default is 1 MiB.
 	CacheBytes int64
+	// ListCacheBytes is the memory for the channel lists of active users. The default is 32 MiB.
+	ListCacheBytes int64
 }
 
 // Open is like OpenSQLite with the default settings.
@@ -56,7 +60,7 @@ func OpenSQLite(ctx context.Context, cfg SQLiteConfig, now func() time.Time, log
 	// overwrites deleted rows with zeros.
 	dsn := "file:" + uriPathEscaper.Replace(file) + "?_pragma=journal_mode(WAL)&_pragma=synchronous(FULL)&_pragma=secure_delete(ON)&_pragma=busy_timeout(5000)&_txlock=immediate"
 	d := (&Directory{engine: sqliteEngine{}, now: now, log: log}).initCoalescers()
-	d.sessionLists = newSessionLists(d)
+	d.sessionLists = newSessionLists(d, cfg.ListCacheBytes)
 	var err error
 	if d.write, err = openCaching(dsn, 1, writeCacheCapacity, &d.usage); err != nil { // SQLite has one writer
 		return nil, problem.Wrap(err, problem.Internal, "failed to open directory database %s", file)
@@ -65,7 +69,10 @@ func OpenSQLite(ctx context.Context, cfg SQLiteConfig, now func() time.Time, log
 		_ = d.write.Close() // report the original error
 		return nil, err
 	}
-	cacheKiB := strconv.FormatInt(max(cfg.CacheBytes, 1<<20)/readConns>>10, 10)
+	if err := widenMemberIndex(ctx, d.write, log); err != nil { // for example, because the disk is full
+		log.Warn("failed to rebuild the membership index; sessions will open more slowly until the next start", "err", err)
+	}
+	cacheKiB := strconv.FormatInt(max(cfg.CacheBytes, 1<<20)/typicalReadConns>>10, 10)
 	if d.read, err = openCaching(dsn+"&_pragma=query_only(1)&_pragma=cache_size(-"+cacheKiB+")", readConns, readCacheCapacity, &d.usage); err != nil {
 		_ = d.write.Close() // report the original error
 		return nil, problem.Wrap(err, problem.Internal, "failed to open directory database %s", file)

@@ -48,6 +48,9 @@ func (p *pageBuilder) addRow(k, v []byte) (bool, error) {
 // finishMessage adds the current message to the page and resets the draft.
 func (p *pageBuilder) finishMessage() {
 	if m, ok := p.draft.Message(); ok && len(p.out) < p.limit {
+		if len(p.out) == 1 { // most pages of more than one message are full
+			p.out = slices.Grow(p.out, min(p.limit, 64))
+		}
 		p.out = append(p.out, m)
 	}
 	p.draft = history.Draft{}

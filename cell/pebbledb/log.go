@@ -197,7 +197,7 @@ func (l *logStore) Repair(ctx context.Context, s topology.Shard, t topology.Toke
 	}
 	return l.fencedWrite(ctx, s, t, func(b *pebble.Batch) error {
 		for _, seal := range seals {
-			if err := l.seal(b, seal); err != nil {
+			if err := l.seal(b, s, seal); err != nil {
 				return err
 			}
 			if err := l.put(b, s, seal.Channel, seal.Rows); err != nil {
@@ -326,11 +326,19 @@ func (l *logStore) writeTimes(key []byte, first, last topology.Rev) (map[topolog
 
 // seal adds to b the deletion of the rows above s.Above that are older than the seal. These are
 // unconfirmed writes of a previous owner, so there are few.
-func (l *logStore) seal(b *pebble.Batch, s msglog.Seal) error {
+func (l *logStore) seal(b *pebble.Batch, shard topology.Shard, s msglog.Seal) error {
 	if s.Above == ^topology.Rev(0) {
 		return nil
 	}
-	return l.scanRows(refKey(prefixLog, s.Channel), s.Above+1, ^topology.Rev(0), func(r msglog.Row, key []byte) (bool, error) {
+	key := refKey(prefixLog, s.Channel)
+	k, err := l.loadChannel(shard, s.Channel, key) // the next write needs it anyway
+	if err != nil {
+		return err
+	}
+	if l.shards[shard].channels[s.Channel] = k; k.head <= s.Above {
+		return nil
+	}
+	return l.scanRows(key, s.Above+1, ^topology.Rev(0), func(r msglog.Row, key []byte) (bool, error) {
 		if r.Time < s.Time {
 			if err := b.Delete(key, nil); err != nil {
 				return false, problem.Wrap(err, problem.Internal, "failed to add a seal's row deletion to the write batch")

@@ -122,7 +122,7 @@ func (l *logStore) Clean(ctx context.Context, s topology.Shard, t topology.Token
 		return err
 	}
 	above := false
-	if upTo < ^topology.Rev(0) {
+	if k, cached := st.channels[ch]; upTo < ^topology.Rev(0) && (!cached || k.head > upTo) {
 		err := l.scanRows(refKey(prefixLog, ch), upTo+1, ^topology.Rev(0), func(msglog.Row, []byte) (bool, error) {
 			above = true
 			return false, nil
