@@ -32,7 +32,7 @@ func hashCommand() []string {
 // limits with notifications.
 func (w *cell) addAccounts(deps *api.Deps) error {
 	deps.Accounts = accounts.New(accounts.Config{PublicURL: w.Notifications.PublicURL, HashCommand: hashCommand()}, accounts.Deps{
-		Directory: w.cached, Roster: w.roster, Mail: w.mailer, Pacer: w.pacer, Metrics: w.metrics.newRegistry("accounts"), Now: time.Now, Log: w.log,
+		Directory: w.cached, Roster: w.roster, Mail: w.mailer, Metrics: w.metrics.newRegistry("accounts"), Now: time.Now, Log: w.log,
 	})
 	w.add(lifecycle.Part{Name: "account mail", Run: deps.Accounts.Run})
 	return nil

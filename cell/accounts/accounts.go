@@ -56,9 +56,9 @@ type Config struct {
 // Deps holds a Service's dependencies. Only Directory is required.
 type Deps struct {
 	Directory *directory.Cache
-	Roster    Roster // if nil, joins wait for the outbox sweep
-	Mail      Mailer // if nil, admins pass links on themselves
-	Pacer     *pace.Pacer
+	Roster    Roster      // if nil, joins wait for the outbox sweep
+	Mail      Mailer      // if nil, admins pass links on themselves
+	Pacer     *pace.Pacer // not used
 	Metrics   prometheus.Registerer
 	Now       func() time.Time
 	Log       *slog.Logger
@@ -91,7 +91,7 @@ func New(cfg Config, deps Deps) *Service {
 	if s.log == nil {
 		s.log = slog.New(slog.DiscardHandler)
 	}
-	s.hasher = newHasher(cfg, deps.Pacer, s.metrics, s.log)
+	s.hasher = newHasher(cfg, s.metrics, s.log)
 	return s
 }
 

@@ -11,7 +11,6 @@ import (
 	"strings"
 	"time"
 
-	"parley/cell/pace"
 	"parley/internal/admission"
 	"parley/internal/topology"
 )
@@ -36,19 +35,17 @@ const (
 	hashPrefix = "$argon2id$v=19$m=%d,t=%d,p=1"
 )
 
-// hasher bounds the CPU time and memory of password hashing. At most half of the cores hash at a
-// time, and the pacer inserts delays while users are posting.
+// hasher bounds the CPU time and memory of password hashing. At most half of the cores hash at a time.
 type hasher struct {
 	cost    HashCost
 	command []string
 	log     *slog.Logger
 	queue   *admission.Queue
 	workers chan *hashWorker // the idle ones
-	pacer   *pace.Pacer
 	metrics *metrics
 }
 
-func newHasher(cfg Config, pacer *pace.Pacer, m *metrics, log *slog.Logger) *hasher {
+func newHasher(cfg Config, m *metrics, log *slog.Logger) *hasher {
 	cost := cfg.HashCost
 	if cost == (HashCost{}) {
 		cost = HashCost{defaultMemoryKiB, defaultPasses}
@@ -58,7 +55,7 @@ func newHasher(cfg Config, pacer *pace.Pacer, m *metrics, log *slog.Logger) *has
 		workers <- &hashWorker{}
 	}
 	queue := admission.NewQueue(admission.Config{What: "sign-ins", Slots: cap(workers), MaxWait: hashQueueTimeout, MaxWaiting: hashQueueSize, Unavailable: true})
-	return &hasher{cost: cost, command: cfg.HashCommand, log: log, queue: queue, workers: workers, pacer: pacer, metrics: m}
+	return &hasher{cost: cost, command: cfg.HashCommand, log: log, queue: queue, workers: workers, metrics: m}
 }
 
 // hashSlot is the permission to hash passwords.
@@ -109,11 +106,9 @@ func (s hashSlot) verify(ctx context.Context, stored, password string) (bool, er
 }
 
 func (s hashSlot) derive(ctx context.Context, password string, salt []byte, cost HashCost) ([]byte, error) {
-	done, err := s.pacer.Acquire(ctx, pace.Hash)
-	if err != nil {
+	if err := ctx.Err(); err != nil {
 		return nil, err
 	}
-	defer done()
 	defer func(began time.Time) { s.metrics.hashSeconds.Observe(time.Since(began).Seconds()) }(time.Now())
 	request := hashRequest{[]byte(normalizePassword(password)), salt, cost}
 	if len(s.command) > 0 {

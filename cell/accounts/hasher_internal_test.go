@@ -19,7 +19,7 @@ import (
 
 func TestHasher_Format(t *testing.T) {
 	registry := prometheus.NewRegistry()
-	slot := hashSlot{newHasher(Config{}, nil, newMetrics(registry), nil), nil}
+	slot := hashSlot{newHasher(Config{}, newMetrics(registry), nil), nil}
 	stored, err := slot.hash(t.Context(), "password")
 	if err != nil || !strings.HasPrefix(stored, "$argon2id$v=19$m=19456,t=2,p=1$") {
 		t.Fatalf("hash = %q, %v", stored, err)
@@ -49,7 +49,7 @@ func TestHashWorkerProcess(t *testing.T) {
 func TestHasher_Worker(t *testing.T) {
 	var log bytes.Buffer
 	cfg := Config{HashCost: HashCost{MemoryKiB: 8, Passes: 1}, HashCommand: []string{os.Args[0], "-test.run=^TestHashWorkerProcess$", "serve-hashes"}}
-	slot := hashSlot{newHasher(cfg, nil, newMetrics(nil), slog.New(slog.NewTextHandler(&log, nil))), &hashWorker{}}
+	slot := hashSlot{newHasher(cfg, newMetrics(nil), slog.New(slog.NewTextHandler(&log, nil))), &hashWorker{}}
 	defer func() { slot.worker.kill() }()
 	stored, err := slot.hash(t.Context(), "password")
 	verify := func(when string, failures int) {
@@ -67,7 +67,7 @@ func TestHasher_Worker(t *testing.T) {
 func TestHasher_WorkspacesTakeTurns(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const hashTime = 50 * time.Millisecond
-		h := newHasher(Config{}, nil, newMetrics(nil), nil)
+		h := newHasher(Config{}, newMetrics(nil), nil)
 		var running, rejected atomic.Int64
 		hash := func(hashSlot) error {
 			if n := running.Add(1); n > int64(cap(h.workers)) {

@@ -6,7 +6,6 @@ import (
 	"errors"
 	"io"
 	"os/exec"
-	"syscall"
 	"time"
 
 	"golang.org/x/crypto/argon2"
@@ -17,8 +16,6 @@ const (
 	workerIdleTimeout = time.Minute
 	// workerTimeout limits one hash in a worker process.
 	workerTimeout = 10 * time.Second
-	// workerNiceness lets posts preempt a hash, and still leaves hashing a share of a saturated CPU.
-	workerNiceness = 10
 )
 
 // hashRequest is a request to a worker process. The response is the key as a JSON string.
@@ -80,7 +77,6 @@ func (w *hashWorker) key(command []string, r hashRequest) (key []byte, err error
 func (w *hashWorker) start(command []string) error {
 	ctx, kill := context.WithCancel(context.Background())
 	cmd := exec.CommandContext(ctx, command[0], command[1:]...) //nolint:gosec // the command is this program
-	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}       // only a group's priority covers all threads
 	in, inErr := cmd.StdinPipe()
 	out, outErr := cmd.StdoutPipe()
 	err := errors.Join(inErr, outErr)
@@ -91,8 +87,6 @@ func (w *hashWorker) start(command []string) error {
 		kill()
 		return err
 	}
-	_ = syscall.Setpriority(syscall.PRIO_PGRP, cmd.Process.Pid, workerNiceness) // hashing works at any priority
-
 	go func() { _ = cmd.Wait() }() // a failure surfaces in the next request
 	*w = hashWorker{in: in, responses: json.NewDecoder(out), kill: kill}
 	return nil
