@@ -77,6 +77,31 @@ func (s *session) lastEventAt() int64 {
 	return s.stream.lastEventAt
 }
 
+// idleChannels returns the channels of a session that only has to continue its stream. idle is false if the client
+// is waiting for its hello or for its resume.
+func (s *session) idleChannels() (channels []topology.ChannelID, idle bool) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if !s.stream.started() || s.stream.expectsResume() || len(s.stream.awaiting) > 0 {
+		return nil, false
+	}
+	channels = make([]topology.ChannelID, 0, len(s.stream.cursors))
+	for _, c := range s.stream.cursors {
+		if c.channel != chat.UserCursor {
+			channels = append(channels, c.channel)
+		}
+	}
+	return channels, true
+}
+
+// promote raises the session's priority if it is queued for a gateway.
+func (s *session) promote(to openPriority) {
+	if q := s.queuedOn.Load(); q != nil {
+		q.queue.promote(s, to)
+		q.notify()
+	}
+}
+
 // attach makes a the session's attachment and queues its Open frame, unless the session is closed
 // or already attached.
 func (a *attachment) attach(epoch topology.Epoch) (sessionOpen, bool) {
@@ -91,6 +116,8 @@ func (a *attachment) attach(epoch topology.Epoch) (sessionOpen, bool) {
 		return sessionOpen{}, false
 	}
 	s.binding.current = a
+	s.queuedOn.Store(nil)
+	a.link.pendingOpens.Add(1)
 	o := sessionOpen{a: a, frame: frame.Open{Session: a.id, Workspace: s.credential.workspace, User: s.credential.user, Epoch: epoch}}
 	o.cursors, o.resume = s.stream.prepareOpen(&o.frame)
 	a.link.queue(frame.Control, o.frame) // under the lock, so that Open precedes the client's resume frame
@@ -110,13 +137,14 @@ func (a *attachment) handleOpened(hello []byte, batch *frameBatch) {
 		return
 	}
 	s.binding.markOpened()
+	a.link.openEnded()
 	s.retries.resetRefusals()
 	reopened := s.stream.started()
 	s.presence.connect(a, reopened)
 	if !reopened {
 		s.sendHello(hello, batch)
 	}
-	s.requests.connect(a)
+	s.requests.connect(a, time.Now())
 	a.link.flush()
 }
 
@@ -182,10 +210,14 @@ func (a *attachment) ungroup(c *cursor) {
 func (a *attachment) detach(sendClose bool) bool {
 	s := a.s
 	s.mu.Lock()
+	if s.binding.awaitsOpened(a) {
+		a.link.openEnded()
+	}
 	if !s.binding.detach(a) {
 		s.mu.Unlock()
 		return false
 	}
+	s.socket.deadlines.checkSoon()
 	s.requests.disconnect()
 	s.presence.disconnect()
 	memberships := s.stream.memberships()

@@ -195,7 +195,6 @@ func (s *session) handlePost(f chat.ClientFrame, now time.Time) error {
 	if p.Key == "" {
 		p.Key = rand.Text()
 	}
-	s.owner.lastPost.Store(now.UnixNano())
 	trace := s.owner.tracer.Post("post", "")
 	if trace != nil {
 		trace.Note(tracing.Text("workspace", s.credential.workspace), tracing.Text("channel", f.ChannelID), tracing.Text("by", "socket"))
@@ -222,8 +221,15 @@ func (s *session) handleMarkRead(f chat.ClientFrame, now time.Time) error {
 func (s *session) submitRequest(f chat.ClientFrame, body frame.Frame, now time.Time, trace *tracing.Span) error {
 	r := &pendingRequest{id: f.ID, body: body, lane: frame.LaneOf(string(f.ChannelID)), bytes: len(f.Text), submitted: now, trace: trace}
 	w, err := s.requests.submit(r, s.owner.cfg.HoldPostsMax)
-	if w != nil {
+	s.owner.load.RecordRequest(now)
+	s.socket.deadlines.checkSoon()
+	switch {
+	case w != nil:
 		s.socket.in.flushAfterRead(w)
+	case r.isPost():
+		s.promote(priorityPost)
+	default:
+		s.promote(priorityWaiting)
 	}
 	return err
 }
@@ -233,6 +239,7 @@ func (s *session) handleTyping(f chat.ClientFrame) error {
 		return err
 	}
 	s.presence.typing(f.ChannelID)
+	s.promote(priorityWaiting)
 	return nil
 }
 
@@ -289,7 +296,7 @@ func (s *session) handleResponse(a *attachment, f frame.Answer, batch *frameBatc
 
 // relayError sends the cell's error response to the client.
 func (s *session) relayError(r *pendingRequest, err *problem.Error) {
-	if _, isPost := r.body.(frame.Post); isPost && err.Kind == problem.Exhausted && err.RetryAfter >= postBackoff {
+	if r.isPost() && err.Kind == problem.Exhausted && err.RetryAfter >= postBackoff {
 		s.backOff(err)
 	}
 	if r.sends > 1 && (err.Kind == problem.Exhausted || err.Kind == problem.Unavailable) {

@@ -77,7 +77,6 @@ type Config struct {
 const (
 	queueFramesMax = 4096             // send queue limit per socket, in addition to QueueBytesMax
 	writeTimeout   = 15 * time.Second // a socket is closed if one write takes longer
-	opensPerSecond = 5000             // sessions opened per second per gateway, to avoid a reconnect storm
 	requestTimeout = 10 * time.Second // for one HTTP request, including all retries
 )
 

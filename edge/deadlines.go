@@ -8,16 +8,23 @@ import (
 // socketDeadlines holds the times that the periodic sweep checks in place of per-socket timers. It
 // is safe for concurrent use.
 type socketDeadlines struct {
-	drain    deadline     // when a draining edge closes the socket
-	abort    deadline     // when to stop waiting for the reply to a close frame
-	lastSeen atomic.Int64 // when the last client frame arrived, in Unix ns
-	lastPing atomic.Int64 // when the last ping was due, in Unix ns
+	skipUntil atomic.Int64 // the sweep has nothing to check before this time, in Unix ns
+	drain     deadline     // when a draining edge closes the socket
+	abort     deadline     // when to stop waiting for the reply to a close frame
+	lastSeen  atomic.Int64 // when the last client frame arrived, in Unix ns
+	lastPing  atomic.Int64 // when the last ping was due, in Unix ns
 }
 
 func (d *socketDeadlines) init(now time.Time) {
 	d.markAlive(now)
 	d.lastPing.Store(now.UnixNano())
 }
+
+// due reports whether the sweep must check the socket.
+func (d *socketDeadlines) due(now time.Time) bool { return now.UnixNano() >= d.skipUntil.Load() }
+
+// checkSoon makes the next sweep check the socket. Call it after a change that can start a deadline.
+func (d *socketDeadlines) checkSoon() { d.skipUntil.Store(0) }
 
 func (d *socketDeadlines) markAlive(now time.Time) { d.lastSeen.Store(now.UnixNano()) }
 
@@ -36,6 +43,8 @@ func (d *socketDeadlines) claimPing(now time.Time, interval time.Duration) bool 
 type deadline struct{ unixNano atomic.Int64 }
 
 func (d *deadline) set(t time.Time) { d.unixNano.Store(t.UnixNano()) }
+
+func (d *deadline) isSet() bool { return d.unixNano.Load() > 0 }
 
 func (d *deadline) passed(now time.Time) bool {
 	at := d.unixNano.Load()

@@ -35,6 +35,7 @@ import (
 
 	"parley/edge/relay"
 	"parley/edge/slackapi"
+	"parley/internal/admission"
 	"parley/internal/cache"
 	"parley/internal/pki"
 	"parley/internal/problem"
@@ -67,6 +68,7 @@ type Deps struct {
 	Log      *slog.Logger          // nil discards logs
 	Tracer   *tracing.Tracer       // nil disables tracing
 	Importer Importer              // nil disables imports from the admin pages
+	Load     *admission.Monitor    // nil never slows file transfers
 }
 
 // Edge is an edge server. Create it with New and call Run once. For a graceful shutdown, call Drain
@@ -133,11 +135,10 @@ func New(cfg Config, deps Deps) (*Edge, error) {
 	e.peers = newPool(cfg, e.routes, deps.Identity, e.metrics, log)
 	e.cells = newCellClient(e.peers, deps.Identity)
 	e.transfers = newTransfers(e.metrics)
-	idle := func() bool { return time.Since(time.Unix(0, e.sockets.lastPost.Load())) > postsIdleAfter }
-	e.transfers.receiveLimiter, e.transfers.sendLimiter = throttle.New(idle), throttle.New(idle)
+	e.transfers.receiveLimiter, e.transfers.sendLimiter = throttle.New(deps.Load.Idle), throttle.New(deps.Load.Idle)
 	e.cells.onKeysFetched = e.loadKeys
 	e.sockets = newSockets(cfg, e.peers, e.verifier, e.metrics, log)
-	e.rates = e.sockets.rates
+	e.rates, e.sockets.load = e.sockets.rates, deps.Load
 	e.tracer, e.sockets.tracer = deps.Tracer, deps.Tracer
 	e.slack = e.newSlackAdapter(deps.Metrics)
 	return e, nil
@@ -182,7 +183,7 @@ func (e *Edge) Run(ctx context.Context, ready func()) error {
 			failed <- srv.Serve(ln)
 			return
 		}
-		failed <- srv.ServeTLS(transportListener{ln}, "", "")
+		failed <- srv.ServeTLS(transportListener{ln, e.sockets.load}, "", "")
 	})
 	for _, l := range append([]net.Listener{e.local}, e.cfg.Listeners...) {
 		e.wg.Go(func() { _ = srv.Serve(l) }) // returns only at shutdown
@@ -244,6 +245,10 @@ func (e *Edge) Drain(ctx context.Context) error {
 	bots.Go(func() { e.slack.Drain(ctx) })
 	return e.sockets.drain(ctx, e.cfg.DrainSpread)
 }
+
+// Shed gradually asks most clients to reconnect to another edge, and returns once it has asked them or ctx is done. It
+// closes no socket. Calling it before a short Drain spreads out the TLS handshakes on the other edges.
+func (e *Edge) Shed(ctx context.Context) { e.sockets.shed(ctx) }
 
 // loadKeys updates the token verifier with the current signing keys.
 func (e *Edge) loadKeys() {

@@ -29,9 +29,10 @@ type gatewayLink struct {
 	conn      *link.Conn
 	// incarnation comes from the gateway's Welcome. abandoned is set if the gateway belongs to the
 	// wrong cell.
-	incarnation topology.Incarnation
-	abandoned   bool
-	lanes       [frame.Lanes + 1]lane
+	incarnation  topology.Incarnation
+	abandoned    bool
+	lanes        [frame.Lanes + 1]lane
+	pendingOpens atomic.Int64 // attachments that the gateway has not accepted yet
 
 	mu          sync.Mutex
 	attachments map[topology.SessionID]*attachment
@@ -76,6 +77,12 @@ func (w *gatewayLink) flush() { w.conn.Flush() }
 func (w *gatewayLink) send(lane int, fs ...frame.Frame) {
 	w.queue(lane, fs...)
 	w.flush()
+}
+
+// openEnded records that an attachment was accepted or detached, which makes room for another.
+func (w *gatewayLink) openEnded() {
+	w.pendingOpens.Add(-1)
+	w.peer.notify()
 }
 
 func (w *gatewayLink) find(id topology.SessionID) *attachment {
@@ -282,6 +289,9 @@ func (w *gatewayLink) handleControlFrame(f frame.Frame, batch *frameBatch) {
 		w.peer.handleDraining(w, time.Duration(min(f.AfterMS, uint64(maxDrainTimeout.Milliseconds())))*time.Millisecond) //nolint:gosec // capped at maxDrainTimeout
 	case frame.Moved:
 		w.handleMoved(f, batch)
+	case frame.Changed:
+		w.peer.queue.promoteMembers(f.Channel)
+		w.peer.notify()
 	case frame.Moving:
 		if r, ok := w.pool.routes.Route(f.Workspace); ok && r.Cell == w.gateway.Cell { // only the owning cell may announce a move
 			w.pool.preconnect(f.Cell, w.ofWorkspace(f.Workspace))

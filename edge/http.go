@@ -450,7 +450,7 @@ func (e *Edge) sendAs(w http.ResponseWriter, r *http.Request, c token.Claims, bo
 		idempotent: r.Method == http.MethodGet || r.Method == http.MethodHead,
 	}
 	if isMessagePost(r) {
-		e.sockets.lastPost.Store(time.Now().UnixNano())
+		e.sockets.load.RecordRequest(time.Now())
 	}
 	if r.Method == http.MethodPost && r.URL.Path == cellapi.PathOpenDM {
 		req.timeout = cellapi.OpenDMTimeout

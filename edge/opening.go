@@ -51,28 +51,18 @@ func (w *gatewayLink) openAll(ss []*session) {
 	w.flush()
 }
 
-// busiestFirst orders sessions by how soon their users would notice a delay: first those with
-// pending requests, then by most recent channel activity.
+// busiestFirst orders sessions by the most recent activity in their channels. A gateway may have failed before it
+// delivered the last change, which no hint reports.
 func busiestFirst(ss []*session) []*session {
 	type entry struct {
 		*session
-		hasPending  bool
 		lastEventAt int64
 	}
 	all := make([]entry, len(ss))
 	for i, s := range ss {
-		all[i] = entry{s, !s.requests.empty(), s.lastEventAt()}
+		all[i] = entry{s, s.lastEventAt()}
 	}
-	slices.SortStableFunc(all, func(a, b entry) int {
-		switch {
-		case a.hasPending == b.hasPending:
-			return cmp.Compare(b.lastEventAt, a.lastEventAt)
-		case a.hasPending:
-			return -1
-		default:
-			return 1
-		}
-	})
+	slices.SortStableFunc(all, func(a, b entry) int { return cmp.Compare(b.lastEventAt, a.lastEventAt) })
 	out := make([]*session, len(all))
 	for i, w := range all {
 		out[i] = w.session

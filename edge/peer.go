@@ -5,7 +5,6 @@ import (
 	"errors"
 	"log/slog"
 	"math"
-	"math/rand/v2"
 	"slices"
 	"sync"
 	"time"
@@ -24,11 +23,11 @@ type peer struct {
 	pool    *pool
 	wake    chan struct{}
 	running bool // guarded by pool.mu
+	queue   openQueue
 
 	mu                 sync.Mutex
 	gateway            regions.Gateway
 	link               *gatewayLink // nil while disconnected
-	waiting            []*session
 	backoffUntil       time.Time
 	failures           int
 	draining           bool // the gateway sent Draining
@@ -50,9 +49,6 @@ const (
 	// probeInterval is how often a failed gateway is checked. It gets sessions again once it
 	// responds, or if there is no alternative.
 	probeInterval = 250 * time.Millisecond
-	// openBatch is the number of sessions opened per batch. It is small so that the most urgent
-	// sessions are not delayed by the others.
-	openBatch = 64
 	// linkIdleTimeout is how long a link without sessions stays open.
 	linkIdleTimeout = 2 * time.Minute
 )
@@ -101,13 +97,24 @@ func (q *peer) inBackoff(now time.Time) bool {
 // follow a failover without waiting for the dial to time out.
 func (q *peer) enqueue(s *session) bool {
 	q.mu.Lock()
-	defer q.mu.Unlock()
-	if q.isDown() {
-		q.wantLink = true
-		q.notify()
+	down := q.isDown()
+	q.mu.Unlock()
+	if down {
+		q.preconnect()
 		return false
 	}
-	q.waiting = append(q.waiting, s)
+	s.queuedOn.Store(q)
+	if channels, idle := s.idleChannels(); idle {
+		q.queue.add(s, priorityIdle, channels)
+	} else {
+		q.queue.add(s, priorityConnecting, nil)
+	}
+	switch { // after add, so that a concurrent request cannot be missed
+	case s.requests.hasPost():
+		q.queue.promote(s, priorityPost)
+	case !s.requests.empty():
+		q.queue.promote(s, priorityWaiting)
+	}
 	return true
 }
 
@@ -155,18 +162,22 @@ func (q *peer) handleLinkClosed(w *gatewayLink) {
 	q.recordFailure()
 }
 
-// run connects on demand and opens the queued sessions at a limited rate.
+// run connects on demand and opens the queued sessions as fast as the gateway responds.
 func (q *peer) run(ctx context.Context) {
 	idle := time.NewTicker(linkIdleTimeout / 4)
 	defer idle.Stop()
 	probe := time.NewTicker(probeInterval)
 	defer probe.Stop()
 	defer q.disconnect()
+	var stalled <-chan time.Time // nil unless sessions wait for room
 	for {
+		ignoreWindow := false
 		select {
 		case <-ctx.Done():
 			return
 		case <-q.wake:
+		case <-stalled:
+			ignoreWindow, stalled = true, nil
 		case <-probe.C:
 			q.probe(ctx)
 			continue
@@ -174,15 +185,11 @@ func (q *peer) run(ctx context.Context) {
 			q.closeIdle()
 			continue
 		}
-		for q.openNextBatch(ctx) {
-			pace := openBatch * time.Second / opensPerSecond
-			pause := time.NewTimer(pace/2 + rand.N(pace))
-			select {
-			case <-ctx.Done():
-				pause.Stop()
-				return
-			case <-pause.C:
-			}
+		for ctx.Err() == nil && q.openNextBatch(ctx, ignoreWindow) {
+			ignoreWindow, stalled = false, nil
+		}
+		if stalled == nil && q.queue.len() > 0 {
+			stalled = time.After(openWindowTimeout)
 		}
 	}
 }
@@ -196,10 +203,10 @@ func (q *peer) disconnect() {
 	}
 }
 
-// openNextBatch opens one batch of queued sessions and reports whether more remain.
-func (q *peer) openNextBatch(ctx context.Context) (more bool) {
+// openNextBatch opens one batch of queued sessions, if the link has room for it, and reports whether it did.
+func (q *peer) openNextBatch(ctx context.Context, ignoreWindow bool) (opened bool) {
 	q.mu.Lock()
-	w, wantLink, queued := q.link, q.wantLink, len(q.waiting)
+	w, wantLink, queued := q.link, q.wantLink, q.queue.len()
 	q.wantLink = false
 	q.mu.Unlock()
 	if queued == 0 {
@@ -214,24 +221,23 @@ func (q *peer) openNextBatch(ctx context.Context) (more bool) {
 			return false
 		}
 	}
-	batch, more := q.dequeue(openBatch)
+	pending := int(w.pendingOpens.Load())
+	batch := q.queue.take(func(p openPriority) int {
+		if !w.conn.Hints() { // an idle session may have missed something
+			p = min(p, priorityWaiting)
+		}
+		if ignoreWindow || p.window()-pending >= minOpenBatch {
+			return openBatch
+		}
+		return 0
+	})
 	w.openAll(batch)
-	return more
-}
-
-// dequeue removes up to limit sessions from the queue, and reports whether more remain.
-func (q *peer) dequeue(limit int) (batch []*session, more bool) {
-	q.mu.Lock()
-	defer q.mu.Unlock()
-	n := min(len(q.waiting), limit)
-	batch, q.waiting = q.waiting[:n:n], q.waiting[n:]
-	return batch, len(q.waiting) > 0
+	return len(batch) > 0
 }
 
 // reassignWaiting assigns the queued sessions according to the current routes.
 func (q *peer) reassignWaiting() {
-	all, _ := q.dequeue(math.MaxInt)
-	q.pool.assign(all...)
+	q.pool.assign(q.queue.take(func(openPriority) int { return math.MaxInt })...)
 }
 
 // validForCell reports whether a certificate identity may act for cell. A certificate that names no
@@ -301,7 +307,7 @@ func (q *peer) closeIdle() {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	switch {
-	case !empty || len(q.waiting) > 0:
+	case !empty || q.queue.len() > 0:
 		q.idleSince = time.Time{}
 	case q.idleSince.IsZero():
 		q.idleSince = time.Now()

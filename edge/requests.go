@@ -33,7 +33,8 @@ type pendingRequest struct {
 	body      frame.Frame // a Post or MarkRead, without Session and Req
 	lane      int
 	bytes     int
-	submitted time.Time
+	submitted time.Time     // when its timeout began
+	restarted bool          // submitted is when a gateway accepted the session
 	trace     *tracing.Span // nil if not traced
 
 	req   uint64
@@ -45,7 +46,7 @@ type pendingRequest struct {
 func (q *requestQueue) submit(r *pendingRequest, limit int) (*gatewayLink, error) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	if _, isPost := r.body.(frame.Post); isPost && q.refused != nil && len(q.refused.ids) < limit {
+	if r.isPost() && q.refused != nil && len(q.refused.ids) < limit {
 		q.refused.ids = append(q.refused.ids, r.id)
 		r.trace.End(q.refused.err)
 		return nil, nil
@@ -67,11 +68,14 @@ func (q *requestQueue) submit(r *pendingRequest, limit int) (*gatewayLink, error
 
 // connect queues all pending requests on the link of a, and directs new ones there. The caller must
 // flush the link.
-func (q *requestQueue) connect(a *attachment) {
+func (q *requestQueue) connect(a *attachment, now time.Time) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	q.target = a
 	for _, r := range q.pending {
+		if !r.restarted { // a failover must not use up the time that the new gateway has to respond
+			r.submitted, r.restarted = now, true
+		}
 		r.sendTo(a)
 	}
 }
@@ -131,6 +135,12 @@ func (q *requestQueue) empty() bool {
 	return len(q.pending) == 0 && (q.refused == nil || len(q.refused.ids) == 0)
 }
 
+func (q *requestQueue) hasPost() bool {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	return slices.ContainsFunc(q.pending, (*pendingRequest).isPost)
+}
+
 // remove deletes pending[i:j]. The caller must hold q.mu.
 func (q *requestQueue) remove(i, j int) {
 	for _, r := range q.pending[i:j] {
@@ -138,6 +148,11 @@ func (q *requestQueue) remove(i, j int) {
 	}
 	q.inFlight.Add(int64(i - j))
 	q.pending = slices.Delete(q.pending, i, j)
+}
+
+func (r *pendingRequest) isPost() bool {
+	_, ok := r.body.(frame.Post)
+	return ok
 }
 
 func (r *pendingRequest) sendTo(a *attachment) {

@@ -3,6 +3,7 @@ package edge
 import (
 	"errors"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"golang.org/x/time/rate"
@@ -24,6 +25,7 @@ type session struct {
 	requests      requestQueue
 	presence      clientPresence
 	retries       attachRetries
+	queuedOn      atomic.Pointer[peer] // the peer in whose queue the session waits, if any
 
 	// mu guards both fields, because only frames for the current attachment may advance the stream.
 	mu      sync.Mutex
@@ -87,12 +89,18 @@ func errorEvent(id string, err error) chat.ErrorEvent {
 // socket if one of its deadlines has passed.
 func (s *session) enforceDeadlines(now time.Time) {
 	cfg, deadlines := &s.owner.cfg, &s.socket.deadlines
-	responseWait := s.expireRequests(now)
 	silent := deadlines.silence(now)
+	// This precedes the reads below, so that it cannot overwrite a checkSoon for a change that they miss.
+	deadlines.skipUntil.Store(now.Add(min(cfg.Heartbeat-silent, s.credential.expires.Time().Sub(now))).UnixNano())
+	responseWait := s.expireRequests(now)
 	s.mu.Lock()
 	closed, gatewayWait := s.binding.closed, s.binding.detachedFor(now)
 	started, resumeOverdue := s.stream.started(), s.stream.resumeOverdue(now)
+	waiting := !s.binding.detachedSince.IsZero() || s.stream.expectsResume()
 	s.mu.Unlock()
+	if waiting || !s.requests.empty() || deadlines.drain.isSet() || deadlines.abort.isSet() {
+		deadlines.checkSoon()
+	}
 	if max(gatewayWait, responseWait) >= minPause && !closed {
 		s.owner.metrics.pauses.observeSocket(s.credential.workspace, gatewayWait, responseWait, now)
 	}

@@ -96,6 +96,7 @@ func (c *clientSocket) write(unwritten []byte) {
 		c.abort()
 	case last:
 		c.deadlines.abort.set(time.Now().Add(closeTimeout))
+		c.deadlines.checkSoon()
 		c.out.markFinished()
 	}
 }

@@ -12,7 +12,8 @@ import (
 
 	"github.com/gorilla/websocket"
 
-	"parley/internal/gctune"
+	"parley/internal/admission"
+	"parley/internal/sleep"
 	"parley/internal/token"
 	"parley/internal/tracing"
 	"parley/internal/wire/chat"
@@ -20,8 +21,6 @@ import (
 
 // sockets holds all client sockets of an edge.
 type sockets struct {
-	lastPost atomic.Int64 // Unix ns of the latest post, by socket or by HTTP
-
 	cfg      Config
 	pool     *pool
 	verifier *token.Verifier
@@ -33,6 +32,7 @@ type sockets struct {
 	next     atomic.Uint64
 	shares   *socketShares
 	rates    *requestRates
+	load     *admission.Monitor
 
 	mu      sync.Mutex
 	all     map[*session]struct{}
@@ -75,7 +75,6 @@ func (k *sockets) accept(w http.ResponseWriter, r *http.Request, c token.Claims,
 		return nil
 	}
 	k.metrics.sockets.Inc()
-	gctune.ConnectionOpened()
 	k.pool.assign(s)
 	return nil
 }
@@ -140,12 +139,33 @@ func (k *sockets) run(ctx context.Context) {
 			return
 		case now := <-tick.C:
 			for _, s := range k.list() {
-				s.enforceDeadlines(now)
+				if s.socket.deadlines.due(now) {
+					s.enforceDeadlines(now)
+				}
 				if s.number%revalidateSweeps == round%revalidateSweeps {
 					s.revalidate()
 				}
 			}
 			k.metrics.detached.Set(float64(k.metrics.pauses.finishSweep(now)))
+		}
+	}
+}
+
+const (
+	// shed asks shedPerSecond clients per second to leave, or more if it would otherwise take longer than maxShedTime.
+	shedPerSecond, maxShedTime = 100, 40 * time.Second
+	// shedRemainder is the number of sockets that can all reconnect at once.
+	shedRemainder = 200
+)
+
+// shed asks all but shedRemainder clients to move to another edge, one after another. It closes no socket.
+func (k *sockets) shed(ctx context.Context) {
+	all := k.list()
+	all = all[min(len(all), shedRemainder):]
+	for _, s := range all {
+		s.socket.send(chat.GoawayEvent{Type: chat.TypeGoaway, Reason: "draining", AfterMS: goawayGrace.Milliseconds()})
+		if sleep.For(ctx, min(time.Second/shedPerSecond, maxShedTime/time.Duration(len(all)))) != nil {
+			return
 		}
 	}
 }
@@ -161,6 +181,7 @@ func (k *sockets) drain(ctx context.Context, spread time.Duration) error {
 	for _, s := range k.list() {
 		after := time.Duration(rand.Int64N(int64(spread) + 1))
 		s.socket.deadlines.drain.set(start.Add(after + goawayGrace))
+		s.socket.deadlines.checkSoon()
 		s.socket.send(chat.GoawayEvent{Type: chat.TypeGoaway, Reason: "draining", AfterMS: after.Milliseconds()})
 	}
 	for {

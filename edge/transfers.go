@@ -31,8 +31,6 @@ const (
 	extraPagesMax          = 512
 	extraPagesPerWorkspace = 384
 	extraPagesPerUser      = 2 * (chunksInFlight + 1) * (cellapi.ChunkBytesMax/pageBytes - 1)
-	// postsIdleAfter is the time after the latest post at which uploads are no longer throttled.
-	postsIdleAfter = time.Second
 	// clientStallTimeout ends a transfer whose client makes no progress.
 	clientStallTimeout = time.Minute
 )

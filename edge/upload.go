@@ -12,7 +12,6 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
-	"parley/internal/gctune"
 	"parley/internal/ids"
 	"parley/internal/problem"
 	"parley/internal/topology"
@@ -136,7 +135,6 @@ func (t *transfer) sendBody(r *http.Request, state cellapi.Upload) (cellapi.Uplo
 		if c.size == 0 && !last {
 			continue
 		}
-		gctune.Uploaded(c.size)
 		req := t.chunkRequest(c, offset, last)
 		result := new(cellapi.Upload)
 		offset, final = offset+c.size, result

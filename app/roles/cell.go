@@ -6,7 +6,6 @@ import (
 	"errors"
 	"log/slog"
 	"net/http"
-	"runtime"
 	"sync"
 	"time"
 
@@ -187,10 +186,6 @@ type cell struct {
 	localServers map[topology.ServerID]*channel.Server   // current instance of each channel server
 }
 
-// pacer is shared by all cells in the process, because one cell's background work also adds latency
-// for the users of the others.
-var pacer = sync.OnceValue(pace.ForProcess) //nolint:gochecknoglobals // all cells in the process share the same CPUs
-
 // RunCell runs a cell until ctx is done.
 func RunCell(ctx context.Context, ready func(), c Cell, log *slog.Logger) error {
 	ready = sync.OnceFunc(ready)
@@ -212,7 +207,7 @@ func runCell(ctx context.Context, ready func(), c Cell, log *slog.Logger) (err e
 		return err
 	}
 	w := &cell{
-		Cell: c, log: log.With("cell", string(c.ID)), metrics: newMetricSet(), pacer: pacer(),
+		Cell: c, log: log.With("cell", string(c.ID)), metrics: newMetricSet(), pacer: processLoad().pacer,
 		gateways: map[topology.GatewayID]*gateway.Gateway{}, localServers: map[topology.ServerID]*channel.Server{},
 	}
 	if err := c.Validate(); err != nil {
@@ -451,14 +446,14 @@ func (w *cell) makeGateway(g Gateway) ([]lifecycle.Part, error) {
 	}
 	concurrency := 0
 	if !w.Stores.postgres() { // opening a session mostly queries the directory, which is in-process here
-		concurrency = max(1, runtime.GOMAXPROCS(0)/2)
+		concurrency = 4 * admission.Cores()
 	}
 	gw, err := gateway.New(gateway.Config{
 		ID: g.ID, Cell: w.ID, Region: w.Region, Incarnation: run, Listen: cmp.Or(g.LinkListen, g.LinkAddr), ResetKey: w.resetKey, TurnsMax: concurrency,
 		SessionsMax: w.SessionsMax, CatchUpBytes: int(w.cacheSizes().catchUpBytes), Net: w.Net,
 	}, gateway.Deps{
 		TLS: w.identity.Server(pki.RoleEdge), Directory: w.cached.Fresh(), Servers: w.servers, Bus: w.bus, Unread: w.unread, Inbox: w.inbox,
-		Presence: w.presence, Now: time.Now, Log: w.log, Tracer: w.tracer, Admission: w.admission,
+		Presence: w.presence, Now: time.Now, Log: w.log, Tracer: w.tracer, Admission: w.admission, Pacer: w.pacer,
 		Metrics: prometheus.WrapRegistererWith(prometheus.Labels{"gateway": string(g.ID)}, w.metrics.newRegistry(string(g.ID))),
 	})
 	if err != nil {

@@ -51,6 +51,7 @@ type Edge struct {
 	PublicCert PublicCert              `yaml:"-"` // a certificate that renews itself; replaces PublicCerts
 	Handlers   map[string]http.Handler `yaml:"-"` // see edge.Config
 	Listeners  []net.Listener          `yaml:"-"` // see edge.Config
+	OnStart    func(*edge.Edge)        `yaml:"-"` // receives the edge before it runs
 }
 
 // ColdCell holds a cell's static gateway addresses.
@@ -143,6 +144,9 @@ func RunEdge(ctx context.Context, ready func(), c Edge, log *slog.Logger) error 
 	if err != nil {
 		return err
 	}
+	if c.OnStart != nil {
+		c.OnStart(e)
+	}
 	register := untilDone(func(ctx context.Context) (func(), error) {
 		g, err := registry.RegisterEdge(ctx, regions.Edge{ID: c.ID, Region: c.Region, URL: c.URL, RelayAddr: c.RelayAddr})
 		if err != nil {
@@ -153,6 +157,7 @@ func RunEdge(ctx context.Context, ready func(), c Edge, log *slog.Logger) error 
 	return c.serve(ctx, ready, &admin.Server{Metrics: metrics, Check: e.Ready}, log, []lifecycle.Part{
 		{Name: "traces", Run: tracer.Run},
 		certReloader(certs, log),
+		processLoad().part(),
 		{Name: "registry", Run: registry.Run},
 		{Name: "edge", Run: e.Run, Drain: e.Drain},
 		{Name: "registration", Run: register},
@@ -210,7 +215,7 @@ func (c Edge) wire(tracer *tracing.Tracer, log *slog.Logger) (*edge.Edge, *regio
 	registry.RegisterMetrics(metrics)
 	c.registerHostMetrics(metrics, certs)
 	imports := importjob.New(&http.Transport{Proxy: proxy.ForRequest, ForceAttemptHTTP2: true, IdleConnTimeout: time.Minute}, log.With("edge", string(c.ID)))
-	e, err := edge.New(cfg, edge.Deps{Routes: registry, Identity: identity, Metrics: metrics, Log: log, Tracer: tracer, Importer: imports})
+	e, err := edge.New(cfg, edge.Deps{Routes: registry, Identity: identity, Metrics: metrics, Log: log, Tracer: tracer, Importer: imports, Load: processLoad().monitor})
 	return e, registry, metrics, certs, err
 }
 

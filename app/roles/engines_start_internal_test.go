@@ -26,7 +26,7 @@ func startWith(t *testing.T, configure func(*Engines)) error {
 	c.ID, c.Dir, c.Stores.StartTimeout = "eu-1", t.TempDir(), 0
 	migrated.File(t, c.Dir)
 	configure(&c.Stores)
-	s, err := c.openStores(t.Context(), slog.New(slog.DiscardHandler), newMetricSet(), pacer())
+	s, err := c.openStores(t.Context(), slog.New(slog.DiscardHandler), newMetricSet(), processLoad().pacer)
 	if err == nil {
 		t.Fatalf("the stores opened; closing them returned %v", s.closeAll())
 	}

@@ -16,7 +16,6 @@ import (
 	"parley/cell/files/media"
 	"parley/internal/backoff"
 	"parley/internal/bytesize"
-	"parley/internal/gctune"
 	"parley/internal/ids"
 	"parley/internal/problem"
 	"parley/internal/topology"
@@ -182,7 +181,6 @@ func (s *Service) putChunk(ctx context.Context, p topology.Place, c *directory.C
 		return s.metrics.countStoreError(ctx, err)
 	}
 	s.metrics.bytes.WithLabelValues("write").Add(float64(c.Size))
-	gctune.Uploaded(c.Size)
 	c.CRC = sum.Sum32()
 	return nil
 }

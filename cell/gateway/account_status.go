@@ -31,7 +31,13 @@ func (a *accountChecker) check(ctx context.Context, s *session) error {
 		return problem.New(problem.Unauthentic, "the token's user is not in this workspace")
 	case err != nil:
 		return err
-	case account.Inactive:
+	}
+	return a.admit(s, account)
+}
+
+// admit is like check, for an account that the caller has read.
+func (a *accountChecker) admit(s *session, account directory.User) error {
+	if account.Inactive {
 		return account.Admits(a.now())
 	}
 	s.setAway(account.Profile)

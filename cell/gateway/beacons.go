@@ -17,6 +17,7 @@ type gapDetector struct {
 	now       func() time.Time
 	tasks     *taskGroup
 	followers *followerSet
+	hints     *changeHints
 	beacons   beaconTracker
 }
 
@@ -30,6 +31,7 @@ func (d *gapDetector) handleBeacons(bs []router.Beacon) {
 	behind := map[*follower]topology.Rev{}
 	stale := d.beacons.record(bs, d.now(), func(b router.Beacon) {
 		for _, head := range b.Changed {
+			d.hints.changed(head.Channel)
 			if f := d.followers.find(head.Channel); f != nil && f.currentRev() < head.Rev {
 				behind[f] = head.Rev
 			}

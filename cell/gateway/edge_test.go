@@ -28,6 +28,7 @@ type edge struct {
 	moved    []frame.Moved
 	moving   []frame.Moving
 	draining []frame.Draining
+	changed  []topology.ChannelID
 	closed   bool
 	faults   []string
 	nextID   topology.SessionID
@@ -128,6 +129,8 @@ func (e *edge) control(f frame.Frame) {
 		e.moved = append(e.moved, f)
 	case frame.Moving:
 		e.moving = append(e.moving, f)
+	case frame.Changed:
+		e.changed = append(e.changed, f.Channel)
 	case frame.Draining:
 		e.draining = append(e.draining, f)
 	default:

@@ -2,6 +2,7 @@ package gateway
 
 import (
 	"context"
+	"strings"
 	"sync"
 	"time"
 
@@ -86,6 +87,7 @@ func (r *followerSet) acquire(ref topology.ChannelRef) (f *follower, fresh bool)
 	}
 	// Replace any follower from another generation. Its sessions belong to a previous placement of
 	// the workspace.
+	ref.Channel = topology.ChannelID(strings.Clone(string(ref.Channel))) // it may be part of a user's whole list
 	f = &follower{
 		deps: r.deps, ref: ref, lane: frame.LaneOf(string(ref.Channel)), ready: make(chan struct{}), groups: map[groupKey]*group{}, deliveries: r.deliveries.counter(ref.Workspace),
 	}

@@ -34,6 +34,7 @@ import (
 
 	"parley/cell/channel"
 	"parley/cell/directory"
+	"parley/cell/pace"
 	"parley/cell/presence"
 	"parley/cell/readstate"
 	"parley/cell/router"
@@ -61,7 +62,7 @@ type Config struct {
 	Liveness    link.Liveness // failure detection on links
 
 	SessionsMax int           // session limit; each uses about 4 KB plus 1 KB per channel [100,000]
-	TurnsMax    int           // sessions that may run setup concurrently; see acquireTimeSlice [unlimited]
+	TurnsMax    int           // sessions that may run setup concurrently; see opener [unlimited]
 	URevEvery   time.Duration // interval between checks of all users' urevs [10 s]
 	SilenceMax  time.Duration // a shard is polled after this long without a beacon [3 s]
 	// RouterSilence is how long the gateway waits without any beacon before it polls all shards.
@@ -158,6 +159,7 @@ type Deps struct {
 	Metrics   prometheus.Registerer // nil disables metrics
 	Tracer    *tracing.Tracer       // nil disables tracing
 	Admission *admission.Controller // nil admits every request
+	Pacer     *pace.Pacer           // schedules the process's background work; nil means one of the gateway's own
 }
 
 // Gateway serves client sessions to edges. Create it with New and call Run once. For a graceful
@@ -179,6 +181,7 @@ type Gateway struct {
 	accounts  *accountChecker
 	moves     *moveAnnouncer
 	emoji     *emojiAnnouncer
+	hints     *changeHints
 	presence  *presenceService
 
 	receiver *receiver // handles router messages
@@ -202,6 +205,9 @@ func New(cfg Config, deps Deps) (*Gateway, error) {
 	}
 	if deps.Now == nil {
 		deps.Now = time.Now
+	}
+	if deps.Pacer == nil {
+		deps.Pacer = pace.New(nil)
 	}
 	deps.Log = deps.Log.With("gateway", string(cfg.ID))
 	m, metricsErr := newMetrics(deps.Metrics)
@@ -306,6 +312,7 @@ func (g *Gateway) maintenanceLoop(ctx context.Context) {
 		g.followers.dropIdle(now)
 		g.users.runResyncs()
 		g.emoji.announce()
+		g.hints.expire(now)
 		if now.Sub(lastCheck) >= g.cfg.URevEvery {
 			lastCheck = now
 			g.tasks.Go(g.urevs.compareAll)

@@ -6,6 +6,7 @@ import (
 
 	"parley/cell/presence"
 	"parley/cell/router"
+	"parley/internal/admission"
 	"parley/internal/topology"
 )
 
@@ -28,13 +29,13 @@ const (
 // presenceService runs the parts of a gateway that handle presence.
 type presenceService struct {
 	now      func() time.Time
-	burst    *reconnectBurst
+	load     *admission.Monitor
 	writer   *presenceWriter
 	notifier *presenceNotifier
 	watcher  *presenceWatcher
 }
 
-func newPresenceService(cfg Config, deps Deps, topics router.Attachment, users *userRegistry, followers *followerSet, peers *peerSet, burst *reconnectBurst) *presenceService {
+func newPresenceService(cfg Config, deps Deps, topics router.Attachment, users *userRegistry, followers *followerSet, peers *peerSet) *presenceService {
 	health := &storeHealth{}
 	watcher := newPresenceWatcher(deps, health, users, peers)
 	writer := &presenceWriter{
@@ -47,7 +48,7 @@ func newPresenceService(cfg Config, deps Deps, topics router.Attachment, users *
 		users: users, followers: followers, peers: peers, watcher: watcher,
 		updates: map[userKey]struct{}{}, needSnapshot: map[*session]struct{}{}, snapshots: map[*session]*presenceSnapshot{},
 	}
-	return &presenceService{now: deps.Now, burst: burst, writer: writer, notifier: notifier, watcher: watcher}
+	return &presenceService{now: deps.Now, load: deps.Pacer.Monitor(), writer: writer, notifier: notifier, watcher: watcher}
 }
 
 // run periodically writes status changes in batches, renews the lease and notifies
@@ -63,7 +64,7 @@ func (p *presenceService) run(ctx context.Context) {
 		}
 		p.notifier.checkStore(ctx, now)
 		p.notifier.sendUpdates(ctx)
-		p.burst.wait(ctx)
+		p.load.WaitForUrgent(ctx, presenceInterval)
 		p.notifier.sendPendingSnapshots(ctx)
 		select {
 		case <-ctx.Done():

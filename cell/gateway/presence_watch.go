@@ -40,7 +40,8 @@ type presenceWatcher struct {
 
 	users       map[userKey]*watchedUser
 	subscribers map[*session]*subscriber
-	unsent      map[*subscriber]struct{} // subscribers with pending events
+	unsent      map[*subscriber]struct{}  // subscribers with pending events
+	unsettled   map[*watchedUser]struct{} // users that are stale, or whose state will change with the time
 	dnd         dnd.Evaluator
 }
 
@@ -57,6 +58,7 @@ func newPresenceWatcher(deps Deps, health *storeHealth, connected *userRegistry,
 		now: deps.Now, log: deps.Log, dir: deps.Directory, store: deps.Presence, health: health, connected: connected, peers: peers,
 		wake: make(chan struct{}, 1), requests: map[*session][]topology.UserID{}, invalid: map[userKey]staleness{},
 		users: map[userKey]*watchedUser{}, subscribers: map[*session]*subscriber{}, unsent: map[*subscriber]struct{}{},
+		unsettled: map[*watchedUser]struct{}{},
 	}
 }
 
@@ -67,9 +69,26 @@ func (w *presenceWatcher) handleSubscribe(s *session, users []topology.UserID) {
 	if s.closed || !s.helloSent {
 		return
 	}
-	if subscribed := s.batchedPresence.Swap(true); subscribed || len(users) > 0 {
+	subscribed := s.batchedPresence.Swap(true)
+	switch {
+	case s.deferPresence && s.deferredUsers == nil && len(users) > 0:
+		s.deferredUsers = users
+	case s.deferredUsers != nil: // the client has changed its subscription, so its user is looking
+		s.deferPresence, s.deferredUsers = false, nil
+		w.subscribe(s, users)
+	case subscribed || len(users) > 0:
 		w.subscribe(s, users)
 	}
+}
+
+// endDeferral applies the subscription that a session has made while it was resuming.
+func (w *presenceWatcher) endDeferral(s *session) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.deferredUsers != nil && !s.closed {
+		w.subscribe(s, s.deferredUsers)
+	}
+	s.deferPresence, s.deferredUsers = false, nil
 }
 
 // subscribe queues a session's subscription. An empty one releases the session's state.
@@ -139,7 +158,7 @@ func (w *presenceWatcher) applyRequests() (added []*watchedUser) {
 			u := w.users[key]
 			if u == nil {
 				u = &watchedUser{key: key, status: presence.Unknown, stale: staleStatus | staleProfile, subscribers: map[*subscriber]struct{}{}}
-				w.users[key] = u
+				w.users[key], w.unsettled[u] = u, struct{}{}
 				added = append(added, u)
 			}
 			users[u] = struct{}{}
@@ -165,6 +184,7 @@ func (w *presenceWatcher) replaceUsers(s *session, users map[*watchedUser]struct
 		delete(sub.hidden, u)
 		if delete(u.subscribers, sub); len(u.subscribers) == 0 {
 			delete(w.users, u.key)
+			delete(w.unsettled, u)
 		}
 	}
 	sub.users = slices.Collect(maps.Keys(users))
@@ -187,10 +207,25 @@ func (w *presenceWatcher) dueUsers() (due []*watchedUser) {
 	invalid := w.invalid
 	w.invalid = map[userKey]staleness{}
 	w.mu.Unlock()
-	now, all := w.now(), invalid[userKey{}]
-	for key, u := range w.users {
-		u.stale |= all | invalid[userKey{Place: key.Place}] | invalid[key]
-		if u.stale != 0 || u.expired(now) {
+	mark := func(u *watchedUser, what staleness) { u.stale, w.unsettled[u] = u.stale|what, struct{}{} }
+	anyGroup := false
+	for key, what := range invalid {
+		if u := w.users[key]; u != nil {
+			mark(u, what)
+		}
+		anyGroup = anyGroup || key.id == ""
+	}
+	if anyGroup {
+		all := invalid[userKey{}]
+		for key, u := range w.users {
+			if u.stale |= all | invalid[userKey{Place: key.Place}]; u.stale != 0 {
+				due = append(due, u)
+			}
+		}
+	}
+	now := w.now()
+	for u := range w.unsettled {
+		if u.stale != 0 && !anyGroup || u.stale == 0 && u.expired(now) {
 			due = append(due, u)
 		}
 	}
@@ -211,6 +246,11 @@ func (w *presenceWatcher) refresh(ctx context.Context, users []*watchedUser) {
 			for sub := range u.subscribers {
 				w.queue(sub, u, events)
 			}
+		}
+		if u.stale == 0 && u.dnd.Until.IsZero() && u.customStatus.Expires == 0 || len(u.subscribers) == 0 {
+			delete(w.unsettled, u)
+		} else {
+			w.unsettled[u] = struct{}{}
 		}
 	}
 }

@@ -6,6 +6,7 @@ import (
 	"sync"
 	"time"
 
+	"parley/cell/pace"
 	"parley/cell/readstate"
 	"parley/cell/router"
 	"parley/internal/admission"
@@ -19,7 +20,7 @@ import (
 const (
 	// markInterval is the minimum time between a workspace's batches of read marks, unless a batch is full.
 	markInterval = 25 * time.Millisecond
-	markBatchMax = 256
+	markBatchMax = 1024
 	// markBatchUser is the name under which batches take turns with the workspace's users.
 	markBatchUser = "read marks"
 )
@@ -31,6 +32,7 @@ type readMarker struct {
 	unread    Unread
 	bus       router.Bus
 	admission *admission.Controller
+	pacer     *pace.Pacer
 	tasks     *taskGroup
 	peers     *peerSet
 
@@ -64,7 +66,7 @@ type markRequest struct {
 
 func newReadMarker(deps Deps, tasks *taskGroup, peers *peerSet) *readMarker {
 	return &readMarker{
-		dir: deps.Directory, unread: deps.Unread, bus: deps.Bus, admission: deps.Admission, tasks: tasks, peers: peers,
+		dir: deps.Directory, unread: deps.Unread, bus: deps.Bus, admission: deps.Admission, pacer: deps.Pacer, tasks: tasks, peers: peers,
 		queues: map[topology.Place]*markQueue{},
 	}
 }
@@ -109,12 +111,13 @@ func (m *readMarker) check(ctx context.Context, s *session, f frame.MarkRead) (r
 	return m.unread.CheckMark(ctx, readstate.User{Place: s.place, ID: s.open.User}, f.Channel, f.Message)
 }
 
-// finish queues the response to a request.
+// finish queues the response to a request. It shares the lane of the read state, so that the edge sends both in
+// one write.
 func (r markRequest) finish(ch topology.ChannelID, err error) {
 	r.session.mu.Lock()
 	r.session.inFlight--
 	r.session.mu.Unlock()
-	r.session.queueResponse(ch, r.req, err, frame.AnswerBody{Channel: ch})
+	r.session.queueResponse(r.session.lane, ch, r.req, err, frame.AnswerBody{Channel: ch})
 }
 
 func (m *readMarker) enqueue(r markRequest, ch topology.ChannelID, position readstate.Position) {
@@ -169,10 +172,11 @@ func (m *readMarker) take(q *markQueue) []*pendingMark {
 	return batch
 }
 
-// admitBatch waits for a batch's turn. A refusal only delays it, while further marks merge into the queue.
+// admitBatch waits for a batch's turn. It counts as a post, because it is one write, and reads are throttled first. A
+// refusal only delays it, while further marks merge into the queue.
 func (m *readMarker) admitBatch(ctx context.Context, place topology.Place) (admission.Ticket, error) {
 	for {
-		ticket, err := m.admission.Admit(ctx, admission.Read, admission.Request{Workspace: place.Workspace, User: markBatchUser, Followup: true})
+		ticket, err := m.admission.Admit(ctx, admission.Post, admission.Request{Workspace: place.Workspace, User: markBatchUser, Followup: true})
 		if err == nil || sleep.For(ctx, retryDelay) != nil {
 			return ticket, err
 		}
@@ -183,6 +187,7 @@ func (m *readMarker) admitBatch(ctx context.Context, place topology.Place) (admi
 func (m *readMarker) runBatch(ctx context.Context, place topology.Place, q *markQueue) int {
 	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
+	m.pacer.Begin()
 	ticket, err := m.admitBatch(ctx, place)
 	batch := m.take(q)
 	if err == nil {

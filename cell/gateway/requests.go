@@ -31,15 +31,16 @@ type requestHandler struct {
 	posts     prometheus.Counter
 	tasks     *taskGroup
 	admission *admission.Controller
+	hints     *changeHints
 
 	deadlines     sharedDeadline
 	postsInFlight atomic.Int64 // admitted posts of all links
 }
 
-func newRequestHandler(deps Deps, posts prometheus.Counter, tasks *taskGroup) *requestHandler {
+func newRequestHandler(deps Deps, posts prometheus.Counter, tasks *taskGroup, hints *changeHints) *requestHandler {
 	return &requestHandler{
 		now: deps.Now, dir: deps.Directory, servers: deps.Servers, bus: deps.Bus, tracer: deps.Tracer,
-		posts: posts, tasks: tasks, admission: deps.Admission,
+		posts: posts, tasks: tasks, admission: deps.Admission, hints: hints,
 	}
 }
 
@@ -162,7 +163,9 @@ func (h *requestHandler) postOne(ctx context.Context, s *session, f queuedPost) 
 	for problem.Is(err, problem.Moved) && s.servedAfterCutover(ctx) && sleep.For(ctx, movedRetryDelay) == nil { // retrying here preserves the order of the session's posts
 		done, err = h.commit(ctx, p, time.Time{})
 	}
-	p.Trace.End(err)
+	if p.Trace.End(err); err == nil {
+		h.hints.changed(p.Channel) // beacons report all changes, but up to a second later
+	}
 	s.respond(f.Channel, f.Req, s.hideChannel(f.Channel, err), frame.AnswerBody{Channel: f.Channel, Message: done.ID, TS: done.TS, Seq: done.Seq, Rev: done.Rev})
 }
 
@@ -191,12 +194,12 @@ func (s *session) admitRequest() bool {
 // respond sends the response to a request. If the workspace has moved, it sends none: the edge
 // keeps the request and retries it in the owning cell.
 func (s *session) respond(ch topology.ChannelID, req uint64, err error, body frame.AnswerBody) {
-	s.queueResponse(ch, req, err, body)
+	s.queueResponse(frame.LaneOf(string(ch)), ch, req, err, body)
 	s.peer.flush()
 }
 
 // queueResponse is like respond, but the caller must flush the link.
-func (s *session) queueResponse(ch topology.ChannelID, req uint64, err error, body frame.AnswerBody) {
+func (s *session) queueResponse(lane int, ch topology.ChannelID, req uint64, err error, body frame.AnswerBody) {
 	var timeline topology.Timeline // an error has no rev, and may precede the handshake that sets s.timeline
 	if err == nil {
 		timeline = s.timeline
@@ -211,7 +214,7 @@ func (s *session) queueResponse(ch topology.ChannelID, req uint64, err error, bo
 			return
 		}
 	}
-	s.peer.send(frame.LaneOf(string(ch)), timeline, frame.Answer{Session: s.open.Session, Req: req, Body: body})
+	s.peer.send(lane, timeline, frame.Answer{Session: s.open.Session, Req: req, Body: body})
 }
 
 // typingInterval is the minimum interval between a user's typing events in a channel. typedMax

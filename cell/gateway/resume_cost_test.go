@@ -1,15 +1,20 @@
 package gateway_test
 
 import (
+	"context"
 	"fmt"
+	"slices"
 	"testing"
 	"time"
 
+	"parley/cell/directory"
 	"parley/cell/gateway"
 	"parley/cell/inbox"
+	"parley/cell/pace"
 	"parley/internal/celltest"
 	"parley/internal/topology"
 	"parley/internal/wire/chat"
+	"parley/internal/wire/frame"
 )
 
 func TestResume_WithNothingMissedCostsFewStatementsAndNoSync(t *testing.T) {
@@ -45,4 +50,56 @@ func TestResume_WithNothingMissedCostsFewStatementsAndNoSync(t *testing.T) {
 	if each(statements-statementsBefore) > 4 || each(after.Reads-before.Reads) > 10 || each(after.Syncs-before.Syncs) > 0 {
 		t.Error("want at most 4 statements, 10 reads and no sync")
 	}
+}
+
+func TestResume_InBulkSharesStatementsAndHintsAtChangedChannels(t *testing.T) {
+	const users = 200
+	c := newCell(t)
+	us := c.people(users)
+	ref := c.channel("C1", false, us...)
+	cursors := map[topology.ChannelID]topology.Rev{ref.Channel: c.say(ref, us[0], "read by all").Rev, chat.UserCursor: topology.Rev(c.urev(us[0]))}
+	pacer := pace.New(nil)
+	for { // keeps the sessions' remaining state from being loaded
+		ctx, cancel := context.WithTimeout(t.Context(), 10*time.Millisecond)
+		done, err := pacer.Acquire(ctx, pace.Restore)
+		if cancel(); err != nil {
+			break
+		}
+		t.Cleanup(done)
+	}
+	gate := gatedDirectory{c.Cache.Fresh(), make(chan struct{})}
+	g := c.gateway("gw", func(cfg *gateway.Config, d *gateway.Deps) {
+		cfg.URevEvery, cfg.TurnsMax, d.Directory, d.Pacer = time.Hour, 1, gate, pacer
+	})
+	e := c.edge(g, 1)
+	before, _ := c.Rows.SQLiteStats()
+	clients := make([]*client, users)
+	for i, u := range us {
+		clients[i] = e.openAs(u, cursors, frame.Open{Workspace: place.Workspace, Epoch: 1, Rehomed: true})
+	}
+	clients[0].see("all sessions to be admitted", func() bool { return g.Connections() == users })
+	close(gate.open)
+	for _, s := range clients {
+		s.live(ref.Channel)
+	}
+	if after, _ := c.Rows.SQLiteStats(); after-before > users {
+		t.Errorf("%d statements for %d sessions, want fewer than one each", after-before, users)
+	}
+	e.openAs(us[0], cursors, frame.Open{Workspace: place.Workspace, Epoch: 1, Rehomed: true}).live(ref.Channel)
+	other := c.channel("C2", false, us[0])
+	clients[0].see("a hint for a channel that changed while sessions arrived", func() bool {
+		return slices.Contains(e.changed, other.Channel)
+	})
+}
+
+// gatedDirectory holds the first sessions until the others have queued behind them.
+type gatedDirectory struct {
+	*directory.Fresh
+
+	open chan struct{}
+}
+
+func (d gatedDirectory) Workspace(ctx context.Context, ws topology.WorkspaceID) (directory.Workspace, error) {
+	<-d.open
+	return d.Fresh.Workspace(ctx, ws)
 }

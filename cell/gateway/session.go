@@ -51,6 +51,8 @@ type session struct {
 	posts          []queuedPost                        // running and queued posts, oldest first, at most postsMax; nil if there are none
 	leftAt         map[topology.ChannelID]topology.Rev // rev at which the user last left each channel
 	unsubscribing  map[topology.ChannelID]bool         // channels being handled by unsubscribeAfterLeave
+	deferPresence  bool                                // the first presence subscription waits for the restorer
+	deferredUsers  []topology.UserID                   // that subscription, once it has arrived
 	inFlight       int                                 // requests awaiting a response
 }
 
@@ -73,7 +75,7 @@ const cursorsMax = 2 * sessionChannelsMax // an edge also sends cursors for chan
 
 func newSession(ctx context.Context, deps *sessionDeps, p *peer, f frame.Open) *session {
 	s := &session{
-		deps: deps, peer: p, open: f, lane: frame.LaneOf(string(f.User)), number: p.opens.Add(1),
+		deps: deps, peer: p, open: f, lane: frame.LaneOf(string(f.User)), number: p.opens.Add(1), deferPresence: f.Rehomed || f.ResumeExpected,
 	}
 	if s.expectsCursors() {
 		s.cursors, s.cursorsDone = map[topology.ChannelID]topology.Rev{}, make(chan struct{})
@@ -149,16 +151,13 @@ func (s *session) send(f frame.SessionFrame) {
 	s.peer.send(lane, s.timeline, f)
 }
 
-// awaitCursors waits until all cursors have arrived. An edge sends its cursors immediately, but a
-// client may be slow, so a session that waits for its client leaves the reconnect burst first.
-func (s *session) awaitCursors(leaveBurst func()) {
+// awaitCursors waits until all cursors have arrived. If they have not yet, it first calls beforeWait.
+func (s *session) awaitCursors(beforeWait func()) {
 	select {
 	case <-s.cursorsDone:
 		return
 	default:
-	}
-	if s.open.ResumeExpected {
-		leaveBurst()
+		beforeWait()
 	}
 	select {
 	case <-s.cursorsDone:
@@ -181,10 +180,11 @@ func (s *session) refuse(err error) {
 
 // helloState holds the followers acquired for a session and the revs sent in its hello.
 type helloState struct {
-	fs          []*follower
-	revs        []topology.Rev
-	urev        topology.URev
-	unconfirmed bool // the hello is not sent yet, because it must wait for the standby
+	fs           []*follower
+	revs         []topology.Rev
+	urev         topology.URev
+	syncRequests uint64 // the user's, from before the channel list was read
+	unconfirmed  bool   // the hello is not sent yet, because it must wait for the standby
 }
 
 func (s *session) sendHello(state helloState) {

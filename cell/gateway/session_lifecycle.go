@@ -3,11 +3,9 @@ package gateway
 import (
 	"context"
 	"errors"
-	"math/rand/v2"
 	"time"
 
-	"parley/internal/gctune"
-	"parley/internal/sleep"
+	"parley/internal/admission"
 	"parley/internal/topology"
 	"parley/internal/wire/frame"
 )
@@ -19,11 +17,13 @@ type sessionLifecycle struct {
 	tasks       *taskGroup
 	admission   *sessionCounter
 	limiter     *setupLimiter
-	burst       *reconnectBurst
+	load        *admission.Monitor
 	accounts    *accountChecker
 	users       *userRegistry
 	followers   *followerSet
-	states      *stateSender
+	opener      *opener
+	restorer    *restorer
+	hints       *changeHints
 	presence    *presenceService
 	sessionDeps *sessionDeps
 }
@@ -38,26 +38,36 @@ func (l *sessionLifecycle) open(p *peer, f frame.Open) {
 		p.sendControl(frame.Refused{Session: f.Session, Kind: reason.Kind, Detail: reason.Msg, RetryMS: retryMS})
 		return
 	}
-	if !f.Rehomed { // users wait for a rehomed session, so it must not trigger a collection
-		gctune.ConnectionOpened()
+	l.load.RecordRequest(time.Now())
+	if f.Rehomed {
+		l.hints.sessionRehomed(p, f.Workspace, l.sessionDeps.now())
 	}
 	s := newSession(l.tasks.Context(), l.sessionDeps, p, f)
 	if !p.add(s) {
 		s.close()
 		return
 	}
-	l.tasks.Go(func(context.Context) { l.run(s) })
+	endUrgent := l.load.BeginUrgent()
+	timeout := time.AfterFunc(urgentFor, endUrgent)
+	l.opener.add(openRequest{session: s, endUrgent: func() { timeout.Stop(); endUrgent() }})
 }
 
+// urgentFor is how long an opening session delays the background work of all workspaces. One that takes longer
+// waits for its client, its standby or a cutover.
+const urgentFor = time.Second
+
 // run opens the session and catches it up.
-func (l *sessionLifecycle) run(s *session) {
-	leaveBurst := l.burst.enter()
-	defer leaveBurst()
+func (l *sessionLifecycle) run(r openRequest) {
+	s := r.session
+	defer r.endTurn()
+	defer r.endUrgent()
 	var state helloState
 	err := errCutoverPending
 	for errors.Is(err, errCutoverPending) {
-		state, err = l.limitedHandshake(s)
+		state, err = l.limitedHandshake(r)
 		if errors.Is(err, errCutoverPending) {
+			r.endTurn()
+			r.account = nil
 			err = s.waitForCutover(err) // wait without holding an open slot
 		}
 	}
@@ -68,39 +78,36 @@ func (l *sessionLifecycle) run(s *session) {
 		s.peer.flush()
 	}()
 	if err == nil && state.unconfirmed {
-		err = l.sendConfirmedHello(s, state, leaveBurst)
+		err = l.sendConfirmedHello(s, state)
 	}
 	if err == nil && s.expectsCursors() {
-		s.awaitCursors(leaveBurst)
+		s.awaitCursors(r.endTurn)
 	}
 	if err == nil && s.ctx.Err() == nil {
 		if err = s.catchUp(state); err == nil {
 			l.presence.notifier.queueSnapshot(s)
+			l.finishCatchUp(s, state)
 		}
-	}
-	leaveBurst()
-	if err == nil && s.ctx.Err() == nil {
-		err = l.finishCatchUp(s)
 	}
 	if err != nil && s.ctx.Err() == nil {
 		s.refuse(err)
 	}
 }
 
-// limitedHandshake runs the handshake while holding an open slot and a time slice.
-func (l *sessionLifecycle) limitedHandshake(s *session) (helloState, error) {
-	slot, err := l.limiter.acquireOpenSlot(s.ctx, s.open.Workspace, s.open.User)
+// limitedHandshake runs the handshake while holding an open slot.
+func (l *sessionLifecycle) limitedHandshake(r openRequest) (helloState, error) {
+	slot, err := l.limiter.acquireOpenSlot(r.ctx, r.open.Workspace, r.open.User)
 	if err != nil {
 		return helloState{}, err
 	}
 	defer slot.Release()
-	defer l.limiter.acquireTimeSlice(s.ctx, s.open.Workspace)()
-	return l.handshake(s)
+	return l.handshake(r)
 }
 
 // handshake authorizes the user and acquires the followers of the user's channels. It sends the hello
 // unless the workspace waits for a standby.
-func (l *sessionLifecycle) handshake(s *session) (helloState, error) {
+func (l *sessionLifecycle) handshake(r openRequest) (helloState, error) {
+	s := r.session
 	ctx, cancel := context.WithTimeout(s.ctx, requestTimeout)
 	defer cancel()
 	w, err := s.servedWorkspace(ctx, l.dir.Workspace)
@@ -111,7 +118,13 @@ func (l *sessionLifecycle) handshake(s *session) (helloState, error) {
 	s.place, s.timeline = w.Place(), w.Timeline
 	s.mu.Unlock()
 	version := l.accounts.version.Load()
-	if err := l.accounts.check(ctx, s); err != nil {
+	if r.account != nil && r.accountPlace == s.place {
+		version, err = r.accountVersion, l.accounts.admit(s, *r.account)
+	}
+	if r.account == nil || r.accountPlace != s.place || err != nil { // a refusal must not be stale
+		err = l.accounts.check(ctx, s)
+	}
+	if err != nil {
 		return helloState{}, err
 	}
 	l.users.register(s) // subscribe to notices before reading the channel list, so that no change is missed
@@ -121,6 +134,7 @@ func (l *sessionLifecycle) handshake(s *session) (helloState, error) {
 			return helloState{}, err
 		}
 	}
+	syncs := s.user.syncRequests.Load()
 	urev, members, err := l.dir.ListOf(ctx, s.place, s.open.User)
 	if err != nil {
 		return helloState{}, err
@@ -129,7 +143,7 @@ func (l *sessionLifecycle) handshake(s *session) (helloState, error) {
 	if err != nil {
 		return helloState{}, err
 	}
-	state := helloState{revs: make([]topology.Rev, len(refs)), urev: urev}
+	state := helloState{revs: make([]topology.Rev, len(refs)), urev: urev, syncRequests: syncs}
 	if state.fs, err = l.followers.follow(ctx, refs); err != nil {
 		return helloState{}, err
 	}
@@ -148,15 +162,10 @@ func (l *sessionLifecycle) handshake(s *session) (helloState, error) {
 	return state, nil
 }
 
-// slowConfirmation is how long a session that waits for a standby counts as part of a reconnect burst,
-// to which the background work of all workspaces yields.
-const slowConfirmation = 100 * time.Millisecond
-
 // sendConfirmedHello sends the hello once the standby has confirmed its urev.
-func (l *sessionLifecycle) sendConfirmedHello(s *session, state helloState, leaveBurst func()) error {
+func (l *sessionLifecycle) sendConfirmedHello(s *session, state helloState) error {
 	ctx, cancel := context.WithTimeout(s.ctx, requestTimeout)
 	defer cancel()
-	defer time.AfterFunc(slowConfirmation, leaveBurst).Stop()
 	if err := awaitConfirmed(ctx, l.dir, s.place); err != nil {
 		return err
 	}
@@ -164,26 +173,15 @@ func (l *sessionLifecycle) sendConfirmedHello(s *session, state helloState, leav
 	return nil
 }
 
-// readStateDelay postpones unread badges for sessions that came from another gateway. Their clients
-// already have recent counts, and new messages take priority. A move rehomes all sessions at once, so each
-// adds a random part of readStateJitter.
-const readStateDelay, readStateJitter = 500 * time.Millisecond, time.Second
-
-// finishCatchUp sends low-priority state after yielding to other sessions that are opening.
-func (l *sessionLifecycle) finishCatchUp(s *session) error {
-	l.burst.wait(s.ctx)
-	if s.open.Rehomed {
-		_ = sleep.For(s.ctx, readStateDelay+rand.N(readStateJitter))
-		sendModalsVersion(s, l.dir)
-	}
-	if s.ctx.Err() != nil {
-		return nil //nolint:nilerr // the session is closed
+// finishCatchUp picks up the channels that the user has joined or left during catch-up, and queues the session for
+// its remaining state.
+func (l *sessionLifecycle) finishCatchUp(s *session, state helloState) {
+	if !s.expectsCursors() || s.user.syncRequests.Load() != state.syncRequests {
+		s.user.requestSync()
 	}
 	if s.expectsCursors() {
-		return l.states.sendAllReadStates(s)
+		l.restorer.add(s)
 	}
-	s.user.requestSync() // pick up channels joined or left during catch-up
-	return nil
 }
 
 // release unregisters a closed session.

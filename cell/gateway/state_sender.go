@@ -15,21 +15,16 @@ import (
 // readStateBatch is the number of read states that are sent per lock of a lane.
 const readStateBatch = 100
 
-// readStateConcurrency is small so that, during a reconnect burst, opening sessions takes priority
-// over computing unread badges.
-const readStateConcurrency = 4
-
 // stateSender loads users' read states, thread states and inboxes, and sends them to their sessions.
 type stateSender struct {
-	log          *slog.Logger
-	dir          Directory
-	unread       Unread
-	inbox        Inbox         // may be nil
-	readStateSem chan struct{} // limits concurrent read state loads for resumed sessions
+	log    *slog.Logger
+	dir    Directory
+	unread Unread
+	inbox  Inbox // may be nil
 }
 
 func newStateSender(deps Deps) *stateSender {
-	return &stateSender{log: deps.Log, dir: deps.Directory, unread: deps.Unread, inbox: deps.Inbox, readStateSem: make(chan struct{}, readStateConcurrency)}
+	return &stateSender{log: deps.Log, dir: deps.Directory, unread: deps.Unread, inbox: deps.Inbox}
 }
 
 // send sends the state that the given notices name, or all state, to each of the
@@ -61,9 +56,9 @@ func (ss *stateSender) send(ctx context.Context, u *user, reads map[router.Notic
 func (ss *stateSender) sendAllReadStates(s *session) error {
 	s.user.readStateMu.Lock()
 	defer s.user.readStateMu.Unlock()
-	states, err := ss.loadReadStates(s.ctx, s)
 	ctx, cancel := context.WithTimeout(s.ctx, requestTimeout)
 	defer cancel()
+	states, err := ss.loadAllStateEvents(ctx, s.user.key)
 	if err == nil {
 		var serving bool
 		if serving, err = stillServes(ctx, ss.dir, s.place); err == nil && !serving {
@@ -90,22 +85,6 @@ func (ss *stateSender) sendAllReadStates(s *session) error {
 		s.peer.flush()
 	}
 	return nil
-}
-
-// loadReadStates acquires a slot in readStateSem, schedules a channel list sync and loads all of
-// the user's read states. It releases the slot before anything is sent, so that a stalled link
-// cannot delay other sessions.
-func (ss *stateSender) loadReadStates(ctx context.Context, s *session) ([][]byte, error) {
-	select {
-	case ss.readStateSem <- struct{}{}:
-		defer func() { <-ss.readStateSem }()
-	case <-ctx.Done():
-		return nil, ctx.Err()
-	}
-	s.user.requestSync()
-	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
-	defer cancel()
-	return ss.loadAllStateEvents(ctx, s.user.key)
 }
 
 // loadStateEvents returns the events for the state that notices name, or for all of a user's state.

@@ -3,6 +3,7 @@ package gateway
 import (
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"parley/cell/router"
@@ -20,6 +21,8 @@ type user struct {
 	key         userKey
 	lane        int
 	startWorker func(*user) // starts the goroutine that handles the dirty state below; must not block
+
+	syncRequests atomic.Uint64 // calls of requestSync, which has no effect on a session that is catching up
 
 	mu            sync.Mutex
 	sessions      []*session                       // usually only a few
@@ -45,6 +48,7 @@ func (u *user) allSessions() []*session {
 
 // requestSync schedules a sync of the user's channel list.
 func (u *user) requestSync() {
+	u.syncRequests.Add(1)
 	u.wake(func() { u.listDirty = true })
 }
 

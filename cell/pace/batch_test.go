@@ -15,7 +15,8 @@ import (
 func TestBatch_SmallTasksShareATimeSlice(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p := pace.New(nil)
-		p.End(p.Begin()) // simulate user traffic
+		p.Begin()
+		p.Monitor().RecordDelay(time.Second, time.Now())
 		const pieces, each, most = 40, 10 * time.Millisecond, 100
 		given, giveUp := context.WithCancel(t.Context())
 		first, err := p.AcquireBatch(t.Context(), pace.Import, most, most) // the others wait for this
@@ -45,9 +46,8 @@ func TestBatch_SmallTasksShareATimeSlice(t *testing.T) {
 		<-time.After(each)
 		first()
 		work.Wait()
-		// 40 tasks of size 5 need two or three time slices, each preceded by a delay of nine times
-		// its length.
-		if took := time.Since(began); took < 2*each || took > 40*each {
+		// 40 tasks of size 5 need two or three time slices, each preceded by a pause of its length.
+		if took := time.Since(began); took < 2*each || took > 8*each {
 			t.Errorf("%d tasks of %v took %v", pieces, each, took)
 		}
 	})

@@ -44,3 +44,13 @@ func (*Pacer) WaitResumed(ctx context.Context) error { return ctx.Err() }
 //
 // Deprecated: Background work is never paused.
 func (*Pacer) Quiet(ctx context.Context) error { return ctx.Err() }
+
+// End does nothing.
+//
+// Deprecated: Begin has recorded the request.
+func (*Pacer) End(Request) {}
+
+// AddSpareProcessors does nothing.
+//
+// Deprecated: A Pacer no longer changes GOMAXPROCS.
+func (*Pacer) AddSpareProcessors() {}

@@ -1,6 +1,5 @@
-// Package pace throttles background work in favor of user requests. Background work includes search
-// indexing, history writes for imports, index rebuilds and copying a workspace during a move. On
-// two cores, an unthrottled import increases post latency tenfold and finishes hardly any sooner.
+// Package pace lets background work use a process's idle capacity, and slows it while users' requests wait for a
+// processor. Background work includes search indexing, imports, backups and copying a workspace.
 package pace
 
 import (
@@ -10,6 +9,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"parley/internal/admission"
 	"parley/internal/sleep"
 )
 
@@ -21,60 +21,53 @@ const (
 	Fresh  Kind = iota // indexing of new messages, which users may search for soon
 	Import             // writing imported or copied messages to the log and the history store
 	Old                // indexing of a backlog from an import or a rebuild
-	Hash               // password hashing, which a user waits for but which must not delay posts
-	Copy               // reading a workspace for a move or a standby while the process is overloaded
+	// Hash is not used.
+	//
+	// Deprecated: The operating system schedules the process that hashes passwords.
+	Hash
+	Copy    // reading a workspace for a move while the process is overloaded
+	Restore // sending unread counts and presence to sessions that have resumed
 	numKinds
 )
 
-// delay returns how long this kind of work waits after a time slice while users are active, based
-// on the slice's wall time and CPU time. It does not adapt to observed request latency, because the
-// cost of CPU contention is spread over the edge, link and gateway, and none of them sees the
-// total.
-func (k Kind) delay(took, busy time.Duration) time.Duration {
+// maxBackoff returns the longest pause after a time slice, as a multiple of its CPU time.
+func (k Kind) maxBackoff() float64 {
 	switch k {
 	case Fresh:
 		return 0
-	case Hash, Copy:
-		return took
+	case Copy:
+		return 1
+	case Restore:
+		return 3
 	default:
-		return max(took, delayFactor*busy)
+		return admission.MaxBackoff
 	}
 }
 
 const (
-	delayFactor = 9
-	// burstCredit is the amount of delay that a kind may skip after being idle for the same
-	// duration. It lets the copy of a small workspace finish almost unthrottled.
-	burstCredit = 2 * time.Second
-	// userIdleTimeout is the time after the last user request at which throttling stops.
-	userIdleTimeout = time.Second
-	// importIdleTimeout is how long an import or copy counts as active after its last time slice.
-	// Backlog indexing yields to it as it does to users, because writing messages to the log is
-	// more urgent.
+	// importIdleTimeout is how long an import or copy counts as active after its last time slice. Backlog
+	// indexing yields to it, because writing messages to the log is more urgent.
 	importIdleTimeout = 100 * time.Millisecond
-	// importAftermath is how long after an import or copy Old work counts as indexing its messages.
-	importAftermath = time.Minute
-	// maxDelay caps one delay, so that a time slice stalled by a slow disk does not block its kind
-	// of work for minutes.
+	// maxDelay limits the pause before a time slice, and separately its wait for urgent work, so that
+	// background work never starves.
 	maxDelay = 2 * time.Second
 )
 
-// Pacer throttles the background work of one process. A nil Pacer does not throttle.
+// Pacer schedules the background work of one process by its admission.Monitor. A nil Pacer does not throttle.
 type Pacer struct {
-	now         func() time.Time
-	slots       [numKinds]chan struct{} // semaphores, held during a time slice and the delay before it
-	lastRequest atomic.Int64            // Unix ns of the last request
-	lastImport  atomic.Int64            // Unix ns of the last Import time slice
-	boost       *procBoost              // if nil, GOMAXPROCS is never changed
-	cpuTime     func() time.Duration    // returns the process's CPU time; if nil, wall time is used
+	now        func() time.Time
+	monitor    admission.Monitor
+	slots      [numKinds]chan struct{} // semaphores, held during a time slice and the delay before it
+	lastImport atomic.Int64            // Unix ns of the last Import time slice
+	cpuTime    func() time.Duration    // returns the process's CPU time; if nil, wall time is used
 
 	mu        sync.Mutex
 	nextStart [numKinds]time.Time
-	credit    [numKinds]time.Duration // remaining burstCredit
-	batches   [numKinds]*batch        // batches that still accept members
+	batches   [numKinds]*batch // batches that still accept members
 }
 
-// New returns a Pacer that uses the clock now, or time.Now if now is nil.
+// New returns a Pacer that uses the clock now, or time.Now if now is nil. It slows nothing until its Monitor
+// has measured a delay.
 func New(now func() time.Time) *Pacer {
 	if now == nil {
 		now = time.Now
@@ -86,22 +79,25 @@ func New(now func() time.Time) *Pacer {
 	return p
 }
 
+// ForProcess is like New, but bases pauses on the process's CPU time.
+func ForProcess() *Pacer {
+	p := New(nil)
+	p.cpuTime = admission.ProcessCPUTime
+	return p
+}
+
+// Monitor returns the signal to which the Pacer yields.
+func (p *Pacer) Monitor() *admission.Monitor { return &p.monitor }
+
 // Request is a handle for a user request in progress.
 type Request struct{}
 
 // Begin records the start of a user request.
 func (p *Pacer) Begin() Request {
 	if p != nil {
-		p.lastRequest.Store(p.now().UnixNano())
+		p.monitor.RecordRequest(p.now())
 	}
 	return Request{}
-}
-
-// End records the completion of a user request.
-func (p *Pacer) End(Request) {
-	if p != nil {
-		p.lastRequest.Store(p.now().UnixNano())
-	}
 }
 
 // Acquire blocks until a time slice of background work may start. The caller must call done when the
@@ -120,41 +116,22 @@ func (p *Pacer) Acquire(ctx context.Context, k Kind) (done func(), err error) {
 		<-p.slots[k]
 		return nil, err
 	}
-	if p.needsSpareProcessors(k) {
-		p.boost.extend()
-	}
 	stop := p.measure()
 	return func() {
-		took, busy := stop()
-		p.scheduleNext(k, took, busy)
+		p.scheduleNext(k, stop())
 		<-p.slots[k]
 	}, nil
 }
 
-// needsSpareProcessors reports whether work of kind k would otherwise delay user requests. Ordinary load
-// also causes Old work, such as merges of the search index, but then more processors only add overhead.
-func (p *Pacer) needsSpareProcessors(k Kind) bool {
-	if k == Fresh || p.Idle() {
-		return false
-	}
-	return k != Old || p.now().UnixNano()-p.lastImport.Load() < int64(importAftermath)
-}
-
-// measure starts timing a slice of work. The returned function reports the elapsed wall time and
-// how much of it was CPU time.
-func (p *Pacer) measure() (stop func() (took, busy time.Duration)) {
+// measure starts timing a slice of work. The returned function reports its CPU time, which is less than its
+// duration if it waited for a disk or a remote store.
+func (p *Pacer) measure() (stop func() time.Duration) {
 	began := p.now()
 	if p.cpuTime == nil {
-		return func() (took, busy time.Duration) {
-			took = p.now().Sub(began)
-			return took, took
-		}
+		return func() time.Duration { return p.now().Sub(began) }
 	}
 	before := p.cpuTime()
-	return func() (took, busy time.Duration) {
-		took = p.now().Sub(began)
-		return took, min(took, p.cpuTime()-before)
-	}
+	return func() time.Duration { return min(p.now().Sub(began), p.cpuTime()-before) }
 }
 
 // wait sleeps until the next time slice of kind k may start.
@@ -162,32 +139,26 @@ func (p *Pacer) wait(ctx context.Context, k Kind) error {
 	p.mu.Lock()
 	d := p.nextStart[k].Sub(p.now())
 	p.mu.Unlock()
-	return sleep.For(ctx, d)
-}
-
-// Idle reports whether there have been no recent user requests, in which case background work can
-// use larger batches.
-func (p *Pacer) Idle() bool {
-	return p == nil || p.now().UnixNano()-p.lastRequest.Load() > int64(userIdleTimeout)
-}
-
-// scheduleNext sets the earliest start of the next time slice of kind k. A slice that mostly waited
-// for a remote store used little local CPU, so its delay only reserves half of that store's time
-// for users.
-func (p *Pacer) scheduleNext(k Kind, took, busy time.Duration) {
-	if k == Import {
-		p.lastImport.Store(p.now().UnixNano())
+	if err := sleep.For(ctx, d); err != nil || k == Fresh {
+		return err
 	}
-	if p.Idle() && (k != Old || p.now().UnixNano()-p.lastImport.Load() > int64(importIdleTimeout)) {
-		return
+	p.monitor.WaitForUrgent(ctx, maxDelay)
+	return ctx.Err()
+}
+
+// Idle reports whether the process has spare capacity, in which case background work can use larger batches.
+func (p *Pacer) Idle() bool { return p == nil || p.monitor.Idle() }
+
+// scheduleNext sets the earliest start of the next time slice of kind k.
+func (p *Pacer) scheduleNext(k Kind, cpu time.Duration) {
+	now, backoff := p.now(), min(p.monitor.Backoff(), k.maxBackoff())
+	switch {
+	case k == Import:
+		p.lastImport.Store(now.UnixNano())
+	case k == Old && now.UnixNano()-p.lastImport.Load() <= int64(importIdleTimeout):
+		backoff = admission.MaxBackoff
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	now, delay := p.now(), min(k.delay(took, busy), maxDelay)
-	if now.Add(-took).Sub(p.nextStart[k]) >= burstCredit {
-		p.credit[k] = burstCredit
-	}
-	skipped := min(p.credit[k], delay)
-	p.credit[k] -= skipped
-	p.nextStart[k] = now.Add(delay - skipped)
+	p.nextStart[k] = now.Add(min(time.Duration(backoff*float64(cpu)), maxDelay))
 }

@@ -2,8 +2,8 @@ package pace_test
 
 import (
 	"context"
+	"math"
 	"sync"
-	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -11,77 +11,86 @@ import (
 	"parley/cell/pace"
 )
 
-// people simulates sequential user requests until ctx is done. Their latency is much higher while
-// background work runs.
-func people(ctx context.Context, p *pace.Pacer, working func() bool) {
-	for ctx.Err() == nil {
-		r := p.Begin()
-		took := 2 * time.Millisecond
-		if working() {
-			took *= 10
+// sample reports a scheduling delay to the pacer's monitor until ctx is done.
+func sample(ctx context.Context, p *pace.Pacer, delay time.Duration, users bool) {
+	for ; ctx.Err() == nil; <-time.After(100 * time.Millisecond) {
+		if users {
+			p.Begin()
 		}
-		<-time.After(took)
-		p.End(r)
-		<-time.After(time.Millisecond)
+		p.Monitor().RecordDelay(delay, time.Now())
 	}
 }
 
 // share runs background tasks for a while and returns the fraction of time that they ran.
-func share(t *testing.T, k pace.Kind, disturbed bool) float64 {
+func share(t *testing.T, k pace.Kind, delay time.Duration, users bool) float64 {
 	t.Helper()
 	p := pace.New(nil)
-	const piece, during = 10 * time.Millisecond, 20 * time.Second
+	const piece, during = 10 * time.Millisecond, time.Minute
 	ctx, cancel := context.WithTimeout(t.Context(), during)
 	defer cancel()
-	var running atomic.Bool
-	if disturbed {
-		go people(ctx, p, running.Load)
-	}
-	var worked time.Duration
-	if k != pace.Fresh && disturbed { // use up the initial burst allowance with one long task
+	var sampler sync.WaitGroup
+	defer sampler.Wait()
+	sampler.Go(func() { sample(ctx, p, delay, users) })
+	for worked := time.Duration(0); ; worked += piece {
 		done, err := p.Acquire(ctx, k)
 		if err != nil {
-			t.Fatal(err)
+			return float64(worked) / float64(during)
 		}
-		<-time.After(time.Second)
-		done()
-	}
-	for ctx.Err() == nil {
-		done, err := p.Acquire(ctx, k)
-		if err != nil {
-			break
-		}
-		running.Store(true)
 		<-time.After(piece)
-		running.Store(false)
-		worked += piece
 		done()
 	}
-	cancel()
-	synctest.Wait()
-	<-time.After(time.Second)
-	return float64(worked) / float64(during)
 }
 
-func TestTurn_YieldsToUsersButNeverStarves(t *testing.T) {
+func TestAcquire_YieldsToMeasuredDelayButNeverStarves(t *testing.T) {
+	const slow = 20 * time.Millisecond
 	for name, c := range map[string]struct {
-		kind        pace.Kind
-		people      bool
-		least, most float64
+		kind  pace.Kind
+		delay time.Duration
+		users bool
+		want  float64
 	}{
-		"nobody there":       {pace.Import, false, 0.99, 1.01},
-		"an import":          {pace.Import, true, 0.09, 0.11},
-		"the index's old":    {pace.Old, true, 0.09, 0.11},
-		"what was just said": {pace.Fresh, true, 0.99, 1.01},
+		"delay without users":  {pace.Import, slow, false, 1},
+		"users without delay":  {pace.Import, time.Millisecond, true, 1},
+		"an import":            {pace.Import, slow, true, 0.1},
+		"indexing a backlog":   {pace.Old, slow, true, 0.1},
+		"restoring sessions":   {pace.Restore, slow, true, 0.25},
+		"a move":               {pace.Copy, slow, true, 0.5},
+		"indexing new changes": {pace.Fresh, slow, true, 1},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				if got := share(t, c.kind, c.people); got < c.least || got > c.most {
-					t.Errorf("background work ran %.2f of the time, want %.2f to %.2f", got, c.least, c.most)
+				if got := share(t, c.kind, c.delay, c.users); math.Abs(got-c.want) > 0.01 {
+					t.Errorf("background work ran %.2f of the time, want %.2f", got, c.want)
 				}
 			})
 		})
 	}
+}
+
+func TestAcquire_WaitsForUrgentWorkForALimitedTime(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		p := pace.New(nil)
+		waited := func() time.Duration {
+			began := time.Now()
+			done, err := p.Acquire(t.Context(), pace.Import)
+			if err != nil {
+				t.Fatal(err)
+			}
+			done()
+			return time.Since(began)
+		}
+		end := p.Monitor().BeginUrgent()
+		if d := waited(); d != 2*time.Second {
+			t.Errorf("waited %s beside endless urgent work", d)
+		}
+		time.AfterFunc(time.Second, end)
+		if d := waited(); d != time.Second {
+			t.Errorf("waited %s for 1s of urgent work", d)
+		}
+		if d := waited(); d != 0 {
+			t.Errorf("waited %s without urgent work", d)
+		}
+	})
 }
 
 func TestTurn_ReturnsOnCancellation(t *testing.T) {
@@ -98,26 +107,23 @@ func TestTurn_ReturnsOnCancellation(t *testing.T) {
 	})
 }
 
-func TestIdle(t *testing.T) {
+func TestIdle_ReturnsSoonAfterTheDelayEnds(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p := pace.New(nil)
-		if !p.Idle() {
-			t.Error("Idle = false before any request")
-		}
-		p.End(p.Begin())
-		if p.Idle() {
-			t.Error("Idle = true right after a request")
-		}
-		<-time.After(2 * time.Second)
-		if !p.Idle() {
-			t.Error("Idle = false two seconds after the last request")
+		for _, delay := range []time.Duration{time.Second, 0} {
+			ctx, cancel := context.WithTimeout(t.Context(), 2*time.Second)
+			sample(ctx, p, delay, true)
+			cancel()
+			if p.Idle() != (delay == 0) {
+				t.Errorf("Idle = %t after two seconds with a delay of %s", p.Idle(), delay)
+			}
 		}
 	})
 }
 
 func TestNilPacerAddsNoDelay(t *testing.T) {
 	var p *pace.Pacer
-	p.End(p.Begin())
+	p.Begin()
 	done, err := p.Acquire(t.Context(), pace.Old)
 	if err != nil {
 		t.Fatal(err)

@@ -78,6 +78,8 @@ func (c Class) minLimit(cores int, shared bool, meanHold time.Duration) float64 
 		return float64(cores) * 100 * max(meanHold, time.Millisecond).Seconds()
 	case c == Post: // smaller group commits would lower the throughput
 		return float64(128 * cores)
+	case c == Read && !shared: // on a busy process, a read spends most of its time waiting for a processor
+		return float64(4 * cores)
 	case shared:
 		return float64(cores) / 8
 	default:

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"math"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"golang.org/x/time/rate"
@@ -25,11 +24,10 @@ type Limits struct {
 // Controller admits the work of one process of a cell, and accounts for it by workspace. A nil
 // Controller admits everything.
 type Controller struct {
-	cores    int
-	limits   func(topology.WorkspaceID) Limits
-	queues   [numClasses]*Queue
-	metrics  *metrics
-	yielding atomic.Bool
+	cores   int
+	limits  func(topology.WorkspaceID) Limits
+	queues  [numClasses]*Queue
+	metrics *metrics
 
 	mu       sync.Mutex
 	accounts map[topology.WorkspaceID]*account

@@ -14,7 +14,7 @@ const (
 	slowFor = 3 * time.Second
 )
 
-// ReserveForCopy records that a workspace is being copied, and reports whether the process is overloaded.
+// ReserveForCopy records that a workspace is being copied for a move, and reports whether the process is overloaded.
 // While a copy runs, heavy workspaces are throttled for it as they are for a light workspace.
 func (c *Controller) ReserveForCopy() (overloaded bool) {
 	if c == nil {

@@ -67,5 +67,5 @@ func ProcessCPUTime() time.Duration {
 	return time.Duration(u.Utime.Nano() + u.Stime.Nano())
 }
 
-// Cores returns the number of cores that the process may use. Package pace can raise GOMAXPROCS above it.
+// Cores returns the number of cores that the process may use. GOMAXPROCS can be above it for a while.
 func Cores() int { return min(runtime.GOMAXPROCS(0), runtime.NumCPU()) }

@@ -1,6 +1,7 @@
 package admission
 
 import (
+	"cmp"
 	"context"
 	"time"
 
@@ -13,7 +14,8 @@ import (
 // workspaces while the scheduling delay exceeds a target, and then rises slowly.
 
 const (
-	adjustInterval = 100 * time.Millisecond
+	// SampleInterval is the period over which the scheduling delay is averaged.
+	SampleInterval = 100 * time.Millisecond
 	// sharedTarget applies while a lighter workspace is active, and soloTarget otherwise. The latter
 	// allows full throughput, and only keeps heartbeats and replication on time.
 	sharedTarget, soloTarget = 2 * time.Millisecond, 25 * time.Millisecond
@@ -108,7 +110,7 @@ func (c *Controller) Run(ctx context.Context, sensor Sensor) {
 		q.setInitialLimit(Class(class).initialLimit(c.cores))
 	}
 	for last := time.Now(); ctx.Err() == nil; {
-		delay := sensor(ctx, adjustInterval)
+		delay := sensor(ctx, SampleInterval)
 		last = c.adjust(last, delay)
 	}
 }
@@ -123,11 +125,11 @@ func (c *Controller) adjust(last time.Time, delay time.Duration) time.Time {
 	if shared {
 		target = sharedTarget
 	}
-	c.yielding.Store(shared && now.Sub(c.lastThrottled) < overloadedFor)
 	for ws, a := range c.accounts {
 		switch {
 		case delay > target && c.isHeavy(a, heaviest):
 			c.tighten(ws, a, shared, max(min(decrease, 2*target.Seconds()/delay.Seconds()), maxDecrease))
+			c.raiseToMinimum(ws, a, shared)
 			a.lastTightened = now
 		case shared && delay > 0 && now.Sub(a.lastTightened) < cautionFor:
 			c.relax(ws, a, slowIncrease)
@@ -139,9 +141,6 @@ func (c *Controller) adjust(last time.Time, delay time.Duration) time.Time {
 	c.metrics.delay.Set(delay.Seconds())
 	return now
 }
-
-// Yielding reports whether a heavy workspace is being throttled for the latency of other work.
-func (c *Controller) Yielding() bool { return c.yielding.Load() }
 
 // isHeavy reports whether a workspace is among the heaviest, given the highest demand.
 func (c *Controller) isHeavy(a *account, heaviest float64) bool {
@@ -207,6 +206,17 @@ func (c *Controller) tighten(ws topology.WorkspaceID, a *account, shared bool, f
 		}
 		c.setLimit(ws, a, class, max(least, current*factor))
 		return
+	}
+}
+
+// raiseToMinimum raises initial limits that are below their minimum. Otherwise an overload that begins before a
+// workspace has reached those limits, as after a failover, would keep it at them.
+func (c *Controller) raiseToMinimum(ws topology.WorkspaceID, a *account, shared bool) {
+	for _, class := range []Class{Post, Read} {
+		l := &a.classes[class]
+		if least := class.minLimit(c.cores, shared, l.meanHold); l.backlog && cmp.Or(l.limit, class.initialLimit(c.cores)) < least {
+			c.setLimit(ws, a, class, least)
+		}
 	}
 }
 

@@ -7,7 +7,6 @@ import (
 	"os"
 	"runtime/debug"
 	"runtime/metrics"
-	"sync/atomic"
 	"time"
 )
 
@@ -16,25 +15,13 @@ const (
 	// Go's default of 100 would double the memory that each one uses.
 	minPercent = 50
 	maxPercent = 800
-	// A busy server raises GOGC to collect about once per targetInterval. The resulting garbage is limited
-	// to maxHeadroom bytes or the part of the heap that a collection scans, whichever is more. If bulk work
-	// would then cause more than one collection per minInterval, the limit rises, up to bulkHeadroom.
-	minInterval    = 1500 * time.Millisecond
-	bulkHeadroom   = 320 << 20
+	// A busy server raises GOGC to collect about once per targetInterval, but keeps no more than maxHeadroom
+	// bytes of garbage for that.
 	targetInterval = 20 * time.Second
-	maxHeadroom    = 64 << 20
-	// uploadHeadroom is the limit while a process receives more file content than it allocates. The garbage
-	// then comes from QUIC's packets, and fills any headroom.
-	uploadHeadroom = 24 << 20
+	maxHeadroom    = 128 << 20
 	// The tuner runs every sampleInterval and looks at the last window.
 	sampleInterval = time.Second
 	window         = 5 * time.Second
-	// While connections ramp up, GOGC is rampUpPercent, because they keep the garbage between them in memory.
-	// That is the case if a window's new connections need more than 1/rampUpDivisor of the live heap.
-	// Heap growth alone does not tell, because caches also grow when load begins.
-	connectionBytes = 8 << 10
-	rampUpDivisor   = 16
-	rampUpPercent   = 20
 	// A server is idle if it allocated less than 1/idleDivisor of the live heap, or less than
 	// minBusyBytes, in a window. It then returns memory to the OS at most once per trimCooldown, if the
 	// excess is above both 10% of the live heap and minTrimBytes.
@@ -43,14 +30,6 @@ const (
 	trimCooldown = 15 * time.Second
 	minTrimBytes = 8 << 20
 )
-
-var connections, uploaded atomic.Uint64 //nolint:gochecknoglobals // like the collector, they belong to the process
-
-// ConnectionOpened records a new client socket or session, whose memory is long-lived.
-func ConnectionOpened() { connections.Add(1) }
-
-// Uploaded records that the process has received bytes of a file.
-func Uploaded(bytes int64) { uploaded.Add(uint64(max(bytes, 0))) }
 
 // Start tunes the garbage collector in the background until ctx is done. It does nothing if $GOGC is
 // set.
@@ -92,11 +71,7 @@ func run(ctx context.Context) {
 type heapStats struct {
 	allocated uint64 // total since process start
 	live      uint64 // live heap at the last collection
-	scanned   uint64 // the part of the heap that may contain pointers
 	held      uint64 // live objects, garbage, and free memory not yet returned to the OS
-
-	connections uint64 // number opened since process start
-	uploaded    uint64 // total since process start
 }
 
 func readHeap() heapStats {
@@ -105,13 +80,9 @@ func readHeap() heapStats {
 		{Name: "/gc/heap/live:bytes"},
 		{Name: "/memory/classes/heap/objects:bytes"},
 		{Name: "/memory/classes/heap/free:bytes"},
-		{Name: "/gc/scan/heap:bytes"},
 	}
 	metrics.Read(s)
-	return heapStats{
-		allocated: s[0].Value.Uint64(), live: s[1].Value.Uint64(), held: s[2].Value.Uint64() + s[3].Value.Uint64(),
-		scanned: s[4].Value.Uint64(), connections: connections.Load(), uploaded: uploaded.Load(),
-	}
+	return heapStats{allocated: s[0].Value.Uint64(), live: s[1].Value.Uint64(), held: s[2].Value.Uint64() + s[3].Value.Uint64()}
 }
 
 // idleSince reports whether allocation since before was low enough to afford an extra collection.
@@ -125,15 +96,6 @@ func (h heapStats) shouldTrim() bool { return h.held > h.live+max(h.live/10, min
 // percent returns the GOGC value for the allocation rate since before, a snapshot taken one window
 // ago. It rounds down to a multiple of 10 so that the value rarely changes.
 func (h heapStats) percent(before heapStats) int {
-	if (h.connections-before.connections)*connectionBytes > h.live/rampUpDivisor {
-		return rampUpPercent
-	}
-	garbageIn := func(d time.Duration) uint64 {
-		return uint64(float64(h.allocated-before.allocated) * d.Seconds() / window.Seconds())
-	}
-	room := min(garbageIn(targetInterval), max(maxHeadroom, h.scanned, min(garbageIn(minInterval), bulkHeadroom)))
-	if h.uploaded-before.uploaded > h.allocated-before.allocated {
-		room = min(room, uploadHeadroom)
-	}
+	room := min((h.allocated-before.allocated)*uint64(targetInterval/window), maxHeadroom)
 	return int(max(minPercent, min(room*10/max(h.live, 1)*10, maxPercent)))
 }

@@ -231,7 +231,10 @@ func (c *Conn) Traces() bool { return c.protocol == alpnTraces || c.Moving() }
 func (c *Conn) Moving() bool { return c.protocol == alpnMoving || c.Presence() }
 
 // Presence reports whether the peer supports frame.PresenceSubscribe.
-func (c *Conn) Presence() bool { return c.protocol == alpnPresence }
+func (c *Conn) Presence() bool { return c.protocol == alpnPresence || c.Hints() }
+
+// Hints reports whether the peer supports frame.Changed.
+func (c *Conn) Hints() bool { return c.protocol == alpnHints }
 
 // Remote returns the peer's address.
 func (c *Conn) Remote() string { return c.wire.RemoteAddr().String() }
@@ -348,6 +351,9 @@ func (c *Conn) recordPong(n uint64) {
 
 // pongTimeout returns how long the link may go without a pong.
 func (c *Conn) pongTimeout() time.Duration {
+	if _, inProcess := c.wire.(*memoryTransport); inProcess { // its peer can be slow, but cannot fail alone
+		return 3 * c.liveness.DeadAfter
+	}
 	slow := rttMultiplier * time.Duration(c.maxRTT.Load())
 	return max(c.liveness.DeadAfter, min(c.liveness.DeadAfter+slow, maxPongTimeout))
 }

@@ -1,4 +1,4 @@
-// Package throttle limits the rate of file transfers while users are posting. An unlimited transfer
+// Package throttle limits the rate of file transfers while the process is busy. An unlimited transfer
 // keeps every CPU busy with encryption and system calls, which triples the tail latency of posts.
 package throttle
 

@@ -132,6 +132,8 @@ func (d *decoder) gatewayFrame(t byte) (Frame, string) {
 		return Moved{
 			Workspace: topology.WorkspaceID(d.str()), Epoch: topology.Epoch(d.num()), Cell: topology.CellID(d.str()),
 		}, "Moved"
+	case typeChanged:
+		return Changed{Workspace: topology.WorkspaceID(d.str()), Channel: d.channel()}, "Changed"
 	case typeMoving:
 		return Moving{Workspace: topology.WorkspaceID(d.str()), Cell: topology.CellID(d.str())}, "Moving"
 	case typeGroupOpen:

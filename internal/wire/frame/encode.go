@@ -38,6 +38,7 @@ const (
 	typeMoving       byte = 25 // sent only to peers that support Moving
 
 	typePresenceSubscribe byte = 26 // sent only to peers that support presence subscriptions
+	typeChanged           byte = 27 // sent only to peers that support hints
 )
 
 // StringBytesMax is the maximum length of any string in a frame except a post's text. IDs, keys and
@@ -135,6 +136,8 @@ func (e *encoder) gatewayFrame(f Frame) {
 		e.kind(typeDraining).num(f.AfterMS)
 	case Moved:
 		e.kind(typeMoved).str(string(f.Workspace)).num(uint64(f.Epoch)).str(string(f.Cell))
+	case Changed:
+		e.kind(typeChanged).str(string(f.Workspace)).str(string(f.Channel))
 	case Moving:
 		e.kind(typeMoving).str(string(f.Workspace)).str(string(f.Cell))
 	case GroupOpen:

@@ -50,7 +50,7 @@
 //	   retried in the same way. Any other kind closes the socket.
 //	C10 After Draining, the edge moves all its sessions off the gateway within three
 //	   quarters of the announced time. The gateway may then close the link.
-//	C11 Post.Trace, Moving and PresenceSubscribe are sent only if the link negotiated
+//	C11 Post.Trace, Moving, PresenceSubscribe and Changed are sent only if the link negotiated
 //	   them, because older builds cannot decode those frames.
 //	C12 The edge sends PresenceSubscribe only after Opened, on PresenceLane. It keeps the
 //	   socket's latest subscription and sends it again for each new session.
@@ -224,6 +224,12 @@ type (
 		Epoch     topology.Epoch
 		Cell      topology.CellID
 	}
+	// Changed is a hint for an edge that is moving a workspace's sessions to this gateway: those with
+	// a cursor in the channel have something to receive, and should be opened first.
+	Changed struct {
+		Workspace topology.WorkspaceID
+		Channel   topology.ChannelID
+	}
 	// Moving announces an upcoming cutover so that the edge can connect to the target cell in
 	// advance. The move may still be aborted.
 	Moving struct {
@@ -327,6 +333,7 @@ func (Refused) isFrame()      {}
 func (Draining) isFrame()     {}
 func (Moved) isFrame()        {}
 func (Moving) isFrame()       {}
+func (Changed) isFrame()      {}
 func (GroupOpen) isFrame()    {}
 func (Join) isFrame()         {}
 func (Leave) isFrame()        {}

@@ -33,6 +33,7 @@ var zero = []frame.Frame{
 	frame.Draining{},
 	frame.Moved{},
 	frame.Moving{},
+	frame.Changed{},
 	frame.GroupOpen{},
 	frame.Join{},
 	frame.Leave{},

@@ -1,0 +1,65 @@
+package roles
+
+import (
+	"context"
+	"sync"
+	"time"
+
+	"parley/cell/pace"
+	"parley/internal/admission"
+	"parley/internal/lifecycle"
+	"parley/internal/sleep"
+)
+
+// processLoad is shared by all roles in the process, because they share its processors.
+var processLoad = sync.OnceValue(func() *loadSampler { //nolint:gochecknoglobals // belongs to the process
+	pacer := pace.ForProcess()
+	return &loadSampler{pacer: pacer, monitor: pacer.Monitor(), turn: make(chan struct{}, 1)}
+})
+
+// loadSampler measures the process's scheduling delay once for all of its roles.
+type loadSampler struct {
+	pacer   *pace.Pacer
+	monitor *admission.Monitor
+	turn    chan struct{} // held by the role that samples
+
+	mu    sync.Mutex
+	delay time.Duration
+}
+
+// part returns the part that a role runs. One such part samples at a time, and another continues when it stops.
+func (l *loadSampler) part() lifecycle.Part {
+	return lifecycle.Part{Name: "load monitor", Run: func(ctx context.Context, ready func()) error {
+		ready()
+		select {
+		case l.turn <- struct{}{}:
+			defer func() { <-l.turn }()
+		case <-ctx.Done():
+			return nil
+		}
+		sensor, err := admission.NewProcessSensor()
+		if err != nil {
+			return err
+		}
+		defer sensor.Close()
+		var boost processorBoost
+		defer boost.end()
+		for ctx.Err() == nil {
+			delay := sensor.Sample(ctx, admission.SampleInterval)
+			l.monitor.RecordDelay(delay, time.Now())
+			boost.update(delay, l.monitor.HasUrgent(), time.Now())
+			l.mu.Lock()
+			l.delay = delay
+			l.mu.Unlock()
+		}
+		return nil
+	}}
+}
+
+// latest implements admission.Sensor.
+func (l *loadSampler) latest(ctx context.Context, period time.Duration) time.Duration {
+	_ = sleep.For(ctx, period) // the caller checks ctx
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.delay
+}
