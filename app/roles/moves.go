@@ -15,7 +15,8 @@ import (
 func (w *cell) wireMoves(marks readstate.Store, readers *replica.Readers) (*replica.Orders, *replica.Source) {
 	source := &replica.Source{
 		Directory: w.cached, Channels: w.servers, Log: w.messages, History: w.history, Marks: marks, Readers: readers, Presence: w.presence,
-		Files: w.files, Pacer: w.pacer, Admission: w.admission, Apart: w.Stores.cassandra(), JournalClaim: w.sender.JournalClaim,
+		Files: w.files, Pacer: w.pacer, Admission: w.admission, JournalClaim: w.sender.JournalClaim,
+		FlushReadState: w.forwardedMarks().Flush,
 	}
 	requests := link.NewRequests(w.identity.Client(pki.RoleGateway), w.Net)
 	orders := replica.NewOrders(replica.Target{

@@ -19,10 +19,9 @@ import (
 
 // Size limits for chunks of changes.
 const (
-	logPage          = 256     // rows read at a time
-	chunkBytes       = 4 << 20 // for an idle cell; chunkBytesBusy applies when reading would delay users' posts
-	chunkBytesBusy   = 6 << 10
-	chunkBytesRemote = 8 * chunkBytesBusy // for a busy cell with a remote store, where small reads are no faster
+	logPage        = 256     // rows read at a time
+	chunkBytes     = 4 << 20 // for an idle cell; chunkBytesBusy applies when reading would delay users' posts
+	chunkBytesBusy = 48 << 10
 	// deltaBytes limits the changes sent along with the heads while the workspace is being served.
 	// The remainder is requested separately, at lower priority.
 	deltaBytes = 512 << 10
@@ -132,14 +131,10 @@ func (l *logReader) nextChunk(ctx context.Context) ([]byte, error) {
 }
 
 func (l *logReader) chunkLimit() int {
-	switch {
-	case l.Pacer.Idle(), l.fenced:
+	if l.Pacer.Idle() || l.fenced {
 		return chunkBytes
-	case l.Apart:
-		return chunkBytesRemote
-	default:
-		return chunkBytesBusy
 	}
+	return chunkBytesBusy
 }
 
 // estimateRemaining returns the approximate number of bytes left to send.

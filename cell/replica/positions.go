@@ -174,13 +174,22 @@ func (w *Writer) PutMarks(ctx context.Context, users []cellapi.CopyUser) error {
 	return nil
 }
 
+// maxPointReads is the number of a user's positions above which reading all of them is cheaper than reading each.
+const maxPointReads = 3
+
 // newerPositions returns those of a user's positions that would change the copy.
 func (w *Writer) newerPositions(ctx context.Context, u cellapi.CopyUser) (newer []readstate.Update, _ error) {
 	user, channels := readstate.User{Place: w.place, ID: u.User}, make([]topology.ChannelID, len(u.Marks))
 	for i, m := range u.Marks {
 		channels[i] = m.Channel
 	}
-	have, err := w.Marks.MarksIn(ctx, user, channels)
+	var have map[topology.ChannelID]readstate.Position
+	var err error
+	if len(channels) > maxPointReads {
+		have, err = w.Marks.Marks(ctx, user)
+	} else {
+		have, err = w.Marks.MarksIn(ctx, user, channels)
+	}
 	if err != nil {
 		return nil, err
 	}

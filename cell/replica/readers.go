@@ -30,7 +30,7 @@ type positionKey struct {
 func NewReaders(s readstate.Store) *Readers {
 	r := &Readers{Store: s}
 	for i := range trackedReaders {
-		r.positions[i], r.records[i] = newTracker[positionKey](), newTracker[readstate.Record]()
+		r.positions[i], r.records[i] = newTracker[positionKey](maxDirtyPositions), newTracker[readstate.Record](maxDirtyRecords)
 	}
 	return r
 }

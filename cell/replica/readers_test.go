@@ -54,7 +54,7 @@ func TestReaders(t *testing.T) {
 func TestReaders_TooMany(t *testing.T) {
 	r := replica.NewReaders(taking{})
 	_, _, token := r.Since(here, "")
-	for i := range 10_001 {
+	for i := range 400_001 {
 		if _, err := r.Put(t.Context(), readstate.User{Place: here, ID: topology.UserID(strconv.Itoa(i))}, "C1", readstate.Position{Seq: 1}); err != nil {
 			t.Fatal(err)
 		}

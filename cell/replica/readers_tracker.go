@@ -15,6 +15,7 @@ import (
 // tracker collects the keys that are written in workspaces that are being copied.
 type tracker[K comparable] struct {
 	instanceID string // identifies tokens issued by this tracker
+	maxKeys    int
 	numTracked atomic.Int32
 	mu         sync.Mutex
 	tracked    map[topology.Place]*dirtySets[K]
@@ -29,14 +30,15 @@ type dirtySets[K comparable] struct {
 }
 
 const (
-	// maxDirtyKeys limits the size of a set. Beyond it, the next pass scans all users.
-	maxDirtyKeys = 10_000
+	// These limit the size of a set. Beyond them, the next pass scans all users. The limit on positions, about 30 MB,
+	// must exceed what users read during such a scan, or every pass would be one, including that of the write pause.
+	maxDirtyPositions, maxDirtyRecords = 400_000, 10_000
 	// trackingTTL is how long a workspace is tracked after it was last copied.
 	trackingTTL = time.Hour
 )
 
-func newTracker[K comparable]() *tracker[K] {
-	return &tracker[K]{instanceID: rand.Text(), tracked: map[topology.Place]*dirtySets[K]{}}
+func newTracker[K comparable](maxKeys int) *tracker[K] {
+	return &tracker[K]{maxKeys: maxKeys, instanceID: rand.Text(), tracked: map[topology.Place]*dirtySets[K]{}}
 }
 
 func (t *tracker[K]) markDirty(p topology.Place, key K) {
@@ -50,7 +52,7 @@ func (t *tracker[K]) markDirty(p topology.Place, key K) {
 		return
 	}
 	last := dirty.sets[len(dirty.sets)-1]
-	if last[key] = struct{}{}; len(last) > maxDirtyKeys {
+	if last[key] = struct{}{}; len(last) > t.maxKeys {
 		t.untrack(p)
 	}
 }

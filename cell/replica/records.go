@@ -65,7 +65,7 @@ func (s *Source) recordsSince(ctx context.Context, row grant, token string) (rs 
 	switch {
 	case s.Readers != nil:
 		rs, known, next = s.Readers.recordsSince(row.reader, row.Place(), token)
-		return rs, known, next, nil
+		return rs, known || s.readerHasReadState(ctx, row), next, nil
 	case ok && row.reader.tracked():
 		return feed.RecordsSince(ctx, row.Place(), token)
 	default:

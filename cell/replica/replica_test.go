@@ -235,9 +235,10 @@ func TestMove_NeedsFewRoundTrips(t *testing.T) {
 	from.order("lend", 7)
 	copyTo(cellapi.CopyOnce)
 	for i := range 2000 {
-		from.pacer.Begin()
 		from.post(here, i%5, fmt.Sprint(strings.Repeat("long ", 20), i))
 	}
+	from.pacer.Begin()
+	from.pacer.Monitor().RecordDelay(time.Second, time.Now())
 	from.order("closing", 7)
 	copyTo(cellapi.CopyClosed)
 	from.order("fence", 7)

@@ -60,9 +60,12 @@ type Source struct {
 	Files     *files.Service // nil means no file storage
 	Pacer     *pace.Pacer
 	Admission *admission.Controller // nil means that the process is never overloaded
-	Apart     bool                  // the log store is remote
+	Apart     bool                  // has no effect
 	// JournalClaim, if set, returns the checkpoint header of a journal response to a standby's cell.
 	JournalClaim func(context.Context, topology.CellID) (string, error)
+
+	// FlushReadState, if set, reports whether the row's standby has all read state that was written before the call.
+	FlushReadState func(context.Context, directory.Workspace) bool
 
 	historyReaders readerCache
 	localOnce      sync.Once
@@ -133,7 +136,7 @@ func (s *Source) throttle(row grant, r *http.Request) (done func(), err error) {
 		return func() {}, nil
 	}
 	kind := pace.Import
-	if (row.reader == moveReader || row.reader == standbyReader) && s.Admission.ReserveForCopy() {
+	if row.reader == moveReader && s.Admission.ReserveForCopy() {
 		kind = pace.Copy // the workspaces that overload the process yield instead
 	}
 	done, err = s.Pacer.Acquire(r.Context(), kind)
@@ -290,7 +293,17 @@ func (s *Source) positions(ctx context.Context, row grant, r *http.Request) ([]b
 // selectUsers returns the users whose read positions the request needs.
 func (s *Source) selectUsers(row grant, r *http.Request) (w userSelection) {
 	w.users, w.changed, w.incremental, w.token = s.Readers.positionsSince(row.reader, row.Place(), r.URL.Query().Get("since"))
+	if !w.incremental && r.URL.Query().Get("after") == "" {
+		w.incremental = s.readerHasReadState(r.Context(), row)
+	}
 	return w
+}
+
+// readerHasReadState reports whether a move's target is a standby that has all read state. The caller must have
+// started to track changes.
+func (s *Source) readerHasReadState(ctx context.Context, row grant) bool {
+	toStandby := row.reader == moveReader && row.Standby.Cell == row.Reader && row.Standby.Status == cellapi.StandbyReady
+	return toStandby && row.Open() && s.Readers != nil && s.FlushReadState != nil && s.FlushReadState(ctx, row.Workspace)
 }
 
 type userSelection struct {

@@ -34,10 +34,13 @@ type Forwarder struct {
 	sender *Sender
 	added  chan struct{} // capacity 1
 
-	mu      sync.Mutex
-	unsent  map[queueKey]*updates
-	sending map[queueKey]bool
-	bytes   int
+	writes sync.RWMutex // held for reading from a write until it is queued
+
+	mu         sync.Mutex
+	comparedAt map[topology.Place]topology.Epoch // see recordCompared
+	unsent     map[queueKey]*updates
+	sending    map[queueKey]*updates
+	bytes      int
 }
 
 // queueKey separates a workspace's request for a comparison, which may take long, from its updates.
@@ -51,16 +54,22 @@ type updates struct {
 	marks   map[topology.UserID][]cellapi.CopyMark
 	records []cellapi.CopyRecord
 	bytes   int
-	resync  uint64 // see readState.Resync
+	resync  uint64        // see readState.Resync
+	done    chan struct{} // closed when they are confirmed or replaced by a comparison; nil for a comparison
 }
 
 // NewForwarder returns a Forwarder that wraps store.
 func NewForwarder(store readstate.Store, s *Sender) *Forwarder {
-	return &Forwarder{Store: store, sender: s, added: make(chan struct{}, 1), unsent: map[queueKey]*updates{}, sending: map[queueKey]bool{}}
+	return &Forwarder{
+		Store: store, sender: s, added: make(chan struct{}, 1),
+		unsent: map[queueKey]*updates{}, sending: map[queueKey]*updates{}, comparedAt: map[topology.Place]topology.Epoch{},
+	}
 }
 
 // Put implements readstate.Store.
 func (f *Forwarder) Put(ctx context.Context, u readstate.User, ch topology.ChannelID, m readstate.Position) (readstate.Position, error) {
+	f.writes.RLock()
+	defer f.writes.RUnlock()
 	now, err := f.Store.Put(ctx, u, ch, m)
 	if err == nil && f.hasStandby(ctx, u.Place) {
 		f.addPosition(u, ch, now)
@@ -70,6 +79,8 @@ func (f *Forwarder) Put(ctx context.Context, u readstate.User, ch topology.Chann
 
 // PutPositions implements readstate.Batcher.
 func (f *Forwarder) PutPositions(ctx context.Context, us []readstate.Update) ([]readstate.Position, error) {
+	f.writes.RLock()
+	defer f.writes.RUnlock()
 	stored, err := readstate.PutPositions(ctx, f.Store, us)
 	if err != nil {
 		return nil, err
@@ -94,6 +105,8 @@ func (f *Forwarder) addPosition(u readstate.User, ch topology.ChannelID, m reads
 
 // PutRecords implements readstate.Store.
 func (f *Forwarder) PutRecords(ctx context.Context, rs []readstate.Record) error {
+	f.writes.RLock()
+	defer f.writes.RUnlock()
 	if err := f.Store.PutRecords(ctx, rs); err != nil {
 		return err
 	}
@@ -108,6 +121,9 @@ func (f *Forwarder) PutRecords(ctx context.Context, rs []readstate.Record) error
 // hasStandby ignores the standby's status, which the cached row may not have yet.
 func (f *Forwarder) hasStandby(ctx context.Context, p topology.Place) bool {
 	row, err := f.sender.deps.Directory.Workspace(ctx, p.Workspace)
+	if err == nil && row.Standby.ID != 0 && !row.Waits() {
+		f.recordCompared(row)
+	}
 	return err != nil || row.Standby.ID != 0
 }
 
@@ -116,7 +132,7 @@ func (f *Forwarder) add(p topology.Place, bytes int, update func(*updates)) {
 	defer f.mu.Unlock()
 	to := f.unsent[queueKey{place: p}]
 	if to == nil {
-		to = &updates{marks: map[topology.UserID][]cellapi.CopyMark{}}
+		to = &updates{marks: map[topology.UserID][]cellapi.CopyMark{}, done: make(chan struct{})}
 	}
 	if to.bytes+bytes > maxWorkspaceBytes || f.bytes+bytes > maxUnsentBytes {
 		f.resync(p)
@@ -180,8 +196,8 @@ func (f *Forwarder) take() map[queueKey]*updates {
 	defer f.mu.Unlock()
 	due := map[queueKey]*updates{}
 	for key, u := range f.unsent {
-		if !f.sending[key] {
-			due[key], f.sending[key] = u, true
+		if f.sending[key] == nil {
+			due[key], f.sending[key] = u, u
 			delete(f.unsent, key)
 		}
 	}
@@ -196,7 +212,14 @@ func (f *Forwarder) send(ctx context.Context, key queueKey, u *updates) {
 	payload, _ := json.Marshal(state) // cannot fail for this type
 	ctx, cancel := context.WithTimeout(ctx, forwardTimeout)
 	defer cancel()
+	row, rowErr := f.sender.deps.Directory.Workspace(ctx, key.place.Workspace)
 	err := f.sender.confirm(ctx, key.place, kindReadState, payload)
+	switch {
+	case !key.resync:
+		defer close(u.done)
+	case err == nil && rowErr == nil:
+		f.recordCompared(row)
+	}
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	switch {

@@ -107,7 +107,7 @@ func (c *cell) newProcess(checkpoints *checkpoint.Writer) *process {
 	p.unread = unread.New(p.Cache, p.Servers, p.forwarder, p.Bus)
 	p.inbox = &inbox.Service{Directory: p.Cache, Channels: p.Servers, Store: p.forwarder, Unread: p.unread, Bus: p.Bus, Now: time.Now}
 	p.source = &replica.Source{Directory: p.Cache, Channels: p.Servers, Log: c.store, History: p.DB.History(), Marks: p.readers, Readers: p.readers, Presence: p.Presence}
-	p.source.JournalClaim = p.sender.JournalClaim
+	p.source.JournalClaim, p.source.FlushReadState = p.sender.JournalClaim, p.forwarder.Flush
 	p.requests = link.NewRequests(c.certificate("moves", c.host(0)).Client(pki.RoleGateway), c.net.Host(c.host(0)))
 	p.orders = replica.NewOrders(replica.Target{
 		Directory: p.Cache, Channels: p.Servers, Marks: p.readers, Web: p.requests, Own: p.source, Log: c.log,
