@@ -20,11 +20,15 @@ const (
 )
 
 // handOver moves this machine's workspaces to their standbys, and makes other machines stop waiting for
-// the standbys here. The roles keep serving meanwhile.
+// the standbys here. The roles keep serving meanwhile. Most clients leave first, so that they do not reconnect while
+// all sessions resume.
 func (s *server) handOver(ctx context.Context) {
 	s.stopping.Store(true)
 	if !s.started.Load() || s.id.Witness || len(s.peersNow(ctx)) == 0 {
 		return
+	}
+	if e := s.runningEdge.Load(); e != nil {
+		e.Shed(ctx)
 	}
 	ctx, cancel := context.WithTimeout(ctx, handOverTimeout)
 	defer cancel()

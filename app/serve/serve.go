@@ -21,6 +21,7 @@ import (
 	"parley/app/roles"
 	"parley/app/serve/internal/shared"
 	"parley/controlplane"
+	"parley/edge"
 	"parley/internal/admin"
 	"parley/internal/lifecycle"
 	"parley/internal/network"
@@ -69,6 +70,7 @@ type server struct {
 
 	stop              context.CancelCauseFunc
 	started, stopping atomic.Bool
+	runningEdge       atomic.Pointer[edge.Edge]
 	reloaded          atomic.Bool // a reload signal has arrived since the last check of the settings
 }
 
@@ -237,6 +239,7 @@ func (s *server) runCell(ctx context.Context, ready func()) error {
 func (s *server) runEdge(ctx context.Context, ready func()) error {
 	c := s.edge(s.id, s.state.Addresses)
 	c.Monitor, c.Handlers, c.Net.Local = &s.monitor, s.setup.handlers(), &s.inProcess
+	c.OnStart = s.runningEdge.Store
 	if s.acme != nil {
 		c.PublicCert = s.acme
 	}
