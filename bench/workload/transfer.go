@@ -102,7 +102,7 @@ func (t Transfer) throughput(ctx context.Context, e *Env, routes []route) ([]Row
 		rows[d] = Row{Workload: fmt.Sprintf("%s of %d MB through the edge", direction, t.Bytes/megabyte), Measure: "MB/s", Against: "raw HTTP/3", Targets: atLeast(0.7)}
 		rows[d].set(rates[d][0], rates[d][1])
 	}
-	const noPosts = "No user posts during this measurement. Parley throttles transfers while users post; the rows beside posts give that rate."
+	const noPosts = "No user posts during this measurement. Parley throttles transfers while they delay users; the rows beside posts give that rate."
 	rows[0].Notes = []string{"Parley's path is TCP to the edge, HTTP/3 to the cell, and the directory store. The baseline sends one HTTP/3 " +
 		"request to a directory store on the same disk, with both ends in the load generator's process. Both sync the file before they respond.", noPosts}
 	rows[1].Notes = []string{"Both read a file that was just written, so it is in the page cache. The client verifies its checksum.", noPosts}

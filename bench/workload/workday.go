@@ -26,7 +26,7 @@ type Workday struct {
 	Machines                 int     // 1 or 3
 	Load                     float64 // multiple of the day's rates; heartbeats do not change with it
 	Search                   bool    // find the highest multiple that passes, starting at Load
-	Event                    string  // machine-loss, move or restart; "" = none
+	Event                    string  // machine-loss, move, restart or seeding; "" = none
 	// Cluster, if not nil, receives the load instead of servers that the workload starts.
 	Cluster *RunningCluster
 }
@@ -46,7 +46,7 @@ func WorkdaySize() Workday {
 }
 
 const (
-	minWorkdayLoad, maxWorkdayLoad = 0.1, 1000
+	minWorkdayLoad, maxWorkdayLoad = 0.02, 1000
 	// bisections is the number of trials between a multiple that passed and one that failed. Each takes the
 	// square root of their ratio, which starts at 2.
 	bisections = 2
@@ -56,15 +56,19 @@ func (w Workday) population() workday.Population {
 	return workday.Population{Users: w.Users, Sockets: w.Sockets, Messages: w.Messages}
 }
 
+func (w Workday) seeds() bool { return workday.Event(w.Event) == workday.Seeding }
+
 func (w Workday) validate(e *Env) error {
 	switch {
 	case w.Machines != 1 && w.Machines != 3:
 		return problem.Field("machines", "must be 1 or 3")
 	case !(w.Load >= minWorkdayLoad && w.Load <= maxWorkdayLoad):
-		return problem.Field("load", "must be 0.1 to 1,000")
-	case !slices.Contains([]workday.Event{"", workday.MachineLoss, workday.Move, workday.Restart}, workday.Event(w.Event)):
-		return problem.Field("event", "must be machine-loss, move or restart")
-	case w.Event != "" && (w.Machines != 3 || w.Search):
+		return problem.Field("load", "must be 0.02 to 1,000")
+	case !slices.Contains([]workday.Event{"", workday.MachineLoss, workday.Move, workday.Restart, workday.Seeding}, workday.Event(w.Event)):
+		return problem.Field("event", "must be machine-loss, move, restart or seeding")
+	case w.seeds() && (w.Machines != 1 || w.Search || w.Cluster != nil):
+		return problem.Field("event", "seeding adds machines to one, so it excludes --machines, --search and --workspace")
+	case w.Event != "" && !w.seeds() && (w.Machines != 3 || w.Search):
 		return problem.Field("event", "needs --machines 3, and excludes --search")
 	case w.Cluster != nil && (w.Machines != 1 || e.Before != "" || e.Profile > 0):
 		return problem.Field("workspace", "excludes --machines, --compare-with and --profile, which need servers that the benchmark starts")
@@ -80,7 +84,8 @@ type workdayRun struct {
 
 	load                        float64
 	serverCores, generatorCores float64
-	peakRSS                     int64 // of one server process
+	peakRSS                     int64         // of one server process
+	seeding, idleSeeding        time.Duration // beside the load, and without it
 }
 
 // workdayRunner runs a Workday.
@@ -162,7 +167,20 @@ func (r *workdayRunner) round(ctx context.Context, binary string) (runs []workda
 	} else {
 		_, err = passes(r.Load)
 	}
+	if err == nil && r.seeds() {
+		runs[0].idleSeeding, err = r.seedIdle(ctx, binary)
+	}
 	return runs, err
+}
+
+// seedIdle measures the seeding of a standby without any load.
+func (r *workdayRunner) seedIdle(ctx context.Context, binary string) (time.Duration, error) {
+	site, err := r.prepared.Start(ctx, binary)
+	if err != nil {
+		return 0, err
+	}
+	defer site.Close()
+	return site.SeedStandby(ctx, r.env.Say)
 }
 
 // searchMultiple doubles or halves a multiple until one passes and one fails, and then bisects.
@@ -229,6 +247,11 @@ func (r *workdayRunner) trial(ctx context.Context, binary string, multiple float
 func (r *workdayRunner) observe(ctx context.Context, site *workday.Site, g *workday.Generator, run *workdayRun) error {
 	if site == nil {
 		return sleep.For(ctx, r.env.For)
+	}
+	if r.seeds() {
+		var err error
+		run.seeding, err = site.SeedStandby(ctx, r.env.Say)
+		return err
 	}
 	if r.Event != "" {
 		if err := site.Disrupt(ctx, workday.Event(r.Event), g); err != nil {

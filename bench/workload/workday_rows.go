@@ -42,13 +42,16 @@ func (r *workdayRunner) rows(trials [2][][]workdayRun) []Row {
 	case r.Search:
 		t.name = "working day"
 		t.add("highest passing multiple", atLeast(4, 10), highestPassing).Against = earlierBuild
+	case r.seeds():
+		t.name += ", " + r.Event
+		t.addSeeding()
 	case r.Event != "":
 		t.name += ", " + r.Event
 		t.addEvent(workday.Event(r.Event))
 	default:
 		t.addActions()
 	}
-	if r.Cluster == nil && !r.Search {
+	if r.Cluster == nil && !r.Search && !r.seeds() {
 		cpu := t.addRun("server CPU, cores", nil, func(run workdayRun) float64 { return run.serverCores })
 		if cpu.Against = earlierBuild; r.Event == "" && r.Machines == 1 && r.Load == 1 {
 			cpu.Targets = atMost(0.4, 0.25)
@@ -87,6 +90,15 @@ func (t *workdayTable) addActions() {
 		}
 		t.addRun(string(a)+" p99, ms", targets, func(run workdayRun) float64 { return inMilliseconds(run.Steady[a].P99) })
 	}
+}
+
+func (t *workdayTable) addSeeding() {
+	t.addRun("time until the standby is ready, s", nil, func(run workdayRun) float64 { return run.seeding.Seconds() })
+	t.addRun("the same on an idle cell, s", nil, func(run workdayRun) float64 { return run.idleSeeding.Seconds() })
+	t.addRun("delivery p99, ms", nil, func(run workdayRun) float64 { return inMilliseconds(run.Steady[workday.Delivery].P99) })
+	own := workdayTable{name: t.name, trials: [2][][]workdayRun{t.trials[0]}} // beside a baseline, the target would apply to their ratio
+	own.addRun("beside the load ÷ idle", atMost(1.5, 1.1), func(run workdayRun) float64 { return run.seeding.Seconds() / run.idleSeeding.Seconds() })
+	t.rows = append(t.rows, own.rows...)
 }
 
 func (t *workdayTable) addEvent(e workday.Event) {

@@ -139,10 +139,8 @@ func (p *Prepared) addMachines(ctx context.Context, binary string) error {
 		return err
 	}
 	defer s.Close()
-	for len(s.nodes) < p.machines {
-		if err := s.addMachine().Join(ctx, s.nodes[0]); err != nil {
-			return unavailable(err)
-		}
+	if _, err := s.SeedStandby(ctx, p.say); err != nil {
+		return err
 	}
 	if err := s.settle(ctx, p.say); err != nil {
 		return err

@@ -69,13 +69,17 @@ type Result struct {
 
 	// These count changes on any socket. An undelivered one had not arrived at the end of the run.
 	Skipped, Duplicated, Undelivered int64
-	Broken                           int64 // sockets that closed although their edge stayed up
+	Broken                           int64  // sockets that closed although their edge stayed up
+	BrokenBy                         string // the error of one of them
 }
 
 // Failure returns why the run did not pass, or "" if it did.
 func (r Result) Failure() string {
-	if r.Skipped+r.Duplicated+r.Undelivered+r.Broken > 0 {
-		return fmt.Sprintf("%d changes skipped, %d duplicated, %d undelivered; %d sockets broken", r.Skipped, r.Duplicated, r.Undelivered, r.Broken)
+	if r.Skipped+r.Duplicated+r.Undelivered > 0 {
+		return fmt.Sprintf("%d changes skipped, %d duplicated, %d undelivered", r.Skipped, r.Duplicated, r.Undelivered)
+	}
+	if r.Broken > 0 {
+		return fmt.Sprintf("%d sockets broken (%s)", r.Broken, r.BrokenBy)
 	}
 	for _, a := range Actions() {
 		if o := r.Steady[a]; o.Failed() > 0 {

@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"time"
 
@@ -86,6 +87,13 @@ func (s *Site) start(ctx context.Context, say func(string)) error {
 
 // settle waits for the standby, if there are several machines, and for history and the workers.
 func (s *Site) settle(ctx context.Context, say func(string)) error {
+	if err := s.awaitStandby(ctx, say); err != nil {
+		return err
+	}
+	return backlog.Settle(ctx, 0, s.backlog, func(n float64) { say(fmt.Sprintf("waiting for background work (%.0f items)", n)) })
+}
+
+func (s *Site) awaitStandby(ctx context.Context, say func(string)) error {
 	ctx, cancel := context.WithTimeout(ctx, copyTimeout)
 	defer cancel()
 	for len(s.nodes) > 1 {
@@ -98,8 +106,11 @@ func (s *Site) settle(ctx context.Context, say func(string)) error {
 			return problem.Wrap(errors.Join(err, ctx.Err()), problem.Unavailable, "the workspace's standby did not become ready")
 		}
 	}
-	return backlog.Settle(ctx, 0, s.backlog, func(n float64) { say(fmt.Sprintf("waiting for %.0f changes to be indexed", n)) })
+	return nil
 }
+
+// copying matches the metrics of a standby that is comparing its read state, as it does after its primary starts.
+var copying = regexp.MustCompile(`(?m)^parley_standby_copying_workspaces\S* [1-9]`)
 
 func (s *Site) backlog(ctx context.Context) (total float64, _ error) {
 	for _, n := range s.nodes {
@@ -112,6 +123,9 @@ func (s *Site) backlog(ctx context.Context) (total float64, _ error) {
 			return 0, err
 		}
 		total += waiting.All
+		if copying.Match(page.Body) {
+			total++
+		}
 	}
 	return total, nil
 }
@@ -177,7 +191,20 @@ func (s *Site) Profile(ctx context.Context, d time.Duration) ([]byte, error) {
 	return profile, unavailable(err)
 }
 
-// Event is a disruption of the machine that serves the workspace. It needs three machines.
+// SeedStandby adds two machines to a site of one, and returns the time until the workspace's standby is ready.
+func (s *Site) SeedStandby(ctx context.Context, say func(string)) (time.Duration, error) {
+	began := time.Now()
+	for len(s.nodes) < 3 {
+		if err := s.addMachine().Join(ctx, s.nodes[0]); err != nil {
+			return 0, unavailable(err)
+		}
+	}
+	err := s.awaitStandby(ctx, say)
+	return time.Since(began), err
+}
+
+// Event is a disruption of the machine that serves the workspace. Except for Seeding, it needs three
+// machines.
 type Event string
 
 // The events.
@@ -185,6 +212,7 @@ const (
 	MachineLoss Event = "machine-loss" // it stops responding, and closes no connection
 	Move        Event = "move"         // the workspace moves to the machine that has no copy of it
 	Restart     Event = "restart"      // it shuts down gracefully and starts again
+	Seeding     Event = "seeding"      // see SeedStandby
 )
 
 // Disrupt causes an event, and returns when it is over. A lost machine stays lost.
@@ -203,6 +231,8 @@ func (s *Site) Disrupt(ctx context.Context, e Event, g *Generator) error {
 		if err = n.Stop(); err == nil {
 			err = n.Start(ctx)
 		}
+	case Seeding:
+		err = errors.New("seeding is not a disruption")
 	case Move:
 		var to string
 		if to, err = s.nodes[spare].MachineName(); err == nil {

@@ -128,6 +128,9 @@ func (s *socket) open(ctx context.Context, timeout time.Duration) (*websocket.Co
 	if !stop() || err != nil {
 		return nil, errors.Join(err, ctx.Err(), conn.Close())
 	}
+	conn.SetPingHandler(func(data string) error { // the default gives up after a second
+		return conn.WriteControl(websocket.PongMessage, []byte(data), time.Now().Add(responseTimeout))
+	})
 	s.begin(conn, hello)
 	return conn, nil
 }
@@ -170,11 +173,8 @@ func (s *socket) begin(conn *websocket.Conn, hello chat.Hello) {
 // receive handles events until the connection closes.
 func (s *socket) receive(ctx context.Context, conn *websocket.Conn) {
 	defer context.AfterFunc(ctx, func() { _ = conn.Close() })() // the read below reports errors
-	for {
-		_, event, err := conn.ReadMessage()
-		if err != nil {
-			break
-		}
+	_, event, err := conn.ReadMessage()
+	for ; err == nil; _, event, err = conn.ReadMessage() {
 		s.handle(event)
 	}
 	_ = conn.Close() // it has failed already
@@ -186,7 +186,7 @@ func (s *socket) receive(ctx context.Context, conn *websocket.Conn) {
 	case s.g.down.Load() == int64(s.edge):
 		s.changeEdge()
 	default:
-		s.g.recorder.update(func(r *recorder) { r.result.Broken++ })
+		s.g.recorder.update(func(r *recorder) { r.result.Broken, r.result.BrokenBy = r.result.Broken+1, err.Error() })
 	}
 }
 
