@@ -204,9 +204,7 @@ func TestPost_NewKeyNeedsNoStoreLookup(t *testing.T) {
 	first.kill()
 	c.start("cs-2")
 	same(1)
-	if n := busy(20); n > 10 { // each lookup also loads a page of older keys
-		t.Errorf("20 new keys took %d store lookups after a takeover", n)
-	}
+	testutil.Eventually(t, "the older keys to be loaded in the background", func() bool { return busy(20) == 0 })
 	for k := 0; k < len(ids); k += 90 {
 		same(k)
 	}
