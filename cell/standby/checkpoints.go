@@ -70,6 +70,19 @@ func (s *Sender) checkPartners(ctx context.Context) error {
 	return s.deps.Checkpoints.Err()
 }
 
+// checkUnknownPartner verifies the report of a cell that sends heartbeats although no row names it. A rollback may
+// have removed that row.
+func (m *Manager) checkUnknownPartner(cell topology.CellID) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if s := m.deps.Sender; m.partners[cell] == nil && s.deps.Checkpoints != nil {
+		p := s.batcher(cell).partner
+		m.spawn(func(ctx context.Context) {
+			_ = p.onGateway(func(addr string) error { return p.ensureSession(ctx, addr) }) // the next heartbeat retries
+		})
+	}
+}
+
 // ensureSession verifies the report of one of the partner's gateways, unless its session is valid.
 func (p *partner) ensureSession(ctx context.Context, addr string) error {
 	if _, valid := p.s.deps.Checkpoints.Session(p.witnessName(), addr); valid {

@@ -119,6 +119,7 @@ func (m *Manager) Register(mux *http.ServeMux) {
 	mux.HandleFunc("GET "+cellapi.PathReplication, serveJSON(func(*http.Request) (cellapi.ReplicationReport, error) { return m.Report(), nil }, pki.RoleControl))
 	mux.HandleFunc("GET "+cellapi.PathHeartbeat, serveJSON(func(r *http.Request) (cellapi.Heartbeat, error) {
 		peer, _ := replica.PeerOf(r) // serveJSON has checked it
+		m.checkUnknownPartner(peer.Cell)
 		return cellapi.Heartbeat{Unwritable: m.checkWritable()}, m.admit(r.Header.Get(checkpoint.Header), peer.Cell)
 	}, pki.RoleGateway))
 	mux.HandleFunc("POST "+cellapi.PathConfirmations, m.serveConfirmations)

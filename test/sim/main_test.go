@@ -100,7 +100,10 @@ func (sc scenario) play(t *testing.T, happens func(*world, *rand.Rand), cells ..
 		cancel()
 		<-gone
 		w.stopAll()
-		testutil.Must(t, errors.Join(err, rec.Close()))
+		if err := errors.Join(err, rec.Close()); err != nil {
+			time.Sleep(stateMax) // lets the waits of the stopped processes end
+			t.Fatalf("%v; the scenario's own checks found %+v", err, w.found)
+		}
 		h, err := check.Load(file)
 		testutil.Must(t, err)
 		checks := []string{"kept", "order", "stream", "published", "owner", "retry", "readstate", "leak", "live"}

@@ -20,6 +20,7 @@ import (
 	"parley/internal/testutil"
 	"parley/internal/topology"
 	"parley/internal/wire/cellapi"
+	"parley/migration"
 )
 
 // The simulation has no etcd, so partner cells are the only witnesses.
@@ -146,6 +147,9 @@ func (c *controller) rollBackPrimary(p placement, r *rand.Rand) {
 	before, _ := c.placement()
 	s := p.primary.snapshot(false)
 	time.Sleep(while(r, 0, 3*time.Second))
+	if before.moving { // the snapshot may predate the cutover, so the rollback must be long enough for a witness to see
+		time.Sleep(2 * checkpoint.Interval)
+	}
 	if now, _ := c.placement(); !now.protected() || now.Version != before.Version || now.primary != p.primary {
 		return
 	}
@@ -235,6 +239,27 @@ func resumeAfterJournalWasRead(s *fixture) {
 	s.control.quarantine(s.a)
 	s.background.Wait()
 	s.losePrimary(s.b)
+}
+
+// The snapshot has only the copy of a move, so its rows name no partner.
+func TestStandby_RollbackToBeforeCutover(t *testing.T) {
+	err := runSchedule(t, func(s *fixture) {
+		s.protect(s.b)
+		testutil.Must(s.t, s.control.moveTo(s.c))
+		s.control.await(settleMax, moment{phase: migration.Switching}.reached)
+		before := s.c.snapshot(false)
+		s.awaitPrimary(s.c)
+		s.await(placement.protected)
+		s.require(s.alice.post(general, callMax), "the post after the move")
+		s.c.revert(before)
+		if !s.control.quarantine(s.c) {
+			s.t.Fatal("the rollback was not detected")
+		}
+		s.awaitPrimary(s.b)
+	})
+	if err != nil {
+		t.Error(err)
+	}
 }
 
 // A standby that has lost its checkpoints still confirms nothing for a primary that is behind it.
