@@ -115,10 +115,16 @@ func (ms Membership) InitialCluster(m Member) string {
 	return strings.Join(out, ",")
 }
 
+// etcd derives a member's ID from its URL and the current second, and refuses the ID of a removed member.
+var errIDReused = errors.New("a member with this URL was added and removed within the last second")
+
 // AddLearner adds a member returned by PlanAdd and returns its ID.
 func (a Admin) AddLearner(ctx context.Context, ms Membership, m Member) (id uint64, err error) {
 	err = a.reconfigure(ctx, ms, "add "+m.String(), func(ctx context.Context, leader *clientv3.Client) error {
 		resp, err := leader.MemberAddAsLearner(ctx, m.PeerURLs)
+		if errors.Is(err, rpctypes.ErrMemberNotFound) {
+			return errIDReused
+		}
 		if err == nil {
 			id = resp.Member.GetID()
 		}
@@ -232,7 +238,7 @@ func (a Admin) reconfigure(ctx context.Context, ms Membership, what string, chan
 	for {
 		err := a.onLeader(ctx, ms, change)
 		retry := slices.ContainsFunc([]error{
-			errNoLeader, rpctypes.ErrNotLeader, rpctypes.ErrUnhealthy, rpctypes.ErrMemberNotEnoughStarted, rpctypes.ErrMemberLearnerNotReady,
+			errNoLeader, errIDReused, rpctypes.ErrNotLeader, rpctypes.ErrUnhealthy, rpctypes.ErrMemberNotEnoughStarted, rpctypes.ErrMemberLearnerNotReady,
 		}, func(transient error) bool { return errors.Is(err, transient) })
 		switch {
 		case err == nil:
