@@ -5,6 +5,8 @@ import (
 	"encoding/binary"
 	"slices"
 
+	"github.com/cockroachdb/pebble/v2"
+
 	"parley/internal/checkpoint"
 	"parley/internal/problem"
 )
@@ -12,7 +14,46 @@ import (
 // checkpointPrefix precedes the key of a checkpoint. No row type starts with its first byte.
 const checkpointPrefix = "#checkpoint/"
 
-var _ checkpoint.Store = (*logStore)(nil)
+var (
+	_ checkpoint.Store       = (*logStore)(nil)
+	_ checkpoint.CommitStore = (*logStore)(nil)
+)
+
+// commitCheckpoint holds the arguments of CheckpointCommits.
+type commitCheckpoint struct {
+	key     []byte
+	next    func() int64
+	durable func(int64)
+}
+
+// CheckpointCommits implements checkpoint.CommitStore.
+func (l *logStore) CheckpointCommits(key int32, next func() int64, durable func(int64)) {
+	l.checkpointMu.Lock()
+	defer l.checkpointMu.Unlock()
+	l.inCommits = &commitCheckpoint{checkpointKey(key), next, durable}
+}
+
+// applyRows is DB.apply for a batch of the log's rows, to which it adds a checkpoint. On success, the caller must
+// release its locks and call waitSync.
+func (l *logStore) applyRows(b *pebble.Batch) (waitSync func() error, err error) {
+	l.checkpointMu.Lock()
+	defer l.checkpointMu.Unlock()
+	c := l.inCommits
+	if c == nil || b.Empty() {
+		return func() error { return l.db.waitSync(b) }, l.db.apply(b)
+	}
+	seq := c.next()
+	if err := b.Set(c.key, binary.AppendVarint(nil, seq), nil); err != nil {
+		return nil, problem.Wrap(err, problem.Internal, "cannot write a checkpoint")
+	}
+	return func() error {
+		err := l.db.waitSync(b)
+		if err == nil {
+			c.durable(seq)
+		}
+		return err
+	}, l.db.apply(b)
+}
 
 func checkpointKey(key int32) []byte {
 	return binary.BigEndian.AppendUint32([]byte(checkpointPrefix), uint32(key)) //nolint:gosec // keys are positive
@@ -41,8 +82,7 @@ func (l *logStore) Checkpoints(ctx context.Context, keys ...int32) (map[int32]in
 	})
 }
 
-// RaiseCheckpoints implements checkpoint.Store. Writers of one key must not overlap. Like a commit, it
-// fails if the disk is nearly full.
+// RaiseCheckpoints implements checkpoint.Store. Like a commit, it fails if the disk is nearly full.
 func (l *logStore) RaiseCheckpoints(ctx context.Context, values map[int32]int64) error {
 	if err := l.db.space.admit(len(values) * len(checkpointPrefix)); err != nil {
 		return err
@@ -52,16 +92,26 @@ func (l *logStore) RaiseCheckpoints(ctx context.Context, values map[int32]int64)
 	}
 	defer l.db.end()
 	b := l.db.pebble.NewBatch()
+	if err := l.applyCheckpoints(b, values); err != nil {
+		return err
+	}
+	return l.db.waitSync(b)
+}
+
+// applyCheckpoints writes a higher stored value again, because it may not be on disk yet.
+func (l *logStore) applyCheckpoints(b *pebble.Batch, values map[int32]int64) error {
+	l.checkpointMu.Lock()
+	defer l.checkpointMu.Unlock()
 	for key, seq := range values {
 		v, err := l.db.get(checkpointKey(key))
-		if stored, _ := binary.Varint(v); err == nil && stored < seq {
-			err = b.Set(checkpointKey(key), binary.AppendVarint(nil, seq), nil)
+		if stored, _ := binary.Varint(v); err == nil {
+			err = b.Set(checkpointKey(key), binary.AppendVarint(nil, max(stored, seq)), nil)
 		}
 		if err != nil {
 			return problem.Wrap(err, problem.Internal, "cannot write a checkpoint")
 		}
 	}
-	return l.db.commit(b, true)
+	return l.db.apply(b)
 }
 
 // DeleteCheckpoints implements checkpoint.Store.

@@ -28,13 +28,16 @@ import (
 //  3. The in-memory fences always match the database. They are loaded at Open and updated on every
 //     change, and no other process can open the database.
 //
-// Lock order: shards in ascending order, then DB.applyMu or listMu.
+// Lock order: shards in ascending order, then listMu, or checkpointMu and DB.applyMu.
 type logStore struct {
 	db     *DB
 	shards [topology.Shards]shardState
 
 	listMu sync.Mutex // serializes updates of list; acquired after shard locks
 	list   atomic.Pointer[[]msglog.Fence]
+
+	checkpointMu sync.Mutex        // held from choosing a checkpoint until it is applied, so that none decreases
+	inCommits    *commitCheckpoint // nil unless commits include a checkpoint
 }
 
 type shardState struct {
@@ -214,11 +217,11 @@ func (l *logStore) fencedWrite(ctx context.Context, s topology.Shard, t topology
 		return err
 	}
 	defer l.db.end()
-	b := l.db.pebble.NewBatch()
-	if err := l.applyIfOwner(s, t, b, stage); err != nil {
+	waitSync, err := l.applyIfOwner(s, t, l.db.pebble.NewBatch(), stage)
+	if err != nil {
 		return err
 	}
-	return l.db.waitSync(b)
+	return waitSync()
 }
 
 // checkToken returns Fenced unless t is the shard's current fencing token.
@@ -229,18 +232,18 @@ func (l *logStore) checkToken(s topology.Shard, t topology.Token) error {
 	return nil
 }
 
-func (l *logStore) applyIfOwner(s topology.Shard, t topology.Token, b *pebble.Batch, stage func(*pebble.Batch) error) error {
+func (l *logStore) applyIfOwner(s topology.Shard, t topology.Token, b *pebble.Batch, stage func(*pebble.Batch) error) (waitSync func() error, err error) {
 	st := &l.shards[s]
 	st.mu.Lock()
 	defer st.mu.Unlock()
 	if err := l.checkToken(s, t); err != nil {
-		return err
+		return nil, err
 	}
 	if err := stage(b); err != nil {
 		clear(st.channels) // put has already cached the staged rows
-		return err
+		return nil, err
 	}
-	return l.db.apply(b)
+	return l.applyRows(b)
 }
 
 // put adds rows to b, skipping those already stored with the same or a higher write time. The

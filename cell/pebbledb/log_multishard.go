@@ -46,18 +46,16 @@ func (l *logStore) appendAll(ctx context.Context, entries []msglog.Entry, errs [
 	}
 	defer l.db.end()
 	b := l.db.pebble.NewBatchWithSize(size + 4096)
-	staged, err := l.applyAll(b, entries, errs)
+	waitSync, err := l.applyAll(b, entries, errs)
 	if err != nil {
 		return err
 	}
-	if !staged {
-		return b.Close()
-	}
-	return l.db.waitSync(b)
+	return waitSync()
 }
 
 // applyAll applies the valid entries while holding all their shard locks (invariant 1).
-func (l *logStore) applyAll(b *pebble.Batch, entries []msglog.Entry, errs []error) (staged bool, err error) {
+func (l *logStore) applyAll(b *pebble.Batch, entries []msglog.Entry, errs []error) (waitSync func() error, err error) {
+	staged := false
 	order := make([]int, len(entries))
 	for i := range order {
 		order[i] = i
@@ -89,16 +87,17 @@ func (l *logStore) applyAll(b *pebble.Batch, entries []msglog.Entry, errs []erro
 			break
 		}
 	}
-	if err == nil && staged {
-		return true, l.db.apply(b)
-	}
-	if err != nil {
+	switch {
+	case err != nil:
 		for _, st := range locked {
 			clear(st.channels) // put has already cached the staged rows
 		}
-		err = errors.Join(err, b.Close())
+		return nil, errors.Join(err, b.Close())
+	case !staged:
+		return b.Close, nil
+	default:
+		return l.applyRows(b)
 	}
-	return staged, err
 }
 
 func (l *logStore) putAll(b *pebble.Batch, s topology.Shard, writes []msglog.Write) error {

@@ -9,8 +9,8 @@
 // Invariants, checked by migration/model/failover:
 //
 //	C1 A checkpoint is durable before it is sent, so a crash never looks like a rollback.
-//	C2 A checkpoint is written after the changes that it is sent with, so a snapshot that lacks
-//	   one of them lacks the checkpoint too.
+//	C2 A checkpoint is written with or after the changes that it is sent with, so a snapshot that
+//	   lacks one of them lacks the checkpoint too.
 //	C3 A witness admits a checkpoint only if the sender has every one that it admitted before.
 //
 // See docs/adr/0031-store-ids.md.
@@ -29,6 +29,14 @@ type Store interface {
 	RaiseCheckpoints(ctx context.Context, values map[int32]int64) error
 	// DeleteCheckpoints deletes keys.
 	DeleteCheckpoints(ctx context.Context, keys []int32) error
+}
+
+// CommitStore is a message log that can write a checkpoint atomically with each commit, which saves a sync.
+type CommitStore interface {
+	// CheckpointCommits makes every later write of changes also set key to a value from next, and call durable
+	// once that is on disk. Values are written in the order of the calls to next, and before any
+	// RaiseCheckpoints that begins after their call.
+	CheckpointCommits(key int32, next func() int64, durable func(int64))
 }
 
 // Keys of the directory that belong to no run. They are stored and must not be changed.

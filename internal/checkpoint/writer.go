@@ -41,6 +41,7 @@ type Writer struct {
 	stopped  chan struct{}
 	stop     func()
 
+	inCommits     bool // every commit to the log includes a checkpoint
 	logOnly, both lane
 	// The run's checkpoint in each store; guarded by both.
 	inDirectory, inLog int64
@@ -48,6 +49,7 @@ type Writer struct {
 	mu        sync.Mutex
 	allocated int64
 	latest    int64 // the highest durable checkpoint
+	committed int64 // the highest checkpoint that a commit has included
 	witnesses map[string]*witnessState
 }
 
@@ -68,7 +70,11 @@ func Open(ctx context.Context, cfg Config) (*Writer, Rollback, error) {
 	}
 	w := newWriter(cfg, keysPerRun*(1+rand.Int32N(math.MaxInt32/keysPerRun)))
 	w.rollback, w.first = stored[rollbackKey], max(stored[FloorKey], latestBefore(stored, math.MaxInt64), 1)
-	w.allocated = w.first
+	w.allocated, w.committed = w.first, w.first
+	if log, ok := cfg.Log.(CommitStore); ok && cfg.Engines < 2 { // otherwise other processes may commit too
+		w.inCommits = true
+		log.CheckpointCommits(w.run+logOnlyOffset, w.allocateForCommit, w.recordDurable)
+	}
 	return w, Rollback{}, nil
 }
 
@@ -127,9 +133,19 @@ func (w *Writer) Write(ctx context.Context, directory bool) error {
 	if directory && w.cfg.Engines > 0 {
 		return w.both.do(ctx, w.writeBoth)
 	}
+	if !directory && w.coversCommits() {
+		return nil
+	}
 	return w.logOnly.do(ctx, func(ctx context.Context) error {
 		return w.writeLog(ctx, w.run+logOnlyOffset, w.allocate())
 	})
+}
+
+// coversCommits reports whether a durable checkpoint follows every commit to the log, also those of earlier runs.
+func (w *Writer) coversCommits() bool {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return w.inCommits && w.latest >= w.committed
 }
 
 // writeBoth reads the previous checkpoint first, because overwriting it would hide the restore of an
@@ -168,10 +184,22 @@ func (w *Writer) writeLog(ctx context.Context, key int32, seq int64) error {
 	if err := w.cfg.Log.RaiseCheckpoints(ctx, map[int32]int64{key: seq}); err != nil {
 		return err
 	}
+	w.recordDurable(seq)
+	return nil
+}
+
+func (w *Writer) recordDurable(seq int64) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.latest = max(w.latest, seq)
-	return nil
+}
+
+func (w *Writer) allocateForCommit() int64 {
+	seq := w.allocate()
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.committed = max(w.committed, seq)
+	return seq
 }
 
 // allocate returns the next sequence number. The random part keeps a process that resumes from a

@@ -26,7 +26,8 @@ import (
 // The simulation has no etcd, so partner cells are the only witnesses.
 
 func (c *cell) checkpointConfig() checkpoint.Config {
-	return checkpoint.Config{Directory: c.stores.Rows, Log: c.stores.DB.Log().(checkpoint.Store), StoreID: c.storeID, Logger: c.log}
+	log := struct{ checkpoint.Store }{c.stores.DB.Log().(checkpoint.Store)} // no CommitStore, because commits go to the weakStore
+	return checkpoint.Config{Directory: c.stores.Rows, Log: log, StoreID: c.storeID, Logger: c.log}
 }
 
 func (c *cell) beginRun() *checkpoint.Writer {

@@ -108,7 +108,7 @@ func (m *model) addRequests(i uint8) {
 	}
 	for x, needs := range [...]int{0, twoPosts, revokes, revokes, grants} {
 		change := uint8(post + x)
-		on(needs, "commits "+describe(change), func(_ *state, c *cell) bool { return c.commit(change) })
+		on(needs, "commits "+describe(change), func(s *state, _ *cell) bool { return m.commit(s, i, change) })
 	}
 	on(0, "finds that it need not wait", func(_ *state, c *cell) bool {
 		c.Released, c.DirDone = c.Log.len(), c.Dir.len()
@@ -176,7 +176,7 @@ func (m *model) addStream(i uint8) {
 	}
 	on(idle, "%s sends a batch", func(s *state, c *cell, b *batch) bool {
 		r := m.records[c.Record]
-		*b = batch{Log: c.Log, Dir: c.Dir, Stage: sent, To: r.Standby, StandbyID: r.StandbyID, Lineage: m.checkpoint(s, i)}
+		*b = batch{Log: c.Log, Dir: c.Dir, Stage: sent, To: r.Standby, StandbyID: r.StandbyID, Lineage: m.batchCheckpoint(s, i)}
 		return c.serves() && !s.stopped(i) && m.waits(c) && (c.Released < c.Log.len() || c.DirDone < c.Dir.len())
 	})
 	on(sent, "%s's batch is admitted", func(s *state, _ *cell, b *batch) bool {

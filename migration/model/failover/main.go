@@ -62,6 +62,7 @@ const (
 	swapWipes       flaw = "swap empties the source"
 	inheritReady    flaw = "new standby inherits ready"
 	oldCheckpoint   flaw = "batch has an earlier checkpoint"
+	bareCommit      flaw = "commit has no checkpoint"
 	anyCheckpoint   flaw = "standby admits any checkpoint"
 	bareJournal     flaw = "journal has no checkpoint"
 	keepsPrimary    flaw = "rollback ignores a ready standby"
@@ -116,6 +117,7 @@ func main() {
 		{swapWipes, moving},
 		{inheritReady, replace},
 		{oldCheckpoint, idle},
+		{bareCommit, reverted},
 		{anyCheckpoint, idle},
 		{bareJournal, idle},
 		{keepsPrimary, reverted},

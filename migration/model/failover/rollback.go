@@ -15,6 +15,7 @@ const (
 type rollback struct {
 	Snapshot  cell
 	Lineage   uint8 // of the checkpoints that A writes now
+	Committed uint8 // of the checkpoint in A's latest commit to the log
 	Witnessed uint8 // of the latest checkpoint that B has admitted
 	Starting  bool  // A has restarted, and has neither asked B nor timed out
 	Detected  bool  // A serves nothing until Raft has handled the rollback
@@ -27,12 +28,29 @@ func (r rollback) hidden() bool { return r.Lineage == forked && r.Witnessed == l
 // stopped reports whether a cell refuses all requests and assignments.
 func (s *state) stopped(i uint8) bool { return i == 0 && (s.Starting || s.Detected) }
 
-// checkpoint returns the lineage of the checkpoint that a cell writes before it sends a batch or its journal.
+// checkpoint returns the lineage of a checkpoint that a cell writes now.
 func (m *model) checkpoint(s *state, i uint8) uint8 {
 	if i != 0 || s.Handled || m.flaw == oldCheckpoint && s.Lineage == lost {
 		return common
 	}
 	return s.Lineage
+}
+
+// commit applies a change. A change of the log includes a checkpoint.
+func (m *model) commit(s *state, i, change uint8) bool {
+	if i == 0 && change < revocation && m.flaw != bareCommit {
+		s.Committed = m.checkpoint(s, i)
+	}
+	return s.Cell[i].commit(change)
+}
+
+// batchCheckpoint returns the lineage of the oldest checkpoint that a batch may have. Only a directory write needs
+// a new one.
+func (m *model) batchCheckpoint(s *state, i uint8) uint8 {
+	if c := &s.Cell[i]; i != 0 || s.Handled || c.DirDone < c.Dir.len() {
+		return m.checkpoint(s, i)
+	}
+	return s.Committed
 }
 
 // witness is the standby's check that a checkpoint follows the latest one that it has admitted.
@@ -55,7 +73,7 @@ func (m *model) addRollback() {
 	})
 	revert := func(s *state) bool {
 		ok := s.Lineage == lost && m.records[s.Raft].Version == 0
-		s.Cell[0], s.Snapshot, s.Lineage = s.Snapshot, cell{}, forked
+		s.Cell[0], s.Snapshot, s.Lineage, s.Committed = s.Snapshot, cell{}, forked, common
 		if b := &s.Batch[0]; b.Lineage == lost {
 			b.Orphan = true
 		}
