@@ -27,9 +27,6 @@ type commitPipeline struct {
 	workers    map[*commitWorker]struct{} // active commit workers
 	commitDone signal                     // fired after each group commit
 
-	releaseQueue []*parkedDraft // confirmed by the standby, but not yet visible
-	releasing    bool           // a goroutine is draining releaseQueue
-
 	deriveQueue []*openChannel // FIFO of channels with changes not yet in the history store
 	wakeDerive  chan struct{}  // capacity 1; wakes deriveLoop
 

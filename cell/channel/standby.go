@@ -4,6 +4,7 @@ import (
 	"context"
 
 	"parley/cell/change"
+	"parley/cell/msglog"
 	"parley/internal/topology"
 )
 
@@ -21,4 +22,11 @@ import (
 type Standby interface {
 	Waits(ctx context.Context, p topology.Place, fresh bool) (bool, error)
 	Confirm(ctx context.Context, ch topology.ChannelRef, cs []change.Change) error
+}
+
+// BatchStandby is a Standby that can confirm a group commit's changes to one workspace together.
+type BatchStandby interface {
+	Standby
+	// ConfirmAll is like Confirm for several channels of p. It returns nil only if Confirm would for each.
+	ConfirmAll(ctx context.Context, p topology.Place, bs []msglog.Batch) error
 }

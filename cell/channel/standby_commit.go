@@ -1,18 +1,20 @@
 package channel
 
 import (
-	"runtime"
+	"context"
 	"slices"
 	"time"
 
+	"parley/cell/change"
+	"parley/cell/msglog"
 	"parley/internal/problem"
+	"parley/internal/topology"
 )
 
 // parkedDraft is a draft that is committed in this cell and waits for the standby. Its channel starts
 // no other commit meanwhile, but it occupies no commit worker and does not delay a shard handover.
 type parkedDraft struct {
 	*draft
-	entry    *parked
 	began    time.Time  // start of the local commit
 	requests []*request // those that wait for the result
 	refs     int        // references to the channel, taken over from the batch's requests
@@ -53,7 +55,7 @@ func (cp *commitPipeline) endDrafts(drafts []*draft, batch []*request) []*reques
 	return batch
 }
 
-// park starts a goroutine for each draft that waits for the standby's confirmation.
+// park starts a goroutine for each group of drafts, which waits for the standby's confirmation.
 func (cp *commitPipeline) park(ds []*parkedDraft) {
 	cp.mu.Lock()
 	for _, d := range ds {
@@ -61,42 +63,77 @@ func (cp *commitPipeline) park(ds []*parkedDraft) {
 		d.channel.sh.signalIfDrained()
 	}
 	cp.mu.Unlock()
-	for _, d := range ds {
-		d.entry = cp.s.parking.add(d.channel.ref.Place, d.changes)
-		if !cp.group.Go(func() { cp.confirmDraft(d) }) {
-			cp.discard(d, notOwner(d.channel.sh.id))
+	for _, group := range cp.groupForStandby(ds) {
+		entry := cp.s.parking.add(batchesOf(group))
+		if !cp.group.Go(func() { cp.confirmDrafts(entry, group) }) {
+			for _, d := range group {
+				cp.discard(d, notOwner(d.channel.sh.id))
+			}
+			cp.s.parking.remove(entry)
 		}
 	}
 }
 
-// confirmDraft waits for the standby and then releases or discards the draft. The first goroutine to
-// be confirmed releases the drafts of the others too, so that they share one publication and their
-// channels share the next group commit.
-func (cp *commitPipeline) confirmDraft(d *parkedDraft) {
-	if err := d.channel.sh.awaitStandby(d.entry, d.channel.ref, d.changes); err != nil {
-		cp.discard(d, err)
-		return
+// groupForStandby groups drafts by workspace, so that a slow standby delays no other. A draft with files is alone,
+// because the standby must fetch their content first.
+func (cp *commitPipeline) groupForStandby(ds []*parkedDraft) (groups [][]*parkedDraft) {
+	_, canBatch := cp.s.deps.Standby.(BatchStandby)
+	indexes := map[topology.Place]int{}
+	for _, d := range ds {
+		place := d.channel.ref.Place
+		shares := canBatch && !slices.ContainsFunc(d.changes, func(c change.Change) bool { return len(c.Files) > 0 })
+		if i, ok := indexes[place]; ok && shares {
+			groups[i] = append(groups[i], d)
+			continue
+		}
+		if shares {
+			indexes[place] = len(groups)
+		}
+		groups = append(groups, []*parkedDraft{d})
 	}
-	cp.mu.Lock()
-	cp.releaseQueue = append(cp.releaseQueue, d)
-	first := !cp.releasing
-	cp.releasing = true
-	cp.mu.Unlock()
-	if !first {
-		return
+	return groups
+}
+
+func batchesOf(ds []*parkedDraft) []msglog.Batch {
+	bs := make([]msglog.Batch, len(ds))
+	for i, d := range ds {
+		bs[i] = msglog.Batch{Channel: d.channel.ref, Changes: d.changes}
 	}
-	runtime.Gosched() // one response of the standby usually confirms many drafts
-	for ds := cp.dequeueReleases(); len(ds) > 0; ds = cp.dequeueReleases() {
-		cp.release(ds)
+	return bs
+}
+
+// confirmDrafts waits for the standby and then releases or discards the drafts. If a shard closes, it discards
+// that shard's drafts and keeps waiting for the others.
+func (cp *commitPipeline) confirmDrafts(entry *parked, ds []*parkedDraft) {
+	defer cp.s.parking.remove(entry)
+	for len(ds) > 0 {
+		err := cp.awaitStandby(entry, ds)
+		ds = slices.DeleteFunc(ds, func(d *parkedDraft) bool {
+			switch sh := d.channel.sh; {
+			case sh.ctx.Err() != nil:
+				cp.discard(d, notOwner(sh.id))
+			case problem.Is(err, problem.Moved):
+				cp.discard(d, err)
+			default:
+				return false
+			}
+			return true
+		})
+		if err == nil {
+			cp.release(ds)
+			return
+		}
 	}
 }
 
-func (cp *commitPipeline) dequeueReleases() []*parkedDraft {
-	cp.mu.Lock()
-	defer cp.mu.Unlock()
-	ds := cp.releaseQueue
-	cp.releaseQueue, cp.releasing = nil, len(ds) > 0
-	return ds
+// awaitStandby is Server.awaitStandby until the shard of any draft closes.
+func (cp *commitPipeline) awaitStandby(entry *parked, ds []*parkedDraft) error {
+	ctx, cancel := context.WithCancel(ds[0].channel.sh.ctx)
+	defer cancel()
+	for _, d := range ds[1:] {
+		defer context.AfterFunc(d.channel.sh.ctx, cancel)() //nolint:gocritic,revive // they must last for the whole wait
+	}
+	return cp.s.awaitStandby(ctx, entry, batchesOf(ds))
 }
 
 // release makes confirmed drafts visible, acknowledges them and resumes their channels.
@@ -142,7 +179,6 @@ func (cp *commitPipeline) finishParked(d *parkedDraft, err error, now time.Time)
 	for _, r := range d.requests {
 		r.finish(err, d.began, now)
 	}
-	cp.s.parking.remove(d.entry)
 	sh := d.channel.sh
 	sh.mu.Lock()
 	defer sh.mu.Unlock()

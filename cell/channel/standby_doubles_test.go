@@ -7,8 +7,11 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"golang.org/x/sync/errgroup"
+
 	"parley/cell/change"
 	"parley/cell/channel"
+	"parley/cell/msglog"
 	"parley/internal/problem"
 	"parley/internal/testutil"
 	"parley/internal/topology"
@@ -24,12 +27,13 @@ const (
 	promoted                     // the primary has lost the workspace
 )
 
-// fakeStandby implements channel.Standby. Its cache never catches up: only a fresh call to Waits sees
+// fakeStandby implements channel.BatchStandby. Its cache never catches up: only a fresh call to Waits sees
 // that a workspace waits.
 type fakeStandby struct {
 	waitsCalls atomic.Int64
-	blocked    atomic.Int64 // calls to Confirm that are stalled
-	responses  gate         // blocks Confirm after it has decided to return nil
+	lastBatch  atomic.Pointer[[]msglog.Batch] // of ConfirmAll
+	blocked    atomic.Int64                   // calls to Confirm that are stalled
+	responses  gate                           // blocks Confirm after it has decided to return nil
 
 	mu        sync.Mutex
 	states    map[topology.Place]standbyState
@@ -92,6 +96,15 @@ func (f *fakeStandby) Confirm(ctx context.Context, ref topology.ChannelRef, cs [
 	}
 	f.responses.pass()
 	return nil
+}
+
+func (f *fakeStandby) ConfirmAll(ctx context.Context, _ topology.Place, bs []msglog.Batch) error {
+	f.lastBatch.Store(&bs)
+	var each errgroup.Group
+	for _, b := range bs {
+		each.Go(func() error { return f.Confirm(ctx, b.Channel, b.Changes) })
+	}
+	return each.Wait()
 }
 
 // awaitBlocked waits until exactly n channels wait for the standby.

@@ -7,7 +7,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
-	"parley/cell/change"
+	"parley/cell/msglog"
 	"parley/internal/backoff"
 	"parley/internal/failpoint"
 	"parley/internal/problem"
@@ -15,7 +15,7 @@ import (
 )
 
 const (
-	// parkedOverhead is the memory of a parked channel in addition to its changes, mostly the stack
+	// parkedOverhead is the memory of a parked batch in addition to its changes, mostly the stack
 	// of its goroutine.
 	parkedOverhead = 8 << 10
 	// A Standby retries on its own. If it still returns an error, the server retries with exponential
@@ -45,11 +45,12 @@ type parkedSet struct {
 	bytes int64
 }
 
-// parked describes the parked changes of one channel.
+// parked describes the parked changes of one workspace that are confirmed together.
 type parked struct {
-	place topology.Place
-	bytes int64
-	done  chan struct{} // closed once the changes are visible or discarded
+	place    topology.Place
+	channels int
+	bytes    int64
+	done     chan struct{} // closed once the changes are visible or discarded
 
 	// Guarded by parking.mu.
 	recheck  bool // a barrier ran since the standby was last asked
@@ -57,12 +58,15 @@ type parked struct {
 }
 
 // add registers changes of a workspace. The caller must call remove.
-func (pk *parking) add(place topology.Place, cs []change.Change) *parked {
-	p := &parked{place: place, bytes: parkedOverhead, done: make(chan struct{})}
-	for i := range cs {
-		p.bytes += 2 * int64(entryBytes+cs[i].ContentBytes()) // the change and its client event
+func (pk *parking) add(bs []msglog.Batch) *parked {
+	place := bs[0].Channel.Place
+	p := &parked{place: place, channels: len(bs), bytes: parkedOverhead, done: make(chan struct{})}
+	for _, b := range bs {
+		for i := range b.Changes {
+			p.bytes += 2 * int64(entryBytes+b.Changes[i].ContentBytes()) // the change and its client event
+		}
 	}
-	pk.gauge.Inc()
+	pk.gauge.Add(float64(p.channels))
 	pk.mu.Lock()
 	defer pk.mu.Unlock()
 	set := pk.byPlace[place]
@@ -78,7 +82,7 @@ func (pk *parking) add(place topology.Place, cs []change.Change) *parked {
 
 // remove deregisters changes that have become visible or were discarded.
 func (pk *parking) remove(p *parked) {
-	pk.gauge.Dec()
+	pk.gauge.Sub(float64(p.channels))
 	pk.mu.Lock()
 	defer pk.mu.Unlock()
 	set := pk.byPlace[p.place]
@@ -171,44 +175,54 @@ func waitForParked(ctx context.Context, ps []*parked) error {
 	return nil
 }
 
-// awaitStandby blocks until the standby has confirmed cs, or the workspace no longer waits. It has no
-// timeout. It returns Moved if the cell has lost the workspace, and NotOwner if the shard is closed.
-func (sh *shard) awaitStandby(p *parked, ref topology.ChannelRef, cs []change.Change) error {
+// awaitStandby blocks until the standby has confirmed bs, or the workspace no longer waits. It has no
+// timeout. It returns Moved if the cell has lost the workspace, and ctx.Err() once ctx is done.
+func (s *Server) awaitStandby(ctx context.Context, p *parked, bs []msglog.Batch) error {
 	began, retry, logged := time.Now(), backoff.New(minStandbyBackoff, maxStandbyBackoff), false
 	for {
-		switch err := sh.sendToStandby(ref, cs); {
-		case sh.ctx.Err() != nil:
-			return notOwner(sh.id)
+		switch err := s.sendToStandby(ctx, p.place, bs); {
+		case ctx.Err() != nil:
+			return ctx.Err()
 		case problem.Is(err, problem.Moved):
 			return err
 		case err != nil:
 			if !logged {
 				logged = true
-				sh.s.log.Warn("failed to confirm changes with the standby; retrying", "workspace", ref.Workspace, "channel", ref.Channel, "err", err)
+				s.log.Warn("failed to confirm changes with the standby; retrying", "workspace", p.place.Workspace, "channel", bs[0].Channel.Channel, "err", err)
 			}
-			_ = retry.Sleep(sh.ctx) // the next iteration checks the context
-		case sh.s.parking.tryRelease(p):
-			sh.s.metrics.standby.Observe(time.Since(began).Seconds())
+			_ = retry.Sleep(ctx) // the next iteration checks the context
+		case s.parking.tryRelease(p):
+			s.metrics.standby.Observe(time.Since(began).Seconds())
 			return nil
 		}
 	}
 }
 
-// sendToStandby asks the standby to confirm cs, in parts no larger than a commit.
-func (sh *shard) sendToStandby(ref topology.ChannelRef, cs []change.Change) error {
-	s := sh.s
-	if err := failpoint.At(sh.ctx, failpoint.ChannelParked, string(s.cfg.ID)); err != nil {
+// sendToStandby asks the standby to confirm bs. Several channels need a BatchStandby.
+func (s *Server) sendToStandby(ctx context.Context, p topology.Place, bs []msglog.Batch) error {
+	err := failpoint.At(ctx, failpoint.ChannelParked, string(s.cfg.ID))
+	if standby, ok := s.deps.Standby.(BatchStandby); err == nil && ok && len(bs) > 1 {
+		err = standby.ConfirmAll(ctx, p, bs)
+	} else if err == nil {
+		err = s.confirmInParts(ctx, bs[0])
+	}
+	if err != nil {
 		return err
 	}
-	for len(cs) > 0 {
+	return failpoint.At(ctx, failpoint.ChannelRelease, string(s.cfg.ID))
+}
+
+// confirmInParts confirms a channel's changes in parts no larger than a commit.
+func (s *Server) confirmInParts(ctx context.Context, b msglog.Batch) error {
+	for cs := b.Changes; len(cs) > 0; {
 		n, bytes := 0, 0
 		for ; n < min(len(cs), s.cfg.BatchMax) && bytes < batchBytes; n++ {
 			bytes += cs[n].ContentBytes()
 		}
-		if err := s.deps.Standby.Confirm(sh.ctx, ref, cs[:n:n]); err != nil {
+		if err := s.deps.Standby.Confirm(ctx, b.Channel, cs[:n:n]); err != nil {
 			return err
 		}
 		cs = cs[n:]
 	}
-	return failpoint.At(sh.ctx, failpoint.ChannelRelease, string(s.cfg.ID))
+	return nil
 }

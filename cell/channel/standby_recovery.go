@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"parley/cell/change"
+	"parley/cell/msglog"
 	"parley/internal/failpoint"
 	"parley/internal/problem"
 	"parley/internal/topology"
@@ -29,7 +30,8 @@ func (sh *shard) confirmRecovered(ctx context.Context, c *openChannel, cs []chan
 	if s.deps.Standby == nil || len(cs) == 0 || failpoint.Mutant(failpoint.RecoverAlone) {
 		return func() {}, nil
 	}
-	p := s.parking.add(c.ref.Place, cs) // before the decision, so that a barrier cannot miss it
+	bs := []msglog.Batch{{Channel: c.ref, Changes: cs}}
+	p := s.parking.add(bs) // before the decision, so that a barrier cannot miss it
 	done = func() { s.parking.remove(p) }
 	for {
 		waits, err := s.recoveryWaits(ctx, c.ref.Place)
@@ -43,7 +45,10 @@ func (sh *shard) confirmRecovered(ctx context.Context, c *openChannel, cs []chan
 	last := &cs[len(cs)-1]
 	c.unconfirmed = &unconfirmedRecovery{head: Head{Rev: last.Rev, Seq: last.HeadSeq, TS: last.TS}, since: time.Now()}
 	close(c.recovered)
-	return done, sh.awaitStandby(p, c.ref, cs)
+	if err = s.awaitStandby(sh.ctx, p, bs); sh.ctx.Err() != nil {
+		err = notOwner(sh.id)
+	}
+	return done, err
 }
 
 // recoveryWaits is like waitsForStandby, but also covers workspaces that are not open, such as a copy

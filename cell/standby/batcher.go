@@ -18,14 +18,14 @@ import (
 )
 
 // A batch costs both cells a synced write, whatever its size, so a batcher keeps an interval between
-// batches. It is zero for up to eagerItems unconfirmed items, so that light load and a single writer never
-// wait. It grows by intervalPerItem with each further one. Batches do not wait for earlier responses.
+// batches. It is zero for up to eagerAttempts unconfirmed attempts, so that light load and a single writer never
+// wait. It grows by intervalPerAttempt with each further one. Batches do not wait for earlier responses.
 const (
-	eagerItems      = 2
-	intervalPerItem = 500 * time.Microsecond
-	maxInterval     = 5 * time.Millisecond
-	maxRequests     = 256       // batches in flight
-	batchBytes      = 256 << 10 // a larger item gets a batch of its own
+	eagerAttempts      = 2
+	intervalPerAttempt = 500 * time.Microsecond
+	maxInterval        = 5 * time.Millisecond
+	maxRequests        = 256       // batches in flight
+	batchBytes         = 256 << 10 // a larger attempt gets a batch of its own
 )
 
 // A gateway that sends nothing for the silence timeout is assumed to have failed. The timeout
@@ -37,21 +37,51 @@ const (
 	positionTimeout = 5 * time.Second
 )
 
-// attempt is one try to have an item confirmed.
+// attempt is one try to have the items of a commit confirmed. They are sent in the same batch.
 type attempt struct {
-	item
-	place topology.Place
-	done  chan result // capacity 1; receives exactly one result
+	item              // without its payload
+	payloads [][]byte // one for each item; at most maxItems
+	place    topology.Place
+	done     chan result // capacity 1; receives exactly one result
+
+	// Only the goroutine that sends the batch uses these.
+	answered int
+	worst    result
+	ended    bool
 }
 
-// batcher combines the items of all workspaces into batches for one partner cell.
+func (a *attempt) bytes() (n int) {
+	for _, p := range a.payloads {
+		n += len(p)
+	}
+	return n
+}
+
+// record adds the result of an item. A divergence ends the attempt at once, so that no slow item hides it.
+func (a *attempt) record(r result) {
+	if a.answered++; r.outcome > a.worst.outcome {
+		a.worst = r
+	}
+	if a.answered == len(a.payloads) || r.outcome > failed {
+		a.end(a.worst)
+	}
+}
+
+func (a *attempt) end(r result) {
+	if !a.ended {
+		a.ended = true
+		a.done <- r
+	}
+}
+
+// batcher combines the attempts of all workspaces into batches for one partner cell.
 type batcher struct {
 	*partner
 
 	mu          sync.Mutex
 	queue       []*attempt // bounded by the callers that wait
 	queuedBytes int
-	unconfirmed int // items in the queue or in a batch that is in flight
+	unconfirmed int // attempts in the queue or in a batch that is in flight
 	inFlight    int
 	sentAt      time.Time // of the latest batch
 	lingering   bool      // a timer will send the queue
@@ -61,7 +91,7 @@ type batcher struct {
 func (b *batcher) enqueue(a *attempt) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	b.queue, b.queuedBytes, b.unconfirmed = append(b.queue, a), b.queuedBytes+len(a.payload), b.unconfirmed+1
+	b.queue, b.queuedBytes, b.unconfirmed = append(b.queue, a), b.queuedBytes+a.bytes(), b.unconfirmed+1
 	b.schedule()
 }
 
@@ -71,7 +101,7 @@ func (b *batcher) schedule() {
 	if len(b.queue) == 0 || b.lingering && !full {
 		return
 	}
-	wait := time.Until(b.sentAt.Add(min(time.Duration(b.unconfirmed-eagerItems)*intervalPerItem, maxInterval)))
+	wait := time.Until(b.sentAt.Add(min(time.Duration(b.unconfirmed-eagerAttempts)*intervalPerAttempt, maxInterval)))
 	if full || wait <= 0 {
 		b.dispatch()
 		return
@@ -88,9 +118,12 @@ func (b *batcher) schedule() {
 // dispatch starts batches while fewer than maxRequests are in flight. The caller must hold mu.
 func (b *batcher) dispatch() {
 	for len(b.queue) > 0 && b.inFlight < maxRequests {
-		n, size := 1, len(b.queue[0].payload)
-		for ; n < min(len(b.queue), maxItems) && size+len(b.queue[n].payload) <= batchBytes; n++ {
-			size += len(b.queue[n].payload)
+		n, items, size := 0, 0, 0
+		for _, a := range b.queue {
+			if n > 0 && (items+len(a.payloads) > maxItems || size+a.bytes() > batchBytes) {
+				break
+			}
+			n, items, size = n+1, items+len(a.payloads), size+a.bytes()
 		}
 		batch, timeout := slices.Clone(b.queue[:n]), backoff.Policy{First: silenceTimeout, Max: maxSilence}.Exact(b.failures)
 		b.queue, b.queuedBytes = slices.Delete(b.queue, 0, n), b.queuedBytes-size
@@ -103,7 +136,7 @@ func (b *batcher) dispatch() {
 
 // send delivers a result to every attempt of the batch.
 func (b *batcher) send(batch []*attempt, timeout time.Duration) {
-	items := len(batch)
+	attempts := len(batch)
 	batch, err := b.stamp(batch)
 	if err == nil {
 		err = b.writeCheckpoint(batch)
@@ -111,9 +144,9 @@ func (b *batcher) send(batch []*attempt, timeout time.Duration) {
 	if err == nil && len(batch) > 0 {
 		err = b.exchange(batch, timeout)
 	}
-	for _, a := range batch {
-		if a != nil {
-			a.done <- result{outcome: failed, message: err.Error()}
+	if err != nil {
+		for _, a := range batch {
+			a.end(result{outcome: failed, message: err.Error()})
 		}
 	}
 	b.mu.Lock()
@@ -121,11 +154,11 @@ func (b *batcher) send(batch []*attempt, timeout time.Duration) {
 	if b.failures++; err == nil {
 		b.failures = 0
 	}
-	b.inFlight, b.unconfirmed = b.inFlight-1, b.unconfirmed-items
+	b.inFlight, b.unconfirmed = b.inFlight-1, b.unconfirmed-attempts
 	b.schedule()
 }
 
-// stamp adds the current directory position to each item, which covers whatever its changes depend
+// stamp adds the current directory position to each attempt, which covers whatever its changes depend
 // on (S3). It fails and removes the attempts whose standby has changed.
 func (b *batcher) stamp(batch []*attempt) ([]*attempt, error) {
 	ids := make([]topology.WorkspaceID, len(batch))
@@ -144,14 +177,14 @@ func (b *batcher) stamp(batch []*attempt) ([]*attempt, error) {
 		a.writes = row.Writes
 		stale := !a.isFor(row.Workspace)
 		if stale {
-			a.done <- result{outcome: failed, message: "the assignment has changed"}
+			a.end(result{outcome: failed, message: "the assignment has changed"})
 		}
 		return stale
 	}), nil
 }
 
-// writeCheckpoint writes the checkpoint that the batch is sent with. Read state needs none, because
-// copies merge it.
+// writeCheckpoint writes the checkpoint that the batch is sent with, unless the commits included it. Read
+// state needs none, because copies merge it.
 func (b *batcher) writeCheckpoint(batch []*attempt) error {
 	has := func(k kind) bool { return slices.ContainsFunc(batch, func(a *attempt) bool { return a.kind == k }) }
 	if b.s.deps.Checkpoints == nil || !has(kindDirectory) && !has(kindChanges) || failpoint.Mutant(failpoint.OldCheckpoint) {
@@ -162,12 +195,16 @@ func (b *batcher) writeCheckpoint(batch []*attempt) error {
 	return b.s.deps.Checkpoints.Write(ctx, has(kindDirectory))
 }
 
-// exchange sends one batch. It delivers each result as it arrives and sets that attempt to nil.
-// Unless it fails, none remains.
+// exchange sends one batch, and records each result as it arrives. Unless it fails, every attempt has ended.
 func (b *batcher) exchange(batch []*attempt, timeout time.Duration) error {
-	items := make([]item, len(batch))
-	for i, a := range batch {
-		items[i] = a.item
+	var items []item
+	var unanswered []*attempt // for each item
+	for _, a := range batch {
+		for _, payload := range a.payloads {
+			it := a.item
+			it.payload = payload
+			items, unanswered = append(items, it), append(unanswered, a)
+		}
 	}
 	body := encodeItems(items)
 	ctx, cancel := context.WithCancel(b.s.ctx)
@@ -179,22 +216,22 @@ func (b *batcher) exchange(batch []*attempt, timeout time.Duration) error {
 	began := time.Now()
 	read := func(response io.Reader) error {
 		in := bufio.NewReaderSize(response, 512)
-		for remaining := len(batch); remaining > 0; {
-			r, err := readResult(in, len(batch))
+		for remaining := len(items); remaining > 0; {
+			r, err := readResult(in, len(items))
 			if err != nil {
 				return problem.Wrap(err, problem.Unavailable, "the response of cell %s ended early", b.cell)
 			}
 			if in.Buffered() == 0 {
 				silence.Reset(timeout)
 			}
-			if r.index < 0 || batch[r.index] == nil {
+			if r.index < 0 || unanswered[r.index] == nil {
 				continue
 			}
-			if remaining == len(batch) && batch[r.index].kind != kindReadState {
+			if remaining == len(items) && items[r.index].kind != kindReadState {
 				b.observe(time.Since(began))
 			}
-			batch[r.index].done <- r
-			batch[r.index] = nil
+			unanswered[r.index].record(r)
+			unanswered[r.index] = nil
 			remaining--
 		}
 		_, _ = in.Discard(1) // reach the end of the stream, which is cheaper than resetting it

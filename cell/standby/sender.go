@@ -4,6 +4,7 @@ import (
 	"context"
 	"log/slog"
 	"net/http"
+	"slices"
 	"sync"
 	"time"
 
@@ -12,6 +13,7 @@ import (
 	"parley/cell/change"
 	"parley/cell/channel"
 	"parley/cell/directory"
+	"parley/cell/msglog"
 	"parley/cell/router"
 	"parley/internal/backoff"
 	"parley/internal/checkpoint"
@@ -49,7 +51,7 @@ type Sender struct {
 	batchers map[topology.CellID]*batcher
 }
 
-var _ channel.Standby = (*Sender)(nil)
+var _ channel.BatchStandby = (*Sender)(nil)
 
 // NewSender returns a Sender.
 func NewSender(d SenderDeps) *Sender {
@@ -125,10 +127,24 @@ func (s *Sender) Confirm(ctx context.Context, ch topology.ChannelRef, cs []chang
 	return s.confirm(ctx, ch.Place, kindChanges, encodeChanges(ch.Channel, cs))
 }
 
+// ConfirmAll implements channel.BatchStandby.
+func (s *Sender) ConfirmAll(ctx context.Context, p topology.Place, bs []msglog.Batch) error {
+	for part := range slices.Chunk(bs, maxItems) {
+		payloads := make([][]byte, len(part))
+		for i, b := range part {
+			payloads[i] = encodeChanges(b.Channel.Channel, b.Changes)
+		}
+		if err := s.confirm(ctx, p, kindChanges, payloads...); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
 // ConfirmDirectory returns once the standby has the directory as of the call, under the same rules
 // as Confirm.
 func (s *Sender) ConfirmDirectory(ctx context.Context, c directory.Confirmation) error {
-	return s.confirm(ctx, c.Place, kindDirectory, nil)
+	return s.confirm(ctx, c.Place, kindDirectory, []byte{})
 }
 
 // Bounds of the delay before an item is sent again.
@@ -138,8 +154,8 @@ const (
 	maxBackgroundRetryDelay = 2 * time.Second
 )
 
-// confirm sends an item until the wait may end (S1) or ctx is done.
-func (s *Sender) confirm(ctx context.Context, p topology.Place, k kind, payload []byte) (err error) {
+// confirm sends an item for each payload until the wait may end (S1) or ctx is done.
+func (s *Sender) confirm(ctx context.Context, p topology.Place, k kind, payloads ...[]byte) (err error) {
 	w := &wait{place: p, began: time.Now(), background: k == kindReadState, recheck: make(chan struct{}, 1)}
 	label := "failed"
 	defer func() {
@@ -163,7 +179,7 @@ func (s *Sender) confirm(ctx context.Context, p topology.Place, k kind, payload 
 			label = "released"
 			return nil
 		case err == nil:
-			a := &attempt{item: item{kind: k, workspace: row.ID, epoch: row.Epoch, standby: row.Standby.ID, payload: payload}, place: p, done: make(chan result, 1)}
+			a := &attempt{item: item{kind: k, workspace: row.ID, epoch: row.Epoch, standby: row.Standby.ID}, payloads: payloads, place: p, done: make(chan result, 1)}
 			if s.try(ctx, w, row.Standby.Cell, a) {
 				label = "confirmed"
 				return nil

@@ -15,6 +15,7 @@ import (
 
 	"parley/cell/change"
 	"parley/cell/directory"
+	"parley/cell/msglog"
 	"parley/cell/router"
 	"parley/internal/celltest/migrated"
 	"parley/internal/problem"
@@ -175,6 +176,50 @@ func TestSender_PostsWaitOneRoundTripBesideAStalledWorkspace(t *testing.T) {
 			t.Errorf("1,000 changes took %d batches", n)
 		}
 	})
+}
+
+// confirmCommit confirms a change in each of W0's channels C0 to C299.
+func (p *primary) confirmCommit() <-chan confirmation {
+	place, bs := topology.Place{Workspace: "W0", Generation: 1}, make([]msglog.Batch, 300)
+	for i := range bs {
+		ch := topology.ChannelRef{Place: place, Channel: topology.ChannelID(fmt.Sprint("C", i))}
+		bs[i] = msglog.Batch{Channel: ch, Changes: []change.Change{{Rev: 1, Kind: change.Forgotten}}}
+	}
+	done, began := make(chan confirmation, 1), time.Now()
+	go func() {
+		err := p.ConfirmAll(p.t.Context(), place, bs)
+		done <- confirmation{err, time.Since(began)}
+	}()
+	return done
+}
+
+func TestSender_ConfirmsACommitInOneBatch(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var failures atomic.Int32
+		p := newPrimary(t, func(_ context.Context, _ string, it item) error {
+			if ch, _, _ := decodeChanges(it.payload); ch == "C7" && failures.Add(-1) >= 0 {
+				return problem.New(problem.Unavailable, "the channel is being recovered")
+			}
+			return nil
+		})
+		if c := <-p.confirmCommit(); c.err != nil || c.took > roundTrip || p.batches.Load() != 1 {
+			t.Errorf("a commit took %s and %d batches: %v", c.took, p.batches.Load(), c.err)
+		}
+		failures.Store(2)
+		if c := <-p.confirmCommit(); c.err != nil || p.batches.Load() != 1+3 {
+			t.Errorf("a commit of which one item failed twice took %d batches: %v", p.batches.Load()-1, c.err)
+		}
+	})
+}
+
+func TestSender_SlowItemHidesNoDivergence(t *testing.T) {
+	a := &attempt{payloads: make([][]byte, 3), done: make(chan result, 1)}
+	if a.record(result{outcome: failed}); len(a.done) > 0 {
+		t.Fatal("the attempt ended before its other items")
+	}
+	if a.record(result{outcome: ahead}); len(a.done) == 0 || (<-a.done).outcome != ahead {
+		t.Error("the attempt did not report that the standby is ahead")
+	}
 }
 
 func TestSender_FailsOverToAnotherGateway(t *testing.T) {
