@@ -34,55 +34,72 @@ func (s *Server) countError(err error) {
 }
 
 func (s *Server) post(ctx context.Context, p Post) (change.Change, error) {
-	if err := s.checkPost(p); err != nil {
-		return change.Change{}, err
-	}
-	sh, err := s.ownedShard(p.Channel)
+	op, err := s.preparePost(ctx, p)
 	if err != nil {
 		return change.Change{}, err
 	}
-	removals, shutCount := sh.members.removals.Load(), s.admission.shutCount.Load()
-	info, err := s.admit(ctx, sh, p)
-	if err != nil {
-		return change.Change{}, err
-	}
-	if err := s.checkLag(p.Channel.Workspace, len(p.Text)+len(p.Rich)); err != nil {
-		return change.Change{}, err
-	}
-	mentions, err := sh.resolveMentions(ctx, p, info.Direct)
-	if err != nil {
-		return change.Change{}, err
-	}
-	c, err := sh.acquire(ctx, p.Channel)
-	if err != nil {
-		return change.Change{}, err
-	}
-	defer sh.release(c)
-	op := &postOp{Post: p, info: info, removals: removals, mentions: mentions, key: keyID{p.Author, p.Key}}
-	if op.lookup, err = c.lookupKey(ctx, op.key, s.now()); err != nil {
-		return change.Change{}, err
-	}
-	if op.lookup.change != nil && !lacksBroadcastCopy(op.lookup.change, c.head()) {
+	defer op.release()
+	if op.isDuplicate {
 		return op.checkDuplicate(*op.lookup.change)
 	}
-	if err := s.quotas.consume(p.Channel.Workspace, time.Now()); err != nil {
-		return change.Change{}, err
-	}
-	if p.Root != "" {
-		if op.root, err = c.findRoot(ctx, p.Root, info.Number); err != nil {
-			return change.Change{}, err
-		}
-		if op.root.gone {
-			return change.Change{}, problem.Field("thread_root", "the message and its thread have expired; post a new message instead")
-		}
-	}
-	q := newRequest(c, shutCount, 1, len(p.Text)+len(p.Rich)+change.FilesBytes(p.Files), op.stage)
+	q := newRequest(op.channel, op.shutCount, 1, p.bytes(), op.stage)
 	if p.Trace != nil {
 		q.trace = &commitTrace{span: p.Trace, began: time.Now()}
 	}
-	res, err := sh.submit(ctx, q)
+	res, err := op.channel.sh.submit(ctx, q)
 	return res.change, err
 }
+
+func (p *Post) bytes() int { return len(p.Text) + len(p.Rich) + change.FilesBytes(p.Files) }
+
+// preparePost runs the checks and reads that precede a post's commit. The caller must release the result.
+func (s *Server) preparePost(ctx context.Context, p Post) (*postOp, error) {
+	if err := s.checkPost(p); err != nil {
+		return nil, err
+	}
+	sh, err := s.ownedShard(p.Channel)
+	if err != nil {
+		return nil, err
+	}
+	op := &postOp{Post: p, removals: sh.members.removals.Load(), shutCount: s.admission.shutCount.Load(), key: keyID{p.Author, p.Key}}
+	if op.info, err = s.admit(ctx, sh, p); err != nil {
+		return nil, err
+	}
+	if err := s.checkLag(p.Channel.Workspace, len(p.Text)+len(p.Rich)); err != nil {
+		return nil, err
+	}
+	if op.mentions, err = sh.resolveMentions(ctx, p, op.info.Direct); err != nil {
+		return nil, err
+	}
+	if op.channel, err = sh.acquire(ctx, p.Channel); err != nil {
+		return nil, err
+	}
+	if err := op.readChannel(ctx); err != nil {
+		op.release()
+		return nil, err
+	}
+	return op, nil
+}
+
+// readChannel looks up the post's key and its thread, and charges the workspace's quota for a new post.
+func (op *postOp) readChannel(ctx context.Context) (err error) {
+	c, s := op.channel, op.channel.sh.s
+	if op.lookup, err = c.lookupKey(ctx, op.key, s.now()); err != nil {
+		return err
+	}
+	if op.isDuplicate = op.lookup.change != nil && !lacksBroadcastCopy(op.lookup.change, c.head()); op.isDuplicate {
+		return nil
+	}
+	if err := s.quotas.consume(op.Channel.Workspace, time.Now()); err != nil || op.Root == "" {
+		return err
+	}
+	if op.root, err = c.findRoot(ctx, op.Root, op.info.Number); err == nil && op.root.gone {
+		return problem.Field("thread_root", "the message and its thread have expired; post a new message instead")
+	}
+	return err
+}
+
+func (op *postOp) release() { op.channel.sh.release(op.channel) }
 
 // checkPost runs the validations that do not depend on the channel's state.
 func (s *Server) checkPost(p Post) error {
@@ -185,12 +202,15 @@ func (s *Server) checkLagBelow(multiple float64) error {
 // postOp holds the state of an in-flight Post request.
 type postOp struct {
 	Post
-	info     Info
-	removals uint64 // the shard's member removal count at admission
-	mentions []topology.UserID
-	key      keyID
-	lookup   keyLookup
-	root     threadRoot
+	channel     *openChannel
+	shutCount   uint64 // see request.shutCount
+	isDuplicate bool   // lookup has the complete result of an earlier attempt
+	info        Info
+	removals    uint64 // the shard's member removal count at admission
+	mentions    []topology.UserID
+	key         keyID
+	lookup      keyLookup
+	root        threadRoot
 }
 
 // keyLookup is the result of looking up an idempotency key. If change is nil, no change up to rev

@@ -3,19 +3,16 @@ package gateway
 import (
 	"context"
 	"errors"
-	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
 
-	"parley/cell/change"
 	"parley/cell/channel"
 	"parley/cell/router"
 	"parley/internal/admission"
 	"parley/internal/problem"
-	"parley/internal/sleep"
 	"parley/internal/topology"
 	"parley/internal/tracing"
 	"parley/internal/wire/frame"
@@ -26,6 +23,7 @@ type requestHandler struct {
 	now       func() time.Time
 	dir       Directory
 	servers   channel.Servers
+	batches   channel.BatchPoster // nil unless servers is one
 	bus       router.Bus
 	tracer    *tracing.Tracer
 	posts     prometheus.Counter
@@ -38,93 +36,11 @@ type requestHandler struct {
 }
 
 func newRequestHandler(deps Deps, posts prometheus.Counter, tasks *taskGroup, hints *changeHints) *requestHandler {
+	batches, _ := deps.Servers.(channel.BatchPoster)
 	return &requestHandler{
-		now: deps.Now, dir: deps.Directory, servers: deps.Servers, bus: deps.Bus, tracer: deps.Tracer,
+		now: deps.Now, dir: deps.Directory, servers: deps.Servers, batches: batches, bus: deps.Bus, tracer: deps.Tracer,
 		posts: posts, tasks: tasks, admission: deps.Admission, hints: hints,
 	}
-}
-
-const (
-	// postQueueTimeout limits how long a post waits for the session's earlier ones. After 10 s the edge reports an
-	// unknown outcome, so the cell would otherwise spend its capacity on posts that have already timed out.
-	postQueueTimeout = 7 * time.Second
-	// shortPostQueue is the number of a session's requests that wait without that limit, so that a stall does not
-	// reorder a user's messages.
-	shortPostQueue = 16
-)
-
-// queuedPost is a post that a session has received.
-type queuedPost struct {
-	frame.Post
-
-	arrived time.Time
-	startBy time.Time // zero in a short queue
-}
-
-// post queues a client's message. A session's posts to one channel are processed sequentially, in
-// order.
-func (h *requestHandler) post(s *session, f frame.Post) {
-	s.mu.Lock()
-	if s.closed || !s.helloSent { // edges send requests only after Opened
-		s.mu.Unlock()
-		return
-	}
-	if s.inFlight >= postsMax {
-		s.mu.Unlock()
-		s.respond(f.Channel, f.Req, errTooManyPosts(), frame.AnswerBody{})
-		return
-	}
-	s.inFlight++
-	busy := s.oldestPost(f.Channel) >= 0
-	p := queuedPost{Post: f, arrived: time.Now()}
-	if busy && s.inFlight > shortPostQueue {
-		p.startBy = h.now().Add(postQueueTimeout)
-	}
-	s.posts = append(s.posts, p)
-	s.mu.Unlock()
-	if !busy {
-		h.tasks.Go(func(ctx context.Context) { h.drainPosts(ctx, s, p) })
-	}
-}
-
-func errTooManyPosts() error {
-	return &problem.Error{Kind: problem.Exhausted, Msg: "too many posts are in flight on this connection", RetryAfter: time.Second}
-}
-
-// drainPosts processes f and then the session's later posts to the same channel. If the session
-// closes, the current post still completes, and the edge retries unacknowledged posts elsewhere.
-func (h *requestHandler) drainPosts(ctx context.Context, s *session, f queuedPost) {
-	for more := true; more; f, more = s.finishPost(f.Channel) {
-		switch {
-		case s.isClosed():
-		case !f.startBy.IsZero() && h.now().After(f.startBy):
-			h.admission.RecordTimeout(admission.Post, s.place.Workspace)
-			s.respond(f.Channel, f.Req, errTooManyPosts(), frame.AnswerBody{})
-		default:
-			h.postOne(h.deadlines.next(ctx, requestTimeout), s, f)
-		}
-	}
-}
-
-// finishPost removes the oldest post to a channel and returns the next one, if there is one.
-func (s *session) finishPost(ch topology.ChannelID) (next queuedPost, ok bool) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	s.inFlight--
-	i := s.oldestPost(ch)
-	if s.posts = slices.Delete(s.posts, i, i+1); len(s.posts) == 0 {
-		s.posts = nil
-	}
-	if i = s.oldestPost(ch); i < 0 {
-		return queuedPost{}, false
-	}
-	return s.posts[i], true
-}
-
-// oldestPost returns the index in s.posts of the first post to a channel, or -1. The caller must hold
-// s.mu.
-func (s *session) oldestPost(ch topology.ChannelID) int {
-	return slices.IndexFunc(s.posts, func(f queuedPost) bool { return f.Channel == ch })
 }
 
 // sharedDeadline lets requests that start at about the same time share one timeout context. A timer
@@ -147,38 +63,6 @@ func (d *sharedDeadline) next(ctx context.Context, timeout time.Duration) contex
 		d.shared, d.rotateAt = shared, now.Add(timeout/8)
 	}
 	return d.shared
-}
-
-// movedRetryDelay is the delay before retrying a request that was rejected during a move that was
-// then aborted.
-const movedRetryDelay = 5 * time.Millisecond
-
-func (h *requestHandler) postOne(ctx context.Context, s *session, f queuedPost) {
-	h.posts.Inc()
-	p := channel.Post{
-		Channel: topology.ChannelRef{Place: s.place, Channel: f.Channel}, Author: s.open.User,
-		Root: f.ThreadRoot, Text: f.Text, Key: f.Key, Trace: h.tracer.Join("gateway", f.Trace),
-	}
-	done, err := h.commit(ctx, p, f.arrived)
-	for problem.Is(err, problem.Moved) && s.servedAfterCutover(ctx) && sleep.For(ctx, movedRetryDelay) == nil { // retrying here preserves the order of the session's posts
-		done, err = h.commit(ctx, p, time.Time{})
-	}
-	if p.Trace.End(err); err == nil {
-		h.hints.changed(p.Channel) // beacons report all changes, but up to a second later
-	}
-	s.respond(f.Channel, f.Req, s.hideChannel(f.Channel, err), frame.AnswerBody{Channel: f.Channel, Message: done.ID, TS: done.TS, Seq: done.Seq, Rev: done.Rev})
-}
-
-// commit waits for a post's turn and sends it to its channel server.
-func (h *requestHandler) commit(ctx context.Context, p channel.Post, arrived time.Time) (change.Change, error) {
-	ticket, err := h.admission.Admit(ctx, admission.Post, admission.Request{Workspace: p.Channel.Workspace, User: p.Author, Bytes: len(p.Text), Arrived: arrived})
-	if err != nil {
-		return change.Change{}, err
-	}
-	defer ticket.Done(len(p.Text))
-	h.postsInFlight.Add(1)
-	defer h.postsInFlight.Add(-1)
-	return h.servers.Post(ctx, p)
 }
 
 func (s *session) admitRequest() bool {

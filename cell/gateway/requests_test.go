@@ -94,6 +94,71 @@ func TestGateway_PostsKeepTheirOrderAndAreBounded(t *testing.T) {
 	}
 }
 
+// batchingServers is a tappedServers that can commit posts together.
+type batchingServers struct {
+	*tappedServers
+	channel.BatchPoster
+
+	batches chan int // their sizes
+}
+
+func (s batchingServers) PostAll(ctx context.Context, ps []channel.Post) []channel.PostResult {
+	s.batches <- len(ps)
+	return s.BatchPoster.PostAll(ctx, ps)
+}
+
+func TestGateway_QueuedPostsShareACommitWithinTheRateLimit(t *testing.T) {
+	c := newCell(t)
+	us := c.people(1)
+	c.channel("C1", false, us[0])
+	const limit = 64
+	var perS atomic.Int64
+	began, controller := time.Now(), admission.New(func(topology.WorkspaceID) admission.Limits {
+		return admission.Limits{PostsPerS: float64(perS.Load())}
+	})
+	servers := batchingServers{c.servers, c.Servers, make(chan int, limit)}
+	s := c.edge(c.gateway("gw", func(_ *gateway.Config, d *gateway.Deps) {
+		d.Servers, d.Admission, d.Now = servers, controller, func() time.Time { return began }
+	}), 1).open(us[0], nil)
+	s.live("C1")
+	entered, gate := make(chan struct{}), make(chan struct{})
+	unblock := sync.OnceFunc(func() { close(gate) })
+	defer unblock()
+	c.servers.tap(func(t *tappedServers) {
+		t.post = func(_ context.Context, p channel.Post) {
+			if p.Key == "key1" {
+				close(entered)
+				<-gate
+			}
+		}
+	})
+	s.post(1, "C1", "first")
+	<-entered
+	for i := range uint64(limit) {
+		s.post(i+2, "C1", "queued")
+	}
+	s.answer(limit + 1) // its refusal shows that the others are queued
+	perS.Store(5)       // with a burst of 10
+	unblock()
+	var accepted topology.Seq
+	for req := uint64(1); req <= limit; req++ {
+		if a := s.answer(req); a.Seq == accepted+1 {
+			accepted++
+		} else if a.Kind != problem.Exhausted || req <= 11 {
+			t.Fatalf("response %d: %+v", req, a)
+		}
+	}
+	if allowed := 1 + 10 + 5*time.Since(began).Seconds(); float64(accepted) > allowed {
+		t.Errorf("%d posts were accepted, but the limit allows %.0f", accepted, allowed)
+	}
+	if len(servers.batches) == 0 || <-servers.batches < 10 {
+		t.Error("the ten posts of the burst did not share a commit")
+	}
+	if u := controller.TakeUsage()[place.Workspace]; u.Requests != int64(accepted) || u.Refused != limit-int64(accepted) {
+		t.Errorf("usage with %d accepted posts: %+v", accepted, u)
+	}
+}
+
 // A post that ran after the edge's timeout would use the stores although its sender gets no acknowledgement.
 func TestGateway_RefusesPostsThatWaitedTooLongInALongQueue(t *testing.T) {
 	c := newCell(t)

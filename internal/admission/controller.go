@@ -93,12 +93,38 @@ func (c *Controller) Admit(ctx context.Context, class Class, r Request) (Ticket,
 	if slot.granted != nil {
 		c.metrics.waited[class].Observe(slot.started.Sub(began).Seconds())
 	}
+	return c.issue(a, class, slot), nil
+}
+
+// TryAdmit is like Admit for a request that can start at once. Otherwise it returns false and counts nothing.
+func (c *Controller) TryAdmit(class Class, r Request) (Ticket, bool) {
+	if c == nil {
+		return Ticket{}, true
+	}
+	limits := c.limits(r.Workspace)
+	r.Weight = limits.Weight
+	slot := c.queues[class].TryAcquire(r)
+	if slot == nil {
+		return Ticket{}, false
+	}
+	a, err := c.begin(class, r, limits, time.Now())
+	if err == nil {
+		return c.issue(a, class, slot), true
+	}
+	slot.Release()
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	a.inFlight--
+	return Ticket{}, false
+}
+
+func (c *Controller) issue(a *account, class Class, slot *Slot) Ticket {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	l := &a.classes[class]
 	l.queued = l.queued || slot.granted != nil
 	l.addRunning(slot.width, time.Now())
-	return Ticket{c: c, account: a, slot: slot, class: class}, nil
+	return Ticket{c: c, account: a, slot: slot, class: class}
 }
 
 // begin counts a request as in flight, and applies the operator's rate limits.

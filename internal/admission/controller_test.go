@@ -192,6 +192,18 @@ func TestController_ReportsAWorkspaceThatSaturatesTheStores(t *testing.T) {
 	}
 }
 
+// After a failover, the process is overloaded before the workspace's limits have had time to grow.
+func TestController_OverloadDoesNotKeepTheInitialLimit(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		m := newMachine(t, 20*time.Millisecond, nil)
+		posts, bulk := m.caller(admission.Post, of("A", "1"), 128, time.Second), m.caller(admission.Bulk, of("A", "2"), 2, 10*time.Millisecond)
+		runFor(t, 20*time.Second, m.acquire, posts, bulk)
+		if got, initial := posts.slotTime()/20, float64(32*runtime.GOMAXPROCS(0)); got < min(2*initial, 200) {
+			t.Errorf("posts used %.0f slots, with an initial limit of %.0f", got, initial)
+		}
+	})
+}
+
 func TestController_ThrottlesLowPrioritiesFirst(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		m := newMachine(t, 200*time.Microsecond, nil)

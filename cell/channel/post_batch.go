@@ -1,0 +1,133 @@
+package channel
+
+import (
+	"context"
+	"slices"
+
+	"parley/cell/change"
+	"parley/internal/problem"
+	"parley/internal/topology"
+)
+
+// BatchPoster is implemented by Servers that can commit several posts to one channel together, in order.
+type BatchPoster interface {
+	// CanBatch reports whether PostAll currently needs fewer commits than a call to Post for each.
+	CanBatch(ch topology.ChannelRef) bool
+	// PostAll is like calling Post for each of ps in turn, and returns a result for each. All must have a key and the
+	// same channel. Once one has failed with Moved or ctx is done, it tries no other.
+	PostAll(ctx context.Context, ps []Post) []PostResult
+}
+
+// PostResult is the result of a post.
+type PostResult struct {
+	Change change.Change
+	Err    error
+}
+
+var _ BatchPoster = (*Cluster)(nil)
+
+// CanBatch implements BatchPoster.
+func (c *Cluster) CanBatch(ch topology.ChannelRef) bool {
+	owner, _ := c.owner(ch.Shard())
+	_, local := owner.(*Server)
+	return local
+}
+
+// PostAll implements BatchPoster.
+func (c *Cluster) PostAll(ctx context.Context, ps []Post) []PostResult {
+	out := make([]PostResult, 0, len(ps))
+	var unknown error // of a commit that may have included any of the remaining posts
+	for len(out) < len(ps) {
+		rest := ps[len(out):]
+		done, err := callOwner(ctx, c, rest[0].Channel, true, func(ctx context.Context, owner Peer) ([]change.Change, error) {
+			done, err := c.postSome(ctx, owner, rest)
+			if problem.Is(err, problem.Unknown) {
+				unknown = err
+			}
+			return done, err
+		})
+		for _, one := range done {
+			out = append(out, PostResult{Change: one})
+		}
+		if err == nil {
+			continue
+		}
+		moved := problem.Is(err, problem.Moved)
+		if unknown != nil && !moved && !problem.Is(err, problem.Conflict) { // as in callOwner
+			err = problem.Wrap(err, problem.Unknown, "%s", problem.Show(unknown))
+		}
+		failed := 1
+		if moved || ctx.Err() != nil {
+			failed = len(rest)
+		}
+		out = append(out, slices.Repeat([]PostResult{{Err: err}}, failed)...)
+	}
+	return out
+}
+
+// postSome returns the changes of the first one or more posts, or the error of the first.
+func (c *Cluster) postSome(ctx context.Context, owner Peer, ps []Post) ([]change.Change, error) {
+	if i := slices.IndexFunc(ps, func(p Post) bool { return c.CheckLevel(p.level()) != nil }); i == 0 {
+		return nil, c.CheckLevel(ps[0].level())
+	} else if i > 0 {
+		ps = ps[:i]
+	}
+	if s, local := owner.(*Server); local {
+		s.deps.Pacer.Begin()
+		done, err := withReadmission(func() ([]change.Change, error) { return s.postSome(ctx, ps) })
+		s.countError(err)
+		return done, err
+	}
+	done, err := owner.Post(ctx, ps[0])
+	if err != nil {
+		return nil, err
+	}
+	return []change.Change{done}, nil
+}
+
+// postSome is like Cluster.postSome. The posts share one request, so a refusal or a move cannot reorder them.
+func (s *Server) postSome(ctx context.Context, ps []Post) ([]change.Change, error) {
+	first, err := s.preparePost(ctx, ps[0])
+	if err != nil {
+		return nil, err
+	}
+	defer first.release()
+	if first.isDuplicate {
+		original, err := first.checkDuplicate(*first.lookup.change)
+		if err != nil {
+			return nil, err
+		}
+		return []change.Change{original}, nil
+	}
+	ops, bytes := []*postOp{first}, first.bytes()
+	for _, p := range ps[1:min(len(ps), s.cfg.BatchMax, bulkThreshold-1)] {
+		if bytes+p.bytes() > batchBytes {
+			break
+		}
+		op, err := s.preparePost(ctx, p)
+		if err != nil {
+			break // it is the first of the next call
+		}
+		if op.release(); op.channel != first.channel { // first keeps the channel open, unless the shard has closed
+			break
+		}
+		ops, bytes = append(ops, op), bytes+p.bytes()
+	}
+	var done []change.Change
+	stage := func(ctx context.Context, d *draft) (_ result, needsCommit bool, _ error) {
+		for _, op := range ops {
+			res, added, err := op.stage(ctx, d)
+			if err != nil && op == first {
+				return result{}, false, err
+			} else if err != nil {
+				break
+			}
+			done, needsCommit = append(done, res.change), needsCommit || added
+		}
+		return result{}, needsCommit, nil
+	}
+	if _, err := first.channel.sh.submit(ctx, newRequest(first.channel, first.shutCount, len(ops), bytes, stage)); err != nil {
+		return nil, err
+	}
+	return done, nil
+}
