@@ -55,9 +55,10 @@ func defaultCacheBytes(limits ...memlimit.Provider) int64 {
 
 // cacheMetrics exports the use of a cell's caches, and the work of its embedded stores.
 type cacheMetrics struct {
-	pebble    *pebbledb.DB // may be nil
-	directory *directory.Cache
-	sqlite    bool
+	pebble     *pebbledb.DB // may be nil
+	directory  *directory.Cache
+	sqlite     bool
+	components func() (channels, catchUp cache.Stats)
 
 	hits, misses, entries, bytes, reads, syncs, statements *prometheus.Desc
 }
@@ -67,7 +68,7 @@ func (w *cell) wireCacheMetrics() error {
 		return prometheus.NewDesc(name, help, []string{"cache"}, nil)
 	}
 	return w.metrics.newRegistry("caches").Register(&cacheMetrics{
-		pebble: w.pebble, directory: w.cached, sqlite: !w.Stores.postgres(),
+		pebble: w.pebble, directory: w.cached, sqlite: !w.Stores.postgres(), components: w.componentCaches,
 		hits:       perCache("parley_cache_hits_total", "Lookups that a cache served."),
 		misses:     perCache("parley_cache_misses_total", "Lookups that a cache did not serve."),
 		entries:    perCache("parley_cache_entries", "Entries in a cache."),
@@ -76,6 +77,19 @@ func (w *cell) wireCacheMetrics() error {
 		syncs:      prometheus.NewDesc("parley_pebble_synced_writes_total", "Writes to the embedded store that waited for a sync.", nil, nil),
 		statements: prometheus.NewDesc("parley_sqlite_statements_total", "SQL statements of the embedded directory.", nil, nil),
 	})
+}
+
+// componentCaches adds up the caches of the process's channel servers, and those of its gateways.
+func (w *cell) componentCaches() (channels, catchUp cache.Stats) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	for _, s := range w.localServers {
+		channels = channels.Plus(s.CacheStats())
+	}
+	for _, g := range w.gateways {
+		catchUp = catchUp.Plus(g.CatchUpStats())
+	}
+	return channels, catchUp
 }
 
 // Describe implements prometheus.Collector.
@@ -104,6 +118,9 @@ func (m *cacheMetrics) Collect(to chan<- prometheus.Metric) {
 	for kind, s := range m.directory.Stats() {
 		report("directory_"+kind, s, m.entries)
 	}
+	channels, catchUp := m.components()
+	report("channels", channels, m.entries)
+	report("catch_up", catchUp, m.entries, m.bytes)
 	if m.sqlite {
 		statements, pages := m.directory.SQLiteStats()
 		count(m.statements, statements)

@@ -72,7 +72,7 @@ const standbyNotes = `- The primary and the standby share the machine's cores an
 `
 
 const notificationNotes = `- The push service is a mock on loopback, and the push delay is 0. A broadcast yields to user requests.
-- Parley throttles transfers while users post, so transfers are measured both alone and beside posts.
+- Parley throttles transfers that delay users, so transfers are measured both alone and beside posts.
 - The baselines without a name are the ack of the same posts (post to push), the same message before the @channel (incident message), and
   an upload of a tenth of the size (extra memory).
 `

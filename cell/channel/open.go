@@ -89,7 +89,10 @@ func (sh *shard) acquireRecovered(ctx context.Context, ref topology.ChannelRef) 
 		return nil, notOwner(sh.id)
 	}
 	c := sh.channels[ref]
-	if c == nil {
+	if c != nil {
+		sh.s.lookups.Add(1, 0)
+	} else {
+		sh.s.lookups.Add(0, 1)
 		c = &openChannel{sh: sh, ref: ref, opened: make(chan struct{}), recovered: make(chan struct{})}
 		if !sh.group.Go(func() { sh.open(c) }) {
 			sh.mu.Unlock()

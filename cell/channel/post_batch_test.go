@@ -46,7 +46,7 @@ func TestPostAll_SharesCommits(t *testing.T) {
 	t.Parallel()
 	c := newCell(t)
 	var commits atomic.Int64
-	c.start("cs-1", func(_ *channel.Config, d *channel.Deps) {
+	server := c.start("cs-1", func(_ *channel.Config, d *channel.Deps) {
 		d.Tap = func(topology.ChannelRef, topology.Token, []change.Change, bool) { commits.Add(1) }
 	})
 	ps := numberedPosts(c.channel(1, "U1"), 60)
@@ -56,6 +56,9 @@ func TestPostAll_SharesCommits(t *testing.T) {
 	}
 	if n := commits.Load() - before; n != 2 {
 		t.Errorf("60 posts took %d commits, want 2", n)
+	}
+	if s := server.CacheStats(); s.Misses != 1 || s.Hits < 120 || s.Entries != 1 {
+		t.Errorf("the cache of open channels reports %+v", s)
 	}
 }
 

@@ -10,6 +10,7 @@ import (
 	"parley/cell/eventlog"
 	"parley/cell/msglog"
 	"parley/cell/router"
+	"parley/internal/cache"
 	"parley/internal/failpoint"
 	"parley/internal/problem"
 	"parley/internal/topology"
@@ -43,6 +44,7 @@ type Server struct {
 	ownershipChanged signal        // fired when a shard is acquired or released
 	lagReduced       signal        // fired when the history lag may have decreased
 	open             atomic.Int64  // open channels
+	lookups          cache.Counter // of open channels
 	crashed          atomic.Bool   // a drill simulated a crash, so peers are not notified
 
 	memberLoads      chan memberLoad
@@ -217,6 +219,9 @@ func (s *Server) Free(_ context.Context, shards map[topology.Shard]topology.Toke
 	s.mu.Unlock()
 	s.Wake()
 }
+
+// CacheStats describes the cache of open channels.
+func (s *Server) CacheStats() cache.Stats { return s.lookups.Stats(s.open.Load(), 0) }
 
 // shardCount returns the number of shards the server owns.
 func (s *Server) shardCount() int {

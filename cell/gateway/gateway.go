@@ -39,6 +39,7 @@ import (
 	"parley/cell/readstate"
 	"parley/cell/router"
 	"parley/internal/admission"
+	"parley/internal/cache"
 	"parley/internal/failpoint"
 	"parley/internal/link"
 	"parley/internal/network"
@@ -274,6 +275,9 @@ func (g *Gateway) DrainDeliveryCounts() map[topology.WorkspaceID]int64 {
 
 // Connections returns the number of open sessions.
 func (g *Gateway) Connections() int { return g.admission.count() }
+
+// CatchUpStats describes the cache of the changes that sessions catch up on.
+func (g *Gateway) CatchUpStats() cache.Stats { return g.followers.deps.pages.stats() }
 
 // Frames returns the counter of events sent to groups since the gateway was created.
 //

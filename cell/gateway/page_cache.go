@@ -5,6 +5,7 @@ import (
 	"slices"
 	"sync"
 
+	"parley/internal/cache"
 	"parley/internal/topology"
 )
 
@@ -14,6 +15,7 @@ type pageCache struct {
 	bytesMax int
 	logs     *logReader
 	tasks    *taskGroup
+	lookups  cache.Counter
 
 	mu         sync.Mutex
 	entries    map[pageKey]*page
@@ -44,7 +46,10 @@ func (p *pageCache) get(ctx context.Context, ref topology.ChannelRef, after topo
 	key := pageKey{ref, after}
 	p.mu.Lock()
 	pg := p.entries[key]
-	if pg == nil {
+	if pg != nil {
+		p.lookups.Add(1, 0)
+	} else {
+		p.lookups.Add(0, 1)
 		pg = &page{done: make(chan struct{})}
 		p.entries[key] = pg
 		p.perChannel[ref]++
@@ -61,6 +66,12 @@ func (p *pageCache) get(ctx context.Context, ref topology.ChannelRef, after topo
 	case <-ctx.Done(): // the session's context, which ends before the gateway's
 		return nil, ctx.Err()
 	}
+}
+
+func (p *pageCache) stats() cache.Stats {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.lookups.Stats(int64(len(p.entries)), int64(p.bytes))
 }
 
 // add accounts for a loaded page and evicts the oldest pages to stay within bytesMax. Failed and

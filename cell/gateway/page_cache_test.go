@@ -10,6 +10,20 @@ import (
 	"parley/internal/wire/chat"
 )
 
+func TestGateway_SessionsShareACatchUpRead(t *testing.T) {
+	c := newCell(t)
+	us := c.people(1)
+	missed := c.say(c.channel("C1", false, us...), us[0], "missed")
+	g := c.gateway("gw")
+	e := c.edge(g, 1)
+	for range 3 {
+		e.open(us[0], map[topology.ChannelID]topology.Rev{"C1": missed.Rev - 1, chat.UserCursor: 1}).live("C1")
+	}
+	if s := g.CatchUpStats(); s.Misses != 1 || s.Hits != 2 || s.Bytes == 0 {
+		t.Errorf("after three sessions missed the same message: %+v", s)
+	}
+}
+
 func TestGateway_CatchUpOmitsDeletedText(t *testing.T) {
 	c := newCell(t)
 	us := c.people(1)

@@ -23,3 +23,8 @@ func (c *Counter) Add(hits, misses uint64) {
 func (c *Counter) Stats(entries, bytes int64) Stats {
 	return Stats{Hits: c.hits.Load(), Misses: c.misses.Load(), Entries: entries, Bytes: bytes}
 }
+
+// Plus returns the statistics of two caches together.
+func (s Stats) Plus(other Stats) Stats {
+	return Stats{Hits: s.Hits + other.Hits, Misses: s.Misses + other.Misses, Entries: s.Entries + other.Entries, Bytes: s.Bytes + other.Bytes}
+}
