@@ -26,7 +26,8 @@ func TestMain(m *testing.M) {
 	if err := flag.Set("rapid.checks", "25"); err != nil {
 		panic(err)
 	}
-	testutil.VerifyNoLeaks(m)
+	// After failed dials, this goroutine sleeps for a second before it notices that its client is closed.
+	testutil.VerifyNoLeaks(m, "github.com/redis/go-redis/v9/internal/pool.(*ConnPool).tryDial")
 }
 
 // servers lists the Redis modes that the suites run against.
