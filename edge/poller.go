@@ -7,13 +7,10 @@ import (
 	"runtime"
 	"slices"
 	"sync"
-	"sync/atomic"
 	"syscall"
-	"time"
 
 	"golang.org/x/sys/unix"
 
-	"parley/internal/link"
 	"parley/internal/problem"
 )
 
@@ -25,10 +22,9 @@ import (
 // reports data that arrives during a read. The poll loop sees such events after it has parked the
 // socket; any other reader must re-arm epoll when it parks the socket.
 type poller struct {
-	inFlight *atomic.Int64 // the edge's pending requests
-	log      *slog.Logger
-	buffers  readBufferPool
-	wg       sync.WaitGroup
+	log     *slog.Logger
+	buffers readBufferPool
+	wg      sync.WaitGroup
 
 	mu    sync.Mutex
 	loops []*pollLoop // started when the first socket registers
@@ -37,7 +33,6 @@ type poller struct {
 
 // pollLoop polls a subset of the sockets.
 type pollLoop struct {
-	inFlight   *atomic.Int64
 	epoll      *os.File // watched by the Go netpoller, so no thread blocks on it
 	fd         int      // epoll's file descriptor
 	conn       syscall.RawConn
@@ -81,7 +76,7 @@ func (p *poller) register(r *socketReader) (l *pollLoop, slot int32) {
 // open starts the loops. The caller must hold p.mu.
 func (p *poller) open() error {
 	for range runtime.GOMAXPROCS(0) {
-		l, err := newPollLoop(p.inFlight)
+		l, err := newPollLoop()
 		if err != nil {
 			p.close()
 			return err
@@ -92,7 +87,7 @@ func (p *poller) open() error {
 	return nil
 }
 
-func newPollLoop(inFlight *atomic.Int64) (*pollLoop, error) {
+func newPollLoop() (*pollLoop, error) {
 	fd, err := unix.EpollCreate1(unix.EPOLL_CLOEXEC)
 	if err == nil {
 		err = unix.SetNonblock(fd, true) // the Go netpoller watches only non-blocking descriptors
@@ -100,7 +95,7 @@ func newPollLoop(inFlight *atomic.Int64) (*pollLoop, error) {
 	if err != nil {
 		return nil, problem.Wrap(err, problem.Unavailable, "cannot create epoll instance")
 	}
-	l := &pollLoop{inFlight: inFlight, fd: fd, epoll: os.NewFile(uintptr(fd), "epoll")}
+	l := &pollLoop{fd: fd, epoll: os.NewFile(uintptr(fd), "epoll")}
 	if l.conn, err = l.epoll.SyscallConn(); err != nil {
 		_ = l.epoll.Close() // best-effort cleanup
 		return nil, problem.Wrap(err, problem.Unavailable, "cannot access epoll file descriptor")
@@ -128,8 +123,6 @@ func (p *poller) close() {
 func (l *pollLoop) run() {
 	var ready []readyEvent
 	poll := l.poll
-	pause := time.NewTimer(0)
-	defer pause.Stop()
 	for {
 		if err := l.conn.Read(poll); err != nil || l.err != nil {
 			return
@@ -147,11 +140,6 @@ func (l *pollLoop) run() {
 		clear(ready)
 		ready = ready[:0]
 		l.flush()
-		// Under load, wait briefly so that the next iteration reads a larger batch.
-		if d := link.Gather(l.inFlight.Load()); d > 0 {
-			pause.Reset(d)
-			<-pause.C
-		}
 	}
 }
 

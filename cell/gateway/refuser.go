@@ -35,7 +35,7 @@ func (r refuser) Frames(c *link.Conn, _ int, fs []frame.Frame) {
 			}
 		}
 	}
-	c.FlushWithin(0)
+	c.Flush()
 }
 
 // Closed implements link.Handler.

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -31,8 +30,7 @@ type requestHandler struct {
 	admission *admission.Controller
 	hints     *changeHints
 
-	deadlines     sharedDeadline
-	postsInFlight atomic.Int64 // admitted posts of all links
+	deadlines sharedDeadline
 }
 
 func newRequestHandler(deps Deps, posts prometheus.Counter, tasks *taskGroup, hints *changeHints) *requestHandler {
