@@ -290,11 +290,18 @@ func (c *copier) prefetch(ctx context.Context, online []topology.UserID) error {
 	}
 	// The cache is now warm for the lookups that this process's gateways make.
 	c.bus.Publish(router.ArrivalsTopic, router.Arrivals{Place: c.place, Users: online}.Encode())
-	heads, err := c.fetchHeads(ctx)
-	if err != nil {
-		return err
+	g, ctx := errgroup.WithContext(ctx) // copy what was posted and read meanwhile, to shorten the write pause
+	if c.positionsToken != "" { // otherwise the source would send all of them again
+		g.Go(func() error { return c.maybeCopyPositions(ctx, true) })
 	}
-	return c.copyChannels(ctx, heads) // copy what was posted meanwhile, to shorten the write pause
+	g.Go(func() error {
+		heads, err := c.fetchHeads(ctx)
+		if err != nil {
+			return err
+		}
+		return c.copyChannels(ctx, heads)
+	})
+	return g.Wait()
 }
 
 // fetchState returns the local workspace row, the source cell's state and its channel heads. It
