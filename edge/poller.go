@@ -7,10 +7,13 @@ import (
 	"runtime"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"syscall"
+	"time"
 
 	"golang.org/x/sys/unix"
 
+	"parley/internal/link"
 	"parley/internal/problem"
 )
 
@@ -22,9 +25,10 @@ import (
 // reports data that arrives during a read. The poll loop sees such events after it has parked the
 // socket; any other reader must re-arm epoll when it parks the socket.
 type poller struct {
-	log     *slog.Logger
-	buffers readBufferPool
-	wg      sync.WaitGroup
+	inFlight *atomic.Int64 // the edge's pending requests
+	log      *slog.Logger
+	buffers  readBufferPool
+	wg       sync.WaitGroup
 
 	mu    sync.Mutex
 	loops []*pollLoop // started when the first socket registers
@@ -33,6 +37,7 @@ type poller struct {
 
 // pollLoop polls a subset of the sockets.
 type pollLoop struct {
+	inFlight   *atomic.Int64
 	epoll      *os.File // watched by the Go netpoller, so no thread blocks on it
 	fd         int      // epoll's file descriptor
 	conn       syscall.RawConn
@@ -76,7 +81,7 @@ func (p *poller) register(r *socketReader) (l *pollLoop, slot int32) {
 // open starts the loops. The caller must hold p.mu.
 func (p *poller) open() error {
 	for range runtime.GOMAXPROCS(0) {
-		l, err := newPollLoop()
+		l, err := newPollLoop(p.inFlight)
 		if err != nil {
 			p.close()
 			return err
@@ -87,7 +92,7 @@ func (p *poller) open() error {
 	return nil
 }
 
-func newPollLoop() (*pollLoop, error) {
+func newPollLoop(inFlight *atomic.Int64) (*pollLoop, error) {
 	fd, err := unix.EpollCreate1(unix.EPOLL_CLOEXEC)
 	if err == nil {
 		err = unix.SetNonblock(fd, true) // the Go netpoller watches only non-blocking descriptors
@@ -95,7 +100,7 @@ func newPollLoop() (*pollLoop, error) {
 	if err != nil {
 		return nil, problem.Wrap(err, problem.Unavailable, "cannot create epoll instance")
 	}
-	l := &pollLoop{fd: fd, epoll: os.NewFile(uintptr(fd), "epoll")}
+	l := &pollLoop{inFlight: inFlight, fd: fd, epoll: os.NewFile(uintptr(fd), "epoll")}
 	if l.conn, err = l.epoll.SyscallConn(); err != nil {
 		_ = l.epoll.Close() // best-effort cleanup
 		return nil, problem.Wrap(err, problem.Unavailable, "cannot access epoll file descriptor")
@@ -123,6 +128,8 @@ func (p *poller) close() {
 func (l *pollLoop) run() {
 	var ready []readyEvent
 	poll := l.poll
+	pause := time.NewTimer(0)
+	defer pause.Stop()
 	for {
 		if err := l.conn.Read(poll); err != nil || l.err != nil {
 			return
@@ -140,6 +147,11 @@ func (l *pollLoop) run() {
 		clear(ready)
 		ready = ready[:0]
 		l.flush()
+		// Under load, wait briefly so that the next iteration reads a larger batch.
+		if d := link.Gather(l.inFlight.Load()); d > 0 {
+			pause.Reset(d)
+			<-pause.C
+		}
 	}
 }
 

@@ -24,6 +24,9 @@ type pool struct {
 	metrics  *metrics
 	log      *slog.Logger
 	sessions atomic.Uint64 // last attachment ID assigned
+	// inFlight is the number of pending requests over all sessions. Batching delays apply only when
+	// it is high.
+	inFlight atomic.Int64
 	flushers *flushers
 	paths    paths
 	wg       sync.WaitGroup

@@ -3,6 +3,7 @@ package edge
 import (
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"parley/internal/problem"
@@ -16,6 +17,8 @@ const pendingBytesMax = 1 << 20
 // requestQueue holds a session's requests until their responses arrive. The gateway on which the
 // session is open has been sent every request in the queue, once and in order (E3).
 type requestQueue struct {
+	inFlight *atomic.Int64 // the edge's total, which includes len(pending)
+
 	mu      sync.Mutex
 	target  *attachment       // nil unless the session is open on a gateway
 	pending []*pendingRequest // oldest first
@@ -51,6 +54,7 @@ func (q *requestQueue) submit(r *pendingRequest, limit int) (*gatewayLink, error
 	if len(q.pending) >= limit || len(q.pending) > 0 && q.bytes+r.bytes > pendingBytesMax {
 		return nil, &problem.Error{Kind: problem.Exhausted, Msg: "too many requests are in flight on this connection", RetryAfter: time.Second}
 	}
+	q.inFlight.Add(1)
 	q.lastReq++
 	r.req = q.lastReq
 	q.bytes += r.bytes
@@ -142,6 +146,7 @@ func (q *requestQueue) remove(i, j int) {
 	for _, r := range q.pending[i:j] {
 		q.bytes -= r.bytes
 	}
+	q.inFlight.Add(int64(i - j))
 	q.pending = slices.Delete(q.pending, i, j)
 }
 

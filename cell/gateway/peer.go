@@ -156,10 +156,10 @@ func (p *peer) send(lane int, t topology.Timeline, f frame.Frame) {
 	}
 }
 
-// flush transmits the queued frames.
+// flush transmits the queued frames. Under load it delays briefly to batch them with later frames.
 func (p *peer) flush() {
 	if c := p.conn.Load(); c != nil {
-		c.Flush()
+		c.FlushWithin(link.Gather(p.deps.requests.postsInFlight.Load()))
 	}
 }
 

@@ -157,6 +157,8 @@ func (h *requestHandler) commit(ctx context.Context, s *session, oldest queuedPo
 		return batch, []channel.PostResult{{Err: err}}
 	}
 	defer ticket.Done(len(oldest.Text))
+	h.postsInFlight.Add(1)
+	defer h.postsInFlight.Add(-1)
 	if later := s.postsBehind(oldest.Channel); len(later) > 0 && h.batches != nil && oldest.canBatch() && h.batches.CanBatch(first.Channel) {
 		if ps, tickets := h.admitBehind(s, later); len(ps) > 0 {
 			results := h.batches.PostAll(ctx, slices.Insert(ps, 0, first))

@@ -35,7 +35,7 @@ func (r refuser) Frames(c *link.Conn, _ int, fs []frame.Frame) {
 			}
 		}
 	}
-	c.Flush()
+	c.FlushWithin(0)
 }
 
 // Closed implements link.Handler.

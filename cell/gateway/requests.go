@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -30,7 +31,8 @@ type requestHandler struct {
 	admission *admission.Controller
 	hints     *changeHints
 
-	deadlines sharedDeadline
+	deadlines     sharedDeadline
+	postsInFlight atomic.Int64 // admitted posts of all links
 }
 
 func newRequestHandler(deps Deps, posts prometheus.Counter, tasks *taskGroup, hints *changeHints) *requestHandler {

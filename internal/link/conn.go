@@ -31,12 +31,14 @@ type Conn struct {
 	shared   bool   // the link has no socket of its own
 	protocol string // negotiated ALPN protocol
 
-	lanes   [lanes]lane
-	dirty   atomic.Uint32    // bitmask of lanes with data sent since the last Flush
-	pongAt  atomic.Int64     // time of the last pong, in ns since started
-	pings   [16]atomic.Int64 // send times of recent pings in ns since started, indexed by ping number
-	maxRTT  atomic.Int64     // decaying maximum of the round-trip time, in ns
-	started time.Time
+	lanes          [lanes]lane
+	dirty          atomic.Uint32    // bitmask of lanes with data sent since the last Flush
+	flushTimer     *time.Timer      // started by FlushWithin
+	flushScheduled atomic.Bool      // flushTimer is running
+	pongAt         atomic.Int64     // time of the last pong, in ns since started
+	pings          [16]atomic.Int64 // send times of recent pings in ns since started, indexed by ping number
+	maxRTT         atomic.Int64     // decaying maximum of the round-trip time, in ns
+	started        time.Time
 
 	closeOnce sync.Once
 	err       error         // set before done is closed
@@ -65,6 +67,8 @@ func newConn(q transport, peer pki.Identity, l Liveness, log *slog.Logger) *Conn
 	for i := range c.lanes {
 		c.lanes[i].wake = make(chan struct{}, 1)
 	}
+	c.flushTimer = time.AfterFunc(time.Hour, c.onFlushTimer)
+	c.flushTimer.Stop()
 	return c
 }
 
@@ -138,6 +142,21 @@ func (c *Conn) Flush() {
 	}
 }
 
+// FlushWithin schedules a Flush within d, so that frames sent in the meantime can share a packet.
+func (c *Conn) FlushWithin(d time.Duration) {
+	switch {
+	case d <= 0:
+		c.Flush()
+	case c.flushScheduled.CompareAndSwap(false, true):
+		c.flushTimer.Reset(d)
+	}
+}
+
+func (c *Conn) onFlushTimer() {
+	c.flushScheduled.Store(false) // clear before flushing, so that later sends restart the timer
+	c.Flush()
+}
+
 // flush writes the pending bytes directly if the stream can accept them without blocking. Otherwise
 // it wakes the lane's writer goroutine.
 func (l *lane) flush() error {
@@ -169,6 +188,7 @@ func (c *Conn) Close(err error) {
 	c.closeOnce.Do(func() {
 		c.err = mapClose(err)
 		close(c.done)
+		c.flushTimer.Stop()
 		_ = c.wire.CloseWithError(codeOf(c.err), reasonOf(c.err)) // the error is not actionable
 	})
 }

@@ -4,8 +4,8 @@
 // streams are pipes in memory.
 //
 // Throughput comes from batching: all frames buffered on a lane are sent in one stream write, and
-// all frames available to a lane's reader are delivered in one call. No quic-go types are exposed
-// outside this package.
+// all frames available to a lane's reader are delivered in one call. Gather computes how long to
+// wait for a larger batch. No quic-go types are exposed outside this package.
 //
 // The tests refer to these invariants by number:
 //
