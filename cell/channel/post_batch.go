@@ -117,10 +117,11 @@ func (s *Server) postSome(ctx context.Context, ps []Post) ([]change.Change, erro
 	stage := func(ctx context.Context, d *draft) (_ result, needsCommit bool, _ error) {
 		for _, op := range ops {
 			res, added, err := op.stage(ctx, d)
-			if err != nil && op == first {
-				return result{}, false, err
-			} else if err != nil {
-				break
+			if err != nil {
+				if op != first {
+					err = nil // it is the first of the next call
+				}
+				return result{}, needsCommit, err
 			}
 			done, needsCommit = append(done, res.change), needsCommit || added
 		}

@@ -131,7 +131,7 @@ func (cp *commitPipeline) awaitStandby(entry *parked, ds []*parkedDraft) error {
 	ctx, cancel := context.WithCancel(ds[0].channel.sh.ctx)
 	defer cancel()
 	for _, d := range ds[1:] {
-		defer context.AfterFunc(d.channel.sh.ctx, cancel)() //nolint:gocritic,revive // they must last for the whole wait
+		defer context.AfterFunc(d.channel.sh.ctx, cancel)() //nolint:gocritic // they must last for the whole wait
 	}
 	return cp.s.awaitStandby(ctx, entry, batchesOf(ds))
 }

@@ -291,7 +291,7 @@ func (c *copier) prefetch(ctx context.Context, online []topology.UserID) error {
 	// The cache is now warm for the lookups that this process's gateways make.
 	c.bus.Publish(router.ArrivalsTopic, router.Arrivals{Place: c.place, Users: online}.Encode())
 	g, ctx := errgroup.WithContext(ctx) // copy what was posted and read meanwhile, to shorten the write pause
-	if c.positionsToken != "" { // otherwise the source would send all of them again
+	if c.positionsToken != "" {         // otherwise the source would send all of them again
 		g.Go(func() error { return c.maybeCopyPositions(ctx, true) })
 	}
 	g.Go(func() error {

@@ -195,17 +195,21 @@ func (b *batcher) writeCheckpoint(batch []*attempt) error {
 	return b.s.deps.Checkpoints.Write(ctx, has(kindDirectory))
 }
 
-// exchange sends one batch, and records each result as it arrives. Unless it fails, every attempt has ended.
-func (b *batcher) exchange(batch []*attempt, timeout time.Duration) error {
-	var items []item
-	var unanswered []*attempt // for each item
+// itemsOf returns the items of a batch, and the attempt of each.
+func itemsOf(batch []*attempt) (items []item, owners []*attempt) {
 	for _, a := range batch {
 		for _, payload := range a.payloads {
 			it := a.item
 			it.payload = payload
-			items, unanswered = append(items, it), append(unanswered, a)
+			items, owners = append(items, it), append(owners, a)
 		}
 	}
+	return items, owners
+}
+
+// exchange sends one batch, and records each result as it arrives. Unless it fails, every attempt has ended.
+func (b *batcher) exchange(batch []*attempt, timeout time.Duration) error {
+	items, unanswered := itemsOf(batch)
 	body := encodeItems(items)
 	ctx, cancel := context.WithCancel(b.s.ctx)
 	defer cancel()
