@@ -121,24 +121,32 @@ func (s *session) postsBehind(ch topology.ChannelID) (later []queuedPost) {
 // then aborted.
 const movedRetryDelay = 5 * time.Millisecond
 
+// attemptedPost is a post that was sent to its channel server or refused.
+type attemptedPost struct {
+	channel.PostResult
+
+	req uint64
+}
+
 // submit commits the session's oldest post to a channel together with those that can join it, and returns the
 // number of posts that it has responded to.
 func (h *requestHandler) submit(ctx context.Context, s *session, oldest queuedPost) (responded int) {
-	batch, results := h.commit(ctx, s, oldest)
+	var single [1]attemptedPost // the usual case needs no allocation
+	results := h.commit(ctx, s, oldest, single[:0])
 	for problem.Is(results[0].Err, problem.Moved) && s.servedAfterCutover(ctx) && sleep.For(ctx, movedRetryDelay) == nil { // retrying here preserves the order of the session's posts
 		oldest.arrived = time.Time{}
-		batch, results = h.commit(ctx, s, oldest)
+		results = h.commit(ctx, s, oldest, single[:0])
 	}
 	ch := oldest.Channel
-	for i, r := range results {
+	for i := range results {
+		r, done := &results[i], &results[i].Change
 		if i > 0 && problem.Is(r.Err, problem.Moved) {
 			break // it is the oldest of the next call
 		}
 		if r.Err == nil {
 			h.hints.changed(topology.ChannelRef{Place: s.place, Channel: ch}) // beacons report all changes, but up to a second later
 		}
-		done := &r.Change
-		s.queueResponse(frame.LaneOf(string(ch)), ch, batch[i].Req, s.hideChannel(ch, r.Err), frame.AnswerBody{Channel: ch, Message: done.ID, TS: done.TS, Seq: done.Seq, Rev: done.Rev})
+		s.queueResponse(frame.LaneOf(string(ch)), ch, r.req, s.hideChannel(ch, r.Err), frame.AnswerBody{Channel: ch, Message: done.ID, TS: done.TS, Seq: done.Seq, Rev: done.Rev})
 		responded++
 	}
 	h.posts.Add(float64(responded))
@@ -147,14 +155,14 @@ func (h *requestHandler) submit(ctx context.Context, s *session, oldest queuedPo
 }
 
 // commit waits for the oldest post's turn, adds the later ones that need not wait, and sends them to their channel
-// server. It returns the posts that it has tried, and their results.
-func (h *requestHandler) commit(ctx context.Context, s *session, oldest queuedPost) ([]queuedPost, []channel.PostResult) {
-	batch, first := []queuedPost{oldest}, s.postOf(oldest)
+// server. It appends their results to out.
+func (h *requestHandler) commit(ctx context.Context, s *session, oldest queuedPost, out []attemptedPost) []attemptedPost {
+	first := s.postOf(oldest)
 	first.Trace = h.tracer.Join("gateway", oldest.Trace)
 	ticket, err := h.admission.Admit(ctx, admission.Post, s.admissionOf(oldest))
 	if err != nil {
 		first.Trace.End(err)
-		return batch, []channel.PostResult{{Err: err}}
+		return append(out, attemptedPost{channel.PostResult{Err: err}, oldest.Req})
 	}
 	defer ticket.Done(len(oldest.Text))
 	h.postsInFlight.Add(1)
@@ -162,15 +170,17 @@ func (h *requestHandler) commit(ctx context.Context, s *session, oldest queuedPo
 	if later := s.postsBehind(oldest.Channel); len(later) > 0 && h.batches != nil && oldest.canBatch() && h.batches.CanBatch(first.Channel) {
 		if ps, tickets := h.admitBehind(s, later); len(ps) > 0 {
 			results := h.batches.PostAll(ctx, slices.Insert(ps, 0, first))
+			out = append(out, attemptedPost{results[0], oldest.Req})
 			for i, t := range tickets {
 				t.Done(len(later[i].Text))
+				out = append(out, attemptedPost{results[1+i], later[i].Req})
 			}
-			return append(batch, later[:len(tickets)]...), results
+			return out
 		}
 	}
 	done, err := h.servers.Post(ctx, first)
 	first.Trace.End(err)
-	return batch, []channel.PostResult{{Change: done, Err: err}}
+	return append(out, attemptedPost{channel.PostResult{Change: done, Err: err}, oldest.Req})
 }
 
 // admitBehind admits posts until one would have to wait.

@@ -33,26 +33,38 @@ func (l *logStore) CheckpointCommits(key int32, next func() int64, durable func(
 	l.inCommits = &commitCheckpoint{checkpointKey(key), next, durable}
 }
 
+// appliedRows is a batch that is visible, but may not be on disk yet.
+type appliedRows struct {
+	batch      *pebble.Batch     // nil if nothing was applied
+	checkpoint *commitCheckpoint // nil if the batch has none
+	seq        int64
+}
+
 // applyRows is DB.apply for a batch of the log's rows, to which it adds a checkpoint. On success, the caller must
 // release its locks and call waitSync.
-func (l *logStore) applyRows(b *pebble.Batch) (waitSync func() error, err error) {
+func (l *logStore) applyRows(b *pebble.Batch) (appliedRows, error) {
 	l.checkpointMu.Lock()
 	defer l.checkpointMu.Unlock()
-	c := l.inCommits
-	if c == nil || b.Empty() {
-		return func() error { return l.db.waitSync(b) }, l.db.apply(b)
-	}
-	seq := c.next()
-	if err := b.Set(c.key, binary.AppendVarint(nil, seq), nil); err != nil {
-		return nil, problem.Wrap(err, problem.Internal, "cannot write a checkpoint")
-	}
-	return func() error {
-		err := l.db.waitSync(b)
-		if err == nil {
-			c.durable(seq)
+	a := appliedRows{batch: b}
+	if c := l.inCommits; c != nil && !b.Empty() {
+		a.checkpoint, a.seq = c, c.next()
+		var value [binary.MaxVarintLen64]byte
+		if err := b.Set(c.key, binary.AppendVarint(value[:0], a.seq), nil); err != nil {
+			return a, problem.Wrap(err, problem.Internal, "cannot write a checkpoint")
 		}
-		return err
-	}, l.db.apply(b)
+	}
+	return a, l.db.apply(b)
+}
+
+func (l *logStore) waitSync(a appliedRows) error {
+	if a.batch == nil {
+		return nil
+	}
+	err := l.db.waitSync(a.batch)
+	if err == nil && a.checkpoint != nil {
+		a.checkpoint.durable(a.seq)
+	}
+	return err
 }
 
 func checkpointKey(key int32) []byte {

@@ -217,11 +217,11 @@ func (l *logStore) fencedWrite(ctx context.Context, s topology.Shard, t topology
 		return err
 	}
 	defer l.db.end()
-	waitSync, err := l.applyIfOwner(s, t, l.db.pebble.NewBatch(), stage)
+	applied, err := l.applyIfOwner(s, t, l.db.pebble.NewBatch(), stage)
 	if err != nil {
 		return err
 	}
-	return waitSync()
+	return l.waitSync(applied)
 }
 
 // checkToken returns Fenced unless t is the shard's current fencing token.
@@ -232,16 +232,16 @@ func (l *logStore) checkToken(s topology.Shard, t topology.Token) error {
 	return nil
 }
 
-func (l *logStore) applyIfOwner(s topology.Shard, t topology.Token, b *pebble.Batch, stage func(*pebble.Batch) error) (waitSync func() error, err error) {
+func (l *logStore) applyIfOwner(s topology.Shard, t topology.Token, b *pebble.Batch, stage func(*pebble.Batch) error) (appliedRows, error) {
 	st := &l.shards[s]
 	st.mu.Lock()
 	defer st.mu.Unlock()
 	if err := l.checkToken(s, t); err != nil {
-		return nil, err
+		return appliedRows{}, err
 	}
 	if err := stage(b); err != nil {
 		clear(st.channels) // put has already cached the staged rows
-		return nil, err
+		return appliedRows{}, err
 	}
 	return l.applyRows(b)
 }

@@ -46,15 +46,15 @@ func (l *logStore) appendAll(ctx context.Context, entries []msglog.Entry, errs [
 	}
 	defer l.db.end()
 	b := l.db.pebble.NewBatchWithSize(size + 4096)
-	waitSync, err := l.applyAll(b, entries, errs)
+	applied, err := l.applyAll(b, entries, errs)
 	if err != nil {
 		return err
 	}
-	return waitSync()
+	return l.waitSync(applied)
 }
 
 // applyAll applies the valid entries while holding all their shard locks (invariant 1).
-func (l *logStore) applyAll(b *pebble.Batch, entries []msglog.Entry, errs []error) (waitSync func() error, err error) {
+func (l *logStore) applyAll(b *pebble.Batch, entries []msglog.Entry, errs []error) (_ appliedRows, err error) {
 	staged := false
 	order := make([]int, len(entries))
 	for i := range order {
@@ -92,9 +92,9 @@ func (l *logStore) applyAll(b *pebble.Batch, entries []msglog.Entry, errs []erro
 		for _, st := range locked {
 			clear(st.channels) // put has already cached the staged rows
 		}
-		return nil, errors.Join(err, b.Close())
+		return appliedRows{}, errors.Join(err, b.Close())
 	case !staged:
-		return b.Close, nil
+		return appliedRows{}, b.Close()
 	default:
 		return l.applyRows(b)
 	}
