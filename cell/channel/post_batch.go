@@ -113,22 +113,30 @@ func (s *Server) postSome(ctx context.Context, ps []Post) ([]change.Change, erro
 		}
 		ops, bytes = append(ops, op), bytes+p.bytes()
 	}
-	var done []change.Change
-	stage := func(ctx context.Context, d *draft) (_ result, needsCommit bool, _ error) {
-		for _, op := range ops {
-			res, added, err := op.stage(ctx, d)
-			if err != nil {
-				if op != first {
-					err = nil // it is the first of the next call
-				}
-				return result{}, needsCommit, err
-			}
-			done, needsCommit = append(done, res.change), needsCommit || added
-		}
-		return result{}, needsCommit, nil
-	}
-	if _, err := first.channel.sh.submit(ctx, newRequest(first.channel, first.shutCount, len(ops), bytes, stage)); err != nil {
+	batch := &postBatch{ops: ops}
+	if _, err := first.channel.sh.submit(ctx, newRequest(first.channel, first.shutCount, len(ops), bytes, batch.stage)); err != nil {
 		return nil, err
 	}
-	return done, nil
+	return batch.staged, nil
+}
+
+// postBatch holds the posts of one request.
+type postBatch struct {
+	ops    []*postOp
+	staged []change.Change
+}
+
+// stage adds posts to the draft until one is refused. Only a refusal of the first is an error.
+func (b *postBatch) stage(ctx context.Context, d *draft) (_ result, needsCommit bool, _ error) {
+	for i, op := range b.ops {
+		res, added, err := op.stage(ctx, d)
+		if err != nil {
+			if i > 0 {
+				err = nil // it is the first of the next request
+			}
+			return result{}, needsCommit, err
+		}
+		b.staged, needsCommit = append(b.staged, res.change), needsCommit || added
+	}
+	return result{}, needsCommit, nil
 }
