@@ -187,13 +187,18 @@ func (w *cluster) runWhenRecovered(ctx context.Context, d Drill, name string) (R
 	return w.run(ctx, d, name), nil
 }
 
-// runOnOwnCluster runs a drill on a new cluster with three sites.
+// runOnOwnCluster runs a drill on a new cluster with three sites. In short mode, it deletes the cluster of a
+// built-in drill that passed, because the clusters of all drills together take 17 GB.
 func runOnOwnCluster(ctx context.Context, cfg Config, d Drill, name string) (Result, error) {
 	w, err := startCluster(ctx, cfg, name+"-cluster", d.sites)
 	if err != nil {
 		return Result{}, err
 	}
-	return w.run(ctx, d, name), w.stop()
+	r := w.run(ctx, d, name)
+	if err := w.stop(); err != nil || !r.OK() || !cfg.Short || cfg.File != nil {
+		return r, err
+	}
+	return r, os.RemoveAll(filepath.Join(cfg.Dir, name+"-cluster"))
 }
 
 // attempt calls run, again if a machine stall explains its failure, and prints the result. Each attempt
