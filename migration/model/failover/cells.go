@@ -7,14 +7,13 @@ func (m *model) waits(c *cell) bool { return m.records[c.Record].Status != degra
 
 // accepts is the standby's check of a sender.
 func (m *model) accepts(c *cell, from, id uint8) bool {
-	r := m.records[c.Record]
-	return c.Role == standby && r.StandbyID == id && from == r.Primary
+	return c.Role == standby && c.StandbyID == id && from == m.records[c.Record].Primary
 }
 
 // apply has a cell store an assignment and run the barrier.
 func (m *model) apply(s *state, i uint8, id uint32) bool {
 	c := &s.Cell[i]
-	r, was, role := m.records[id], m.records[c.Record], c.Role
+	r, was, role, standbyID, tail := m.records[id], m.records[c.Record], c.Role, c.StandbyID, c.Tail
 	if r.Version <= was.Version && m.flaw != lateOrders || s.stopped(i) {
 		return false
 	}
@@ -26,15 +25,15 @@ func (m *model) apply(s *state, i uint8, id uint32) bool {
 	m.takeRole(c, i, r, was)
 	c.Record = id
 	// Assignments are sent only to the cells that they concern.
-	return c.serves() || c.Role != role || c.Role == target && r.Move != was.Move ||
-		c.Role == standby && (r.StandbyID != was.StandbyID || r.Primary != was.Primary || r.Move != was.Move)
+	return c.serves() || c.Role != role || c.Tail != tail || c.Role == target && r.Move != was.Move ||
+		c.Role == standby && (c.StandbyID != standbyID || r.Primary != was.Primary || r.Move != was.Move)
 }
 
 func (m *model) takeRole(c *cell, i uint8, r, was *record) {
 	switch {
 	case r.Primary == i:
 		if !c.serves() { // adopted changes do not wait
-			c.Released, c.DirDone, c.Seeded = c.Log.len(), c.Dir.len(), false
+			c.Released, c.DirDone, c.Seeded, c.Tail, c.StandbyID = c.Log.len(), c.Dir.len(), false, false, 0
 		}
 		if m.flaw != noBarrier || !c.serves() { // changes that no longer wait become visible first
 			c.Shown = c.Released
@@ -42,11 +41,20 @@ func (m *model) takeRole(c *cell, i uint8, r, was *record) {
 		if c.Role = primary; r.From == i {
 			c.Role = fenced
 		}
-	case r.Standby == i:
-		*c = cell{Role: standby, Log: c.Log, Dir: c.Dir, Seeded: c.Seeded || c.serves()}
-		if r.StandbyID != was.StandbyID || was.Primary == i && m.flaw == swapWipes {
-			*c = cell{Role: standby}
+	case r.Standby == i && r.Rewound && c.Tail:
+		c.Role, c.StandbyID, c.Seeded = standby, r.StandbyID, true
+	case r.Standby == i || r.Next == i:
+		id := r.StandbyID
+		if r.Next == i {
+			id = r.NextID
 		}
+		same := c.StandbyID == id || c.serves() && was.StandbyID == id && m.flaw != swapWipes
+		if *c = (cell{Role: standby, StandbyID: id, Log: c.Log, Dir: c.Dir, Seeded: c.Seeded || c.serves()}); !same {
+			*c = cell{Role: standby, StandbyID: id}
+		}
+	case r.keeps(i):
+		tail := c.Tail || c.serves() && m.waits(c)
+		*c = cell{Role: deposed, Log: c.Log, Dir: c.Dir, Shown: c.Shown, Tail: tail && r.Timeline == was.Timeline}
 	case r.retains(i):
 		*c = cell{Role: deposed, Log: c.Log, Dir: c.Dir}
 	case r.To == i:
@@ -87,14 +95,15 @@ func (m *model) pass(s *state, i uint8) bool {
 	c := &s.Cell[i]
 	r, now := m.records[c.Record], m.records[s.Raft]
 	p := &s.Cell[r.Primary]
-	if c.Role != standby || !p.serves() || s.stopped(r.Primary) || m.records[p.Record].StandbyID != r.StandbyID {
+	if c.Role != standby || !p.serves() || s.stopped(r.Primary) || !m.records[p.Record].knows(c.StandbyID) || c.Tail {
 		return false
 	}
 	if m.flaw != bareJournal && !m.witness(s, m.checkpoint(s, r.Primary)) {
 		return false
 	}
 	c.Log, c.Dir, c.Seeded = c.Log.extend(p.Log.prefix(p.Shown)), c.Dir.extend(p.Dir), true
-	if now.Status == joining && now.Standby == i && m.accepts(c, now.Primary, now.StandbyID) && (p.Record == s.Raft || m.flaw == earlyPass) {
+	joins := now.Status == joining && m.accepts(c, now.Primary, now.StandbyID) || now.NextStatus == joining && m.accepts(c, now.Primary, now.NextID)
+	if joins && (p.Record == s.Raft || m.flaw == earlyPass) {
 		s.Report = s.Raft
 	}
 	return true
@@ -176,7 +185,8 @@ func (m *model) addStream(i uint8) {
 	}
 	on(idle, "%s sends a batch", func(s *state, c *cell, b *batch) bool {
 		r := m.records[c.Record]
-		*b = batch{Log: c.Log, Dir: c.Dir, Stage: sent, To: r.Standby, StandbyID: r.StandbyID, Lineage: m.batchCheckpoint(s, i)}
+		*b = batch{Log: c.Log, Dir: c.Dir, Stage: sent, Lineage: m.batchCheckpoint(s, i)}
+		b.To, b.StandbyID = m.unconfirmed(r, b)
 		return c.serves() && !s.stopped(i) && m.waits(c) && (c.Released < c.Log.len() || c.DirDone < c.Dir.len())
 	})
 	on(sent, "%s's batch is admitted", func(s *state, _ *cell, b *batch) bool {
@@ -185,7 +195,7 @@ func (m *model) addStream(i uint8) {
 		if !m.witness(s, b.Lineage) {
 			return false
 		}
-		return m.accepts(to, i, b.StandbyID) || m.flaw == anySender && to.Role == standby || m.flaw == keepsAccepting && to.Role == primary
+		return m.accepts(to, i, b.StandbyID) && !to.Tail || m.flaw == anySender && to.Role == standby || m.flaw == keepsAccepting && to.Role == primary
 	})
 	on(admitted, "%s's batch is committed", func(s *state, _ *cell, b *batch) bool {
 		to := &s.Cell[b.To]
@@ -196,7 +206,12 @@ func (m *model) addStream(i uint8) {
 		return true
 	})
 	on(confirmed, "%s gets the confirmation", func(_ *state, c *cell, b *batch) bool {
-		ok := c.serves() && !b.Orphan && (b.StandbyID == m.records[c.Record].StandbyID || m.flaw == oldConfirmation)
+		r := m.records[c.Record]
+		ok := c.serves() && !b.Orphan && (r.knows(b.StandbyID) || m.flaw == oldConfirmation)
+		if to, id := m.unconfirmed(r, b); id != 0 && m.flaw != oldConfirmation {
+			b.Stage, b.To, b.StandbyID, b.Earlier = sent, to, id, b.StandbyID
+			return ok
+		}
 		c.Released, c.DirDone = max(c.Released, b.Log.len()), max(c.DirDone, b.Dir.len())
 		*b = batch{}
 		return ok

@@ -18,10 +18,12 @@ func (m *model) entry(needs int, label string, do func(*state, *record) bool) {
 }
 
 func (m *model) addControlPlane() {
-	m.entry(degrades, "degraded", func(_ *state, r *record) bool {
+	m.entry(degrades, "degraded", func(s *state, r *record) bool {
 		was := r.Status
-		r.Status = degraded
-		return was != degraded
+		if r.Status = degraded; r.NextID != 0 {
+			r.useReplacement()
+		}
+		return was != degraded && (!s.failsVerification(r.Primary) || m.flaw == trustsPrimary)
 	})
 	m.entry(0, "joining", func(s *state, r *record) bool {
 		ok := r.Status == degraded && m.seeded(s, r)
@@ -30,13 +32,16 @@ func (m *model) addControlPlane() {
 	})
 	m.entry(0, "ready", func(s *state, r *record) bool {
 		ok := r.Status == joining && s.Report != 0
-		r.Status = ready
+		r.Status, r.Kept = ready, 0
 		return ok
 	})
-	m.entry(0, "automatic failover", func(_ *state, r *record) bool {
+	m.entry(0, "automatic failover", func(s *state, r *record) bool {
 		ok := r.Status == ready || m.flaw == promoteJoining && r.Status == joining
+		if m.allows&rewinds != 0 {
+			r.Kept |= 1 << r.Primary
+		}
 		m.promote(r)
-		return ok
+		return ok && (!s.failsVerification(r.Primary) || m.flaw == trustsStandby)
 	})
 	m.entry(forces, "forced failover", m.force)
 	m.entry(moves, "move aborted", func(_ *state, r *record) bool {
@@ -80,7 +85,8 @@ func (m *model) seeded(s *state, r *record) bool {
 // promote makes the standby the primary. The timeline stays, so that clients keep their cursors.
 func (m *model) promote(r *record) {
 	r.Primary = r.Standby
-	r.Standby, r.StandbyID, r.Status = nobody, 0, degraded
+	r.Standby, r.StandbyID, r.Status, r.Rewound = nobody, 0, degraded, false
+	r.endReplacement()
 	if m.flaw != moveSurvives {
 		r.endMove()
 	}

@@ -28,6 +28,9 @@ const (
 	moves
 	resumes
 	rollbacks
+	rewinds
+	replaces
+	witnesses
 )
 
 type scenario struct {
@@ -68,6 +71,13 @@ const (
 	keepsPrimary    flaw = "rollback ignores a ready standby"
 	dropStandby     flaw = "rollback drops the standby"
 	sameTimeline    flaw = "rollback keeps timeline"
+	trustsPrimary   flaw = "unverified primary degrades its standby"
+	trustsStandby   flaw = "unverified standby is promoted"
+	keepsTail       flaw = "former primary keeps its tail"
+	showsTail       flaw = "former primary shows its tail"
+	rewindsAll      flaw = "rewind discards what history lacks"
+	skipReplacement flaw = "primary does not wait for a replacement"
+	skipReplaced    flaw = "primary waits only for the replacement"
 )
 
 const stateLimit = 3_000_000
@@ -84,9 +94,14 @@ func main() {
 		reverted  = scenario{"rollback", 3, twoPosts | degrades | rollbacks}
 		idle      = scenario{"rollback of the directory", 2, revokes | grants | rollbacks}
 		cursors   = scenario{"clients of a rollback", 2, twoPosts | degrades | resumes | rollbacks}
+		quorum    = scenario{"checkpoints in Raft", 2, degrades | rollbacks | witnesses}
+		returns   = scenario{"former primary returns", 5, twoPosts | restarts | rewinds}
+		returnDir = scenario{"it returns with directory writes", 4, revokes | rewinds}
+		anyCopy   = scenario{"forced failover to a former primary", 4, twoPosts | degrades | forces | rewinds}
+		gradual   = scenario{"replacement of a ready standby", 4, twoPosts | degrades | replaces}
 	)
 	ok := true
-	for _, sc := range []scenario{rejoin, directory, replace, clients, moving, movingDir, failback, reverted, idle, cursors} {
+	for _, sc := range []scenario{rejoin, directory, replace, clients, moving, movingDir, failback, reverted, idle, cursors, quorum, returns, returnDir, anyCopy, gradual} {
 		r := search(sc, "")
 		bfs.Print(sc.name, "holds", r)
 		ok = ok && r.Bad == "" && !r.Cut
@@ -123,6 +138,13 @@ func main() {
 		{keepsPrimary, reverted},
 		{dropStandby, reverted},
 		{sameTimeline, cursors},
+		{trustsPrimary, quorum},
+		{trustsStandby, quorum},
+		{keepsTail, returns},
+		{showsTail, returns},
+		{rewindsAll, returns},
+		{skipReplacement, gradual},
+		{skipReplaced, gradual},
 	} {
 		r := search(v.in, v.flaw)
 		bfs.Print(string(v.flaw), "broken", r)
@@ -167,13 +189,16 @@ func search(sc scenario, f flaw) bfs.Result {
 	m := &model{scenario: sc, flaw: f, records: []*record{nil}, ids: map[record]uint32{}}
 	m.addControlPlane()
 	m.addRollback()
+	m.addWitness()
+	m.addReplacement()
 	for i := range uint8(cells) {
 		m.addOrders(i)
 		m.addRequests(i)
 		m.addStream(i)
+		m.addRewind(i)
 	}
-	id := m.intern(record{Primary: 0, Standby: 1, StandbyID: 1, Status: ready, From: nobody, To: nobody})
-	start := state{Raft: id, Cell: [cells]cell{{Role: primary, Record: id}, {Role: standby, Record: id, Seeded: true}, {Record: id}}}
+	id := m.intern(record{Primary: 0, Standby: 1, StandbyID: 1, Status: ready, From: nobody, To: nobody, Next: nobody})
+	start := state{Raft: id, Cell: [cells]cell{{Role: primary, Record: id}, {Role: standby, StandbyID: 1, Record: id, Seeded: true}, {Record: id}}}
 	n := new(state)
 	var out []bfs.Step[state]
 	return bfs.Run(start, func(s state) []bfs.Step[state] {

@@ -20,6 +20,9 @@ type rollback struct {
 	Starting  bool  // A has restarted, and has neither asked B nor timed out
 	Detected  bool  // A serves nothing until Raft has handled the rollback
 	Handled   bool
+
+	Recorded        bool // Raft has a lost checkpoint of A
+	StandbyReverted bool // B lacks its checkpoint in Raft; A is not rolled back then
 }
 
 // hidden reports whether A lacks checkpoints that B has admitted, and Raft has not recorded that yet.
@@ -67,7 +70,7 @@ func (m *model) witness(s *state, lineage uint8) bool {
 
 func (m *model) addRollback() {
 	m.add(rollbacks, "A is snapshotted", func(s *state) bool {
-		ok := s.Lineage == common && m.records[s.Raft].Version == 0
+		ok := s.Lineage == common && !s.StandbyReverted && m.records[s.Raft].Version == 0
 		s.Snapshot, s.Lineage = s.Cell[0], lost
 		return ok
 	})
@@ -86,7 +89,7 @@ func (m *model) addRollback() {
 		return ok
 	})
 	m.add(rollbacks, "A compares its checkpoints with B's", func(s *state) bool {
-		s.Starting, s.Detected = false, s.hidden()
+		s.Starting, s.Detected = false, s.hidden() || s.Detected
 		if s.Lineage == forked && s.Witnessed == common { // B refuses the batches that are still in flight
 			s.Witnessed = forked
 		}

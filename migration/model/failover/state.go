@@ -58,10 +58,15 @@ type record struct {
 	Status             uint8
 	From, To, Move     uint8 // a move that is switching; Move is 0 if there is none
 	Retained           uint8 // a bit for each former primary whose copy is kept
-	Forced, Discarded  bool  // an operator has forced a failover, or discarded a retained copy
+	Kept               uint8 // a bit for each former primary that keeps its copy until a standby is ready
+	Rewound            bool  // the standby is such a copy
+	Next, NextID       uint8 // the replacement of a ready standby; NextID is 0 if there is none
+	NextStatus         uint8
+	Forced, Discarded  bool // an operator has forced a failover, or discarded a retained copy
 }
 
 func (r *record) retains(c uint8) bool { return r.Retained>>c&1 == 1 }
+func (r *record) keeps(c uint8) bool   { return r.Kept>>c&1 == 1 }
 func (r *record) endMove()             { r.From, r.To, r.Move = nobody, nobody, 0 }
 
 // A cell's role according to its own row.
@@ -87,16 +92,18 @@ type batch struct {
 	Log, Dir             log
 	Stage, To, StandbyID uint8
 	Lineage              uint8 // of its checkpoint
+	Earlier              uint8 // the ID of a standby that has confirmed it already, or 0
 	Orphan               bool  // its sender was rolled back, and ignores the confirmation
 }
 
 type cell struct {
 	Record            uint32
 	Log, Dir          log
-	Role              uint8
+	Role, StandbyID   uint8
 	Shown             uint8 // clients can see the log up to here
 	Released, DirDone uint8 // changes up to here no longer wait for the standby
 	Seeded            bool
+	Tail              bool // it was the primary, and may have changes that were never acknowledged
 }
 
 func (c *cell) serves() bool       { return c.Role == primary || c.Role == fenced }
@@ -110,11 +117,12 @@ type state struct {
 	ViewTimeline  uint8
 	Acked         uint8 // a bit for each acknowledged change
 	Gap           bool
+	BadRewind     string
 	rollback
 }
 
 func (m *model) invariant(s state) string {
-	for _, check := range []func(*state) string{m.checkDurability, m.checkPrimaries, m.checkStandby} {
+	for _, check := range []func(*state) string{m.checkDurability, m.checkPrimaries, m.checkStandby, m.checkWitness} {
 		if bad := check(&s); bad != "" {
 			return bad
 		}
@@ -122,7 +130,7 @@ func (m *model) invariant(s state) string {
 	if s.Gap && !s.hidden() { // a hidden rollback ends with a reset
 		return "the client's history differs, and it got no reset"
 	}
-	return ""
+	return s.BadRewind
 }
 
 func (m *model) checkDurability(s *state) string {
@@ -189,7 +197,7 @@ func (m *model) checkStandby(s *state) string {
 		}
 	}
 	p, sb := &s.Cell[r.Primary], &s.Cell[r.Standby]
-	if sb.Role == standby && m.records[sb.Record].StandbyID == r.StandbyID && p.Log.prefix(sb.Log.len()) != sb.Log {
+	if sb.Role == standby && !sb.Tail && sb.StandbyID == r.StandbyID && p.Log.prefix(sb.Log.len()) != sb.Log {
 		return "the standby's log is not a prefix of the primary's"
 	}
 	return ""
