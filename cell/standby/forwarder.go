@@ -7,6 +7,8 @@ import (
 	"sync"
 	"time"
 
+	"golang.org/x/sync/semaphore"
+
 	"parley/cell/directory"
 	"parley/cell/readstate"
 	"parley/cell/replica"
@@ -34,7 +36,7 @@ type Forwarder struct {
 	sender *Sender
 	added  chan struct{} // capacity 1
 
-	writes sync.RWMutex // held for reading from a write until it is queued
+	writes *semaphore.Weighted // each write holds 1 until it is queued
 
 	mu         sync.Mutex
 	comparedAt map[topology.Place]topology.Epoch // see recordCompared
@@ -61,15 +63,18 @@ type updates struct {
 // NewForwarder returns a Forwarder that wraps store.
 func NewForwarder(store readstate.Store, s *Sender) *Forwarder {
 	return &Forwarder{
-		Store: store, sender: s, added: make(chan struct{}, 1),
+		writes: semaphore.NewWeighted(allWrites),
+		Store:  store, sender: s, added: make(chan struct{}, 1),
 		unsent: map[queueKey]*updates{}, sending: map[queueKey]*updates{}, comparedAt: map[topology.Place]topology.Epoch{},
 	}
 }
 
 // Put implements readstate.Store.
 func (f *Forwarder) Put(ctx context.Context, u readstate.User, ch topology.ChannelID, m readstate.Position) (readstate.Position, error) {
-	f.writes.RLock()
-	defer f.writes.RUnlock()
+	if err := f.writes.Acquire(ctx, 1); err != nil {
+		return readstate.Position{}, err
+	}
+	defer f.writes.Release(1)
 	now, err := f.Store.Put(ctx, u, ch, m)
 	if err == nil && f.hasStandby(ctx, u.Place) {
 		f.addPosition(u, ch, now)
@@ -79,8 +84,10 @@ func (f *Forwarder) Put(ctx context.Context, u readstate.User, ch topology.Chann
 
 // PutPositions implements readstate.Batcher.
 func (f *Forwarder) PutPositions(ctx context.Context, us []readstate.Update) ([]readstate.Position, error) {
-	f.writes.RLock()
-	defer f.writes.RUnlock()
+	if err := f.writes.Acquire(ctx, 1); err != nil {
+		return nil, err
+	}
+	defer f.writes.Release(1)
 	stored, err := readstate.PutPositions(ctx, f.Store, us)
 	if err != nil {
 		return nil, err
@@ -105,8 +112,10 @@ func (f *Forwarder) addPosition(u readstate.User, ch topology.ChannelID, m reads
 
 // PutRecords implements readstate.Store.
 func (f *Forwarder) PutRecords(ctx context.Context, rs []readstate.Record) error {
-	f.writes.RLock()
-	defer f.writes.RUnlock()
+	if err := f.writes.Acquire(ctx, 1); err != nil {
+		return err
+	}
+	defer f.writes.Release(1)
 	if err := f.Store.PutRecords(ctx, rs); err != nil {
 		return err
 	}

@@ -2,10 +2,14 @@ package standby
 
 import (
 	"context"
+	"math"
 
 	"parley/cell/directory"
 	"parley/internal/wire/cellapi"
 )
+
+// allWrites is the weight of Forwarder.writes that excludes every write.
+const allWrites = math.MaxInt32
 
 // Flush waits for the updates that are unsent or in flight. It reports whether the ready standby in row then has all
 // read state that was written before the call, so that a move to it need not compare the rest. The result is valid
@@ -14,11 +18,13 @@ func (f *Forwarder) Flush(ctx context.Context, row directory.Workspace) bool {
 	ctx, cancel := context.WithTimeout(ctx, forwardTimeout)
 	defer cancel()
 	p := row.Place()
-	f.writes.Lock()
+	if f.writes.Acquire(ctx, allWrites) != nil {
+		return false
+	}
 	f.mu.Lock()
 	pending := []*updates{f.sending[queueKey{place: p}], f.unsent[queueKey{place: p}]}
 	f.mu.Unlock()
-	f.writes.Unlock()
+	f.writes.Release(allWrites)
 	for _, u := range pending {
 		if u == nil {
 			continue
