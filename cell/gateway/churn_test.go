@@ -42,12 +42,23 @@ func TestGateway_G2_MembershipIsExactUnderLoad(t *testing.T) {
 	}
 	done := make(chan struct{})
 	var posting, moving sync.WaitGroup
+	// A session that is too far behind gets a reset instead, so each join allows only so many posts.
+	const postsPerJoin = 250
+	allowed := make(chan struct{}, postsPerJoin)
+	allowPosts := func() {
+		for range postsPerJoin {
+			select {
+			case allowed <- struct{}{}:
+			default:
+			}
+		}
+	}
 	posting.Go(func() {
 		for i := 0; ; i++ {
 			select {
 			case <-done:
 				return
-			default:
+			case <-allowed:
 				c.say(ref, us[0], strconv.Itoa(i))
 			}
 		}
@@ -56,6 +67,7 @@ func TestGateway_G2_MembershipIsExactUnderLoad(t *testing.T) {
 		moving.Go(func() {
 			r := rand.New(rand.NewPCG(seed, uint64(i)+2))
 			for n := range 6 {
+				allowPosts()
 				from := c.join(ref, us[0], us[i])
 				waits := r.IntN(2) == 0 || n == 5
 				if waits {
