@@ -52,6 +52,8 @@ type Cell struct {
 	Retired []StoreID `json:"retired,omitempty"`
 	// Rollback is the ID of the latest rollback of the cell's store that the control plane has handled.
 	Rollback int64 `json:"rollback,omitempty"`
+	// Discard is a damaged store that the cell must replace with an empty one.
+	Discard StoreID `json:"discard,omitempty"`
 }
 
 // CellRemoved is the State of a lost cell that an operator has removed. Its record stays published
@@ -90,6 +92,10 @@ type Load struct {
 	PeriodS float64 `json:"period_s,omitempty"` // the time that the rates cover, up to At
 	Cores   int     `json:"cores,omitempty"`    // of the processes that run gateways
 	Usage   Usage   `json:"usage,omitzero"`     // of all workspaces
+
+	Damage    string `json:"damage,omitempty"`     // the first corruption that the process has found in its embedded stores
+	FreeBytes *int64 `json:"free_bytes,omitempty"` // on their disk
+	LowSpace  bool   `json:"low_space,omitempty"`  // that is too little for uploads
 }
 
 // TopWorkspace is one of the busiest workspaces of a cell.

@@ -26,5 +26,7 @@ const (
 	OldCheckpoint     = "mutant.old-checkpoint"     // a primary sends changes with a checkpoint that predates them
 	AnyCheckpoint     = "mutant.any-checkpoint"     // a standby admits any checkpoint
 	BareJournal       = "mutant.bare-journal"       // a primary serves its journal without a checkpoint
+	KeepTail          = "mutant.keep-tail"          // a former primary keeps its unconfirmed changes when it becomes the standby
+	SkipReplacement   = "mutant.skip-replacement"   // a primary does not wait for a replacement that is joining
 	KeepsPrimary      = "mutant.keeps-primary"      // a cell that was rolled back stays the primary despite a ready standby
 )

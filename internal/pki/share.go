@@ -3,6 +3,8 @@ package pki
 import (
 	"crypto/tls"
 	"crypto/x509"
+	"encoding/pem"
+	"errors"
 	"os"
 	"path/filepath"
 	"slices"
@@ -22,6 +24,31 @@ func ImportAuthority(dir string, cert *x509.Certificate, keyPEM []byte) error {
 	return writeFiles(dir, file{caKeyFile, keyPEM, 0o600}, file{caFile, encodeCert(cert.Raw), 0o644})
 }
 
+// SplitCertificates returns each block of a PEM file, in a canonical encoding.
+func SplitCertificates(text []byte) (out [][]byte) {
+	for block, rest := pem.Decode(text); block != nil; block, rest = pem.Decode(rest) {
+		out = append(out, encodeCert(block.Bytes))
+	}
+	return out
+}
+
+// CheckAuthority returns an error unless the first of the certificates is a CA with the given key.
+func CheckAuthority(certificates, keyPEM []byte) error {
+	pair, err := tls.X509KeyPair(certificates, keyPEM)
+	if err != nil || !pair.Leaf.IsCA {
+		return problem.Wrap(err, problem.Invalid, "the first certificate is not a CA with the given key")
+	}
+	return nil
+}
+
+// ReplaceAuthority is like ImportAuthority for a CA that also trusts the certificates after its own.
+func ReplaceAuthority(dir string, certificates, keyPEM []byte) error {
+	return writeFiles(dir, file{caKeyFile, keyPEM, 0o600}, file{caFile, certificates, 0o644})
+}
+
+// PEM returns the CA's certificate, followed by the others that it trusts.
+func (a *Authority) PEM() []byte { return slices.Clone(a.pem) }
+
 // ReadAuthorityCertificate returns the certificate of the CA in dir. Unlike OpenAuthority, it creates none.
 func ReadAuthorityCertificate(dir string) (*x509.Certificate, error) {
 	text, err := os.ReadFile(filepath.Join(dir, caFile))
@@ -33,6 +60,12 @@ func ReadAuthorityCertificate(dir string) (*x509.Certificate, error) {
 		return nil, problem.Wrap(err, problem.Internal, "%s in %s is not a valid certificate", caFile, dir)
 	}
 	return cert, nil
+}
+
+// IsForeign reports whether a connection failed because the peer's certificate is from another CA.
+func IsForeign(err error) bool {
+	_, unknown := errors.AsType[x509.UnknownAuthorityError](err)
+	return unknown
 }
 
 // JoinClient returns a client config for a machine that has no certificate yet. It accepts control nodes

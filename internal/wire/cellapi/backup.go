@@ -31,6 +31,8 @@ type BackupReport struct {
 	Destination string `json:"destination,omitempty"`
 	IntervalUS  int64  `json:"interval_us,omitempty"`
 	RetentionUS int64  `json:"retention_us,omitempty"`
+	// DestinationID is equal for two cells if Destination is a directory that they share.
+	DestinationID string `json:"destination_id,omitempty"`
 	// Active means that this process writes the backups. Only such a process lists Workspaces.
 	Active     bool              `json:"active,omitempty"`
 	Workspaces []WorkspaceBackup `json:"workspaces,omitempty"`

@@ -41,6 +41,7 @@ const (
 	CopySlow = "slow"
 
 	CopyTables  = "tables"  // streams arrays of pages of CopySource.JournalTables; takes ?table= and ?after= (JSON) to resume
+	CopyRewind  = "rewind"  // like a GET of CopyJournal, and also returns the rows whose keys are POSTed
 	CopyJournal = "journal" // POST starts the directory journal for ?keep= and returns its position; GET returns the changes ?after= one (JSON)
 )
 
@@ -48,7 +49,8 @@ const (
 const (
 	CopyStandby = "standby" // the standby's ID
 	CopyBackup  = "backup"
-	CopyEpoch   = "epoch" // the request fails at any other epoch; a backup may pass 0 for the current one
+	CopyRepair  = "repair" // for CopyBlob only: the primary reads from another copy
+	CopyEpoch   = "epoch"  // the request fails at any other epoch; a backup may pass 0 for the current one
 )
 
 // CopyFormat is the version of the workspace data that this release stores. The target cell sends
@@ -192,6 +194,9 @@ type CopySource struct {
 	Slug          string              `json:"slug,omitempty"`
 	Name          string              `json:"name,omitempty"`
 	JournalTables []string            `json:"journal_tables,omitempty"` // Tables and the outbox, in order
+	// If Epoch began with a promotion, these give the previous primary's journal position that the cell had then.
+	BaseEpoch  topology.Epoch `json:"base_epoch,omitempty"`
+	BaseWrites uint64         `json:"base_writes,omitempty"`
 }
 
 // CopyChangedPage lists channels that may have changed after the request's token. Each range ends

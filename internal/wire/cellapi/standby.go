@@ -1,13 +1,18 @@
 package cellapi
 
-import "parley/internal/topology"
+import (
+	"net/url"
+	"strconv"
+
+	"parley/internal/topology"
+)
 
 // Paths that the control plane calls to manage standbys.
 const (
 	// PathAssignments takes a PUT of up to MaxAssignments AssignmentOrders and returns an
 	// AssignmentState for each, in the same order.
 	PathAssignments = "/internal/v1/assignments"
-	// PathReplication returns a ReplicationReport.
+	// PathReplication returns a ReplicationReport. It fails if the cell lacks the Checkpoint in the query.
 	PathReplication = "/internal/v1/replication"
 )
 
@@ -63,12 +68,29 @@ type Assignment struct {
 	Generation topology.Generation `json:"generation"` // of the data in Primary
 	Timeline   topology.Timeline   `json:"timeline,omitempty"`
 	Standby    Standby             `json:"standby,omitzero"`
+	// Replacement takes over from a ready Standby once it is ready itself. Its own cell gets it as Standby.
+	Replacement Standby `json:"replacement,omitzero"`
+	// Rewind means that Standby is a former primary's copy, which its cell must still have.
+	Rewind bool `json:"rewind,omitempty"`
 
 	// Promoted means that Epoch began with a failover or a restore. Primary then opens its copy
 	// because of this assignment. Otherwise only a move's "open" command does.
 	Promoted bool `json:"promoted,omitempty"`
 	// Loss is set if Epoch began with a forced failover or a restore.
 	Loss Loss `json:"loss,omitzero"`
+}
+
+// For returns the assignment that a cell gets. It has only the newer fields that concern the cell, because an earlier
+// release refuses them.
+func (a Assignment) For(cell topology.CellID) Assignment {
+	if cell == a.Replacement.Cell {
+		a.Standby = a.Replacement
+	}
+	if cell != a.Primary {
+		a.Replacement = Standby{}
+	}
+	a.Rewind = a.Rewind && cell == a.Standby.Cell
+	return a
 }
 
 // AssignmentOrder delivers an assignment to one cell. A cell that is neither the primary nor the
@@ -78,6 +100,8 @@ type AssignmentOrder struct {
 	// Retain makes a former primary or standby keep its data until it gets an order without Retain,
 	// which may have the same version.
 	Retain bool `json:"retain,omitempty"`
+	// Provisional means that the retained copy may become the standby.
+	Provisional bool `json:"provisional,omitempty"`
 	// Pass, if not 0, asks the standby for a copy pass that begins after the first order with this
 	// value arrived. The control plane picks a new random value for each pass that it needs.
 	Pass uint64 `json:"pass,omitempty"`
@@ -102,6 +126,9 @@ type AssignmentState struct {
 	Role    Role   `json:"role"`
 	Error   string `json:"error,omitempty"`
 
+	// Rewindable means that a provisionally retained copy can become the standby without a new seeding.
+	Rewindable bool `json:"rewindable,omitempty"`
+
 	// The remaining fields are set by a standby.
 	Seeded bool          `json:"seeded,omitempty"` // the copy is consistent and can be promoted by force
 	AsOf   int64         `json:"as_of,omitempty"`  // it has every change acknowledged before this time (µs)
@@ -121,6 +148,30 @@ type ReplicationReport struct {
 	Partners   []PartnerLag `json:"partners,omitempty"`
 	// Overdue lists the workspaces, primary here, with a confirmation that is overdue.
 	Overdue []OverdueStandby `json:"overdue,omitempty"`
+
+	Checkpoint Checkpoint `json:"checkpoint,omitzero"` // the latest that is durable
+	// Repairs means that the cell knows Assignment.Replacement, Assignment.Rewind, AssignmentOrder.Provisional
+	// and PathScrub.
+	Repairs bool `json:"repairs,omitempty"`
+}
+
+// Checkpoint is a point in the history of a cell's store; see package checkpoint.
+type Checkpoint struct {
+	Store string `json:"store"`
+	Run   int32  `json:"run"`
+	Seq   int64  `json:"seq"`
+}
+
+// Query encodes c for a request.
+func (c Checkpoint) Query() string {
+	return url.Values{"store": {c.Store}, "run": {strconv.Itoa(int(c.Run))}, "seq": {strconv.FormatInt(c.Seq, 10)}}.Encode()
+}
+
+// CheckpointOf returns the checkpoint in a query. Missing or malformed numbers are 0.
+func CheckpointOf(query url.Values) Checkpoint {
+	run, _ := strconv.ParseInt(query.Get("run"), 10, 32)
+	seq, _ := strconv.ParseInt(query.Get("seq"), 10, 64)
+	return Checkpoint{Store: query.Get("store"), Run: int32(run), Seq: seq}
 }
 
 // PartnerLag describes a cell that holds a standby or a primary of one of this cell's workspaces.
