@@ -37,7 +37,8 @@ type fileFixture struct {
 	commits   *faultyChannels
 	fileClock atomic.Int64 // offset from the real time
 
-	usersPosting atomic.Bool // throttles downloads
+	usersPosting atomic.Bool  // throttles downloads
+	limitedReads atomic.Int64 // reads through the limiter
 }
 
 func (c *cell) addFiles(deps *api.Deps, db *pebbledb.DB) {
@@ -47,7 +48,7 @@ func (c *cell) addFiles(deps *api.Deps, db *pebbledb.DB) {
 	c.files = files.New(files.Config{FileBytesMax: testFileBytesMax, QuotaBytes: 4 * testFileBytesMax}, files.Deps{
 		Directory: c.cached, Blobs: c.blobs, Channels: c.commits, Changes: worker.FromLog(db.Log()), Log: deps.Log,
 		Now:     func() time.Time { return time.Now().Add(time.Duration(c.fileClock.Load())) },
-		Limiter: throttle.New(func() bool { return !c.usersPosting.Load() }),
+		Limiter: throttle.New(func() bool { c.limitedReads.Add(1); return !c.usersPosting.Load() }),
 	})
 	deps.Files = c.files
 }

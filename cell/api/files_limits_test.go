@@ -18,9 +18,8 @@ import (
 // observedBlobs records how blobs are read, and fails the first reads.
 type observedBlobs struct {
 	blob.Store
-	failures    atomic.Int64 // remaining reads that fail
-	largestRead atomic.Int64
-	timeLeft    atomic.Int64 // until the deadline of the last Get
+	failures atomic.Int64 // remaining reads that fail
+	timeLeft atomic.Int64 // until the deadline of the last Get
 }
 
 func (c *cell) observeBlobs() *observedBlobs {
@@ -35,20 +34,7 @@ func (b *observedBlobs) Get(ctx context.Context, key string, offset, length int6
 	}
 	deadline, _ := ctx.Deadline()
 	b.timeLeft.Store(int64(time.Until(deadline)))
-	body, err := b.Store.Get(ctx, key, offset, length)
-	return observedBody{body, b}, err
-}
-
-type observedBody struct {
-	io.ReadCloser
-	blobs *observedBlobs
-}
-
-func (r observedBody) Read(p []byte) (int, error) {
-	if size := int64(len(p)); size > r.blobs.largestRead.Load() {
-		r.blobs.largestRead.Store(size)
-	}
-	return r.ReadCloser.Read(p)
+	return b.Store.Get(ctx, key, offset, length)
 }
 
 // A download is throttled only while users post, and may last longer than other requests.
@@ -61,10 +47,10 @@ func TestDownload_Limits(t *testing.T) {
 	blobs := c.observeBlobs()
 	for _, posting := range []bool{false, true} {
 		c.usersPosting.Store(posting)
-		blobs.largestRead.Store(0)
+		c.limitedReads.Store(0)
 		c.download("Uann", f.ID).returns(200, content)
-		if n := blobs.largestRead.Load(); (n <= throttledRead) != posting {
-			t.Errorf("users posting: %t; the largest read was %d bytes", posting, n)
+		if n := c.limitedReads.Load(); (n*throttledRead >= testFileBytesMax) != posting {
+			t.Errorf("users posting: %t; the download took %d reads", posting, n)
 		}
 	}
 	if left := time.Duration(blobs.timeLeft.Load()); left < 30*time.Minute || left > time.Hour {

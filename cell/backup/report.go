@@ -18,6 +18,9 @@ func (s *Service) Report() cellapi.BackupReport {
 		return cellapi.BackupReport{}
 	}
 	out := cellapi.BackupReport{Enabled: true, Destination: s.deps.Location.String(), IntervalUS: s.policy.Interval.Microseconds(), RetentionUS: s.policy.Retention.Microseconds()}
+	if id := s.destinationID.Load(); id != nil {
+		out.DestinationID = *id
+	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.term == nil {

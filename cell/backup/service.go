@@ -4,6 +4,7 @@ import (
 	"context"
 	"log/slog"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"parley/cell/directory"
@@ -43,6 +44,8 @@ type Deps struct {
 // Service continuously backs up the workspaces that a cell serves. Every process with gateways runs
 // one, and the one that holds the lease does the work.
 type Service struct {
+	destinationID atomic.Pointer[string]
+
 	policy  Policy
 	deps    Deps
 	metrics metrics

@@ -28,6 +28,8 @@ type ClusterConfig struct {
 // Cluster implements Servers on top of all channel servers in a cell. Its table of shard owners is
 // only a hint: a server that receives a misrouted request returns NotOwner.
 type Cluster struct {
+	rewinds sync.Map // topology.ChannelRef to the last topology.Rev to keep, during Rewind
+
 	log      *slog.Logger
 	outdated [LevelCurrent]atomic.Int64 // open connections to or from processes of earlier releases, by level
 

@@ -141,7 +141,10 @@ func (sh *shard) open(c *openChannel) {
 		}))
 		return
 	}
-	changes, err := sh.hold.Recover(ctx, c.ref, checkpoint.Applied+1)
+	var changes []change.Change
+	if err = sh.truncateIfRewinding(ctx, c.ref, checkpoint.Applied); err == nil {
+		changes, err = sh.hold.Recover(ctx, c.ref, checkpoint.Applied+1)
+	}
 	if err != nil {
 		sh.abandon(c, sh.handleStoreError(err))
 		return

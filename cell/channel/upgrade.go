@@ -17,8 +17,9 @@ const (
 	LevelRich       Level = 3 // rich content, and lookup by timestamp
 	LevelStandby    Level = 4 // waiting for a standby, and Cluster.Barrier
 	LevelRemovals   Level = 5 // removing a file or a link preview from a message
+	LevelRepairs    Level = 6 // waiting for a standby's replacement, and hiding a former primary's unconfirmed changes
 
-	LevelCurrent = LevelRemovals
+	LevelCurrent = LevelRepairs
 )
 
 // levelOf returns the lowest feature level that can read all of cs.

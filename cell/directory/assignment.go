@@ -1,6 +1,7 @@
 package directory
 
 import (
+	"cmp"
 	"errors"
 	"math"
 
@@ -27,7 +28,7 @@ func (w Workspace) Holding() cellapi.Holding {
 	return cellapi.Holding{
 		Workspace: w.ID, Slug: w.Slug, Name: w.Name, State: string(w.State), Epoch: w.Epoch, Generation: w.Generation,
 		Move: w.Move, Owner: w.Owner, Reader: w.Reader, Reading: w.Reading,
-		Assigned: w.Assigned, Role: w.Role, Standby: w.Standby, Timeline: w.Timeline, Seeded: w.Seeded, Swapping: w.Swapping, Promoting: w.Promoting,
+		Assigned: w.Assigned, Role: w.Role, Standby: w.Standby, Timeline: w.Timeline, Seeded: w.Seeded && !w.Retained(), Swapping: w.Swapping, Promoting: w.Promoting,
 		Restored: w.Restore != 0 && w.Generation == topology.Generation(w.Restore),
 	}
 }
@@ -35,6 +36,11 @@ func (w Workspace) Holding() cellapi.Holding {
 // Waits reports whether this cell is the primary and needs the standby's confirmation for every
 // change.
 func (w Workspace) Waits() bool { return w.owned() && w.Standby.Waits() }
+
+// Complete reports whether the row's data was consistent at some time, so that it can be promoted.
+func (w Workspace) Complete() bool {
+	return w.Generation != 0 && (w.owned() || w.Promoting || w.Seeded)
+}
 
 // owned reports whether the cell serves the workspace, or has paused it for a move's cutover.
 func (w Workspace) owned() bool { return w.Open() || w.State == StateFenced && !w.Promoting }
@@ -44,7 +50,7 @@ func (w Workspace) withoutRole() Workspace {
 	if w.Role != "" {
 		w.Role = cellapi.RoleNone
 	}
-	w.Standby, w.Copied = cellapi.Standby{}, Position{}
+	w.Standby, w.Replacement, w.Copied, w.Rewind = cellapi.Standby{}, cellapi.Standby{}, Position{}, 0
 	w.Promoting, w.Swapping, w.Journal, w.Seeded = false, false, false, false
 	return w
 }
@@ -52,26 +58,33 @@ func (w Workspace) withoutRole() Workspace {
 // asPrimary returns the row with an assignment that names this cell as the primary.
 func (w Workspace) asPrimary(a cellapi.Assignment) Workspace {
 	w.Assigned, w.Role, w.Timeline, w.Standby = a.Version, cellapi.RolePrimary, max(w.Timeline, a.Timeline), a.Standby
-	w.Journal = w.Journal || a.Standby.ID != 0
+	w.Journal, w.Replacement = w.Journal || a.Standby.ID != 0, a.Replacement
 	return w
 }
 
 func checkAssignment(a cellapi.Assignment) error {
-	s := a.Standby
 	switch {
 	case a.Workspace == "":
 		return problem.Field("workspace", "must name a workspace")
 	case a.Version == 0 || a.Epoch == 0:
 		return problem.Field("version", "and the epoch must be above 0")
-	case max(a.Version, uint64(a.Epoch), uint64(a.Generation), uint64(a.Timeline), uint64(s.ID), uint64(s.Generation)) > math.MaxInt64:
+	case max(a.Version, uint64(a.Epoch), uint64(a.Generation), uint64(a.Timeline)) > math.MaxInt64:
 		return problem.Field("version", "and the other numbers must be below 2^63")
-	case s != cellapi.Standby{} && (s.ID == 0 || s.Generation == 0 || s.Cell == "" || s.Cell == a.Primary):
-		return problem.Field("standby", "must have an ID, a generation and a cell other than the primary")
-	case s.ID != 0 && !s.Waits() && s.Status != cellapi.StandbyDegraded:
-		return problem.Field("standby", "has the unknown status %.80q", s.Status)
 	}
-	return errors.Join(validateKey("workspace", string(a.Workspace)), validateKey("primary", string(a.Primary)), validateKey("standby", string(s.Cell)),
-		validateText("slug", a.Slug), validateText("name", a.Name))
+	return errors.Join(validateKey("workspace", string(a.Workspace)), validateKey("primary", string(a.Primary)), validateText("slug", a.Slug), validateText("name", a.Name),
+		checkStandby("standby", a.Standby, a.Primary), checkStandby("replacement", a.Replacement, a.Primary))
+}
+
+func checkStandby(field string, s cellapi.Standby, primary topology.CellID) error {
+	switch {
+	case max(uint64(s.ID), uint64(s.Generation)) > math.MaxInt64:
+		return problem.Field("version", "and the other numbers must be below 2^63")
+	case s != cellapi.Standby{} && (s.ID == 0 || s.Generation == 0 || s.Cell == "" || s.Cell == primary):
+		return problem.Field(field, "must have an ID, a generation and a cell other than the primary")
+	case s.ID != 0 && !s.Waits() && s.Status != cellapi.StandbyDegraded:
+		return problem.Field(field, "has the unknown status %.80q", s.Status)
+	}
+	return validateKey(field, string(s.Cell))
 }
 
 // AfterAssignment returns the row of cell self with an order applied. Orders can be delayed,
@@ -112,6 +125,9 @@ func afterPrimaryOrder(w Workspace, a cellapi.Assignment) (Workspace, error) {
 	next := w.withoutRole().asPrimary(a)
 	next.State, next.Promoting, next.Epoch, next.Owner, next.Slug, next.Name = StateFenced, true, a.Epoch, "", a.Slug, a.Name
 	next.Move = max(w.Move, topology.Move(a.Version))
+	if w.IsStandby() && a.Loss == (cellapi.Loss{}) { // lets the former primary find the rows that differ
+		next.Copied, next.Journal = w.Copied, true
+	}
 	return next, nil
 }
 
@@ -119,20 +135,16 @@ func afterPrimaryOrder(w Workspace, a cellapi.Assignment) (Workspace, error) {
 func afterStandbyOrder(w Workspace, o cellapi.AssignmentOrder) (Workspace, error) {
 	s := o.Standby
 	switch {
-	case w.Retained() || o.Retain:
+	case o.Rewind && (w.Generation != s.Generation || w.State == StateDeleted || w.Retained() && w.Rewind == 0):
+		return w, problem.Wrap(ErrCannotRewind, problem.Conflict, "%v", ErrCannotRewind)
+	case w.Retained() && w.Rewind == 0 || o.Retain:
 		return w, problem.New(problem.Conflict, "this cell retains a former primary's copy of the workspace; discard that copy before placing a standby here")
 	case o.Epoch < w.Epoch, s.Generation < w.Generation, w.State == StateDeleted && (o.Epoch == w.Epoch || s.Generation == w.Generation):
 		return w, problem.New(problem.Conflict, "the assignment is obsolete: the workspace is %s at epoch %d and generation %d in this cell", w.State, w.Epoch, w.Generation)
 	}
 	next := w
 	if same := w.IsStandby() && w.Standby.ID == s.ID && w.Generation == s.Generation; !same || o.Epoch != w.Epoch {
-		next = w.withoutRole()
-		// A move commits as ready only if the standby has the source's final directory. The source of
-		// a swap has it too.
-		final := same && w.Copied != Position{} || w.Generation == s.Generation && (w.State == StateFenced || w.State == StateMoved)
-		if final && (s.Status == cellapi.StandbyReady || swappedAt(w, o.Epoch)) {
-			next.Copied, next.Seeded = Position{Epoch: o.Epoch}, w.Seeded || !same
-		}
+		next = asNewStandby(w, o, same)
 	}
 	next.State, next.Epoch, next.Generation, next.Owner, next.Slug, next.Name = StateCopy, o.Epoch, s.Generation, o.Primary, o.Slug, o.Name
 	next.Assigned, next.Role, next.Timeline, next.Standby = o.Version, cellapi.RoleStandby, max(w.Timeline, o.Timeline), s
@@ -140,6 +152,21 @@ func afterStandbyOrder(w Workspace, o cellapi.AssignmentOrder) (Workspace, error
 	// but not of one that is running. Reading must not stay above Move, or triggers record the copy.
 	next.Move = max(w.Move, topology.Move(s.ID), w.Reading)
 	return next, nil
+}
+
+// asNewStandby keeps what a row can reuse for a standby of another ID or, if same is set, of another epoch.
+func asNewStandby(w Workspace, o cellapi.AssignmentOrder, same bool) Workspace {
+	s, next := o.Standby, w.withoutRole()
+	// A move commits as ready only if the standby has the source's final directory. The source of
+	// a swap has it too.
+	final := same && w.Copied != Position{} || w.Generation == s.Generation && (w.State == StateFenced || w.State == StateMoved)
+	if final && (s.Status == cellapi.StandbyReady || swappedAt(w, o.Epoch)) {
+		next.Copied, next.Seeded = Position{Epoch: o.Epoch}, w.Seeded || !same
+	}
+	if w.Generation == s.Generation && (w.Rewind != 0 || o.Rewind && w.owned()) {
+		next.Rewind, next.Copied, next.Seeded = cmp.Or(w.Rewind, w.Epoch), Position{}, true
+	}
+	return next
 }
 
 // swappedAt reports whether the row is the source of the swap that began an epoch. It then has exactly
@@ -160,11 +187,23 @@ func afterRemoval(w Workspace, o cellapi.AssignmentOrder) Workspace {
 	next := w.withoutRole()
 	next.State, next.Epoch, next.Owner, next.Assigned, next.Role = StateMoved, o.Epoch, o.Primary, o.Version, cellapi.RoleNone
 	if o.Retain && w.Generation != 0 && !failpoint.Mutant(failpoint.DropRetained) {
-		next.Role = cellapi.RoleRetained // with its own timeline
+		next.Role, next.Seeded = cellapi.RoleRetained, w.Complete() // with its own timeline
+		if o.Provisional && o.Timeline == w.Timeline {
+			next.Rewind = w.rewindEpoch()
+		}
 	} else {
 		next.Generation, next.Timeline = 0, max(w.Timeline, o.Timeline)
 	}
 	return next
+}
+
+// rewindEpoch returns the value of Rewind for a row that is being retained. A primary that did not wait may have
+// applied changes to history that its standby lacked.
+func (w Workspace) rewindEpoch() topology.Epoch {
+	if w.Waits() {
+		return w.Epoch
+	}
+	return w.Rewind
 }
 
 // removes reports whether an order that does not name this cell applies to the row's data. It does

@@ -67,13 +67,19 @@ type Workspace struct {
 	Assigned uint64          // the version of the latest assignment; 0 if none
 	Role     cellapi.Role    // this cell's role under that assignment; empty if none
 	Standby  cellapi.Standby // set in the rows of both the primary and the standby
+	// Replacement is set in the primary's row while a second standby prepares to take over from the first.
+	Replacement cellapi.Standby
+	// Rewind is the epoch at which this copy was the primary, while it may have changes that were never confirmed.
+	// They stay invisible until FinishRewind has discarded them, or the copy is promoted or retained for good.
+	Rewind topology.Epoch
 	// Promoting means that the row is fenced at its new epoch until OpenPromoted.
 	Promoting bool
 	// Swapping means that the row is the source or the target of a move to the standby.
 	Swapping bool
 	Journal  bool // ReadJournal can list the changed rows
 	// Copied is the primary's position that a copy has, or zero while the copy is not consistent.
-	// ApplyJournal does not notify other processes, so read it without the cache.
+	// A promoted standby keeps the last one for that epoch. ApplyJournal does not notify other
+	// processes, so read it without the cache.
 	Copied  Position
 	Seeded  bool          // the copy also has the workspace's logs and files
 	Restore topology.Move // the latest restore known to this cell; 0 if none
@@ -299,10 +305,11 @@ type Directory struct {
 	usage        sqliteUsage
 	sessionLists *sessionLists // nil unless the database is embedded
 
-	confirmer atomic.Pointer[Confirmer]
-	confirmed confirmedPositions
-	pushes    *workspaceCoalescer[struct{}] // confirmations sent in the background
-	caches    subscribers                   // the caches of this process, for writes that invalidate them before returning
+	currentCheck atomic.Pointer[func(Workspace) error]
+	confirmer    atomic.Pointer[Confirmer]
+	confirmed    confirmedPositions
+	pushes       *workspaceCoalescer[struct{}] // confirmations sent in the background
+	caches       subscribers                   // the caches of this process, for writes that invalidate them before returning
 
 	replications replicationCache
 }

@@ -127,8 +127,6 @@ func unallocated(page []byte) []byte {
 	return page[start:end]
 }
 
-func (d *Directory) isSQLite() bool { return d.engine == sqliteEngine{} }
-
 // truncateWAL copies the WAL into the database file and empties it. Writes wait meanwhile, so it gives
 // readers only 50 ms to finish, and reports whether one has blocked it.
 func (d *Directory) truncateWAL(ctx context.Context) (blocked bool, err error) {

@@ -85,8 +85,13 @@ func (d *Directory) StartJournal(ctx context.Context, p topology.Place, keep tim
 // updateJournal sets the journal's floor and deletes obsolete entries when a locked row changes.
 func updateJournal(ctx context.Context, tx *txn, was, w Workspace) error {
 	switch {
+	case w.Rewind != 0: // RowsToRewind needs the entries
+		return nil
 	case w.Journal && (w.Epoch != was.Epoch || was.State == StateCopy): // the epoch starts with an empty journal
 		if _, err := tx.ExecContext(ctx, `UPDATE workspaces SET journal_floor = 0 WHERE id = $1`, w.ID); err != nil {
+			return err
+		}
+		if err := keepJournalForRewind(ctx, tx, w); err != nil {
 			return err
 		}
 		return deleteRowChanges(ctx, tx, w.Place())
@@ -131,7 +136,12 @@ func trimJournal(ctx context.Context, tx *txn, row Replication) error {
 // ReadJournal returns the rows that changed after a position, including pending outbox entries. It
 // reads them from one snapshot, so a copy that applies them is consistent. The data need not be
 // confirmed. See IsJournalGap for positions that the journal does not cover.
-func (d *Directory) ReadJournal(ctx context.Context, p topology.Place, after Position) (j Journal, err error) {
+func (d *Directory) ReadJournal(ctx context.Context, p topology.Place, after Position) (Journal, error) {
+	return d.ReadJournalWith(ctx, p, after, nil)
+}
+
+// ReadJournalWith is like ReadJournal, and also returns the rows with the given keys.
+func (d *Directory) ReadJournalWith(ctx context.Context, p topology.Place, after Position, also []RowCursor) (j Journal, err error) {
 	if !storable(string(p.Workspace)) {
 		return Journal{}, errNotServed()
 	}
@@ -141,10 +151,10 @@ func (d *Directory) ReadJournal(ctx context.Context, p topology.Place, after Pos
 			return err
 		}
 		defer func() { _ = tx.Rollback() }() // the transaction is read-only
-		if j, err = readJournalHeader(ctx, tx, p, after); err != nil || j.To == after {
+		if j, err = readJournalHeader(ctx, tx, p, after); err != nil || j.To == after && len(also) == 0 {
 			return err
 		}
-		if j.Pages, err = d.readJournalPages(ctx, tx, p, after.Writes); err != nil {
+		if j.Pages, err = d.readJournalPages(ctx, tx, p, after.Writes, also); err != nil {
 			return err
 		}
 		return d.keys.decryptPages(j.Pages...)
@@ -184,7 +194,7 @@ func readJournalHeader(ctx context.Context, snapshot querier, p topology.Place, 
 	return j, nil
 }
 
-func (d *Directory) readJournalPages(ctx context.Context, snapshot querier, p topology.Place, after uint64) (pages []TablePage, _ error) {
+func (d *Directory) readJournalPages(ctx context.Context, snapshot querier, p topology.Place, after uint64, also []RowCursor) (pages []TablePage, _ error) {
 	changed, err := queryRows(ctx, snapshot, scanRowCursor, `SELECT writes, name, row_key FROM row_changes
 		WHERE workspace = $1 AND generation = $2 AND writes > $3 ORDER BY writes, name, row_key LIMIT $4`, p.Workspace, p.Generation, after, MaxJournalRows+1)
 	if err != nil {
@@ -193,7 +203,7 @@ func (d *Directory) readJournalPages(ctx context.Context, snapshot querier, p to
 	if len(changed) > MaxJournalRows {
 		return nil, journalGap("too many rows have changed")
 	}
-	keys, err := keysByTable(changed)
+	keys, err := keysByTable(union(changed, also))
 	if err != nil {
 		return nil, err
 	}

@@ -285,7 +285,7 @@ func checkClaim(ctx context.Context, tx *txn, p topology.Place, claim uint64) er
 }
 
 // coveredBy returns the stored rows that a page replaces. after is the page's parsed start key.
-func (d *Directory) coveredBy(ctx context.Context, tx *txn, t table, p topology.Place, r TablePage, after []any) (_ TablePage, err error) {
+func (d *Directory) coveredBy(ctx context.Context, tx querier, t table, p topology.Place, r TablePage, after []any) (_ TablePage, err error) {
 	if len(r.Keys) > 0 {
 		return d.lookup(ctx, tx, t, p, r.Keys)
 	}

@@ -40,6 +40,8 @@ type SQLiteConfig struct {
 	CacheBytes int64
 	// ListCacheBytes is the memory for the channel lists of active users. The default is 32 MiB.
 	ListCacheBytes int64
+	// OnDamage, if set, is called whenever a statement finds that the file is corrupt.
+	OnDamage func(what string)
 }
 
 // Open is like OpenSQLite with the default settings.
@@ -59,7 +61,7 @@ func OpenSQLite(ctx context.Context, cfg SQLiteConfig, now func() time.Time, log
 	// synchronous(FULL) makes acknowledged writes survive a power failure. secure_delete
 	// overwrites deleted rows with zeros.
 	dsn := "file:" + uriPathEscaper.Replace(file) + "?_pragma=journal_mode(WAL)&_pragma=synchronous(FULL)&_pragma=secure_delete(ON)&_pragma=busy_timeout(5000)&_txlock=immediate"
-	d := (&Directory{engine: sqliteEngine{}, now: now, log: log}).initCoalescers()
+	d := (&Directory{engine: sqliteEngine{cfg.OnDamage}, now: now, log: log}).initCoalescers()
 	d.sessionLists = newSessionLists(d, cfg.ListCacheBytes)
 	var err error
 	if d.write, err = openCaching(dsn, 1, writeCacheCapacity, &d.usage); err != nil { // SQLite has one writer
@@ -130,7 +132,12 @@ func sqliteVersion(ctx context.Context, db *sql.DB) (version int64, err error) {
 }
 
 // sqliteEngine implements engine for SQLite.
-type sqliteEngine struct{}
+type sqliteEngine struct{ onDamage func(what string) }
+
+func (d *Directory) isSQLite() bool {
+	_, embedded := d.engine.(sqliteEngine)
+	return embedded
+}
 
 // forUpdate returns no suffix, because a write transaction locks the whole file.
 func (sqliteEngine) forUpdate() string { return "" }
@@ -173,7 +180,13 @@ func (sqliteEngine) rolledBack(error) bool { return true }
 
 func (sqliteEngine) retryable(error) bool { return false }
 
-func (sqliteEngine) classify(err error) error {
+func (s sqliteEngine) classify(err error) error {
+	if IsDamaged(err) && !isClassified(err) {
+		if s.onDamage != nil {
+			s.onDamage(err.Error())
+		}
+		return problem.Wrap(err, problem.Unavailable, "the stored directory is damaged; if this persists, ask the operator to run parley status")
+	}
 	if e, ok := errors.AsType[*sqlite.Error](err); ok && !isClassified(err) {
 		switch e.Code() {
 		case sqlite3.SQLITE_CONSTRAINT_PRIMARYKEY, sqlite3.SQLITE_CONSTRAINT_UNIQUE:

@@ -87,10 +87,12 @@ func updateWorkspace(ctx context.Context, tx *txn, w Workspace) error {
 	_, err = tx.ExecContext(ctx, `UPDATE workspaces SET epoch = $2, generation = $3, state = $4, slug = $5, name = $6, changed = $7,
 		move = $8, owner = $9, reader = $10, reading = $11, timeline = $12, assigned = $13, assigned_role = $14,
 		standby_id = $15, standby_cell = $16, standby_generation = $17, standby_status = $18, promoting = $19, swapping = $20,
-		journal = $21, copied_epoch = $22, copied_writes = $23, seeded = $24, restore_id = $25 WHERE id = $1`,
+		journal = $21, copied_epoch = $22, copied_writes = $23, seeded = $24, restore_id = $25, rewind_epoch = $26,
+		replacement_id = $27, replacement_cell = $28, replacement_generation = $29, replacement_status = $30 WHERE id = $1`,
 		w.ID, w.Epoch, w.Generation, w.State, w.Slug, w.Name, changed, w.Move, w.Owner, w.Reader, w.Reading, w.Timeline, w.Assigned, w.Role,
 		w.Standby.ID, w.Standby.Cell, w.Standby.Generation, w.Standby.Status, boolToInt(w.Promoting), boolToInt(w.Swapping),
-		boolToInt(w.Journal), w.Copied.Epoch, w.Copied.Writes, boolToInt(w.Seeded), w.Restore)
+		boolToInt(w.Journal), w.Copied.Epoch, w.Copied.Writes, boolToInt(w.Seeded), w.Restore, w.Rewind,
+		w.Replacement.ID, w.Replacement.Cell, w.Replacement.Generation, w.Replacement.Status)
 	return err
 }
 
@@ -131,14 +133,16 @@ func checkPut(was, w Workspace) error {
 }
 
 const workspaceColumns = `id, epoch, generation, state, slug, name, move, owner, reader, reading, tools_since, timeline, assigned, assigned_role,
-	standby_id, standby_cell, standby_generation, standby_status, promoting, swapping, journal, copied_epoch, copied_writes, seeded, restore_id`
+	standby_id, standby_cell, standby_generation, standby_status, promoting, swapping, journal, copied_epoch, copied_writes, seeded, restore_id,
+	rewind_epoch, replacement_id, replacement_cell, replacement_generation, replacement_status`
 
 type scanner interface{ Scan(to ...any) error }
 
 func scanWorkspace(s scanner) (w Workspace, err error) {
 	err = s.Scan(&w.ID, &w.Epoch, &w.Generation, &w.State, &w.Slug, &w.Name, &w.Move, &w.Owner, &w.Reader, &w.Reading, &w.ToolsSince,
 		&w.Timeline, &w.Assigned, &w.Role, &w.Standby.ID, &w.Standby.Cell, &w.Standby.Generation, &w.Standby.Status, &w.Promoting, &w.Swapping,
-		&w.Journal, &w.Copied.Epoch, &w.Copied.Writes, &w.Seeded, &w.Restore)
+		&w.Journal, &w.Copied.Epoch, &w.Copied.Writes, &w.Seeded, &w.Restore,
+		&w.Rewind, &w.Replacement.ID, &w.Replacement.Cell, &w.Replacement.Generation, &w.Replacement.Status)
 	return w, err
 }
 

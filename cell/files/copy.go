@@ -3,9 +3,7 @@ package files
 import (
 	"bytes"
 	"context"
-	"hash/crc32"
 	"io"
-	"strings"
 
 	"golang.org/x/sync/errgroup"
 
@@ -15,9 +13,18 @@ import (
 	"parley/internal/topology"
 )
 
-// ReadChunk returns a chunk's blob for the target cell of a move. It returns NotFound if the file has
+// ReadChunk returns a chunk's verified blob for another cell or a backup. It returns NotFound if the file has
 // been deleted.
 func (s *Service) ReadChunk(ctx context.Context, p topology.Place, id topology.FileID, start int64, name string) ([]byte, error) {
+	return s.readChunk(ctx, p, id, start, name, s.readBlob)
+}
+
+// ReadLocalChunk is like ReadChunk, but does not repair a damaged blob.
+func (s *Service) ReadLocalChunk(ctx context.Context, p topology.Place, id topology.FileID, start int64, name string) ([]byte, error) {
+	return s.readChunk(ctx, p, id, start, name, s.readLocalBlob)
+}
+
+func (s *Service) readChunk(ctx context.Context, p topology.Place, id topology.FileID, start int64, name string, read ChunkSource) ([]byte, error) {
 	c, err := s.dir.ChunkAt(ctx, p, id, start)
 	if err != nil {
 		return nil, err
@@ -25,25 +32,12 @@ func (s *Service) ReadChunk(ctx context.Context, p topology.Place, id topology.F
 	if c.Blob != name {
 		return nil, errNoFile()
 	}
-	data, err := s.readBlob(ctx, p, c)
+	data, err := read(ctx, p, c)
 	if err != nil {
 		return nil, blob.WithReason(err)
 	}
-	if int64(len(data)) < c.Size {
-		s.log.Error("blob is truncated in the file store; restore it from a backup", "workspace", p.Workspace, "key", blobKey(p, c))
-		return nil, problem.New(problem.Internal, "file %s is corrupt: part of its content is %s; restore it from a backup or delete its message", id, contentLost)
-	}
 	s.metrics.bytes.WithLabelValues("read").Add(float64(c.Size))
 	return data, nil
-}
-
-// contentLost is part of every error for a missing or truncated blob. Do not reword it: IsContentLost
-// looks for it in errors from other processes.
-const contentLost = "missing from the file store"
-
-// IsContentLost reports whether an error of ReadChunk means that the blob is missing or truncated.
-func IsContentLost(err error) bool {
-	return problem.Is(err, problem.Internal) && strings.Contains(problem.Show(err), contentLost)
 }
 
 // HasStorage reports whether the cell can store files.
@@ -51,7 +45,7 @@ func (s *Service) HasStorage() bool { return s != nil && s.blobs != nil }
 
 // WriteChunk verifies and stores the blob of a copied chunk.
 func (s *Service) WriteChunk(ctx context.Context, p topology.Place, c directory.Chunk, data []byte) error {
-	if int64(len(data)) != c.Size || crc32.Checksum(data, crcTable()) != c.CRC {
+	if !matches(c, data) {
 		return problem.New(problem.Internal, "file %s is corrupt in the source cell; restore it from a backup or delete its message", c.File)
 	}
 	s.metrics.bytes.WithLabelValues("write").Add(float64(c.Size))

@@ -12,6 +12,7 @@
 //	F3 Every step that a crash could interrupt first sets the file's Due time, so that
 //	   the sweeper completes it.
 //	F4 A posted file is readable only while its message is, whatever its row says.
+//	F5 No byte of a chunk is returned before the whole chunk has matched its checksum.
 package files
 
 import (
@@ -19,6 +20,7 @@ import (
 	"log/slog"
 	"strconv"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -95,6 +97,7 @@ type Service struct {
 	metrics    *metrics
 	thumbnails *media.Thumbnailer
 
+	otherCopy       atomic.Pointer[ChunkSource]
 	readAheadMemory *semaphore.Weighted
 	thumbnailGates  sync.Map // workspace ID to *semaphore.Weighted
 }

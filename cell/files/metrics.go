@@ -16,6 +16,7 @@ type metrics struct {
 	storeErrors *prometheus.CounterVec
 	erased      prometheus.Counter
 	orphans     prometheus.Counter
+	damaged     *prometheus.CounterVec
 }
 
 func newMetrics(r prometheus.Registerer) *metrics {
@@ -36,9 +37,10 @@ func newMetrics(r prometheus.Registerer) *metrics {
 		storeErrors: vec("store_errors_total", "Total failed calls to the blob store, by error kind.", "kind", string(problem.Unavailable), string(problem.Full), string(problem.NotFound)),
 		erased:      prometheus.NewCounter(opts("deleted_total", "Total files whose content was deleted from the blob store.")),
 		orphans:     prometheus.NewCounter(opts("orphans_deleted_total", "Total deleted blobs that belonged to no file.")),
+		damaged:     vec("damaged_chunks_total", "Total reads of a chunk that was missing or failed its checksum, by outcome.", "outcome", "repaired", "lost"),
 	}
 	if r != nil {
-		r.MustRegister(m.uploads, m.refused, m.bytes, m.storeErrors, m.erased, m.orphans)
+		r.MustRegister(m.uploads, m.refused, m.bytes, m.storeErrors, m.erased, m.orphans, m.damaged)
 	}
 	return m
 }

@@ -1,7 +1,6 @@
 package files
 
 import (
-	"bytes"
 	"context"
 	"errors"
 	"io"
@@ -136,7 +135,7 @@ func (s *Service) Thumbnail(ctx context.Context, p topology.Place, f *directory.
 		return nil, err
 	}
 	return &Reader{s: s, size: c.Size, open: func(offset int64) (io.ReadCloser, int64, error) {
-		body, err := s.openChunk(ctx, p, c, offset)
+		body, err := s.openVerified(ctx, p, c, offset)
 		return body, c.Size, err
 	}}, nil
 }
@@ -157,23 +156,7 @@ func (s *Service) openChunk(ctx context.Context, p topology.Place, c directory.C
 	case !recorded:
 		return nil, errNoFile()
 	}
-	s.log.Error("blob is missing from the file store; restore it from a backup", "workspace", p.Workspace, "key", blobKey(p, c))
-	return nil, problem.Wrap(s.metrics.countStoreError(ctx, err), problem.Internal, "the content of file %s is %s; ask the operator to restore it", c.File, contentLost)
-}
-
-// readBlob reads a chunk's blob into memory. The result is shorter than the chunk if the blob is truncated.
-func (s *Service) readBlob(ctx context.Context, p topology.Place, c directory.Chunk) ([]byte, error) {
-	body, err := s.openChunk(ctx, p, c, 0)
-	if err != nil {
-		return nil, err
-	}
-	defer func() { _ = body.Close() }() // it was only read
-	// io.ReadFull would return the same error for a short blob and for a broken connection.
-	data := bytes.NewBuffer(make([]byte, 0, c.Size+bytes.MinRead))
-	if _, err := data.ReadFrom(io.LimitReader(body, c.Size)); err != nil {
-		return nil, problem.Wrap(err, problem.Unavailable, "failed to read file %s from the file store", c.File)
-	}
-	return data.Bytes(), nil
+	return nil, errContentLost(c, s.metrics.countStoreError(ctx, err))
 }
 
 // Read implements io.Reader.

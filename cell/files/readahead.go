@@ -12,13 +12,13 @@ import (
 
 const (
 	// slowStoreWait is the wait for a chunk at which a reader starts to read ahead, or reads further
-	// ahead. A local disk and a slow client stay below it, and so use little or no memory.
+	// ahead. A local disk and a slow client stay below it, and so hold only one chunk.
 	slowStoreWait = 5 * time.Millisecond
 	// Bounds of the number of chunks that one reader fetches ahead.
 	readAheadChunksMin = 4
 	readAheadChunksMax = 16
-	// Limits on the memory of one reader and of all readers. Without memory, a reader streams one chunk
-	// at a time.
+	// Limits on the memory of one reader and of all readers. Without memory, a reader verifies and then
+	// streams one chunk at a time.
 	readAheadBytesPerReader = 16 << 20
 	readAheadBytesMax       = 128 << 20
 )
@@ -51,7 +51,7 @@ func (a *readAhead) open(ctx context.Context, offset int64) (body io.ReadCloser,
 	if fetched != nil {
 		body, err = fetched.wait()
 	} else {
-		body, err = a.s.openChunk(ctx, a.place, c, offset-c.Start)
+		body, err = a.s.openVerified(ctx, a.place, c, offset-c.Start)
 	}
 	if err != nil {
 		a.reset()

@@ -3,6 +3,7 @@ package files_test
 import (
 	"bytes"
 	"context"
+	"hash/crc32"
 	"io"
 	"math/rand/v2"
 	"strconv"
@@ -37,10 +38,13 @@ type slowStore struct {
 	chunk   int
 	faults  sync.Map // chunk number to an error, or to nil for a truncated blob
 	gets    atomic.Int64
+	// requested holds the keys.
+	requested sync.Map
 }
 
 func (s *slowStore) Get(ctx context.Context, key string, offset, _ int64) (io.ReadCloser, error) {
 	s.gets.Add(1)
+	s.requested.Store(key, nil)
 	if err := sleep.For(ctx, s.latency); err != nil {
 		return nil, err
 	}
@@ -64,7 +68,8 @@ func storedFile(t *testing.T, chunks, chunkBytes int) (*slowStore, func(*testing
 	c.Must(c.Cache.UpdateFiles(t.Context(), place, func(tx *directory.FileTx) error {
 		c.Must(tx.Put(t.Context(), f))
 		for n := range chunks {
-			c.Must(tx.AddChunk(t.Context(), directory.Chunk{File: f.ID, Start: int64(n * chunkBytes), Size: int64(chunkBytes), Blob: strconv.Itoa(n)}))
+			sum := crc32.Checksum(store.content[n*chunkBytes:][:chunkBytes], crc32.MakeTable(crc32.Castagnoli))
+			c.Must(tx.AddChunk(t.Context(), directory.Chunk{File: f.ID, Start: int64(n * chunkBytes), Size: int64(chunkBytes), Blob: strconv.Itoa(n), CRC: sum}))
 		}
 		return nil
 	}))
@@ -126,10 +131,14 @@ func TestContent_BoundsAndReleasesItsMemory(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		// stall reads across two chunks, and returns how many bytes the reader has requested beyond them.
 		stall := func(r *files.Reader) int64 {
-			before := store.gets.Load()
+			store.requested.Clear()
 			store.wantRange(t, r, largeChunk-1, 2)
 			synctest.Wait()
-			return (store.gets.Load() - before - 2) * largeChunk
+			ahead := int64(-2 * largeChunk)
+			for range store.requested.Range {
+				ahead += largeChunk
+			}
+			return ahead
 		}
 		var readers []*files.Reader
 		var total int64
@@ -140,8 +149,8 @@ func TestContent_BoundsAndReleasesItsMemory(t *testing.T) {
 				t.Errorf("one reader holds %d bytes", ahead)
 			}
 		}
-		if total != 128<<20 {
-			t.Errorf("all readers hold %d bytes, want 128 MiB", total)
+		if total > 128<<20 || total < 128<<20-10*largeChunk { // each also holds its current chunk
+			t.Errorf("all readers hold %d bytes, want nearly 128 MiB", total)
 		}
 		readers[0].Close()
 		if ahead := stall(open(t)); ahead != 16<<20 {
@@ -157,10 +166,10 @@ func TestContent_SeeksAndFailsWhileReadingAhead(t *testing.T) {
 		r := open(t)
 		store.wantRange(t, r, 1050, 1000)
 		store.wantRange(t, r, 30, 3970)
-		for text, fault := range map[string]any{"S3 is down": problem.New(problem.Unavailable, "S3 is down"), "truncated": nil} {
+		for text, fault := range map[string]any{"S3 is down": problem.New(problem.Unavailable, "S3 is down"), "is corrupt": nil} {
 			store.faults.Store(20, fault)
 			store.wantRange(t, r, 0, 2000) // a failed chunk does not affect the earlier ones
-			if rest, err := io.ReadAll(r); len(rest) > 1 || err == nil || !strings.Contains(problem.Show(err), text) {
+			if rest, err := io.ReadAll(r); len(rest) > 0 || err == nil || !strings.Contains(problem.Show(err), text) {
 				t.Errorf("read %d more bytes and error %v, want %q", len(rest), err, text)
 			}
 		}

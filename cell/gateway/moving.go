@@ -30,7 +30,7 @@ func (s *session) servedWorkspace(ctx context.Context, read func(context.Context
 	case !w.Serves(s.open.Epoch):
 		return w, errMoved()
 	}
-	return w, nil
+	return w, directory.CheckCurrent(s.deps.dir, w)
 }
 
 // waitForCutover waits until the workspace's move is committed or aborted. It then returns cause so

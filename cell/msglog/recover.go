@@ -71,6 +71,21 @@ func (h *Hold) Recover(ctx context.Context, ch topology.ChannelRef, from topolog
 	return changes, nil
 }
 
+// Truncate deletes the rows above a rev that previous owners wrote. It has no effect on those that Recover has
+// rewritten under this Hold. The caller must know that none of them was confirmed.
+func (h *Hold) Truncate(ctx context.Context, ch topology.ChannelRef, above topology.Rev) error {
+	if err := h.checkShard(ch); err != nil {
+		return err
+	}
+	if _, err := h.beginWrite(ch); err != nil {
+		return err
+	}
+	defer h.endWrite(ch)
+	return h.write(ctx, h.checkFence, func() error {
+		return h.log.store.Repair(ctx, h.shard, h.token, []Seal{{Channel: ch, Above: above, Time: Time(h.token, 0)}})
+	})
+}
+
 // readTail reads all rows starting at from, up to the first gap.
 func (h *Hold) readTail(ctx context.Context, ch topology.ChannelRef, from topology.Rev) ([]Row, error) {
 	if h.log.opts.tail != nil {

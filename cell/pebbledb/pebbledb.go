@@ -49,6 +49,9 @@ type Config struct {
 	Log *slog.Logger // nil disables logging
 	// Now is the clock for event log retention. It defaults to time.Now.
 	Now func() time.Time
+	// OnDamage, if set, is called whenever a read finds a corrupt file. That read fails, and others continue. If it
+	// is nil, the whole database fails.
+	OnDamage func(what string)
 
 	BlockCacheBytes    int64 // memory for cached blocks, in addition to the memtables; defaults to 32 MiB
 	PositionCacheBytes int64 // memory for cached read positions; defaults to 8 MiB
@@ -68,6 +71,8 @@ type DB struct {
 	pebble *pebble.DB
 	blocks *pebble.Cache // valid until pebble is closed
 	log    *slog.Logger
+	opts   *pebble.Options
+	dir    string
 
 	reads, syncs atomic.Uint64 // see Stats
 
@@ -124,6 +129,11 @@ func Open(cfg Config) (*DB, error) {
 	// Most point reads look up a client_msg_id that does not exist, and a Bloom filter resolves
 	// those without reading the table. The other levels inherit this setting.
 	opts.Levels[0].FilterPolicy = bloom.FilterPolicy(filterBits)
+	if cfg.OnDamage != nil {
+		opts.EventListener = &pebble.EventListener{DataCorruption: func(info pebble.DataCorruptionInfo) { cfg.OnDamage(describeDamage(info.Path, info.Details)) }}
+	}
+	opts.EnsureDefaults()
+	d.opts, d.dir = opts, filepath.Clean(cfg.Dir)
 	p, err := pebble.Open(filepath.Clean(cfg.Dir), opts)
 	if err != nil {
 		return nil, problem.Wrap(err, openKind(err), "cannot open the database in %s", cfg.Dir)
@@ -279,6 +289,9 @@ func (d *DB) checkWrite(err error) error {
 func (d *DB) readError(err error) error {
 	if err == nil {
 		return nil
+	}
+	if IsDamaged(err) {
+		return problem.Wrap(err, problem.Unavailable, "the stored messages are damaged; if this persists, ask the operator to run parley status")
 	}
 	return problem.Wrap(err, problem.Unavailable, "failed to read from the database")
 }

@@ -15,10 +15,12 @@ import (
 type readerKind int
 
 const (
-	moveReader  readerKind = iota
-	localBackup            // continuous backup, in this process
+	moveReader    readerKind = iota
+	localBackup              // continuous backup, in this process
+	standbyReader            // until it is ready
+	formerPrimary            // has no requests of its own; see sincePromotion
 	remoteBackup
-	standbyReader
+	repairingPrimary
 
 	// trackedReaders is the number of kinds that can request only the read state that has changed.
 	// The others read it rarely, and tracking it for them would waste memory.
@@ -26,6 +28,14 @@ const (
 )
 
 func (k readerKind) tracked() bool { return k < trackedReaders }
+
+// tracking returns the kind of reader whose trackers serve the request. A ready standby gets changes as they happen.
+func (g grant) tracking() readerKind {
+	if g.reader == standbyReader && g.Standby.Status == cellapi.StandbyReady {
+		return remoteBackup
+	}
+	return g.reader
+}
 
 // grant is the row of a workspace that a request may read.
 type grant struct {
@@ -73,6 +83,9 @@ func (s *Source) authorize(r *http.Request) (g grant, err error) {
 	case query.Has(cellapi.CopyBackup):
 		g.reader, err = remoteBackup, g.checkBackup(topology.Epoch(epoch))
 	case query.Has(cellapi.CopyStandby):
+		if g.Replacement.ID != 0 && peer.Cell == g.Replacement.Cell {
+			g.Standby = g.Replacement
+		}
 		g.reader, err = standbyReader, g.checkStandby(peer, query.Get(cellapi.CopyStandby), topology.Epoch(epoch))
 	default:
 		err = g.checkMove(peer, query.Get("move"))
@@ -81,6 +94,22 @@ func (s *Source) authorize(r *http.Request) (g grant, err error) {
 		return g, err
 	}
 	return g, g.checkFormat(query.Get("format"))
+}
+
+// authorizeRepair checks that the request comes from the primary of a workspace of which this cell has a copy.
+func (s *Source) authorizeRepair(r *http.Request) (g grant, err error) {
+	peer, err := PeerOf(r)
+	if err != nil {
+		return g, err
+	}
+	g.reader = repairingPrimary
+	if g.Workspace, err = s.Directory.Directory.Workspace(r.Context(), topology.WorkspaceID(r.PathValue("id"))); err != nil {
+		return g, err
+	}
+	if peer.Role != pki.RoleGateway || peer.Cell == "" || peer.Cell != g.Owner || !g.IsStandby() && !g.Retained() {
+		return g, problem.New(problem.Denied, "this cell has no copy of the workspace whose primary is cell %q", peer.Cell)
+	}
+	return g, nil
 }
 
 // PeerOf returns the identity in a request's client certificate.

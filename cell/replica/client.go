@@ -20,6 +20,7 @@ import (
 	"time"
 
 	"parley/cell/change"
+	"parley/cell/files"
 	"parley/internal/problem"
 	"parley/internal/topology"
 	"parley/internal/wire/cellapi"
@@ -32,6 +33,7 @@ type Client struct {
 	move      topology.Move      // set for the target cell of a move
 	standby   topology.StandbyID // set for a standby; a client with neither is a backup
 	epoch     atomic.Uint64      // the epoch that a standby or backup reads; 0 means any
+	repairs   bool               // set for a primary that reads blobs from another copy
 	// impatient makes the client try the next gateway after failoverTimeout without a response.
 	impatient bool
 	limiter   rateLimiter
@@ -108,7 +110,7 @@ func (r *Client) send(ctx context.Context, q request) error {
 			continue
 		case errors.Is(err, errCorrupt):
 			return problem.Wrap(err, problem.Internal, "failed to fetch workspace %s: the response was corrupt %d times", q.part, maxCorruptResponses)
-		case problem.Is(err, problem.Unsupported), problem.KindOf(err).Status() < http.StatusInternalServerError, ctx.Err() != nil:
+		case problem.Is(err, problem.Unsupported), files.IsContentLost(err), problem.KindOf(err).Status() < http.StatusInternalServerError, ctx.Err() != nil:
 			return err // another gateway would return the same error
 		}
 		i++
@@ -120,6 +122,9 @@ func (r *Client) send(ctx context.Context, q request) error {
 func (r *Client) identify(query url.Values) {
 	query.Set("format", strconv.Itoa(cellapi.CopyFormat))
 	switch {
+	case r.repairs:
+		query.Set(cellapi.CopyRepair, "")
+		return
 	case r.move != 0:
 		query.Set("move", strconv.FormatUint(uint64(r.move), 10))
 		return

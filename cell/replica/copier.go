@@ -39,6 +39,8 @@ type Target struct {
 	Waiting func(ctx context.Context) (uint64, error)
 	Own     *Source // reads this cell's own data
 	Log     *slog.Logger
+	// Rewound, if set, is called when a former primary has discarded its unconfirmed changes. Drills record that.
+	Rewound func(topology.Place)
 }
 
 // copier copies one workspace in repeated passes until it is stopped.

@@ -11,6 +11,7 @@ import (
 	"golang.org/x/sync/semaphore"
 
 	"parley/cell/directory"
+	"parley/cell/files"
 	"parley/internal/problem"
 	"parley/internal/topology"
 	"parley/internal/wire/cellapi"
@@ -35,11 +36,14 @@ func (s *Source) blob(w http.ResponseWriter, r *http.Request) {
 }
 
 func (s *Source) readBlob(r *http.Request) ([]byte, error) {
-	row, err := s.authorize(r)
+	query, authorize := r.URL.Query(), s.authorize
+	if query.Has(cellapi.CopyRepair) {
+		authorize = s.authorizeRepair
+	}
+	row, err := authorize(r)
 	if err != nil {
 		return nil, err
 	}
-	query := r.URL.Query()
 	start, err := strconv.ParseInt(query.Get("start"), 10, 64)
 	if err != nil {
 		return nil, problem.Field("start", "must be the offset of a chunk")
@@ -52,7 +56,11 @@ func (s *Source) readBlob(r *http.Request) ([]byte, error) {
 		return nil, err
 	}
 	done() // a time slice is exclusive, and the read mostly waits for the store
-	return s.Files.ReadChunk(r.Context(), row.Place(), topology.FileID(query.Get("file")), start, query.Get("name"))
+	read := s.Files.ReadChunk
+	if row.reader == repairingPrimary {
+		read = s.Files.ReadLocalChunk
+	}
+	return read(r.Context(), row.Place(), topology.FileID(query.Get("file")), start, query.Get("name"))
 }
 
 // copyFiles copies the missing blobs. closed means that the copy has the source cell's final rows.
@@ -63,7 +71,7 @@ func (c *copier) copyFiles(ctx context.Context, closed bool) error {
 	if err := c.measureFiles(ctx); err != nil {
 		return err
 	}
-	err := c.putBlobs(ctx, blobSource{fetch: c.fetchBlob, skipDeleted: !closed, sequential: c.remote.limiter.limited})
+	err := c.putBlobs(ctx, blobSource{fetch: c.fetchBlob, skipDeleted: !closed, skipLost: true, sequential: c.remote.limiter.limited})
 	c.filesFinal = closed && err == nil
 	return err
 }
@@ -73,6 +81,7 @@ type blobSource struct {
 	fetch func(context.Context, directory.Chunk) ([]byte, error)
 	// skipDeleted ignores NotFound: the file was deleted, and a later change deletes its rows.
 	skipDeleted bool
+	skipLost    bool
 	sequential  func() bool // reports whether concurrent requests would overshoot a rate limit; may be nil
 }
 
@@ -141,14 +150,8 @@ func (w *Writer) copyBlobs(ctx context.Context, chunks []directory.Chunk, from b
 		}
 		g.Go(func() error {
 			defer memory.Release(cost)
-			data, err := from.fetch(work, chunk)
-			if problem.Is(err, problem.NotFound) && from.skipDeleted {
-				return nil
-			}
-			if err == nil {
-				err = w.Own.Files.WriteChunk(work, w.place, chunk, data)
-			}
-			if err == nil {
+			done, err := w.copyBlob(work, chunk, from)
+			if done {
 				mu.Lock()
 				defer mu.Unlock()
 				stored = append(stored, chunk)
@@ -162,9 +165,25 @@ func (w *Writer) copyBlobs(ctx context.Context, chunks []directory.Chunk, from b
 	return stored, ctx.Err()
 }
 
+// copyBlob reports whether the copy needs nothing more for a chunk. Content that the source has lost is then
+// missing here too, where a scrub finds it. It must not block the rest of the workspace.
+func (w *Writer) copyBlob(ctx context.Context, chunk directory.Chunk, from blobSource) (done bool, _ error) {
+	data, err := from.fetch(ctx, chunk)
+	switch {
+	case problem.Is(err, problem.NotFound) && from.skipDeleted:
+		return false, nil
+	case files.IsContentLost(err) && from.skipLost:
+		w.Log.Error("copying a workspace without a file that is damaged in its cell", "workspace", w.place.Workspace, "file", chunk.File)
+		return true, nil
+	case err == nil:
+		err = w.Own.Files.WriteChunk(ctx, w.place, chunk, data)
+	}
+	return err == nil, err
+}
+
 func (c *copier) fetchBlob(ctx context.Context, chunk directory.Chunk) ([]byte, error) {
 	data, err := c.remote.Blob(ctx, chunk)
-	if err == nil {
+	if err == nil || files.IsContentLost(err) {
 		c.updateProgress(func(p *cellapi.CopyProgress) {
 			p.Bytes, p.FileBytesBehind = p.Bytes+chunk.Size, p.FileBytesBehind-chunk.Size
 		})
@@ -176,6 +195,16 @@ func (c *copier) fetchBlob(ctx context.Context, chunk directory.Chunk) ([]byte, 
 func (r *Client) Blob(ctx context.Context, chunk directory.Chunk) ([]byte, error) {
 	query := url.Values{"file": {string(chunk.File)}, "start": {strconv.FormatInt(chunk.Start, 10)}, "name": {chunk.Blob}}
 	return r.fetch(ctx, http.MethodGet, cellapi.CopyBlob, query, nil)
+}
+
+// RepairBlob reads a chunk for row's cell. A standby reads from its primary, and a primary from any other copy. addrs
+// are the gateways of that cell.
+func RepairBlob(ctx context.Context, web http.RoundTripper, row directory.Workspace, addrs []string, chunk directory.Chunk) ([]byte, error) {
+	c := standbyClient(web, row)
+	c.repairs = !row.IsStandby()
+	c.setAddrs(addrs)
+	c.urgent.Store(true)
+	return c.Blob(ctx, chunk)
 }
 
 // verifyFiles returns a mismatchError unless this cell has the content of every file.

@@ -15,7 +15,6 @@ import (
 	"parley/cell/files"
 	"parley/cell/worker"
 	"parley/internal/ids"
-	"parley/internal/sleep"
 	"parley/internal/topology"
 	"parley/internal/wire/cellapi"
 )
@@ -129,21 +128,30 @@ func TestFiles_NeedStorageInTheTargetCell(t *testing.T) {
 	}
 }
 
-func TestFiles_CorruptBlobStopsTheMove(t *testing.T) {
+func TestFiles_CorruptBlobDoesNotBlockTheMove(t *testing.T) {
 	t.Parallel()
-	from, to, _ := pair(t)
+	from, to, copyTo := pair(t)
 	store := storeFiles(t, from, to)
-	from.upload(1, "x")
+	damaged := from.upload(1, "x")
 	for b, err := range store.List(t.Context(), "") {
 		from.Must(err)
 		from.Must(store.Put(t.Context(), b.Key, strings.NewReader("y"), 1))
 	}
+	intact := from.upload(6, "intact")
 	from.order("lend", 7)
-	for p := (cellapi.CopyProgress{}); !strings.Contains(p.Trouble, "is corrupt"); {
-		p = *to.order("copy", 7, func(o *cellapi.MoveOrder) { o.Owner, o.From = "eu-1", []string{from.addr} }).Copy
-		if err := sleep.For(t.Context(), 5*time.Millisecond); err != nil || p.Level != cellapi.CopyUnder {
-			t.Fatalf("progress = %+v, %v", p, err)
-		}
+	copyTo(cellapi.CopyOnce)
+	from.order("closing", 7)
+	copyTo(cellapi.CopyClosed)
+	from.order("fence", 7)
+	if p := copyTo(cellapi.CopyWhole); p.FileBytesBehind != 0 || p.Trouble != "" {
+		t.Errorf("progress = %+v", p)
+	}
+	to.order("open", 7, func(o *cellapi.MoveOrder) { o.Epoch = 2 })
+	damaged.Place, intact.Place = there, there
+	f, err := to.source.Files.Find(t.Context(), damaged, func(topology.ChannelID) error { return nil })
+	to.Must(err)
+	if got, err := io.ReadAll(to.source.Files.Content(t.Context(), there, &f)); !files.IsContentLost(err) || to.content(intact) != "intact" {
+		t.Errorf("the damaged file reads as %q, %v", got, err)
 	}
 }
 

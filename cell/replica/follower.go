@@ -30,7 +30,9 @@ var errJournalLost = errors.New("the primary's journal no longer covers the stan
 
 // IsDiverged reports whether an error of a Follower or Puller means that the standby can no longer
 // follow its primary.
-func IsDiverged(err error) bool { return channel.IsDiverged(err) || errors.Is(err, errJournalLost) }
+func IsDiverged(err error) bool {
+	return channel.IsDiverged(err) || errors.Is(err, errJournalLost) || errors.Is(err, directory.ErrCannotRewind)
+}
 
 // Progress returns the totals of all passes so far.
 func (f *Follower) Progress() cellapi.CopyProgress {
@@ -72,6 +74,9 @@ func (f *Follower) pass(ctx context.Context, o PassOptions) (closed topology.Mov
 	row, err := f.row(ctx)
 	if err == nil && o.OnlyReadState {
 		return 0, c.maybeCopyPositions(ctx, true)
+	}
+	if err == nil && row.Rewind != 0 {
+		row, err = f.rewind(ctx, row)
 	}
 	if err == nil && row.Copied == (directory.Position{}) {
 		row, err = f.seed(ctx)

@@ -62,7 +62,14 @@ func (s *Source) readJournal(ctx context.Context, row grant, r *http.Request) ([
 	if err := decode([]byte(r.URL.Query().Get("after")), &after); err != nil {
 		return nil, problem.Field("after", "is not a valid journal position: %v", err)
 	}
-	j, err := s.Directory.ReadJournal(ctx, row.Place(), after)
+	var also []directory.RowCursor
+	if r.Method == http.MethodPost {
+		var err error
+		if also, err = parseList[directory.RowCursor](r); err != nil {
+			return nil, err
+		}
+	}
+	j, err := s.Directory.ReadJournalWith(ctx, row.Place(), after, also)
 	if err != nil {
 		return nil, err
 	}
@@ -143,6 +150,17 @@ func (r *Client) Journal(ctx context.Context, after directory.Position) (directo
 	}
 	j, _, err := get[directory.Journal](ctx, r, cellapi.CopyJournal, url.Values{"after": {string(b)}})
 	return j, err
+}
+
+// journalWith is like Journal, and also returns the rows with the given keys.
+func (r *Client) journalWith(ctx context.Context, after directory.Position, also []directory.RowCursor) (j directory.Journal, err error) {
+	position, _ := json.Marshal(after) // neither type can fail
+	keys, _ := json.Marshal(also)
+	b, err := r.fetch(ctx, http.MethodPost, cellapi.CopyRewind, url.Values{"after": {string(position)}}, keys)
+	if err != nil {
+		return j, err
+	}
+	return j, decode(b, &j)
 }
 
 // Table calls handle with each page of one directory table.

@@ -107,7 +107,7 @@ func (p *Puller) PullFiles(ctx context.Context, writes uint64) error {
 	return p.files.reach(ctx, writes, func() (uint64, error) {
 		reached := p.rows.next.Load() - 1
 		p.blobs.setAddrs(p.from())
-		if err := p.putBlobs(ctx, blobSource{fetch: p.blobs.Blob, skipDeleted: true}); err != nil {
+		if err := p.putBlobs(ctx, blobSource{fetch: p.blobs.Blob, skipDeleted: true, skipLost: true}); err != nil {
 			return 0, err
 		}
 		// A promotion deletes the rows of missing chunks, so finding none proves nothing after it.

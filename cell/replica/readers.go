@@ -70,6 +70,35 @@ func (r *Readers) PutRecords(ctx context.Context, rs []readstate.Record) error {
 	return err
 }
 
+// sincePromotion is the token of a former primary, which has the read state that its successor had at its promotion.
+const sincePromotion = "promotion"
+
+// TrackSincePromotion lets the former primaries of workspaces that are about to open request only what changes.
+func (r *Readers) TrackSincePromotion(p topology.Place) {
+	if r != nil {
+		r.positions[formerPrimary].since(p, "")
+		r.records[formerPrimary].since(p, "")
+	}
+}
+
+// StopTrackingForStandbys frees what a workspace's standbys no longer need once they are ready.
+func (r *Readers) StopTrackingForStandbys(p topology.Place) {
+	for _, by := range []readerKind{standbyReader, formerPrimary} {
+		if r != nil {
+			r.positions[by].stop(p)
+			r.records[by].stop(p)
+		}
+	}
+}
+
+func changedSince[K comparable](trackers *[trackedReaders]*tracker[K], by readerKind, p topology.Place, token string) (all map[K]struct{}, known bool, next string) {
+	all, known, next = trackers[by].since(p, token)
+	if by == standbyReader && token == sincePromotion { // afterwards, so that no change falls between the two
+		all, known = trackers[formerPrimary].all(p)
+	}
+	return all, known, next
+}
+
 // RecordsSince implements readstate.Feed.
 func (r *Readers) RecordsSince(_ context.Context, p topology.Place, token string) (rs []readstate.Record, known bool, next string, err error) {
 	rs, known, next = r.recordsSince(moveReader, p, token)
@@ -80,7 +109,7 @@ func (r *Readers) recordsSince(by readerKind, p topology.Place, token string) (r
 	if !by.tracked() {
 		return nil, false, ""
 	}
-	changed, known, next := r.records[by].since(p, token)
+	changed, known, next := changedSince(&r.records, by, p, token)
 	return slices.Collect(maps.Keys(changed)), known, next
 }
 
@@ -96,7 +125,7 @@ func (r *Readers) positionsSince(by readerKind, p topology.Place, token string) 
 	if r == nil || !by.tracked() {
 		return nil, nil, false, ""
 	}
-	changed, known, next = r.positions[by].since(p, token)
+	changed, known, next = changedSince(&r.positions, by, p, token)
 	for key := range changed {
 		users = append(users, key.user)
 	}

@@ -64,6 +64,25 @@ func (t *tracker[K]) untrack(p topology.Place) {
 	t.numTracked.Store(int32(len(t.tracked))) //nolint:gosec // few workspaces are tracked
 }
 
+// stop stops tracking a workspace, if it is tracked.
+func (t *tracker[K]) stop(p topology.Place) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if t.tracked[p] != nil {
+		t.untrack(p)
+	}
+}
+
+// all returns the keys that changed since the latest call to since.
+func (t *tracker[K]) all(p topology.Place) (_ map[K]struct{}, known bool) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if dirty := t.tracked[p]; dirty != nil {
+		return maps.Clone(dirty.sets[len(dirty.sets)-1]), true
+	}
+	return nil, false
+}
+
 // since returns the keys that changed since token was issued, and the next token. known is false
 // if the token is not recognized.
 func (t *tracker[K]) since(p topology.Place, token string) (all map[K]struct{}, known bool, next string) {

@@ -64,9 +64,9 @@ func (s *Source) recordsSince(ctx context.Context, row grant, token string) (rs 
 	feed, ok := s.Marks.(readstate.Feed)
 	switch {
 	case s.Readers != nil:
-		rs, known, next = s.Readers.recordsSince(row.reader, row.Place(), token)
+		rs, known, next = s.Readers.recordsSince(row.tracking(), row.Place(), token)
 		return rs, known || s.readerHasReadState(ctx, row), next, nil
-	case ok && row.reader.tracked():
+	case ok && (row.reader == moveReader || row.reader == localBackup):
 		return feed.RecordsSince(ctx, row.Place(), token)
 	default:
 		return nil, false, "", nil

@@ -80,6 +80,7 @@ func (s *Source) Register(mux *http.ServeMux) {
 	mux.HandleFunc("GET "+cellapi.PathCopy("{id}", cellapi.CopyTables), s.streamHandler(s.streamTables))
 	mux.HandleFunc("POST "+cellapi.PathCopy("{id}", cellapi.CopyJournal), s.journalHandler(s.startJournal))
 	mux.HandleFunc("GET "+cellapi.PathCopy("{id}", cellapi.CopyJournal), s.journalHandler(s.readJournal))
+	mux.HandleFunc("POST "+cellapi.PathCopy("{id}", cellapi.CopyRewind), s.journalHandler(s.readJournal))
 	mux.HandleFunc("POST "+cellapi.PathCopy("{id}", cellapi.CopySlow), s.slowPosts)
 	streaming := map[string]http.HandlerFunc{log: s.streamHandler(s.streamChanges), marks: s.streamHandler(s.streamPositions)}
 	for part, handler := range map[string]func(ctx context.Context, row grant, r *http.Request) ([]byte, error){
@@ -160,7 +161,7 @@ func (s *Source) state(ctx context.Context, row grant, _ *http.Request) ([]byte,
 	out := cellapi.CopySource{
 		State: string(row.State), Move: row.Move, Pending: pending, Tables: directory.CopiedTables(), Writes: writes, ToolsSince: row.ToolsSince,
 		Format: row.format(), Epoch: row.Epoch, Generation: row.Generation, Timeline: row.Timeline, Slug: row.Slug, Name: row.Name,
-		JournalTables: directory.JournalTables(),
+		JournalTables: directory.JournalTables(), BaseEpoch: row.Copied.Epoch, BaseWrites: row.Copied.Writes,
 	}
 	if row.State == directory.StateClosing && row.reader == moveReader {
 		online, err := s.Presence.Present(ctx, row.Place(), maxOnlineUsers)
@@ -292,7 +293,7 @@ func (s *Source) positions(ctx context.Context, row grant, r *http.Request) ([]b
 
 // selectUsers returns the users whose read positions the request needs.
 func (s *Source) selectUsers(row grant, r *http.Request) (w userSelection) {
-	w.users, w.changed, w.incremental, w.token = s.Readers.positionsSince(row.reader, row.Place(), r.URL.Query().Get("since"))
+	w.users, w.changed, w.incremental, w.token = s.Readers.positionsSince(row.tracking(), row.Place(), r.URL.Query().Get("since"))
 	if !w.incremental && r.URL.Query().Get("after") == "" {
 		w.incremental = s.readerHasReadState(r.Context(), row)
 	}

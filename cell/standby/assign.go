@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"parley/cell/directory"
+	"parley/cell/replica"
 	"parley/cell/router"
 	"parley/internal/failpoint"
 	"parley/internal/problem"
@@ -113,6 +114,7 @@ func (m *Manager) stateAfter(ctx context.Context, s *step) cellapi.AssignmentSta
 	c := m.copies[id]
 	if s.err != nil {
 		state.Version, state.Error = min(m.applied[id], max(s.order.Version, 1)-1), problem.Show(s.err)
+		state.Diverged = replica.IsDiverged(s.err)
 	} else {
 		m.applied[id], state.Version = s.row.Assigned, s.row.Assigned
 	}
@@ -123,7 +125,11 @@ func (m *Manager) stateAfter(ctx context.Context, s *step) cellapi.AssignmentSta
 	if problem.Is(s.err, problem.Internal) {
 		m.deps.Log.Error("failed to apply an assignment", "workspace", id, "version", s.order.Version, "err", s.err)
 	}
-	if s.row.IsStandby() {
+	if s.row.Role == cellapi.RolePrimary && s.row.Standby.Status == cellapi.StandbyReady && s.row.Replacement.ID == 0 {
+		m.deps.Target.Own.Readers.StopTrackingForStandbys(s.row.Place())
+	}
+	state.Rewindable = s.row.Retained() && s.row.Rewind != 0 && m.deps.Target.CanRewind()
+	if s.row.IsStandby() && !state.Diverged {
 		state.Seeded = s.row.Seeded
 		if c != nil && c.key == keyOf(s.row) {
 			c.report(ctx, s, &state)

@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"io"
 	"net/http"
+	"slices"
 	"sync"
 	"time"
 
@@ -56,9 +57,9 @@ func (s *Sender) checkPartners(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, startTimeout)
 	defer cancel()
 	var checks sync.WaitGroup
-	asked := map[topology.CellID]bool{"": true}
+	asked := map[topology.CellID]bool{}
 	_ = eachReplicated(ctx, s.deps.Directory, func(row directory.Workspace) { // heartbeats check the rest
-		if cell := partnerOf(row); !asked[cell] {
+		for _, cell := range slices.DeleteFunc(partnersOf(row), func(c topology.CellID) bool { return asked[c] }) {
 			asked[cell] = true
 			p := s.batcher(cell).partner
 			for _, addr := range p.addrs() {
@@ -68,6 +69,27 @@ func (s *Sender) checkPartners(ctx context.Context) error {
 	})
 	checks.Wait()
 	return s.deps.Checkpoints.Err()
+}
+
+// controlPlaneWitness names the witness that records a machine's checkpoints in Raft.
+const controlPlaneWitness = "the control plane"
+
+// VerifyRecorded checks that the stores have a checkpoint that the control plane has recorded, unless it belongs to
+// another store. It returns the latest one.
+func (s *Sender) VerifyRecorded(ctx context.Context, recorded cellapi.Checkpoint) (latest cellapi.Checkpoint, _ error) {
+	own := s.deps.Checkpoints
+	if own == nil {
+		return latest, nil
+	}
+	if query, _ := own.Session(controlPlaneWitness, ""); recorded.Store == query.Store && recorded.Seq > 0 {
+		if err := own.Verify(ctx, controlPlaneWitness, []checkpoint.Checkpoint{{Run: recorded.Run, Seq: recorded.Seq}}); err != nil {
+			return latest, problem.Wrap(err, problem.Unavailable, "the cell cannot show that it has its recorded checkpoint: %s", problem.Show(err))
+		}
+	}
+	if c := own.Claim(controlPlaneWitness, ""); len(c.Sent) > 0 {
+		latest = cellapi.Checkpoint{Store: c.Store, Run: c.Run, Seq: c.Sent[len(c.Sent)-1]}
+	}
+	return latest, nil
 }
 
 // checkUnknownPartner verifies the report of a cell that sends heartbeats although no row names it. A rollback may

@@ -6,12 +6,12 @@
 // lacks with package replica. A Forwarder sends read state in the background.
 //
 // Every process with a gateway has a Manager. It applies assignments, runs the copy passes that seed
-// a standby, stores what a primary sends, and exchanges heartbeats with the partner cells.
+// a standby, stores what a primary sends, exchanges heartbeats with the partner cells, and runs scrubs.
 //
 // Invariants, checked by migration/model/failover:
 //
-//	S1 Only a confirmation from the current standby, or a stored assignment that does not wait, ends
-//	   a wait successfully. A timeout never does.
+//	S1 Only a confirmation from the current standby and from a joining replacement, or a stored assignment
+//	   that does not wait, ends a wait successfully. A timeout never does.
 //	S2 A standby accepts changes only from its primary, for its own ID and epoch, and not after its
 //	   promotion has begun.
 //	S3 A standby has the directory as of a change before it commits the change to a log.

@@ -11,6 +11,7 @@ import (
 	"sync"
 	"time"
 
+	"parley/cell/channel"
 	"parley/cell/directory"
 	"parley/internal/pathmtu"
 	"parley/internal/problem"
@@ -31,12 +32,18 @@ func (m *Manager) Report() cellapi.ReplicationReport {
 	m.mu.Lock()
 	cells := slices.Sorted(maps.Keys(m.partners))
 	m.mu.Unlock()
-	out := cellapi.ReplicationReport{Overdue: m.deps.Sender.overdue(), Unwritable: m.checkWritable()}
+	out := cellapi.ReplicationReport{Overdue: m.deps.Sender.overdue(), Unwritable: m.checkWritable(), Repairs: m.supportsRepairs()}
 	for _, cell := range cells {
 		p := m.deps.Sender.batcher(cell).partner
 		out.Partners = append(out.Partners, cellapi.PartnerLag{Cell: cell, FailingUS: p.failingFor().Microseconds(), LagUS: time.Duration(p.lag.Load()).Microseconds()})
 	}
 	return out
+}
+
+// supportsRepairs reports whether all of the cell's processes know what cellapi.ReplicationReport.Repairs promises.
+func (m *Manager) supportsRepairs() bool {
+	cluster, ok := m.deps.Channels.(*channel.Cluster)
+	return !ok || cluster.CheckLevel(channel.LevelRepairs) == nil
 }
 
 // changedRows collects the workspace rows that may have changed.
@@ -75,8 +82,8 @@ func (m *Manager) watchPartners(ctx context.Context) {
 	changed := &changedRows{added: make(chan struct{}, 1)}
 	defer m.dir.OnChange(changed.add)()
 	changed.add(directory.Invalidation{All: true})
-	partners := map[topology.WorkspaceID]topology.CellID{}
-	for delay := partnersDelay; ; {
+	partners := map[topology.WorkspaceID][]topology.CellID{}
+	for delay := time.Duration(0); ; {
 		select {
 		case <-changed.added:
 		case <-ctx.Done():
@@ -91,25 +98,27 @@ func (m *Manager) watchPartners(ctx context.Context) {
 			continue
 		}
 		delay = partnersDelay
-		m.setPartners(slices.Compact(slices.Sorted(maps.Values(partners))))
+		cells := slices.Concat(slices.Collect(maps.Values(partners))...)
+		slices.Sort(cells)
+		m.setPartners(slices.Compact(cells))
 	}
 }
 
-// partnerOf returns the other cell of a row that is a standby or has one, or "".
-func partnerOf(row directory.Workspace) topology.CellID {
+// partnersOf returns the other cells of a row that is a standby or has one.
+func partnersOf(row directory.Workspace) []topology.CellID {
 	switch {
 	case row.IsStandby():
-		return row.Owner
+		return []topology.CellID{row.Owner}
 	case isPrimary(row, row.Place()):
-		return row.Standby.Cell
+		return slices.DeleteFunc([]topology.CellID{row.Standby.Cell, row.Replacement.Cell}, func(c topology.CellID) bool { return c == "" })
 	default:
-		return ""
+		return nil
 	}
 }
 
-func (m *Manager) loadPartners(ctx context.Context, changed *changedRows, partners map[topology.WorkspaceID]topology.CellID) error {
+func (m *Manager) loadPartners(ctx context.Context, changed *changedRows, partners map[topology.WorkspaceID][]topology.CellID) error {
 	update := func(row directory.Workspace) {
-		if partners[row.ID] = partnerOf(row); partners[row.ID] == "" {
+		if partners[row.ID] = partnersOf(row); len(partners[row.ID]) == 0 {
 			delete(partners, row.ID)
 		}
 	}
@@ -133,15 +142,23 @@ func (m *Manager) setPartners(cells []topology.CellID) {
 		if !slices.Contains(cells, cell) {
 			stop()
 			delete(m.partners, cell)
+			m.deps.Sender.batcher(cell).lease.Store(nil)
 		}
+	}
+	var leased time.Time
+	if m.partnersLoaded.Load() { // a new partner comes with a current assignment
+		leased = time.Now()
 	}
 	for _, cell := range cells {
 		if m.partners[cell] == nil {
 			ctx, stop := context.WithCancel(m.ctx)
+			p := m.deps.Sender.batcher(cell).partner
 			m.partners[cell] = stop
-			m.work.Go(func() { m.sendHeartbeats(ctx, m.deps.Sender.batcher(cell).partner) })
+			p.lease.Store(&leased)
+			m.work.Go(func() { m.sendHeartbeats(ctx, p) })
 		}
 	}
+	m.partnersLoaded.Store(true)
 }
 
 // errUnwritable marks the failure of a heartbeat that got a response.
@@ -163,6 +180,7 @@ func (m *Manager) sendHeartbeats(ctx context.Context, p *partner) {
 		}
 		if silent++; err == nil || errors.Is(err, errUnwritable) {
 			silent = 0
+			m.renewLease(p, began)
 		}
 		switch {
 		case err == nil && !failingSince.IsZero():

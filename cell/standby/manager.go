@@ -7,6 +7,7 @@ import (
 	"net/http"
 	"slices"
 	"sync"
+	"sync/atomic"
 
 	"github.com/prometheus/client_golang/prometheus"
 
@@ -41,6 +42,9 @@ type Deps struct {
 	AfterLoss func(ctx context.Context, a cellapi.Assignment) error
 	// DrainOutbox applies the pending membership changes of workspaces that have been promoted.
 	DrainOutbox func(ctx context.Context, places []topology.Place) error
+	// VerifyStores, if set, checks the files of the embedded stores, and returns the first damage. It calls beforeRead
+	// with the size of each read.
+	VerifyStores func(ctx context.Context, beforeRead func(bytes int) error) (damage string, err error)
 	// Witness remembers the checkpoints of partner cells. By default they are lost when the process stops.
 	Witness *checkpoint.Witness
 	Log     *slog.Logger
@@ -57,6 +61,8 @@ type Manager struct {
 	slots   chan struct{}   // limits concurrent recoveries
 	stores  workerpool.Pool // stores the items of confirmation requests
 
+	partnersLoaded atomic.Bool
+
 	stopping context.Context //nolint:containedctx // done when Run returns, which ends the streams
 	stop     context.CancelFunc
 
@@ -66,6 +72,7 @@ type Manager struct {
 	applied    map[topology.WorkspaceID]uint64 // the version whose barrier this process has run
 	copies     map[topology.WorkspaceID]*standbyCopy
 	recoveries map[topology.WorkspaceID]*recovery
+	scrubs     map[uint64]*scrub
 	partners   map[topology.CellID]context.CancelFunc // stops the heartbeats to a cell
 }
 
@@ -79,7 +86,7 @@ func NewManager(d Deps) *Manager {
 		stopping: stopping, stop: stop,
 		deps: d, dir: d.Target.Directory, metrics: newManagerMetrics(d.Metrics), lanes: newLanes(), slots: make(chan struct{}, maxRecoveries),
 		applied: map[topology.WorkspaceID]uint64{}, copies: map[topology.WorkspaceID]*standbyCopy{},
-		recoveries: map[topology.WorkspaceID]*recovery{}, partners: map[topology.CellID]context.CancelFunc{},
+		recoveries: map[topology.WorkspaceID]*recovery{}, partners: map[topology.CellID]context.CancelFunc{}, scrubs: map[uint64]*scrub{},
 	}
 }
 
@@ -90,6 +97,10 @@ func (m *Manager) Run(ctx context.Context, ready func()) error {
 	m.ctx = ctx
 	m.spawn(m.evictCopies)
 	m.mu.Unlock()
+	m.dir.SetCurrentCheck(m.checkLease)
+	if files := m.deps.Target.Own.Files; files != nil {
+		files.SetOtherCopy(m.otherCopies(nil))
+	}
 	ready()
 	m.watchPartners(ctx)
 	m.mu.Lock()
@@ -116,7 +127,9 @@ func errStopping() error {
 // Register adds the Manager's handlers to mux.
 func (m *Manager) Register(mux *http.ServeMux) {
 	mux.HandleFunc("PUT "+cellapi.PathAssignments, serveJSON(m.serveAssignments, pki.RoleControl))
-	mux.HandleFunc("GET "+cellapi.PathReplication, serveJSON(func(*http.Request) (cellapi.ReplicationReport, error) { return m.Report(), nil }, pki.RoleControl))
+	mux.HandleFunc("GET "+cellapi.PathReplication, serveJSON(m.serveReport, pki.RoleControl))
+	mux.HandleFunc("PUT "+cellapi.PathScrub, serveJSON(m.serveScrub, pki.RoleControl))
+	mux.HandleFunc("GET "+cellapi.PathPosition, serveJSON(m.servePosition, pki.RoleControl))
 	mux.HandleFunc("GET "+cellapi.PathHeartbeat, serveJSON(func(r *http.Request) (cellapi.Heartbeat, error) {
 		peer, _ := replica.PeerOf(r) // serveJSON has checked it
 		m.checkUnknownPartner(peer.Cell)
@@ -124,6 +137,23 @@ func (m *Manager) Register(mux *http.ServeMux) {
 	}, pki.RoleGateway))
 	mux.HandleFunc("POST "+cellapi.PathConfirmations, m.serveConfirmations)
 	mux.HandleFunc("POST "+cellapi.PathConfirmationStream, m.serveConfirmationStream)
+}
+
+func (m *Manager) serveReport(r *http.Request) (cellapi.ReplicationReport, error) {
+	latest, err := m.deps.Sender.VerifyRecorded(r.Context(), cellapi.CheckpointOf(r.URL.Query()))
+	out := m.Report()
+	out.Checkpoint = latest
+	return out, err
+}
+
+func (m *Manager) servePosition(r *http.Request) (cellapi.CopyPosition, error) {
+	row, err := m.dir.Directory.Workspace(r.Context(), topology.WorkspaceID(r.URL.Query().Get("workspace")))
+	if problem.Is(err, problem.NotFound) {
+		return cellapi.CopyPosition{}, nil
+	} else if err != nil {
+		return cellapi.CopyPosition{}, err
+	}
+	return m.deps.Target.Own.Position(r.Context(), row)
 }
 
 // maxOrdersBytes limits a request with cellapi.MaxAssignments orders.

@@ -25,6 +25,9 @@ type partner struct {
 	reports singleflight.Group // by gateway address
 	current atomic.Uint32      // selects the gateway to use; incremented when that one fails
 	lag     atomic.Int64       // moving average of the time until a response, in ns
+	// lease is the start of the latest heartbeat that showed that the partner had no reason to take over. It is nil
+	// without heartbeats.
+	lease atomic.Pointer[time.Time]
 
 	mu           sync.Mutex
 	failingSince time.Time // start of the first heartbeat that failed after the last success; zero if none

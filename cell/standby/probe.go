@@ -21,6 +21,8 @@ type probe struct {
 	began   time.Time
 	running bool
 	failure string // of the latest probe that ended
+	// failingSince is the start of the first probe after the last successful one, or zero if that was the latest.
+	failingSince time.Time
 }
 
 // checkWritable returns why the cell cannot accept writes, or "" if it can. It starts a probe if one
@@ -36,6 +38,9 @@ func (m *Manager) checkWritable() string {
 		m.mu.Lock()
 		defer m.mu.Unlock()
 		p.began, p.running = time.Now(), m.spawn(m.runProbe)
+		if p.failingSince.IsZero() {
+			p.failingSince = p.began
+		}
 	}
 	return p.failure
 }
@@ -60,5 +65,7 @@ func (m *Manager) runProbe(ctx context.Context) {
 	}
 	m.probe.mu.Lock()
 	defer m.probe.mu.Unlock()
-	m.probe.running, m.probe.failure = false, failure[:min(len(failure), maxMessageBytes)]
+	if m.probe.running, m.probe.failure = false, failure[:min(len(failure), maxMessageBytes)]; failure == "" {
+		m.probe.failingSince = time.Time{}
+	}
 }

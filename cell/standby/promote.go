@@ -106,6 +106,7 @@ func (m *Manager) open(ctx context.Context, steps []*step) {
 	rows := make([]directory.Workspace, len(steps))
 	for i, s := range steps {
 		rows[i] = s.row
+		m.deps.Target.Own.Readers.TrackSincePromotion(s.row.Place())
 	}
 	rows, err := m.dir.OpenPromoted(ctx, rows)
 	var places []topology.Place

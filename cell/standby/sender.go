@@ -20,6 +20,7 @@ import (
 	"parley/internal/failpoint"
 	"parley/internal/problem"
 	"parley/internal/topology"
+	"parley/internal/wire/cellapi"
 	"parley/internal/workerpool"
 )
 
@@ -115,7 +116,7 @@ func (s *Sender) Waits(ctx context.Context, p topology.Place, fresh bool) (bool,
 		return false, nil
 	case err != nil:
 		return false, err
-	case row.Place() != p && row.Assigned != 0: // a commit that began before a failover must not succeed
+	case row.Place() != p && row.Assigned != 0, row.Rewind != 0: // a commit that began before a failover must not succeed
 		return false, errNotPrimary()
 	default:
 		return isPrimary(row, p) && row.Waits(), nil
@@ -166,11 +167,8 @@ func (s *Sender) confirm(ctx context.Context, p topology.Place, k kind, payloads
 	if err != nil || !isPrimary(row, p) || !row.Waits() {
 		row, err = s.deps.Directory.Directory.Workspace(ctx, p.Workspace)
 	}
-	maxDelay := maxRetryDelay
-	if w.background {
-		maxDelay = maxBackgroundRetryDelay
-	}
-	retry := backoff.New(minRetryDelay, maxDelay)
+	retry := backoff.New(minRetryDelay, w.maxRetryDelay())
+	var succeeded []*attempt
 	for {
 		switch {
 		case problem.Is(err, problem.NotFound), err == nil && !isPrimary(row, p):
@@ -179,10 +177,16 @@ func (s *Sender) confirm(ctx context.Context, p topology.Place, k kind, payloads
 			label = "released"
 			return nil
 		case err == nil:
-			a := &attempt{item: item{kind: k, workspace: row.ID, epoch: row.Epoch, standby: row.Standby.ID}, payloads: payloads, place: p, done: make(chan result, 1)}
-			if s.try(ctx, w, row.Standby.Cell, a) {
+			to, pending := unconfirmed(row, succeeded)
+			if !pending || len(succeeded) > 0 && failpoint.Mutant(failpoint.OldConfirmation) {
 				label = "confirmed"
 				return nil
+			}
+			a := &attempt{item: item{kind: k, workspace: row.ID, epoch: row.Epoch, standby: to.ID}, payloads: payloads, place: p, done: make(chan result, 1)}
+			if s.try(ctx, w, to.Cell, a) {
+				succeeded = append(succeeded, a)
+				row, err = s.fresh.Workspace(ctx, p.Workspace)
+				continue
 			}
 		}
 		if err := retry.Sleep(ctx); err != nil || s.ctx.Err() != nil {
@@ -192,13 +196,31 @@ func (s *Sender) confirm(ctx context.Context, p topology.Place, k kind, payloads
 	}
 }
 
-// isFor reports whether the row waits for the standby that the attempt addresses.
-func (a *attempt) isFor(row directory.Workspace) bool {
-	return isPrimary(row, a.place) && row.Waits() && row.Epoch == a.epoch && row.Standby.ID == a.standby
+func (w *wait) maxRetryDelay() time.Duration {
+	if w.background {
+		return maxBackgroundRetryDelay
+	}
+	return maxRetryDelay
 }
 
-// try makes one attempt, and reports whether the current standby confirmed it. It gives up early if
-// the assignment changes.
+// unconfirmed returns a standby that a row waits for, and that has confirmed none of the attempts.
+func unconfirmed(row directory.Workspace, succeeded []*attempt) (to cellapi.Standby, pending bool) {
+	for i, b := range [...]cellapi.Standby{row.Standby, row.Replacement} {
+		has := slices.ContainsFunc(succeeded, func(a *attempt) bool { return a.epoch == row.Epoch && a.standby == b.ID })
+		if b.Waits() && !has && (i == 0 || !failpoint.Mutant(failpoint.SkipReplacement)) {
+			return b, true
+		}
+	}
+	return to, false
+}
+
+// isFor reports whether the row waits for the standby that the attempt addresses.
+func (a *attempt) isFor(row directory.Workspace) bool {
+	addressed := row.Standby.ID == a.standby || row.Replacement.ID == a.standby && row.Replacement.Waits()
+	return isPrimary(row, a.place) && row.Waits() && row.Epoch == a.epoch && addressed
+}
+
+// try makes one attempt, and reports whether the standby confirmed it. It gives up early if the assignment changes.
 func (s *Sender) try(ctx context.Context, w *wait, cell topology.CellID, a *attempt) bool {
 	if w.attempt != nil { // otherwise rechecks of the previous attempt would keep ending this one
 		s.slow.update(w, a, result{outcome: failed})
@@ -217,13 +239,8 @@ func (s *Sender) try(ctx context.Context, w *wait, cell topology.CellID, a *atte
 		case r := <-a.done:
 			if r.outcome != confirmed {
 				s.slow.update(w, a, r)
-				return false
 			}
-			if failpoint.Mutant(failpoint.OldConfirmation) {
-				return true
-			}
-			row, err := s.fresh.Workspace(ctx, a.workspace)
-			return err == nil && a.isFor(row)
+			return r.outcome == confirmed
 		}
 	}
 }

@@ -8,6 +8,7 @@ import (
 	"cmp"
 	"crypto/rand"
 	"log/slog"
+	mathrand "math/rand/v2"
 	"os"
 	"path/filepath"
 	"testing"
@@ -37,6 +38,8 @@ type Config struct {
 	Bus router.Bus
 	// FakeDirectory replaces the SQLite directory. Rows, Cache and Roster are then nil.
 	FakeDirectory channel.Directory
+	// TrackSyncs allows AfterPowerLoss, and makes each sync slower.
+	TrackSyncs bool
 }
 
 // Cell is a cell's stores and the in-memory state of one of its processes.
@@ -66,6 +69,9 @@ func New(tb testing.TB, cfg Config) *Cell {
 		cfg.Now = time.Now
 	}
 	c := &Cell{tb: tb, cfg: cfg, Log: cmp.Or(cfg.Log, testutil.Logger()), pebble: storeConfig(tb, cfg.Now)}
+	if cfg.TrackSyncs {
+		c.pebble.FS = vfs.NewCrashableMem()
+	}
 	if cfg.FakeDirectory == nil {
 		key, err := directory.NewSecretKey(rand.Text())
 		c.Must(err)
@@ -91,10 +97,26 @@ func (c *Cell) open() *Cell {
 // called in a synctest bubble, which keeps the files from changing.
 func (c *Cell) Snapshot() *Cell {
 	c.tb.Helper()
+	return c.copyStores(vfs.CrashCloneCfg{UnsyncedDataPercent: 100})
+}
+
+// AfterPowerLoss is like Snapshot, but the copy lacks Pebble's unsynced writes. SQLite syncs every commit.
+func (c *Cell) AfterPowerLoss() *Cell {
+	c.tb.Helper()
+	return c.copyStores(vfs.CrashCloneCfg{})
+}
+
+func (c *Cell) copyStores(keep vfs.CrashCloneCfg) *Cell {
+	c.tb.Helper()
 	s := &Cell{tb: c.tb, cfg: c.cfg, key: c.key, Log: c.Log, pebble: storeConfig(c.tb, c.cfg.Now), sqlite: filepath.Join(c.tb.TempDir(), "copy", filepath.Base(c.sqlite))}
 	synctest.Wait()
-	_, err := vfs.Clone(c.pebble.FS, s.pebble.FS, c.pebble.Dir, s.pebble.Dir)
-	c.Must(err)
+	if mem, ok := c.pebble.FS.(*vfs.MemFS); ok && c.cfg.TrackSyncs {
+		keep.RNG = mathrand.New(mathrand.NewPCG(0, 0)) // it keeps all or nothing
+		s.pebble.FS = mem.CrashClone(keep)
+	} else {
+		_, err := vfs.Clone(c.pebble.FS, s.pebble.FS, c.pebble.Dir, s.pebble.Dir)
+		c.Must(err)
+	}
 	c.Must(os.CopyFS(filepath.Dir(s.sqlite), os.DirFS(filepath.Dir(c.sqlite))))
 	return s.open()
 }

@@ -136,6 +136,7 @@ func Run(t *testing.T, h Harness) {
 		{"C25_PromotionInTwoSteps", withPair(h, promotionInTwoSteps)},
 		{"C25_RetainedCopies", retainedCopies},
 		{"C25_C18_Swaps", withPair(h, swaps)},
+		{"C25_C26_Rewinds", withPair(h, rewinds)},
 		{"C26_JournalKeepsCopyEqual", withPair(h, journalKeepsCopyEqual)},
 		{"C26_JournalIsOneSnapshot", withPair(h, journalIsOneSnapshot)},
 		{"C26_JournalCarriesDeletions", withPair(h, journalCarriesDeletions)},

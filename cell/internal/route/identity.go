@@ -109,7 +109,7 @@ func (rt *Router) servedWorkspace(w http.ResponseWriter, r *http.Request) (direc
 	if err != nil || !row.Serves(epoch) {
 		return directory.Workspace{}, 0, errMoved()
 	}
-	return row, epoch, nil
+	return row, epoch, directory.CheckCurrent(rt.Directory, row)
 }
 
 // setOwnerHeaders reports the workspace's owning cell and epoch to the edge.

@@ -1,0 +1,21 @@
+package directory
+
+// SetCurrentCheck sets the function behind CheckCurrent. It must not block.
+func (d *Directory) SetCurrentCheck(check func(Workspace) error) { d.currentCheck.Store(&check) }
+
+// CheckCurrent returns an error if another cell may have taken over a workspace that this one serves. Call it before
+// serving a client, because an outdated copy lacks revocations.
+func (d *Directory) CheckCurrent(w Workspace) error {
+	if check := d.currentCheck.Load(); check != nil && w.Standby.ID != 0 {
+		return (*check)(w)
+	}
+	return nil
+}
+
+// CheckCurrent calls that method of dir, if it has it. The interfaces that consumers have released cannot require it.
+func CheckCurrent(dir any, w Workspace) error {
+	if d, ok := dir.(interface{ CheckCurrent(w Workspace) error }); ok {
+		return d.CheckCurrent(w)
+	}
+	return nil
+}

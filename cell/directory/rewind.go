@@ -1,0 +1,105 @@
+package directory
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"time"
+
+	"parley/internal/problem"
+	"parley/internal/topology"
+)
+
+// A former primary becomes the standby by replacing the rows that either cell has changed since the last position
+// that the new primary had copied from it. Each cell's journal lists its own.
+
+// ErrCannotRewind means that a cell does not have the copy that an assignment expects it to reuse.
+var ErrCannotRewind = errors.New("this cell no longer has the former primary's copy, so the standby must be seeded again")
+
+const (
+	// rewindJournalTTL is how long a promoted workspace without a standby keeps its journal for the former primary.
+	rewindJournalTTL = 24 * time.Hour
+	// MaxRewindRows limits the result of RowsToRewind, so that it fits into one request.
+	MaxRewindRows = 4000
+)
+
+// keepJournalForRewind prepares the empty journal of a standby that is being promoted. It counts a write, because
+// opening the workspace changes rows.
+func keepJournalForRewind(ctx context.Context, tx *txn, w Workspace) error {
+	if !w.Promoting {
+		return nil
+	}
+	_, err := tx.ExecContext(ctx, `UPDATE workspaces SET writes = writes + 1, journal_until = CASE WHEN journal_until < $2 THEN $2 ELSE journal_until END
+		WHERE id = $1`, w.ID, tx.now().Add(rewindJournalTTL).UnixMicro())
+	return err
+}
+
+// RowsToRewind returns the keys of the rows that a former primary changed after base. See IsJournalGap for a position
+// that its journal does not cover.
+func (d *Directory) RowsToRewind(ctx context.Context, p topology.Place, base Position) ([]RowCursor, error) {
+	scan := func(s scanner) (covered bool, err error) { err = s.Scan(&covered); return covered, err }
+	covered, err := queryOne(ctx, d, scan, "no such workspace in this cell", `SELECT rewind_epoch = $2 AND journal_floor <= $3 FROM workspaces WHERE id = $1`,
+		p.Workspace, clampInt64(base.Epoch), clampInt64(base.Writes))
+	if err != nil {
+		return nil, err
+	}
+	if !covered || base.Epoch == 0 {
+		return nil, journalGap("the primary was not promoted from a position in it")
+	}
+	// The new primary has renumbered the outbox. It also has every purge, because one begins only after the
+	// standby has confirmed the channel's last change.
+	keys, err := queryAll(ctx, d, scanRowCursor, `SELECT writes, name, row_key FROM row_changes WHERE workspace = $1 AND generation = $2 AND writes > $3
+		AND name NOT IN ('outbox', 'purges') LIMIT $4`, p.Workspace, p.Generation, clampInt64(base.Writes), MaxRewindRows+1)
+	if len(keys) > MaxRewindRows {
+		return nil, journalGap("too many rows have changed")
+	}
+	return keys, err
+}
+
+// union returns the keys in a and b, each once.
+func union(a, b []RowCursor) []RowCursor {
+	if len(b) == 0 {
+		return a
+	}
+	seen := map[RowCursor]bool{}
+	return slices.DeleteFunc(slices.Concat(a, b), func(c RowCursor) bool {
+		c.Writes = 0
+		duplicate := seen[c]
+		seen[c] = true
+		return duplicate
+	})
+}
+
+// FinishRewind makes a former primary an ordinary standby. The caller must have discarded the unconfirmed changes in
+// its logs. j is the primary's journal since the start of its epoch, with RowsToRewind. If j is zero, the directory
+// stays inconsistent until FinishSeed.
+func (d *Directory) FinishRewind(ctx context.Context, p topology.Place, j Journal) error {
+	return d.txInvalidating(ctx, func(tx *txn) error {
+		if err := lockInState(ctx, tx, p, StateCopy); err != nil || tx.locked.Rewind == 0 {
+			return err
+		}
+		w := tx.locked.Workspace
+		for _, table := range []string{outboxTable, copiedOutbox, "row_changes"} {
+			if _, err := tx.ExecContext(ctx, `DELETE FROM `+table+` WHERE workspace = $1 AND generation = $2`, p.Workspace, p.Generation); err != nil {
+				return err
+			}
+		}
+		w.Rewind, w.Seeded = 0, j.To != Position{}
+		if err := updateWorkspace(ctx, tx, w); err != nil || !w.Seeded {
+			return err
+		}
+		if j.check() != nil || j.From != (Position{Epoch: w.Epoch}) {
+			return problem.New(problem.Conflict, "the journal does not start at the standby's epoch %d; read it again", w.Epoch)
+		}
+		if err := d.applyJournal(ctx, tx, p, j); err != nil {
+			return err
+		}
+		return touchAll(ctx, tx) // the change feed does not report deleted rows
+	})
+}
+
+// FinishRewind makes a former primary an ordinary standby.
+func (c *Cache) FinishRewind(ctx context.Context, p topology.Place, j Journal) error {
+	defer c.copyChanged(p)
+	return c.Directory.FinishRewind(ctx, p, j)
+}

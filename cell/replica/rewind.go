@@ -1,0 +1,184 @@
+package replica
+
+import (
+	"context"
+	"slices"
+
+	"parley/cell/change"
+	"parley/cell/directory"
+	"parley/cell/history"
+	"parley/internal/problem"
+	"parley/internal/topology"
+	"parley/internal/wire/cellapi"
+)
+
+// Rewinder is an Adopter that can discard changes that were never visible; see channel.Cluster.
+type Rewinder interface {
+	CanRewind() bool
+	Rewind(ctx context.Context, keep map[topology.ChannelRef]topology.Rev) error
+}
+
+// CanRewind reports whether a former primary in these stores can become the standby.
+func (t Target) CanRewind() bool {
+	r, ok := t.Channels.(Rewinder)
+	return ok && r.CanRewind()
+}
+
+// rewind removes from a former primary's copy what the new primary lacks, and returns the resulting row. Its cost
+// depends on the number of channels and of changed rows, and not on the number of messages.
+func (f *Follower) rewind(ctx context.Context, row directory.Workspace) (directory.Workspace, error) {
+	c := f.c
+	rewinder, ok := c.Channels.(Rewinder)
+	if !ok || !rewinder.CanRewind() {
+		return row, problem.Wrap(directory.ErrCannotRewind, problem.Conflict, "a cell of several processes cannot reuse a former primary's copy")
+	}
+	source, err := c.remote.State(ctx)
+	if err != nil {
+		return row, err
+	}
+	keep, err := f.findCommonRevs(ctx)
+	if err != nil {
+		return row, err
+	}
+	if err := rewinder.Rewind(ctx, keep); err != nil {
+		return row, err
+	}
+	if c.Rewound != nil {
+		c.Rewound(c.place)
+	}
+	var j directory.Journal
+	keys, err := c.Directory.RowsToRewind(ctx, c.place, directory.Position{Epoch: source.BaseEpoch, Writes: source.BaseWrites})
+	if err == nil {
+		j, err = c.remote.journalWith(ctx, directory.Position{Epoch: row.Epoch}, keys)
+	}
+	if err != nil && !directory.IsJournalGap(err) { // after a gap, the pass compares all tables
+		return row, err
+	}
+	if err := c.Directory.FinishRewind(ctx, c.place, j); err != nil {
+		return row, err
+	}
+	if j.To != (directory.Position{}) { // so the primary is this copy's direct successor
+		c.positionsToken, c.records.token = sincePromotion, sincePromotion
+	}
+	c.Log.Info("rewound a former primary's copy", "workspace", row.ID, "truncated_channels", len(keep), "rows", len(keys), "compares_tables", j.To == directory.Position{})
+	return f.row(ctx)
+}
+
+// findCommonRevs returns the last rev that both cells share, for each channel in which this one has more.
+func (f *Follower) findCommonRevs(ctx context.Context) (map[topology.ChannelRef]topology.Rev, error) {
+	c := f.c
+	tails, err := c.Own.logTails(ctx, c.place)
+	if err != nil || len(tails) == 0 {
+		return nil, err
+	}
+	heads, _, err := c.remote.Heads(ctx, nil)
+	if err != nil {
+		return nil, err
+	}
+	var ranges []cellapi.CopyRange
+	for _, h := range heads {
+		if t := tails[h.Channel]; t != nil && h.Rev > t.applied {
+			ranges = append(ranges, cellapi.CopyRange{Channel: h.Channel, After: t.applied, UpTo: min(h.Rev, t.head())})
+		}
+	}
+	err = c.remote.Changes(ctx, ranges, func(ch topology.ChannelID, cs []change.Change) error {
+		tails[ch].match(cs)
+		return nil
+	})
+	keep := map[topology.ChannelRef]topology.Rev{}
+	for ch, t := range tails {
+		if t.common < t.head() {
+			keep[topology.ChannelRef{Place: c.place, Channel: ch}] = t.common
+		}
+	}
+	return keep, err
+}
+
+// logTail holds the changes of a channel that are in the log but not in history. Only those can be unconfirmed.
+type logTail struct {
+	applied, common topology.Rev
+	changes         []change.Change
+}
+
+func (t *logTail) head() topology.Rev { return t.applied + topology.Rev(len(t.changes)) }
+
+// match advances common over the primary's changes that the tail has too. Either cell may have redacted their content.
+func (t *logTail) match(cs []change.Change) {
+	for i := range cs {
+		theirs := &cs[i]
+		if theirs.Rev != t.common+1 || theirs.Rev > t.head() {
+			return
+		}
+		if own := &t.changes[t.common-t.applied]; own.TS == theirs.TS && own.Kind == theirs.Kind && own.HeadSeq == theirs.HeadSeq && own.ID == theirs.ID {
+			t.common++
+		}
+	}
+}
+
+// logTails returns a workspace's tails that are not empty. It reads the stores, because opening a channel would make
+// its tail visible.
+func (s *Source) logTails(ctx context.Context, p topology.Place) (map[topology.ChannelID]*logTail, error) {
+	tails := map[topology.ChannelID]*logTail{}
+	for shard := range topology.Shard(topology.Shards) {
+		dirty, err := s.Log.Dirty(ctx, shard)
+		if err != nil {
+			return nil, err
+		}
+		for _, ref := range slices.DeleteFunc(dirty, func(ref topology.ChannelRef) bool { return ref.Place != p }) {
+			t, err := s.logTail(ctx, ref)
+			if err != nil {
+				return nil, err
+			}
+			if len(t.changes) > 0 {
+				tails[ref.Channel] = t
+			}
+		}
+	}
+	return tails, nil
+}
+
+func (s *Source) logTail(ctx context.Context, ref topology.ChannelRef) (*logTail, error) {
+	checkpoint, err := s.History.Mark(ctx, ref)
+	if err != nil {
+		return nil, err
+	}
+	t := &logTail{applied: checkpoint.Applied, common: checkpoint.Applied}
+	for {
+		rows, err := s.Log.Tail(ctx, ref, t.head()+1, logPage)
+		if err != nil || len(rows) == 0 {
+			return t, err
+		}
+		for _, r := range rows {
+			c, err := change.Decode(r.Blob)
+			if err != nil || r.Rev != t.head()+1 { // nothing above a gap was confirmed
+				return t, err
+			}
+			t.changes = append(t.changes, change.Change{Rev: c.Rev, TS: c.TS, Kind: c.Kind, HeadSeq: c.HeadSeq, ID: c.ID})
+		}
+	}
+}
+
+// Position returns how much of a workspace this cell has.
+func (s *Source) Position(ctx context.Context, row directory.Workspace) (cellapi.CopyPosition, error) {
+	out := cellapi.CopyPosition{Holding: row.Holding(), Complete: row.Complete()}
+	tails, err := s.logTails(ctx, row.Place())
+	for after := topology.ChannelID(""); err == nil; {
+		var ids []topology.ChannelID
+		if ids, err = s.Directory.ChannelIDs(ctx, row.Place(), after, headsPage); len(ids) == 0 {
+			break
+		}
+		marks := make([]history.Checkpoint, len(ids))
+		err = forEachParallel(ctx, len(ids), func(ctx context.Context, i int) (err error) {
+			marks[i], err = s.History.Mark(ctx, topology.ChannelRef{Place: row.Place(), Channel: ids[i]})
+			return err
+		})
+		for i, m := range marks {
+			if t := tails[ids[i]]; t != nil && t.head() > m.Applied {
+				m.Applied, m.TS = t.head(), t.changes[len(t.changes)-1].TS
+			}
+			out.Changes, out.LatestUS = out.Changes+uint64(m.Applied), max(out.LatestUS, m.TS)
+		}
+		after = ids[len(ids)-1]
+	}
+	return out, err
+}
