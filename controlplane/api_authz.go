@@ -20,10 +20,11 @@ func requiredScopes() map[string]state.Scope {
 			"ListMigrations", "GetMigration", "ListOperatorTokens", "ListSigningKeys", "ListPeers", "ListAudit", "Watch",
 			"ListConvoys", "ListSightings", "ListTrends", "CreateConsoleLink",
 			"GetHealth", "GetCellContents", "GetCellUsage", "ListEtcdMembers", "GetBackupStatus", "ListNodes", "GetNode", "ListJoinTokens",
+			"ListCopies", "GetScrubStatus",
 		},
 		state.ScopePlace: {
 			"CreateRegion", "UpdateRegion", "DeleteRegion", "CreateCell", "UpdateCell", "SetCellState", "DeleteCell",
-			"CreateWorkspace", "UpdateWorkspace", "DeleteWorkspace", "AddEtcdMember", "PromoteEtcdMember", "RemoveEtcdMember", "DiscardCopy",
+			"CreateWorkspace", "UpdateWorkspace", "DeleteWorkspace", "AddEtcdMember", "PromoteEtcdMember", "RemoveEtcdMember", "DiscardCopy", "StartScrub",
 		},
 		state.ScopeMove:  {"Failover", "ReplaceStandby", "SetPlacementPolicy", "MoveWorkspace", "CancelMigration", "TuneMigration", "FinalizeMigration", "StartConvoy", "StopConvoy", "Undrain", "RecordDrillEvent"},
 		state.ScopeIssue: {"IssueToken"},
@@ -48,7 +49,7 @@ func alsoAllowed(call string) []state.Scope {
 	case "GetWorkspace":
 		return []state.Scope{state.ScopePlace, state.ScopeMove, state.ScopeIssue}
 	case "ListRegions", "GetRegion", "ListCells", "GetCell", "GetCellContents", "GetCellUsage", "ListWorkspaces", "ExplainPlacement", "GetPlacementPolicy",
-		"PlanRebalance", "ListMigrations", "GetMigration", "ListConvoys", "ListSightings", "ListNodes", "GetNode":
+		"PlanRebalance", "ListMigrations", "GetMigration", "ListConvoys", "ListSightings", "ListNodes", "GetNode", "ListCopies", "GetScrubStatus":
 		return []state.Scope{state.ScopePlace, state.ScopeMove}
 	case "ListEtcdMembers":
 		return []state.Scope{state.ScopePlace}

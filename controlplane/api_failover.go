@@ -29,6 +29,8 @@ type failoverItem struct {
 	epoch    uint64 // after the failover
 	skip     string // why it cannot fail over; "" if it can
 	lossFrom int64  // for a forced promotion
+	usable   bool   // force would promote the standby
+	former   bool   // standby stands for a former copy
 }
 
 func (i *failoverItem) forced() bool { return i.skip == "" && !i.standby.Ready() }
@@ -48,6 +50,7 @@ func (a *api) Failover(ctx context.Context, r *connect.Request[controlv1.Failove
 	}
 	a.skipUnavailable(ctx, items)
 	a.skipUnready(ctx, items, in.GetForce())
+	a.useFormerCopies(ctx, items, in)
 	if id := in.GetLossId(); id != "" && id != lossID(items) {
 		return nil, problem.New(problem.Precond, "the standbys to promote by force have changed since the dry run; nothing was changed, so review them again")
 	}
@@ -121,6 +124,8 @@ func describeUnplaced(w state.Workspace, obstacle string) string {
 // failoverTarget looks up the workspace, cell or region of a request.
 func (a *api) failoverTarget(in *controlv1.FailoverRequest) (covers func(w state.Workspace, region string) bool, version uint64, err error) {
 	switch workspace, cell, region := in.GetWorkspace(), in.GetCell(), in.GetRegion(); {
+	case in.GetTo() != "" && workspace == "":
+		return nil, 0, problem.Field("to", "requires a workspace")
 	case workspace != "" && cell+region == "":
 		row, err := a.workspace(workspace)
 		return func(w state.Workspace, _ string) bool { return w.ID == row.ID }, row.Version, err
@@ -194,7 +199,7 @@ func (a *api) skipUnready(ctx context.Context, items []*failoverItem, force bool
 				case !got.Seeded || got.Diverged && !got.Ahead || item.standby.Diverged:
 					item.skip = fmt.Sprintf("its standby in cell %s has no complete copy yet; wait for it, or restore from a backup if the primary is lost", cell)
 				case !force:
-					item.skip = describeBehind(item.standby, item.lossFrom)
+					item.skip, item.usable = describeBehind(item.standby, item.lossFrom), true
 				}
 			}
 		})
@@ -204,14 +209,18 @@ func (a *api) skipUnready(ctx context.Context, items []*failoverItem, force bool
 
 // describeBehind explains why a seeded standby cannot be promoted without force.
 func describeBehind(b state.Standby, asOf int64) string {
-	cause, lacks := "", "acknowledged changes"
+	cause := ""
 	if b.Why != "" {
 		cause = " (" + b.Why + ")"
 	}
-	if asOf != 0 {
-		lacks = "the changes since " + time.UnixMicro(asOf).UTC().Format(time.RFC3339)
+	return fmt.Sprintf("its standby in cell %s is %s%s and may lack %s; wait until it is ready, or accept the loss with --force", b.Cell, b.Status, cause, describeLack(asOf))
+}
+
+func describeLack(asOf int64) string {
+	if asOf == 0 {
+		return "acknowledged changes"
 	}
-	return fmt.Sprintf("its standby in cell %s is %s%s and may lack %s; wait until it is ready, or accept the loss with --force", b.Cell, b.Status, cause, lacks)
+	return "the changes since " + time.UnixMicro(asOf).UTC().Format(time.RFC3339)
 }
 
 // lossID identifies the standbys that are promoted by force.
@@ -219,39 +228,51 @@ func lossID(items []*failoverItem) string {
 	h := sha256.New()
 	for _, item := range items {
 		if item.forced() {
-			fmt.Fprintln(h, item.w.ID, item.w.Epoch, item.standby.ID)
+			fmt.Fprintln(h, item.w.ID, item.w.Epoch, cmp.Or(item.standby.ID, item.standby.Generation))
 		}
 	}
 	return hex.EncodeToString(h.Sum(nil))[:12]
 }
 
-// promote proposes one entry for the ready standbys of each pair of cells, and one for the forced
-// promotions into each cell. It marks the items that did not apply as skipped.
-func (a *api) promote(ctx context.Context, m *controlv1.Mutation, items []*failoverItem) (*controlv1.Done, error) {
-	type entry struct {
-		t     state.Type
-		body  any
-		items []*failoverItem
-	}
-	var entries []entry
+// failoverEntry is a Raft entry with the items that it promotes.
+type failoverEntry struct {
+	t     state.Type
+	body  any
+	items []*failoverItem
+}
+
+// failoverEntries returns one entry for the ready standbys of each pair of cells, one for the forced
+// promotions into each cell, and one for each former copy.
+func failoverEntries(actor string, items []*failoverItem) (entries []failoverEntry) {
 	for to, group := range byStandbyCell(items, func(i *failoverItem) bool { return !i.forced() }) {
 		pairs := map[string][]*failoverItem{}
 		for _, item := range group {
 			pairs[item.w.Cell] = append(pairs[item.w.Cell], item)
 		}
 		for _, from := range slices.Sorted(maps.Keys(pairs)) {
-			entries = append(entries, entry{state.Failover, state.FailoverBody{From: from, To: to, Workspaces: workspaceIDs(pairs[from])}, pairs[from]})
+			entries = append(entries, failoverEntry{state.Failover, state.FailoverBody{From: from, To: to, Workspaces: workspaceIDs(pairs[from])}, pairs[from]})
 		}
 	}
-	for _, group := range byStandbyCell(items, (*failoverItem).forced) {
-		body := state.ForceFailoverBody{Actor: callerOf(ctx).actor}
+	for _, group := range byStandbyCell(items, func(i *failoverItem) bool { return i.forced() && !i.former }) {
+		body := state.ForceFailoverBody{Actor: actor}
 		for _, item := range group {
 			body.Workspaces = append(body.Workspaces, state.Forced{ID: item.w.ID, Standby: item.standby.ID, Epoch: item.w.Epoch, AsOf: item.lossFrom})
 		}
-		entries = append(entries, entry{state.ForceFailover, body, group})
+		entries = append(entries, failoverEntry{state.ForceFailover, body, group})
 	}
+	for _, i := range items {
+		if i.forced() && i.former {
+			body := state.ForceCopyBody{Actor: actor, ID: i.w.ID, Epoch: i.w.Epoch, Cell: i.standby.Cell, Generation: i.standby.Generation, AsOf: i.lossFrom}
+			entries = append(entries, failoverEntry{state.ForceCopy, body, []*failoverItem{i}})
+		}
+	}
+	return entries
+}
+
+// promote proposes the entries for the items. It marks those that did not apply as skipped.
+func (a *api) promote(ctx context.Context, m *controlv1.Mutation, items []*failoverItem) (*controlv1.Done, error) {
 	last := &controlv1.Done{}
-	for _, e := range entries {
+	for _, e := range failoverEntries(callerOf(ctx).actor, items) {
 		done, err := a.mutate(ctx, m, e.t, e.body)
 		switch {
 		case problem.Is(err, problem.Conflict), problem.Is(err, problem.NotFound):

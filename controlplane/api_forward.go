@@ -105,7 +105,7 @@ func servedLocally(r *http.Request) bool {
 	switch r.URL.Path {
 	case controlv1connect.ControlServiceGetStatusProcedure, controlv1connect.ControlServiceWatchProcedure,
 		controlv1connect.ControlServiceListPeersProcedure, machinev1connect.MachineServiceDescribeProcedure,
-		machinev1connect.MachineServiceRecoverProcedure, machinev1connect.JoinServiceGetAuthorityProcedure:
+		machinev1connect.MachineServiceRecoverProcedure, machinev1connect.JoinServiceGetAuthorityProcedure, machinev1connect.MachineServiceSetAuthorityProcedure:
 		return true
 	}
 	return r.Header.Get(HeaderConsistency) == "stale" && isReadOnly(r.URL.Path)

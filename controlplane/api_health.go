@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"time"
 
 	"connectrpc.com/connect"
 
@@ -21,6 +22,7 @@ import (
 const (
 	conditionHealthy     = "healthy"
 	conditionDegraded    = "degraded"
+	conditionDamaged     = "damaged"
 	conditionLost        = "lost"
 	conditionUnreachable = "unreachable"
 	conditionStopped     = "stopped"
@@ -88,10 +90,31 @@ func (a *api) GetHealth(ctx context.Context, _ *connect.Request[controlv1.GetHea
 	if len(out.GetEdges()) == 0 && slices.ContainsFunc(regionRows, func(r state.Region) bool { return inUse[r.ID] }) {
 		out.Problems = append(out.Problems, "no edge is registered, so users cannot connect")
 	}
+	a.addStorageHealth(ctx, out, loads)
 	a.addMachineHealth(out, machines)
 	a.addProtection(out, regionRows)
 	out.Warnings = append(out.Warnings, heartbeatWarnings(l.cellHealth())...)
 	return connect.NewResponse(out), nil
+}
+
+// addStorageHealth adds damage, overdue scrubs and free space to a report that has the cells.
+func (a *api) addStorageHealth(ctx context.Context, out *controlv1.GetHealthResponse, loads map[topology.CellID]regions.Load) {
+	const scrubOverdue = scrubInterval + 2*24*time.Hour
+	out.Problems = append(out.Problems, a.n.lead.integrityFindings(ctx)...)
+	a.n.fsm.read(func(s *state.State) {
+		for _, c := range out.GetCells() {
+			scrub, load := s.ScrubOf(c.GetId()), loads[topology.CellID(c.GetId())]
+			if scrub.Damage != "" && c.GetHealth() == conditionHealthy {
+				c.Health, c.Reason = conditionDegraded, "its stores are damaged: "+scrub.Damage
+			}
+			if scrub.Ended != 0 && a.n.deps.Now().Sub(time.UnixMicro(scrub.Ended)) > scrubOverdue && c.GetHealth() == conditionHealthy {
+				out.Warnings = append(out.Warnings, "cell "+c.GetId()+" has not finished a scrub for more than a week; see: parley scrub status")
+			}
+			if c.FreeBytes = load.FreeBytes; load.LowSpace {
+				out.Problems = append(out.Problems, fmt.Sprintf("the disk of cell %s is nearly full, so it refuses uploads, and soon posts; free up space or enlarge the disk", c.GetId()))
+			}
+		}
+	})
 }
 
 // observedAll reports whether this leader has read the status of all the registries.

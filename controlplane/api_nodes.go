@@ -59,11 +59,19 @@ func (a *api) describeMachines(survey machineSurvey) (out []*controlv1.Node) {
 func (a *api) addMachineHealth(out *controlv1.GetHealthResponse, survey machineSurvey) {
 	out.Nodes, out.FaultTolerance = a.describeMachines(survey), a.faultTolerance(survey, out)
 	var problems, builds []string
+	if m := a.n.cfg.Machine; m != nil && m.CheckFit != nil && len(survey) <= 1 { // nobody else would report it
+		if err := m.CheckFit(); err != nil {
+			out.Problems = append(out.Problems, problem.Show(err))
+		}
+	}
 	for _, m := range survey {
-		switch m.health() {
-		case machineDown:
+		switch health := m.health(); {
+		case health == machineDown && m.status.foreign:
+			problems = append(problems, fmt.Sprintf("machine %s at %s runs another cluster, so its data was probably wiped; stop it, run `parley node remove %[1]s`, "+
+				"and let it join with an empty data directory and a new token", m.Name, m.Address))
+		case health == machineDown:
 			problems = append(problems, fmt.Sprintf("machine %s at %s is down; start it, or if it is lost, run: parley node remove %[1]s", m.Name, m.Address))
-		case machineJoining:
+		case health == machineJoining:
 			out.Warnings = append(out.Warnings, fmt.Sprintf("machine %s at %s has not finished joining; run its command again, or cancel with: parley node remove %[1]s", m.Name, m.Address))
 		default:
 			builds = append(builds, m.Build)
@@ -144,10 +152,27 @@ func (a *api) RemoveNode(ctx context.Context, r *connect.Request[controlv1.Remov
 		return nil, err
 	}
 	n.lead.stores.forget(m.Name)
+	if t, ok := foundersToken(s, m); ok {
+		who := callerInfo{actor: callerOf(ctx).actor, from: callerOf(ctx).from}
+		if _, _, err := n.propose(state.RevokeToken, who, state.RevokeBody{ID: t.ID}); err != nil {
+			out.Warnings = append(out.Warnings, fmt.Sprintf("its operator token was not revoked (%s); run: parley token revoke %s", problem.Show(err), t.ID))
+		}
+	}
 	if err := n.await(n.raft.RemoveServer(raft.ServerID(m.Control), 0, proposeTimeout)); err != nil {
 		n.log.Warn("failed to remove a machine's control node; retrying in the background", "machine", m.Name, "err", err)
 	}
 	return connect.NewResponse(out), nil
+}
+
+// foundersToken returns the operator token in the data directory of a cluster's first machine. The record of any other
+// machine names its token.
+func foundersToken(s *state.State, m machineStatus) (state.OperatorToken, bool) {
+	for _, t := range state.Sorted(s.Tokens, "", len(s.Tokens)) {
+		if m.Founder && t.Name == bootstrapTokenName && t.Created <= m.Created {
+			return t, true
+		}
+	}
+	return state.OperatorToken{}, false
 }
 
 // checkNotLastCopy returns an error if a workspace would have no verified copy without the machine.
@@ -164,7 +189,7 @@ func (a *api) checkNotLastCopy(ctx context.Context, s *state.State, m machineSta
 		case w.Cell == m.Name:
 			return problem.New(problem.Conflict, "%s has the last copy of workspace %s; start the machine and drain it. If its data is lost, give up its workspaces with "+
 				"`parley cell remove-lost %[1]s`, remove the machine, and restore them from a backup", m.Name, w.Slug)
-		case (r.Standby.Cell == m.Name || former) && !verified[w.Cell]:
+		case (r.HasStandbyIn(m.Name) || former) && !verified[w.Cell]:
 			if verified[w.Cell] = a.n.lead.isSafe(ctx, w); !verified[w.Cell] {
 				return problem.New(problem.Conflict, "%s may have the last copy of workspace %s, because its primary %s does not respond; start %[3]s, or run: parley node recover", m.Name, w.Slug, w.Cell)
 			}
@@ -211,6 +236,12 @@ func removalWarnings(s *state.State, m machineStatus, voters int) (out []string)
 		if s.Replication[w.ID].Policy.Cell == m.Name {
 			out = append(out, fmt.Sprintf("the standby policy of workspace %s names %s; change it: parley workspace update %[1]s --standby auto", w.Slug, m.Name))
 		}
+	}
+	if t, ok := foundersToken(s, m); ok {
+		out = append(out, fmt.Sprintf("removing %s revokes its operator token %s (%s); scripts that use that token need another one", m.Name, t.Name, t.ID))
+	}
+	if !m.responds() {
+		out = append(out, m.Name+" is not running, so its disk keeps the cluster's keys; if others may get that disk, run: parley node rotate-ca")
 	}
 	if voters == 1 {
 		out = append(out, "without "+m.Name+", failover is manual; "+growRemedy)

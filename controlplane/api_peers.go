@@ -14,6 +14,7 @@ import (
 
 	"parley/controlplane/state"
 	controlv1 "parley/internal/gen/parley/control/v1"
+	"parley/internal/pki"
 )
 
 // Values of Peer.health.
@@ -55,6 +56,8 @@ type nodeStatus struct {
 	// Only the leader has these.
 	Unheard   map[string]int64  `json:"unheard_us,omitempty"` // last contact with each unreachable node
 	Published map[string]uint64 `json:"published,omitempty"`
+
+	foreign bool // it is unreachable because its certificate is from another CA
 }
 
 const (
@@ -160,6 +163,7 @@ func (n *Node) fetchPeerStatus(ctx context.Context, url string) nodeStatus {
 	}
 	res, err := n.peerHTTP.RoundTrip(r)
 	if err != nil {
+		unreachable.foreign = pki.IsForeign(err)
 		return unreachable
 	}
 	defer func() { _ = res.Body.Close() }() // a close error is harmless after reading

@@ -39,6 +39,7 @@ func (a *api) replication(workspace string) (r state.Replication) {
 
 // standbyPlan is a checked change of a workspace's standby policy.
 type standbyPlan struct {
+	entry    state.Type
 	change   state.StandbyChange
 	cell     string             // where the standby will be; "" for none
 	decision placement.Decision // empty unless the standby is new
@@ -48,7 +49,7 @@ type standbyPlan struct {
 // planStandby checks that w can have the standby that policy asks for, in a cell other than those in
 // avoid. It keeps the current standby if that satisfies the policy.
 func (a *api) planStandby(ctx context.Context, w state.Workspace, policy state.StandbyPolicy, avoid []string) (p standbyPlan, err error) {
-	p.change = state.StandbyChange{ID: w.ID, Policy: policy}
+	p.entry, p.change = state.SetStandby, state.StandbyChange{ID: w.ID, Policy: policy}
 	if err := cmp.Or(a.checkReconciled(), a.n.checkEntrySupport(ctx, state.SetStandby)); err != nil || policy.Mode == state.StandbyNone {
 		return p, err
 	}
@@ -58,10 +59,10 @@ func (a *api) planStandby(ctx context.Context, w state.Workspace, policy state.S
 		}
 	}
 	r := a.replication(w.ID)
-	r.Policy, p.cell = policy, r.Standby.Cell
+	r.Policy, p.cell = policy, r.Newest().Cell
 	current, _ := a.cell(p.cell) // its region is empty if there is no standby
 	allowed := len(w.Residency) == 0 || slices.Contains(w.Residency, current.Region)
-	if p.cell == "" || !allowed || slices.Contains(avoid, p.cell) || cmp.Or(policy.Cell, p.cell) != p.cell {
+	if p.cell == "" || !allowed || a.n.lead.betterStandbyCell(w, r) != "" || slices.Contains(avoid, p.cell) || cmp.Or(policy.Cell, p.cell) != p.cell {
 		if p.decision = a.n.lead.decideStandby(w, r, avoid); p.decision.Cell == "" {
 			return p, a.explainNoStandby(w, r, avoid, p.decision)
 		}
@@ -73,7 +74,7 @@ func (a *api) planStandby(ctx context.Context, w state.Workspace, policy state.S
 			p.change.Cell = p.cell
 		}
 	}
-	p.warnings = a.standbyWarnings(w.Cell, p.cell)
+	p.entry, p.warnings = a.n.lead.standbyEntryType(ctx, w, p.cell), a.standbyWarnings(w.Cell, p.cell)
 	return p, nil
 }
 
@@ -116,7 +117,7 @@ func (a *api) updateWithStandby(ctx context.Context, in *controlv1.UpdateWorkspa
 	if err != nil {
 		return nil, err
 	}
-	steps := []versionedEntry{{state.SetStandby, func(expected uint64) any {
+	steps := []versionedEntry{{plan.entry, func(expected uint64) any {
 		plan.change.Expected = expected
 		return state.SetStandbyBody{Changes: []state.StandbyChange{plan.change}}
 	}}}
@@ -231,14 +232,14 @@ func (a *api) ReplaceStandby(ctx context.Context, r *connect.Request[controlv1.R
 	case !idle && !m.GetDryRun(): // a drain plans while its moves run
 		return nil, problem.New(problem.Conflict, "cannot replace the standby of workspace %s during a move; wait for the move or cancel it", w.Slug)
 	}
-	p, err := a.planStandby(ctx, w, withPolicyName(was.Policy, string(state.StandbyAuto)), append(slices.Clip(r.Msg.GetExcludeCells()), was.Standby.Cell))
+	p, err := a.planStandby(ctx, w, withPolicyName(was.Policy, string(state.StandbyAuto)), slices.Concat(r.Msg.GetExcludeCells(), was.StandbyCells()))
 	if err != nil {
 		return nil, err
 	}
 	if p.change.Expected = m.GetExpectedVersion(); was.Policy.Mode == state.StandbyNamed {
 		p.change.Policy, p.change.Cell = withPolicyName(was.Policy, p.cell), ""
 	}
-	done, err := a.mutate(ctx, m, state.SetStandby, state.SetStandbyBody{Changes: []state.StandbyChange{p.change}})
+	done, err := a.mutate(ctx, m, p.entry, state.SetStandbyBody{Changes: []state.StandbyChange{p.change}})
 	if err != nil {
 		return nil, err
 	}

@@ -52,8 +52,12 @@ func (a *api) addReplication(w *controlv1.Workspace, r state.Replication, health
 		w.UnplacedReason = progress.Error
 		return
 	}
+	replaces := ""
+	if r.Replacement.Cell != "" { // clients wait for the new standby to be ready
+		replaces, r.Standby, r.Unready = r.Standby.Cell, r.Replacement, r.Replacement.Since
+	}
 	cell, _ := a.cell(r.Standby.Cell) // a cell with a standby cannot be deleted
-	s := &controlv1.Standby{Id: r.Standby.ID, Cell: r.Standby.Cell, Region: cell.Region, Status: string(r.Standby.Status), NotReadySinceUs: r.Unready}
+	s := &controlv1.Standby{Id: r.Standby.ID, Cell: r.Standby.Cell, Region: cell.Region, Status: string(r.Standby.Status), NotReadySinceUs: r.Unready, ReplacesCell: replaces}
 	w.Standby = s
 	if r.Standby.Ready() {
 		link, _ := health[w.GetCell()].Partner(s.GetCell()) // zero until the primary has reported
@@ -79,7 +83,7 @@ func completeUntil(b state.Standby, got cellapi.AssignmentState) int64 {
 	if b.Diverged || got.Diverged || got.Version != 0 && !got.Seeded {
 		return got.AsOf
 	}
-	return max(got.AsOf, b.ReadyUntil)
+	return max(got.AsOf, b.ReadyUntil, b.Rewound)
 }
 
 // describeCells returns cells with their load, standbys and partners.

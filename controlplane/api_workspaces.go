@@ -215,6 +215,8 @@ func (l *leader) placementState(cellLoad func(regions.Load) placement.Load) (in 
 			switch { // placement accepts only active cells
 			case lost[c.ID] != "":
 				c.State = conditionLost
+			case s.ScrubOf(c.ID).Damage != "":
+				c.State = conditionDamaged
 			case s.Machines[c.ID].Stopping:
 				c.State = machineStopping
 			}

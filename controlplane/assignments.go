@@ -49,12 +49,15 @@ type gatewayReport struct {
 // results and never blocks a sender.
 func (w *MoveOrders) pollGateways(ctx context.Context, cell string) (results <-chan gatewayReport, n int) {
 	gateways := w.gateways()[topology.CellID(cell)]
-	out := make(chan gatewayReport, len(gateways))
+	out, path := make(chan gatewayReport, len(gateways)), cellapi.PathReplication
+	if w.recorded != nil {
+		path += "?" + w.recorded(cell).Query()
+	}
 	for _, g := range gateways {
 		go func() {
 			r := gatewayReport{gateway: g.ID}
 			r.err = w.call(pathmtu.WithPadding(ctx), g, gatewayCall{
-				method: http.MethodGet, path: cellapi.PathReplication, feature: "standbys", timeout: commandTimeout, limit: maxBatchResponseBytes,
+				method: http.MethodGet, path: path, feature: "standbys", timeout: commandTimeout, limit: maxBatchResponseBytes,
 			}, &r.report)
 			out <- r
 		}()
@@ -99,8 +102,9 @@ func (w *MoveOrders) Report(ctx context.Context, cell string) (cellapi.Replicati
 // mergeReports combines the reports of one cell's gateways. The cell can write, or reach a partner, if
 // any of them can. A confirmation is overdue if any of them waits for it.
 func mergeReports(reports []cellapi.ReplicationReport) cellapi.ReplicationReport {
-	out := cellapi.ReplicationReport{Unwritable: reports[0].Unwritable}
+	out := cellapi.ReplicationReport{Unwritable: reports[0].Unwritable, Checkpoint: reports[0].Checkpoint, Repairs: true}
 	for _, r := range reports {
+		out.Repairs = out.Repairs && r.Repairs
 		if r.Unwritable == "" {
 			out.Unwritable = ""
 		}

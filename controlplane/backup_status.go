@@ -5,6 +5,7 @@ import (
 	"cmp"
 	"context"
 	"encoding/json"
+	"fmt"
 	"io"
 	"maps"
 	"net/http"
@@ -63,6 +64,10 @@ func (a *api) GetBackupStatus(ctx context.Context, r *connect.Request[controlv1.
 	out := &controlv1.GetBackupStatusResponse{}
 	for i, cell := range cells {
 		summary, workspaces := reports[i].describe(cell, placed[cell])
+		if j := slices.IndexFunc(reports, reports[i].isSplitFrom); j >= 0 {
+			summary.State = backupFailing
+			summary.Error = fmt.Sprintf("%s is not the same directory on machines %s and %s, so it lacks some restore points; use a shared mount or S3", summary.GetDestination(), cell, cells[j])
+		}
 		out.Cells = append(out.Cells, summary)
 		out.Workspaces = append(out.Workspaces, slices.DeleteFunc(workspaces, func(w *controlv1.WorkspaceBackup) bool {
 			fine := w.GetState() == backupOK || w.GetState() == backupOff || w.GetState() == backupPending
@@ -88,6 +93,11 @@ func (l *leader) workspacesByCell() map[string][]state.Workspace {
 type backupReport struct {
 	cellapi.BackupReport
 	err error
+}
+
+// isSplitFrom reports whether two machines back up to different directories of the same name.
+func (r backupReport) isSplitFrom(o backupReport) bool {
+	return r.Destination == o.Destination && r.DestinationID != "" && o.DestinationID != "" && r.DestinationID != o.DestinationID
 }
 
 // describe returns the state of a cell, and of the workspaces that the control plane places in it.

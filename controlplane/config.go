@@ -102,6 +102,14 @@ type MachineConfig struct {
 	LocalAddr string
 	// Recover asks the process to stop this node, call Node.Recover, and start the node again.
 	Recover func()
+	// Moved, if set, returns a control node's new addresses, which the cluster has not recorded yet.
+	Moved func(id string) (Peer, bool)
+	// SetAuthority replaces the machine's CA files and restarts it. key is empty if it stays the same.
+	SetAuthority func(certificates, key []byte) error
+	// Expected, if set, is told when another cluster expects one of its machines at this address.
+	Expected func(machine string)
+	// CheckFit, if set, returns why the machine fails its readiness check.
+	CheckFit func() error
 }
 
 // Deps holds a Node's dependencies.

@@ -169,7 +169,7 @@ func (l *layout) summarize(t *controlv1.FaultTolerance) string {
 	}
 	var unserved []string
 	for _, w := range l.workspaces {
-		if slices.Contains(l.down, w.primary) && w.standby == "" {
+		if slices.Contains(l.down, w.primary) && (w.standby == "" || slices.Contains(l.down, w.standby)) {
 			unserved = append(unserved, w.slug)
 		}
 	}
@@ -178,6 +178,9 @@ func (l *layout) summarize(t *controlv1.FaultTolerance) string {
 	}
 	if len(l.machines) > 0 && !l.hasQuorum(func(component) bool { return false }) {
 		return strings.Join(append(sentences, "The cluster has no quorum, so failover is manual: "+recoverRemedy), " ")
+	}
+	if len(unserved) > 0 { // an assurance about further losses would mislead
+		return strings.Join(sentences, " ")
 	}
 	if len(l.machines) > 0 {
 		sentences = append(sentences, describeDomains("machine", t.GetMachines()))

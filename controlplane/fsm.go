@@ -73,6 +73,10 @@ func (f *fsm) Apply(l *raft.Log) any {
 		if id := f.state.ClusterID(); id != clusterID {
 			f.recordChange(change{index: l.Index, kind: kindCluster, action: "assign", id: id})
 		}
+		var b state.NoteBody
+		if json.Unmarshal(e.Body, &b) == nil && b.Integrity != nil && len(b.Integrity.Damage)+len(b.Integrity.Reports) > 0 {
+			f.recordChange() // the failover driver depends on these
+		}
 		return applyResult{} // audit-only entries are not sent to watchers
 	}
 	if e.Type == state.PutShared {
@@ -116,7 +120,7 @@ func (f *fsm) standbyChanges(index uint64, t state.Type, action string) (out []c
 		if f.state.Workspaces[id].Version == index {
 			c.kind = "workspace"
 		}
-		if t == state.SetStandby {
+		if t == state.SetStandby || t == state.ChangeStandby {
 			c.action = "update"
 		}
 		out = append(out, c)

@@ -49,10 +49,14 @@ type leader struct {
 
 	trends   trends
 	stores   storeChecks
+	scrubs   scrubProgress
 	restores restores
 	balance  func(context.Context) // runs automatic rebalancing
 	batches  func(context.Context) // runs migration batches
 }
+
+// bootstrapTokenName is the name of the first operator token.
+const bootstrapTokenName = "bootstrap"
 
 // regionStatus holds the live edges, gateways and load reports last read from a region's etcd.
 type regionStatus struct {
@@ -127,6 +131,8 @@ func (l *leader) start(ctx context.Context) (stop func()) {
 		tasks.Go(func() { l.runStandbys(ctx) })
 		tasks.Go(func() { l.runReconciliation(ctx) })
 		tasks.Go(func() { l.runStoreChecks(ctx) })
+		tasks.Go(func() { l.runCheckpoints(ctx) })
+		tasks.Go(func() { l.runScrubs(ctx) })
 		tasks.Go(func() { l.runRestores(ctx) })
 		tasks.Go(func() { l.watchMachines(ctx) })
 		tasks.Go(func() { l.runDefaultStandbys(ctx) })
@@ -230,7 +236,7 @@ func (l *leader) firstEntry(now time.Time) state.InitBody {
 		k = state.SigningKey{} // the state machine rejects it, and the caller retries
 	}
 	return state.InitBody{
-		Token: state.OperatorToken{ID: ids.New(ids.Operator), Name: "bootstrap", Hash: state.HashSecret(secret)},
+		Token: state.OperatorToken{ID: ids.New(ids.Operator), Name: bootstrapTokenName, Hash: state.HashSecret(secret)},
 		Key:   k,
 	}
 }

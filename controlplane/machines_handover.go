@@ -32,7 +32,7 @@ func (m machineAPI) HandOver(ctx context.Context, r *connect.Request[machinev1.H
 	if err := cmp.Or(n.linearizable(), m.checkReconciled()); err != nil {
 		return nil, err
 	}
-	who, stopping := callerInfo{actor: "machine " + name}, false
+	who, stopping := callerInfo{actor: handOverActor(name)}, false
 	if n.fsm.read(func(s *state.State) { stopping = s.Machines[name].Stopping }); !stopping {
 		if _, _, err := n.propose(state.StopMachine, who, state.DeleteBody{ID: name}); err != nil {
 			return nil, err
@@ -55,6 +55,9 @@ func (m machineAPI) HandOver(ctx context.Context, r *connect.Request[machinev1.H
 	pending := len(p.swaps) + len(p.degrade) + p.moving + p.waiting
 	return connect.NewResponse(&machinev1.HandOverResponse{Pending: int32(pending), Stranded: int32(p.stranded)}), nil //nolint:gosec // they count workspaces
 }
+
+// handOverActor is the actor of the swaps that a stopping machine causes.
+func handOverActor(machine string) string { return "machine " + machine }
 
 // handOverWorkspace starts a swap. It fails over instead if there is no time, or if a pin or a cordon
 // forbids the move.

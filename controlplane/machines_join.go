@@ -1,7 +1,9 @@
 package controlplane
 
 import (
+	"cmp"
 	"context"
+	"net"
 	"net/netip"
 	"slices"
 	"time"
@@ -13,6 +15,7 @@ import (
 	machinev1 "parley/internal/gen/parley/machine/v1"
 	"parley/internal/ids"
 	"parley/internal/jointoken"
+	"parley/internal/network"
 	"parley/internal/pki"
 	"parley/internal/portcheck"
 	"parley/internal/problem"
@@ -69,7 +72,7 @@ func (a *api) joinAddrs(ctx context.Context) (addrs []netip.AddrPort, err error)
 	survey := a.n.surveyMachines(ctx)
 	slices.SortStableFunc(survey, func(x, y machineStatus) int { return prefer(x.responds(), y.responds()) })
 	for _, m := range survey {
-		if addr, err := netip.ParseAddrPort(m.ControlAddr); err == nil && m.Address != "" && !m.Joining() {
+		if addr, err := resolve(ctx, m.ControlAddr); err == nil && m.Address != "" && !m.Joining() {
 			addrs = append(addrs, addr)
 		}
 	}
@@ -77,6 +80,24 @@ func (a *api) joinAddrs(ctx context.Context) (addrs []netip.AddrPort, err error)
 		return nil, problem.New(problem.Conflict, "other machines cannot reach this one yet; restart `parley serve` with --advertise and this machine's IP address (127.0.0.1 for a trial on one machine)")
 	}
 	return addrs, nil
+}
+
+// resolve returns the address of a host:port, preferring IPv4 as listeners do.
+func resolve(ctx context.Context, hostPort string) (netip.AddrPort, error) {
+	host, port, err := net.SplitHostPort(hostPort)
+	if err != nil {
+		return netip.AddrPort{}, err
+	}
+	ip, err := network.Resolve(ctx, host)
+	if err != nil {
+		return netip.AddrPort{}, err
+	}
+	return netip.ParseAddrPort(net.JoinHostPort(ip.String(), port))
+}
+
+func hostOf(hostPort string) string {
+	host, _, _ := net.SplitHostPort(hostPort) // it is empty for an invalid address
+	return host
 }
 
 func joinTokenProto(t state.JoinToken) *controlv1.JoinToken {
@@ -111,7 +132,10 @@ func (a *api) RevokeJoinToken(ctx context.Context, r *connect.Request[controlv1.
 }
 
 // GetAuthority implements JoinService.
-func (m machineAPI) GetAuthority(context.Context, *connect.Request[machinev1.GetAuthorityRequest]) (*connect.Response[machinev1.GetAuthorityResponse], error) {
+func (m machineAPI) GetAuthority(_ context.Context, r *connect.Request[machinev1.GetAuthorityRequest]) (*connect.Response[machinev1.GetAuthorityResponse], error) {
+	if name, tell := r.Msg.GetExpectedMachine(), m.n.cfg.Machine.Expected; name != "" && tell != nil {
+		tell(name)
+	}
 	ca, err := pki.ReadAuthorityCertificate(m.n.cfg.Machine.CADir)
 	if err != nil {
 		return nil, err
@@ -139,6 +163,9 @@ func (m machineAPI) Join(ctx context.Context, r *connect.Request[machinev1.JoinR
 	if err := m.dryRun(state.JoinMachine, body); err != nil {
 		return nil, err
 	}
+	if len(pki.SplitCertificates(n.deps.Identity.CAPEM())) > 1 {
+		return nil, problem.New(problem.Conflict, "the cluster is rotating its CA; finish that with `parley node rotate-ca`, and join with a new token")
+	}
 	survey := n.surveyMachines(ctx)
 	if err := m.checkJoiner(ctx, body.Machine, time.UnixMicro(in.GetNowUs()).Sub(now), survey); err != nil {
 		return nil, err
@@ -149,6 +176,9 @@ func (m machineAPI) Join(ctx context.Context, r *connect.Request[machinev1.JoinR
 		}
 	}
 	if in.GetDryRun() {
+		for _, r := range n.lead.backupReports(ctx, n.lead.cellIDs()) {
+			out.BackupDestinationId = cmp.Or(out.GetBackupDestinationId(), r.DestinationID)
+		}
 		out.Settings = n.sharedValues(settingsValuesKey)
 		return connect.NewResponse(out), nil
 	}
@@ -181,20 +211,20 @@ func (m machineAPI) checkJoiner(ctx context.Context, joiner state.Machine, skew 
 		return problem.New(problem.Conflict, "this machine's clock is %s %s the cluster's, and the limit is %s; synchronize the clocks, for example with NTP",
 			skew.Abs().Round(time.Second), direction, maxClockSkew)
 	}
-	own, err := netip.ParseAddrPort(joiner.Address)
+	own, err := resolve(ctx, joiner.Address)
 	if err != nil {
-		return problem.Field("advertise", "%.80q is not an IP address and port", joiner.Address)
+		return problem.Field("advertise", "the cluster cannot resolve %.80q", joiner.Address)
 	}
 	ports := portcheck.Ports{TCP: []string{joiner.ControlAddr, joiner.RaftAddr}, UDP: joiner.CellAddrs}
 	if !joiner.Witness {
 		ports.TCP = append(ports.TCP, joiner.EtcdAddr)
 	}
-	leader, _ := netip.ParseAddrPort(m.n.cfg.APIAddr) // a machine's addresses are IP addresses
+	leader, _ := resolve(ctx, m.n.cfg.APIAddr) // it is listening there
 	if own.Addr().IsLoopback() != leader.Addr().IsLoopback() {
 		return problem.Field("advertise", "this machine has %s and the cluster has %s, but a loopback address works only if all nodes run on one machine; give both an address of your network",
 			own.Addr(), leader.Addr())
 	}
-	if slices.ContainsFunc(slices.Concat(ports.TCP, ports.UDP), func(addr string) bool { a, _ := netip.ParseAddrPort(addr); return a.Addr() != own.Addr() }) {
+	if slices.ContainsFunc(slices.Concat(ports.TCP, ports.UDP), func(addr string) bool { return hostOf(addr) != hostOf(joiner.Address) }) {
 		return problem.Field("advertise", "all of the machine's ports must be on %s", own.Addr())
 	}
 	switch failed := ports.Unreachable(ctx); {

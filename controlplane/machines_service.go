@@ -76,7 +76,8 @@ func (m machineAPI) Announce(ctx context.Context, r *connect.Request[machinev1.A
 			break
 		}
 	}
-	return connect.NewResponse(&machinev1.AnnounceResponse{}), nil
+	c := m.n.recordedCheckpoint(row.Name)
+	return connect.NewResponse(&machinev1.AnnounceResponse{CheckpointStore: c.Store, CheckpointRun: c.Run, CheckpointSeq: c.Seq}), nil
 }
 
 // Describe implements MachineService.
@@ -84,9 +85,10 @@ func (m machineAPI) Describe(context.Context, *connect.Request[machinev1.Describ
 	local, _ := m.n.local.get()
 	out := &machinev1.DescribeResponse{
 		ControlId: m.n.cfg.ID, LogId: local.Cluster.LogID, ReplacesLogId: local.Cluster.Replaces, HasLeader: m.n.checkMachineHasLeader() == nil,
+		Authorities: m.n.deps.Identity.CAPEM(),
 	}
 	m.n.fsm.read(func(s *state.State) {
-		out.Removed = s.RemovedMachines
+		out.Removed, out.Settled = s.RemovedMachines, isSettled(s)
 		for _, row := range s.SortedMachines() {
 			out.Machines = append(out.Machines, machineProto(row))
 		}
@@ -97,6 +99,25 @@ func (m machineAPI) Describe(context.Context, *connect.Request[machinev1.Describ
 		}
 	})
 	return connect.NewResponse(out), nil
+}
+
+// isSettled reports whether the restart of a machine would interrupt nothing.
+func isSettled(s *state.State) bool {
+	for _, r := range s.Replication {
+		if r.Standby.Cell != "" && !r.Standby.Ready() {
+			return false
+		}
+	}
+	return s.Initialised() && !slices.ContainsFunc(s.SortedMachines(), func(m state.Machine) bool { return m.Stopping || m.Joining() })
+}
+
+// SetAuthority implements MachineService.
+func (m machineAPI) SetAuthority(_ context.Context, r *connect.Request[machinev1.SetAuthorityRequest]) (*connect.Response[machinev1.SetAuthorityResponse], error) {
+	set := m.n.cfg.Machine.SetAuthority
+	if set == nil {
+		return nil, problem.New(problem.Unsupported, "this machine cannot replace its CA")
+	}
+	return connect.NewResponse(&machinev1.SetAuthorityResponse{}), set(r.Msg.GetAuthorities(), r.Msg.GetKey())
 }
 
 // Recover implements MachineService.

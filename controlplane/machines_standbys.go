@@ -37,7 +37,8 @@ func (l *leader) runDefaultStandbys(ctx context.Context) {
 		select {
 		case <-changed:
 		case <-due:
-			l.relocateDefaultStandby(ctx)
+			l.relocateStandby(ctx)
+			l.returnWorkspaces(ctx)
 		case <-ctx.Done():
 		}
 	}
@@ -52,49 +53,67 @@ func (l *leader) proposeForStandbys(ctx context.Context, t state.Type, body any)
 	return err == nil
 }
 
-// relocateDefaultStandby moves one default standby from another region into its primary's, where it
-// adds less latency. The workspace is unprotected meanwhile, so this waits until nothing else is.
-func (l *leader) relocateDefaultStandby(ctx context.Context) {
-	var remote []string
+// relocateStandby moves one automatic standby into the region that its policy prefers.
+func (l *leader) relocateStandby(ctx context.Context) {
+	var misplaced []string
 	var s *state.State
 	l.n.fsm.read(func(now *state.State) {
-		if remote = remoteDefaultStandbys(now); len(remote) > 0 {
+		if misplaced = misplacedStandbys(now); len(misplaced) > 0 {
 			s = now.Clone()
 		}
 	})
 	health := l.cellHealth()
-	for _, id := range remote {
+	for _, id := range misplaced {
 		w, r := s.Workspaces[id], s.Replication[id]
-		cell := string(l.decideStandby(w, r, nil).Cell)
-		if h, watched := health[cell]; s.Cells[cell].Region != s.Cells[w.Cell].Region || !health[w.Cell].Up() || watched && !h.Up() {
+		cell := l.betterStandbyCell(w, r)
+		if h, watched := health[cell]; cell == "" || !health[w.Cell].Up() || watched && !h.Up() || s.CheckStandbyCell(w, cell) != nil {
 			continue
 		}
-		change := state.StandbyChange{ID: id, Expected: w.Version, Policy: r.Policy, Cell: cell}
-		if l.checkStandbySupport(ctx, cell) == nil && l.proposeForStandbys(ctx, state.SetStandby, state.SetStandbyBody{Changes: []state.StandbyChange{change}}) {
+		change := state.SetStandbyBody{Changes: []state.StandbyChange{{ID: id, Expected: w.Version, Policy: r.Policy, Cell: cell}}}
+		if t := l.standbyEntryType(ctx, w, cell); t == state.ChangeStandby && l.checkStandbySupport(ctx, cell) == nil && l.proposeForStandbys(ctx, t, change) {
 			return
 		}
 	}
 }
 
-// remoteDefaultStandbys returns the workspaces whose default standby is outside a region that has
-// another machine. It returns nil while a machine is stopping or a default standby is not ready.
-func remoteDefaultStandbys(s *state.State) (ids []string) {
-	inRegion := map[string]int{}
-	for _, m := range s.Machines {
-		if m.Stopping {
-			return nil
-		}
-		if m.HasCell() {
-			inRegion[m.Region]++
-		}
+// inPreferredRegion reports whether a cell suits r's automatic standby. A default one belongs in the primary's region,
+// where it adds less latency. One that an operator has asked for must survive the loss of that region.
+func inPreferredRegion(s *state.State, w state.Workspace, r state.Replication, cell string) bool {
+	return (s.Cells[cell].Region == s.Cells[w.Cell].Region) == r.Policy.Default
+}
+
+// betterStandbyCell returns a cell in the preferred region for an automatic standby that is outside it, or "".
+func (l *leader) betterStandbyCell(w state.Workspace, r state.Replication) string {
+	suits := func(cell string) (ok bool) {
+		l.n.fsm.read(func(s *state.State) { ok = inPreferredRegion(s, w, r, cell) })
+		return ok
+	}
+	if current := r.Newest().Cell; r.Policy.Mode != state.StandbyAuto || current == "" || suits(current) {
+		return ""
+	}
+	if cell := string(l.decideStandby(w, r, nil).Cell); cell != "" && suits(cell) {
+		return cell
+	}
+	return ""
+}
+
+// misplacedStandbys returns the workspaces whose automatic standby is outside its preferred region, although that has
+// a machine. It returns nil while a machine is stopping or such a standby is not ready, so that they move one at a time.
+func misplacedStandbys(s *state.State) (ids []string) {
+	machines := s.SortedMachines()
+	if slices.ContainsFunc(machines, func(m state.Machine) bool { return m.Stopping }) {
+		return nil
 	}
 	for _, id := range slices.Sorted(maps.Keys(s.Replication)) {
 		w, r := s.Workspaces[id], s.Replication[id]
-		switch region := s.Cells[w.Cell].Region; {
-		case !r.Policy.Default || r.Standby.Cell == "":
-		case !r.Standby.Ready():
+		suits := func(m state.Machine) bool {
+			return m.HasCell() && m.Name != w.Cell && inPreferredRegion(s, w, r, m.Name)
+		}
+		switch {
+		case r.Policy.Mode != state.StandbyAuto || r.Standby.Cell == "":
+		case !r.Newest().Ready():
 			return nil
-		case s.Cells[r.Standby.Cell].Region != region && inRegion[region] > 1 && s.CanAttach(w):
+		case !inPreferredRegion(s, w, r, r.Standby.Cell) && slices.ContainsFunc(machines, suits) && s.CanAttach(w):
 			ids = append(ids, id)
 		}
 	}

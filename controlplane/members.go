@@ -2,6 +2,7 @@ package controlplane
 
 import (
 	"cmp"
+	"errors"
 	"hash/fnv"
 	"slices"
 	"strconv"
@@ -33,11 +34,32 @@ func membersOf(conf raft.Configuration, c state.Cluster, cfg Config) memberList 
 	for _, s := range conf.Servers {
 		id := string(s.ID)
 		configured, _ := cfg.peer(id)
-		out = append(out, member{Peer{ID: id, RaftAddr: string(s.Address), APIURL: cmp.Or(c.APIURLs[id], configured.APIURL)}, s.Suffrage == raft.Voter})
+		out = append(out, member{Peer{ID: id, RaftAddr: string(s.Address), APIURL: cmp.Or(cfg.moved(id).APIURL, c.APIURLs[id], configured.APIURL)}, s.Suffrage == raft.Voter})
 	}
 	slices.SortFunc(out, func(a, b member) int { return cmp.Compare(a.ID, b.ID) })
 	return out
 }
+
+// moved returns the addresses that an operator has given for another machine, or the zero value.
+func (c Config) moved(id string) (p Peer) {
+	if c.Machine != nil && c.Machine.Moved != nil {
+		p, _ = c.Machine.Moved(id)
+	}
+	return p
+}
+
+// addressProvider lets Raft reach the machines that have moved, which it needs in order to record that.
+type addressProvider struct{ n *Node }
+
+// ServerAddr implements raft.ServerAddressProvider. Raft uses the recorded address after an error.
+func (p addressProvider) ServerAddr(id raft.ServerID) (raft.ServerAddress, error) {
+	if addr := p.n.cfg.moved(string(id)).RaftAddr; addr != "" {
+		return raft.ServerAddress(addr), nil
+	}
+	return "", errNotMoved
+}
+
+var errNotMoved = errors.New("the node has its recorded address")
 
 // cluster returns the cluster record of this node's state.
 func (n *Node) cluster() (c state.Cluster) {

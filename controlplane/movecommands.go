@@ -23,6 +23,7 @@ type MoveOrders struct {
 	client    *http.Client
 	gateways  func() map[topology.CellID][]regions.Gateway // returns the last observed gateways
 	preferred sync.Map                                     // cell → gateway that last responded, which is tried first
+	recorded  func(cell string) cellapi.Checkpoint         // what a cell must verify before it reports; may be nil
 	// Tracer traces move commands; nil disables tracing.
 	Tracer *tracing.Tracer
 }

@@ -27,10 +27,12 @@ func (l *leader) runMoves(ctx context.Context) {
 // newCellOrders returns a client for the cells' gateways, and a function that closes its connections.
 func (l *leader) newCellOrders() (orders *MoveOrders, closeAll func()) {
 	requests := link.NewRequests(l.n.deps.Identity.Client(pki.RoleGateway), l.n.deps.Net)
-	return NewMoveOrders(requests, func() map[topology.CellID][]regions.Gateway {
+	orders = NewMoveOrders(requests, func() map[topology.CellID][]regions.Gateway {
 		_, gateways, _, _ := l.liveEndpoints()
 		return gateways
-	}), func() { _ = requests.Close() } // no requests are in flight
+	})
+	orders.recorded = l.n.recordedCheckpoint
+	return orders, func() { _ = requests.Close() } // no requests are in flight
 }
 
 // setDriver stores the move driver and the cell client, which the API uses for progress and

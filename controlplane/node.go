@@ -8,10 +8,12 @@ import (
 	"net/http"
 	"os"
 	"path/filepath"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
 
+	"github.com/hashicorp/go-hclog"
 	"github.com/hashicorp/raft"
 	"github.com/hashicorp/raft-wal/fs"
 	"github.com/hashicorp/raft-wal/metadb"
@@ -171,9 +173,11 @@ func (n *Node) startRaft() (stop func() error, elected <-chan bool, err error) {
 	if err != nil {
 		return nil, nil, errors.Join(err, log.Close())
 	}
-	transport := raft.NewNetworkTransportWithConfig(&raft.NetworkTransportConfig{
-		Stream: n.layer, MaxPool: connsPerPeer, Timeout: raftIOTimeout, Logger: logger,
-	})
+	transportConfig := &raft.NetworkTransportConfig{Stream: n.layer, MaxPool: connsPerPeer, Timeout: raftIOTimeout, Logger: logger}
+	if slices.ContainsFunc(n.cfg.Peers, func(p Peer) bool { return n.cfg.moved(p.ID) != Peer{} }) {
+		transportConfig.ServerAddressProvider, transportConfig.Logger = addressProvider{n}, hclog.NewNullLogger() // it would warn of every fallback
+	}
+	transport := raft.NewNetworkTransportWithConfig(transportConfig)
 	watched := &watchedLog{LogStore: log, node: n.cfg.ID, full: full, busy: make(chan struct{}, 1)}
 	notify := make(chan bool, notifyBufferSize)
 	conf := n.raftConfig(notify)

@@ -521,7 +521,7 @@ func (h *history) recover(snapshot *state.State) (outcome string) {
 	w, known := h.s.Workspaces[h.id]
 	outcome = "served"
 	if _, up := h.cells[w.Cell]; !up && (known || len(lost) > 0) {
-		seeded := slices.ContainsFunc(slices.Collect(maps.Values(h.cells)), func(c *historyCell) bool { return c.row.Seeded && c.row.Epoch >= h.route.Epoch })
+		seeded := slices.ContainsFunc(slices.Collect(maps.Values(h.cells)), func(c *historyCell) bool { return c.row.Holding().Seeded && c.row.Epoch >= h.route.Epoch })
 		if outcome = "forced"; !h.force() {
 			if seeded && h.route.Cell != regions.Nowhere && h.s.Deleted[h.id].ID == "" {
 				h.failf("the seeded standby cannot be promoted")

@@ -37,7 +37,7 @@ func (n *Node) countFailovers(kind string, workspaces int) {
 type standbyCollector struct {
 	n                              *Node
 	workspaces, notReady, retained *prometheus.Desc
-	lag, failing, quorum           *prometheus.Desc
+	lag, failing, quorum, findings *prometheus.Desc
 }
 
 func newStandbyCollector(n *Node) *standbyCollector {
@@ -51,13 +51,14 @@ func newStandbyCollector(n *Node) *standbyCollector {
 		retained:   desc("parley_control_retained_copies", "Number of copies that the cell retains after forced failovers and restores.", "cell"),
 		lag:        desc("parley_control_replication_lag_seconds", "Recent time from sending a change or heartbeat to a partner cell until its confirmation.", "cell", "partner"),
 		failing:    desc("parley_control_replication_failing_seconds", "How long the cell's heartbeats to a partner cell have been failing; 0 if they succeed.", "cell", "partner"),
+		findings:   desc("parley_control_integrity_findings", "Number of damaged cells, and of workspaces with a lost file or with copies that differ."),
 		quorum:     desc("parley_control_quorum_at_risk", "1 if the cluster has several regions and losing this one would lose the control plane's quorum.", "region"),
 	}
 }
 
 // Describe implements prometheus.Collector.
 func (v *standbyCollector) Describe(to chan<- *prometheus.Desc) {
-	for _, d := range []*prometheus.Desc{v.workspaces, v.notReady, v.retained, v.lag, v.failing, v.quorum} {
+	for _, d := range []*prometheus.Desc{v.workspaces, v.notReady, v.retained, v.lag, v.failing, v.quorum, v.findings} {
 		to <- d
 	}
 }
@@ -75,11 +76,13 @@ func (v *standbyCollector) Collect(to chan<- prometheus.Metric) {
 	}
 	var oldest time.Duration
 	var retained map[string]int
+	var findings int
 	var cells []state.Cell
 	var regions []state.Region
 	now := v.n.deps.Now()
 	v.n.fsm.read(func(s *state.State) {
 		retained, cells, regions = retainedByCell(s), state.Sorted(s.Cells, "", len(s.Cells)), state.Sorted(s.Regions, "", len(s.Regions))
+		findings = len(findingsOf(s))
 		for id, w := range s.Workspaces {
 			r := s.Replication[id]
 			if w.State != state.WorkspaceDeleting {
@@ -94,6 +97,7 @@ func (v *standbyCollector) Collect(to chan<- prometheus.Metric) {
 		gauge(v.workspaces, float64(n), status)
 	}
 	gauge(v.notReady, oldest.Seconds())
+	gauge(v.findings, float64(findings))
 	health, voters := v.n.lead.cellHealth(), v.n.voterSites()
 	for _, c := range cells {
 		gauge(v.retained, float64(retained[c.ID]), c.ID)

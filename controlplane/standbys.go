@@ -18,7 +18,7 @@ func (l *leader) runStandbys(ctx context.Context) {
 	cells, closeCells := l.newCellOrders()
 	defer closeCells()
 	d := failover.NewDriver(&standbyEnv{leader: l, MoveOrders: cells}, failover.Config{
-		After: l.n.cfg.FailoverAfter, Manual: l.n.cfg.ManualFailover, Adaptive: l.n.cfg.Machine != nil && l.n.cfg.FailoverAfter == 0,
+		After: l.n.cfg.FailoverAfter, Manual: l.n.cfg.ManualFailover, Adaptive: l.n.cfg.Machine != nil && l.n.cfg.FailoverAfter == 0, Scrubs: true,
 		FailedOver: func(workspaces int) { l.n.countFailovers(failoverAutomatic, workspaces) },
 	}, l.n.log)
 	l.standbys.Store(d)
@@ -54,13 +54,31 @@ func (l *leader) inspectStandbys(ctx context.Context, workspaces []string) (map[
 
 // checkStandbySupport returns an error unless a cell responds and all of its gateways support standbys.
 func (l *leader) checkStandbySupport(ctx context.Context, cell string) error {
-	l.mu.Lock()
-	orders := l.orders
-	l.mu.Unlock()
-	if orders == nil {
-		return errLeaderStarting()
+	orders, err := l.cellOrders()
+	if err != nil {
+		return err
 	}
 	return orders.CheckSupport(ctx, cell)
+}
+
+func (l *leader) cellOrders() (*MoveOrders, error) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.orders == nil {
+		return nil, errLeaderStarting()
+	}
+	return l.orders, nil
+}
+
+// standbyEntryType returns the entry that gives w a standby in a cell. It keeps a ready standby until then, unless
+// a control node or the primary runs an earlier release.
+func (l *leader) standbyEntryType(ctx context.Context, w state.Workspace, cell string) state.Type {
+	var b state.Standby
+	l.n.fsm.read(func(s *state.State) { b = s.Replication[w.ID].Standby })
+	if b.Ready() && cell != "" && cell != b.Cell && l.cellHealth()[w.Cell].Report.Repairs && l.n.checkEntrySupport(ctx, state.ChangeStandby) == nil {
+		return state.ChangeStandby
+	}
+	return state.SetStandby
 }
 
 func errLeaderStarting() error {
@@ -83,7 +101,7 @@ func (w *standbyEnv) Read(do func(s *state.State)) (changed <-chan struct{}) {
 // Propose implements failover.World. It audits the entries that change a workspace's protection.
 func (w *standbyEnv) Propose(ctx context.Context, t state.Type, body any) error {
 	isRollback := t == state.CellRolledBack || t == state.StandbyAhead
-	if isRollback {
+	if isRollback || t == state.RewindStandby || t == state.ReplaceStandby {
 		if err := w.n.checkEntrySupport(ctx, t); err != nil {
 			return err
 		}

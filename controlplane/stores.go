@@ -29,7 +29,7 @@ func publishedCells(s *state.State, gateways map[topology.CellID][]regions.Gatew
 		id := topology.CellID(c.ID)
 		out = append(out, regions.Cell{
 			ID: id, Region: topology.RegionID(c.Region), State: c.State, Gateways: gateways[id], Store: regions.StoreID(c.Store), Retired: retired(c.ID),
-			Rollback: c.Rollback,
+			Rollback: c.Rollback, Discard: regions.StoreID(c.Discard),
 		})
 	}
 	for _, id := range slices.Sorted(maps.Keys(s.Retired)) {

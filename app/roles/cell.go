@@ -40,6 +40,7 @@ import (
 	"parley/internal/pki"
 	"parley/internal/topology"
 	"parley/internal/tracing"
+	"parley/internal/wire/cellapi"
 	"parley/regions"
 )
 
@@ -75,6 +76,13 @@ type Cell struct {
 	Outbound     outbound.Config `yaml:",inline"`
 	LinkPreviews LinkPreviews    `yaml:",inline"`
 
+	// Recorded, if set, returns the checkpoint that the control plane has recorded for this cell. The cell verifies it
+	// before it serves.
+	Recorded func() cellapi.Checkpoint `yaml:"-"`
+	// OnStart, if set, receives the component that knows whether the cell can write.
+	OnStart func(*standby.Manager) `yaml:"-"`
+
+	damaged func(store string) func(what string) // see cell.onDamage
 	// shared lets tests open stores that several processes share. It is nil in production.
 	shared func(ctx context.Context, log *slog.Logger) (*stores, error)
 }
@@ -153,6 +161,8 @@ type cell struct {
 	storeID   regions.StoreID
 	lastFound regions.StoreID // latest result of readStoreID; used only by the store check
 	unpaired  bool            // the directory has channels whose messages are not in this message log
+
+	damage damageReport
 
 	previousRun topology.Incarnation
 	checkpoints *checkpoint.Writer // nil while a rollback is pending
@@ -233,10 +243,24 @@ func runCell(ctx context.Context, ready func(), c Cell, log *slog.Logger) (err e
 		return err
 	}
 	defer func() { err = errors.Join(err, w.tap.close()) }()
-	if c.shared != nil {
-		w.stores, err = c.shared(ctx, w.log)
+	err = w.openAndServe(ctx, ready, stopStarting)
+	if w.isDamage(err) && ctx.Err() == nil {
+		stopStarting()
+		w.metrics = newMetricSet()
+		err = w.reportDamage(ctx, ready)
+	}
+	if errors.Is(err, errDiscardStores) {
+		err = cmp.Or(w.discardStores(), errReopenStores)
+	}
+	return err
+}
+
+// openAndServe serves from the cell's stores, or refuses to, and closes them before it returns.
+func (w *cell) openAndServe(ctx context.Context, ready, stopStarting func()) (err error) {
+	if w.damaged = w.onDamage; w.shared != nil {
+		w.stores, err = w.shared(ctx, w.log)
 	} else {
-		w.stores, err = c.openStores(ctx, w.log, w.metrics, w.pacer)
+		w.stores, err = w.openStores(ctx, w.log, w.metrics, w.pacer)
 	}
 	if err != nil && ctx.Err() != nil {
 		return nil // stopped while waiting for the databases

@@ -24,7 +24,10 @@ func ownerName(content []byte) string {
 
 // preventDowngrade marks a locked data directory if this start is about to upgrade its format.
 func (c Cell) preventDowngrade(ctx context.Context) error {
-	outdated, err := directory.NeedsUpgrade(ctx, filepath.Join(c.Dir, "directory.db"))
+	outdated, err := directory.NeedsUpgrade(ctx, filepath.Join(c.Dir, directoryFile))
+	if directory.IsDamaged(err) { // opening it reports that
+		return nil
+	}
 	if err != nil || !outdated {
 		return err
 	}

@@ -16,4 +16,6 @@ func (tap) forServer(topology.ServerID) func(topology.ChannelRef, topology.Token
 	return nil
 }
 
+func (tap) rewound(topology.Place) {}
+
 func (tap) close() error { return nil }

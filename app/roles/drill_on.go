@@ -66,4 +66,11 @@ func (t tap) forServer(id topology.ServerID) func(topology.ChannelRef, topology.
 	}
 }
 
+func (t tap) rewound(p topology.Place) {
+	b, _ := json.Marshal(appendRecord{AtUS: time.Now().UnixMicro(), Kind: "rewound", Workspace: p.Workspace, Cell: t.cell, Epoch: p.Generation}) // cannot fail for this type
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	_, _ = t.file.Write(append(b, '\n')) // as above
+}
+
 func (t tap) close() error { return t.file.Close() }

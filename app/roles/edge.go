@@ -51,6 +51,7 @@ type Edge struct {
 	PublicCert PublicCert              `yaml:"-"` // a certificate that renews itself; replaces PublicCerts
 	Handlers   map[string]http.Handler `yaml:"-"` // see edge.Config
 	Listeners  []net.Listener          `yaml:"-"` // see edge.Config
+	CheckHost  func() error            `yaml:"-"` // see edge.Config
 	OnStart    func(*edge.Edge)        `yaml:"-"` // receives the edge before it runs
 }
 
@@ -194,7 +195,7 @@ func (c Edge) wire(tracer *tracing.Tracer, log *slog.Logger) (*edge.Edge, *regio
 		ID: c.ID, Region: c.Region, Incarnation: run, Listen: c.Listen, PlainHTTP: c.PlainHTTP, PublicURL: c.URL,
 		Origins: c.Origins, DrainSpread: c.DrainSpread, SocketsMax: c.SocketsMax, ResetKey: reset, Net: c.Net,
 		Proxies: parsePrefixes(c.Proxies), ProxyProtocolFrom: parsePrefixes(c.ProxyProtocolFrom), Handlers: c.Handlers, Listeners: c.Listeners,
-		RelayListen: cmp.Or(c.RelayListen, c.RelayAddr),
+		RelayListen: cmp.Or(c.RelayListen, c.RelayAddr), CheckHost: c.CheckHost,
 	}
 	if cfg.AppDialer, err = c.Apps.guard(proxy); err != nil {
 		return nil, nil, nil, nil, err

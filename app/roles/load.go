@@ -33,7 +33,7 @@ func (w *cell) reportLoad(ctx context.Context, ready func()) error {
 		conns, posts, queries, deliveries := w.connections(), w.collectPosts(), w.searches.collect(), w.collectDeliveries()
 		took := max(time.Since(at), time.Millisecond).Seconds()
 		at = time.Now()
-		next, usage := load{connections: conns}, w.collectUsage(took)
+		next, usage := load{connections: conns, damage: w.damage.get()}, w.collectUsage(took)
 		for _, t := range usage {
 			next.usage, next.bytes = next.usage.Plus(t.Usage), next.bytes+t.BytesPerS
 		}
@@ -63,6 +63,7 @@ type load struct {
 	posts, deliveries, searches, bytes float64 // per second
 	usage                              regions.Usage
 	connections                        int
+	damage                             string
 }
 
 // report publishes the load of the period that lasted the given seconds and ended at the given time.
@@ -83,6 +84,7 @@ func (w *cell) report(ctx context.Context, l load, at time.Time, seconds float64
 
 // publishLoad publishes a report under this process's name.
 func (w *cell) publishLoad(r regions.Load) {
+	w.addDiskState(&r)
 	if w.name() != string(w.ID) {
 		r.Process = w.name()
 	}

@@ -20,7 +20,7 @@ func (w *cell) wireMoves(marks readstate.Store, readers *replica.Readers) (*repl
 	}
 	requests := link.NewRequests(w.identity.Client(pki.RoleGateway), w.Net)
 	orders := replica.NewOrders(replica.Target{
-		Directory: w.cached, Channels: w.servers, Marks: marks, Web: requests, Waiting: w.workerBacklog, Own: source, Log: w.log,
+		Directory: w.cached, Channels: w.servers, Marks: marks, Web: requests, Waiting: w.workerBacklog, Own: source, Log: w.log, Rewound: w.tap.rewound,
 	}, w.bus)
 	w.add(lifecycle.Part{Name: "moves", Run: func(ctx context.Context, ready func()) error {
 		defer func() { _ = requests.Close() }() // no requests are in flight

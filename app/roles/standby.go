@@ -29,6 +29,11 @@ func (w *cell) wireSender() error {
 	w.cached.SetConfirmer(w.sender.ConfirmDirectory)
 	w.add(lifecycle.Part{Name: "standby sender", Run: func(ctx context.Context, ready func()) error {
 		defer func() { _ = requests.Close() }() // the requests in flight have been canceled
+		if w.Recorded != nil {
+			if _, err := w.sender.VerifyRecorded(ctx, w.Recorded()); err != nil {
+				return err
+			}
+		}
 		return w.sender.Run(ctx, ready)
 	}})
 	return nil
@@ -65,12 +70,16 @@ func (w *cell) wireStandbys(target replica.Target) (*standby.Manager, error) {
 	}})
 	m := standby.NewManager(standby.Deps{
 		Cell: w.ID, Witness: witness, Target: target, Sender: w.sender, Channels: w.servers, Bus: w.bus, ProbeLog: log.ProbeWrite, DrainOutbox: w.roster.Drain,
+		VerifyStores: w.verifyStores,
 		AfterLoss: func(ctx context.Context, a cellapi.Assignment) error {
 			return recovery.AfterLoss(ctx, recovery.Deps{Directory: w.cached, Channels: w.servers, Marks: target.Marks, Now: time.Now}, a)
 		},
 		Log: w.log, Metrics: w.metrics.newRegistry("standbys"),
 	})
 	w.add(lifecycle.Part{Name: "standbys", Run: m.Run})
+	if w.OnStart != nil {
+		w.OnStart(m)
+	}
 	return m, nil
 }
 

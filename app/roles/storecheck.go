@@ -133,6 +133,8 @@ func (w *cell) watchStore(ctx context.Context, ready func(), current *storeFault
 		fault := w.checkStore(found)
 		w.lastFound = found
 		switch {
+		case w.mustDiscard(w.storeID):
+			return errDiscardStores
 		case current == nil && fault != nil:
 			return fault
 		case current != nil && (fault == nil || *fault != *current), found != w.storeID && found != "",

@@ -26,6 +26,13 @@ import (
 	"parley/cell/search/upgrade"
 )
 
+// The embedded stores in a cell's data directory.
+const (
+	pebbleSubdir  = "store"
+	directoryFile = "directory.db"
+	indexSubdir   = "index"
+)
+
 // stores holds a cell's storage interfaces, independent of their drivers.
 type stores struct {
 	messages  msglog.Store
@@ -88,6 +95,14 @@ func (c Cell) openStores(ctx context.Context, log *slog.Logger, metrics *metricS
 	return o.stores, nil
 }
 
+// damageIn returns the function with which a store reports damage, or nil outside a running cell.
+func (c Cell) damageIn(store string) func(what string) {
+	if c.damaged == nil {
+		return nil
+	}
+	return c.damaged(store)
+}
+
 // openEmbedded opens Pebble for the stores that have no external database.
 func (o *storeOpener) openEmbedded(context.Context) error {
 	if e := o.c.Stores; e.cassandra() && e.kafka() && e.redis() {
@@ -95,7 +110,8 @@ func (o *storeOpener) openEmbedded(context.Context) error {
 	}
 	sizes := o.c.cacheSizes()
 	db, err := pebbledb.Open(pebbledb.Config{
-		Dir: filepath.Join(o.c.Dir, "store"), Log: o.log, BlockCacheBytes: sizes.blockBytes, PositionCacheBytes: sizes.positionBytes,
+		Dir: filepath.Join(o.c.Dir, pebbleSubdir), Log: o.log, OnDamage: o.c.damageIn(pebbleSubdir),
+		BlockCacheBytes: sizes.blockBytes, PositionCacheBytes: sizes.positionBytes,
 	})
 	if err != nil {
 		return err
@@ -151,7 +167,9 @@ func (o *storeOpener) openDirectory(ctx context.Context) (err error) {
 		o.directory, err = directory.OpenPostgres(ctx, o.c.Stores.Postgres, time.Now, o.log)
 		err = withSection("stores.postgres", err)
 	} else {
-		cfg := directory.SQLiteConfig{File: filepath.Join(o.c.Dir, "directory.db"), CacheBytes: o.c.cacheSizes().sqliteBytes, ListCacheBytes: o.c.cacheSizes().listBytes}
+		cfg := directory.SQLiteConfig{
+			File: filepath.Join(o.c.Dir, directoryFile), CacheBytes: o.c.cacheSizes().sqliteBytes, ListCacheBytes: o.c.cacheSizes().listBytes, OnDamage: o.c.damageIn(directoryFile),
+		}
 		o.directory, err = directory.OpenSQLite(ctx, cfg, time.Now, o.log)
 	}
 	if err == nil {
@@ -170,7 +188,7 @@ func (o *storeOpener) openIndex(ctx context.Context) error {
 		return nil
 	}
 	turn := func(ctx context.Context) (func(), error) { return o.pacer.Acquire(ctx, pace.Old) }
-	db, err := embedded.Open(embedded.Config{Dir: filepath.Join(o.c.Dir, "index"), Turn: turn, Log: o.log})
+	db, err := embedded.Open(embedded.Config{Dir: filepath.Join(o.c.Dir, indexSubdir), Turn: turn, Log: o.log})
 	if err != nil {
 		return err
 	}

@@ -80,21 +80,22 @@ func (d *Driver) healthWithPending() map[string]Health {
 }
 
 // watchedCells returns the primaries and standbys of workspaces with a standby, the targets of
-// their moves, and the primaries of workspaces with a former copy to delete.
+// their moves, and the former copies that are not retained with their primaries.
 func watchedCells(s *state.State) map[string]bool {
 	cells := map[string]bool{}
 	for id, r := range s.Replication {
 		if s.Reconciling() {
 			break
 		}
-		toDelete := slices.ContainsFunc(r.Former, func(f state.FormerCopy) bool { return !f.Retained })
-		if w := s.Workspaces[id]; toDelete && w.State == state.WorkspaceActive {
-			cells[w.Cell] = true
+		for _, f := range r.Former {
+			if w := s.Workspaces[id]; !f.Retained && w.State == state.WorkspaceActive {
+				cells[w.Cell], cells[f.Cell] = true, true
+			}
 		}
 		if r.Standby.Cell == "" {
 			continue
 		}
-		cells[s.Workspaces[id].Cell], cells[r.Standby.Cell] = true, true
+		cells[s.Workspaces[id].Cell], cells[r.Standby.Cell], cells[r.Newest().Cell] = true, true, true
 		if m, _ := s.MoveOf(id); m.Undecided() {
 			cells[m.To] = true
 		}
@@ -214,8 +215,10 @@ func (d *Driver) degrade(ctx context.Context, primary string, h Health) {
 	}
 	d.world.Read(func(s *state.State) {
 		for id, r := range s.Replication {
-			if steps, failing := unreachable[r.Standby.Cell]; failing && r.Standby.Waits() && s.Workspaces[id].Cell == primary {
-				unreachable[r.Standby.Cell] = append(steps, state.Step{ID: id, Standby: r.Standby.ID})
+			for _, b := range [...]state.Standby{r.Standby, r.Replacement} {
+				if steps, failing := unreachable[b.Cell]; failing && b.Waits() && s.Workspaces[id].Cell == primary {
+					unreachable[b.Cell] = append(steps, state.Step{ID: id, Standby: b.ID})
+				}
 			}
 		}
 		overdue = overdueSteps(s, primary, h.Report.Overdue)
@@ -231,6 +234,9 @@ func overdueSteps(s *state.State, primary string, overdue []cellapi.OverdueStand
 	for _, o := range overdue {
 		id := string(o.Workspace)
 		b := s.Replication[id].Standby
+		if next := s.Replication[id].Replacement; next.ID == uint64(o.Standby) {
+			b, o.Ahead = next, false // the ready standby reveals a rollback first
+		}
 		if !o.Ahead && s.Workspaces[id].Cell == primary && b.ID == uint64(o.Standby) && (b.Waits() || o.Diverged && !b.Diverged) {
 			steps = append(steps, state.Step{ID: id, Standby: b.ID, Diverged: o.Diverged})
 		}
@@ -267,7 +273,9 @@ func (d *Driver) failOverTo(ctx context.Context, standby string, h Health) {
 	}
 	for cell, primary := range d.healthWithPending() {
 		link, _ := h.Partner(cell)
-		if timedOut := d.cfg.Adaptive && hasTimedOut(primary, link, time.Now()); !timedOut && !hasFailed(primary, link, d.cfg.After, time.Now()) {
+		damage := d.worseDamage(cell, standby)
+		timedOut := d.cfg.Adaptive && hasTimedOut(primary, link, time.Now())
+		if damage == "" && !timedOut && !hasFailed(primary, link, d.cfg.After, time.Now()) {
 			continue
 		}
 		body := state.FailoverBody{From: cell, To: standby, Automatic: true}
@@ -276,11 +284,21 @@ func (d *Driver) failOverTo(ctx context.Context, standby string, h Health) {
 		if len(ready) == 0 || !d.propose(ctx, state.Failover, body) {
 			continue
 		}
-		d.log.Warn("failed over automatically", "from", cell, "to", standby, "workspaces", len(ready), "not_ready", len(unready), "err", primary.Error)
+		d.log.Warn("failed over automatically", "from", cell, "to", standby, "workspaces", len(ready), "not_ready", len(unready), "err", cmp.Or(primary.Error, damage))
 		if d.cfg.FailedOver != nil {
 			d.cfg.FailedOver(len(ready))
 		}
 	}
+}
+
+// worseDamage returns what is damaged in a primary's cell, unless the standby's is damaged too.
+func (d *Driver) worseDamage(primary, standby string) (damage string) {
+	d.world.Read(func(s *state.State) {
+		if s.ScrubOf(standby).Damage == "" {
+			damage = s.ScrubOf(primary).Damage
+		}
+	})
+	return damage
 }
 
 // abortMovesTo aborts the running moves to a failed cell, because a workspace cannot get a new standby

@@ -25,6 +25,8 @@ const (
 	maxPlanInterval = 100 * time.Millisecond
 	// proposalRetryDelay is the delay before a step is proposed again if the state did not change.
 	proposalRetryDelay = time.Second
+	// outdatedRetryDelay is how long the planner does without repairs after it has found a control node that lacks them.
+	outdatedRetryDelay = 30 * time.Second
 )
 
 // lane identifies actions that are batched together. Each lane has at most one batch in flight, so a
@@ -71,8 +73,10 @@ func (d *Driver) runPlanner(ctx context.Context) {
 func (d *Driver) planAll(s *state.State, now time.Time) (due map[lane][]Action, again time.Time) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
+	cells := d.cellViews(s, now)
+	settled := func(r state.Replication) bool { return Settled(r) && !cells[r.Standby.Cell].Damaged }
 	for id := range d.known {
-		if r, ok := s.Replication[id]; !ok || Settled(r) || s.Reconciling() {
+		if r, ok := s.Replication[id]; !ok || settled(r) || s.Reconciling() {
 			delete(d.known, id)
 		}
 	}
@@ -81,13 +85,13 @@ func (d *Driver) planAll(s *state.State, now time.Time) (due map[lane][]Action, 
 	}
 	due = map[lane][]Action{}
 	for id, r := range s.Replication {
-		if Settled(r) {
+		if settled(r) {
 			continue
 		}
 		k := d.known[id].For(r.Version)
 		k.Observe(r, now)
 		d.known[id] = k
-		do, next := Plan(d.view(s, id, now), k, now)
+		do, next := Plan(d.view(s, id, cells, now), k, now)
 		again = earliest(again, next)
 		for _, a := range do {
 			if l := (lane{a.Cell, a.Class, a.Entry, a.Why}); !d.busy[l] {
@@ -115,19 +119,40 @@ func (d *Driver) firstBatch(l lane, actions []Action) []Action {
 	return actions[:min(len(actions), cellapi.MaxAssignments)]
 }
 
+// cellViews describes the cells that have responded to this leader. The caller must hold d.mu.
+func (d *Driver) cellViews(s *state.State, now time.Time) map[string]CellView {
+	out := make(map[string]CellView, len(d.health))
+	for cell, h := range d.health {
+		if !h.At.IsZero() {
+			out[cell] = CellView{Up: h.Up(), Damaged: s.ScrubOf(cell).Damage != "", Repairs: h.Report.Repairs && now.After(d.outdatedUntil)}
+		}
+	}
+	return out
+}
+
 // view returns the planner's input for a workspace. The caller must hold d.mu.
-func (d *Driver) view(s *state.State, id string, now time.Time) View {
+func (d *Driver) view(s *state.State, id string, cells map[string]CellView, now time.Time) View {
 	w, r := s.Workspaces[id], s.Replication[id]
-	primary, standby := d.health[w.Cell], d.health[r.Standby.Cell]
-	link, linked := primary.Partner(r.Standby.Cell)
+	newest := r.Newest().Cell
+	primary, standby := d.health[w.Cell], d.health[newest]
+	link, linked := primary.Partner(newest)
 	replaceAfter := d.cfg.ReplaceAfter
 	if r.Policy.Default {
 		replaceAfter = min(replaceAfter, defaultPolicyReplaceAfter)
 	}
 	v := View{
 		Replication: r, ID: id, State: w.State, CanAttach: s.CanAttach(w), InCutover: s.InCutover(id),
-		PrimaryUp: primary.Up(), Connected: primary.Up() && standby.Up() && linked && link.FailingUS == 0 && !s.Machines[r.Standby.Cell].Stopping,
-		StandbyLost: standby.failedFor(replaceAfter, now),
+		PrimaryUp: primary.Up(), Connected: primary.Up() && standby.Up() && linked && link.FailingUS == 0 && !s.Machines[newest].Stopping,
+		StandbyLost: standby.failedFor(replaceAfter, now), Cells: cells,
+	}
+	if d.cfg.Scrubs && r.Standby.Ready() && !s.ComparisonOf(id).Passed() {
+		other, polled := cells[r.Standby.Cell]
+		v.Unverified = !polled || other.Repairs && cells[w.Cell].Repairs
+	}
+	for _, f := range r.Former {
+		if s.CanRewind(w, f.Cell) && !s.Machines[f.Cell].Stopping {
+			v.Rewinds = append(v.Rewinds, f.Cell)
+		}
 	}
 	v.Assignment, _ = s.Assignment(id)
 	if v.Version != 0 && v.Assignment.Version == 0 { // there is no record to build an order from
@@ -179,7 +204,7 @@ func (d *Driver) deliver(ctx context.Context, cell string, actions []Action) {
 	d.world.Read(func(s *state.State) {
 		steps = slices.DeleteFunc(steps, func(step state.Step) bool {
 			r := s.Replication[step.ID]
-			return r.Version != step.Version || r.Standby.Cell == cell && r.Standby.Applied == r.Version // a poll
+			return r.Version != step.Version || r.Newest().Cell == cell && r.Newest().Applied == r.Version // a poll
 		})
 	})
 	if len(steps) > 0 {
@@ -220,7 +245,7 @@ func (d *Driver) record(ctx context.Context, l lane, actions []Action) {
 		steps[i] = a.Step
 	}
 	var refused map[string]string
-	if l.entry == state.AttachStandby {
+	if l.entry == state.AttachStandby || l.entry == state.ReplaceStandby {
 		steps, refused = d.place(steps)
 	}
 	if len(steps) > 0 && d.propose(ctx, l.entry, state.StepsBody{Steps: steps, Why: l.why}) {
@@ -239,6 +264,11 @@ func (d *Driver) record(ctx context.Context, l lane, actions []Action) {
 // propose appends an entry and reports whether it applied.
 func (d *Driver) propose(ctx context.Context, t state.Type, body any) bool {
 	err := d.world.Propose(ctx, t, body)
+	if problem.Is(err, problem.Precond) && (t == state.RewindStandby || t == state.ReplaceStandby) {
+		d.mu.Lock()
+		d.outdatedUntil = time.Now().Add(outdatedRetryDelay)
+		d.mu.Unlock()
+	}
 	if err != nil && ctx.Err() == nil && problem.KindOf(err) != problem.Conflict { // a conflict is a lost race
 		d.log.Warn("failed to append an entry for standbys; retrying", "entry", string(t), "err", err)
 	}
@@ -283,7 +313,7 @@ func (d *Driver) Progress(workspace string) Progress {
 	var primary string
 	var standby state.Standby
 	d.world.Read(func(s *state.State) {
-		primary, standby = s.Workspaces[workspace].Cell, s.Replication[workspace].Standby
+		primary, standby = s.Workspaces[workspace].Cell, s.Replication[workspace].Newest()
 	})
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -300,7 +330,7 @@ func (d *Driver) Inspect(ctx context.Context, workspaces []string) (map[string]c
 		err = s.CheckReconciled()
 		for _, id := range workspaces {
 			if a, _ := s.Assignment(id); a.Standby.Cell != "" {
-				byCell[string(a.Standby.Cell)] = append(byCell[string(a.Standby.Cell)], cellapi.AssignmentOrder{Assignment: a})
+				byCell[string(a.Standby.Cell)] = append(byCell[string(a.Standby.Cell)], cellapi.AssignmentOrder{Assignment: a.For(a.Standby.Cell)})
 			}
 		}
 	})

@@ -54,6 +54,8 @@ type Config struct {
 	Manual bool
 	// ReplaceAfter is how long a standby's cell must fail before an automatic standby is replaced.
 	ReplaceAfter time.Duration
+	// Scrubs means that the caller records a scrub of each standby for which a former copy waits.
+	Scrubs bool
 	// FailedOver, if set, is called with the number of workspaces after each automatic failover.
 	FailedOver func(workspaces int)
 }
@@ -71,6 +73,8 @@ type Driver struct {
 	health map[string]Health // by cell
 	// watchedSince holds the start of each cell's first poll.
 	watchedSince map[string]time.Time
+	// outdatedUntil is set when a control node does not support repairs.
+	outdatedUntil time.Time
 }
 
 // NewDriver returns a Driver that operates on w.

@@ -28,10 +28,11 @@ type Known struct { //nolint:recvcheck // it is passed by value, and only the me
 	Version uint64 // the assignment that Pass, Retries, Retaining and Proposals belong to
 	Pass    uint64 // the value for cellapi.AssignmentOrder.Pass
 
-	Retries   map[string]Retry         // by cell
-	Retaining map[string]bool          // the cells that have stored a provisional order
-	Proposals map[state.Type]time.Time // when a step that did not apply may be proposed again
-	Refused   string                   // why no standby could be attached
+	Retries    map[string]Retry         // by cell
+	Retaining  map[string]bool          // the cells that have stored a provisional order
+	Rewindable map[string]bool          // those whose copy can become the standby
+	Proposals  map[state.Type]time.Time // when a step that did not apply may be proposed again
+	Refused    string                   // why no standby could be attached
 
 	Standby uint64                  // ID of the standby that State describes
 	State   cellapi.AssignmentState // its latest response
@@ -41,10 +42,10 @@ type Known struct { //nolint:recvcheck // it is passed by value, and only the me
 	AdmittedAt time.Time // when this leader first saw that
 }
 
-// Observe records when the primary has stored r's standby.
+// Observe records when the primary has stored r's newest standby.
 func (k *Known) Observe(r state.Replication, now time.Time) {
-	if r.Standby.ID != k.Admitted && r.Applied >= r.Standby.ID {
-		k.Admitted, k.AdmittedAt = r.Standby.ID, now
+	if b := r.Newest(); b.ID != k.Admitted && r.Applied >= b.ID {
+		k.Admitted, k.AdmittedAt = b.ID, now
 	}
 }
 
@@ -61,6 +62,7 @@ func (k Known) For(version uint64) Known {
 	if k.Pass == 0 || k.Version != version {
 		k.Version, k.Pass, k.Refused = version, newPass(), ""
 		k.Retries, k.Retaining, k.Proposals = map[string]Retry{}, map[string]bool{}, map[state.Type]time.Time{}
+		k.Rewindable = map[string]bool{}
 	}
 	return k
 }
@@ -92,13 +94,16 @@ func (k *Known) Learn(a Action, res cellapi.AssignmentState, err error, now time
 	}
 	k.Retries[a.Cell] = retry
 	if retry.Error != "" {
+		if res.Diverged { // the cell lacks the copy to rewind
+			k.State = cellapi.AssignmentState{Version: k.Version, Diverged: true}
+		}
 		return false
 	}
 	if a.Provisional && res.Role == cellapi.RoleRetained {
-		k.Retaining[a.Cell] = true
+		k.Retaining[a.Cell], k.Rewindable[a.Cell] = true, res.Rewindable
 		return false
 	}
-	if res.Role == cellapi.RoleStandby {
+	if res.Role == cellapi.RoleStandby && !a.Outgoing {
 		k.Standby, k.State, k.Heard = uint64(a.Order.Standby.ID), res, now
 		if res.Passed == k.Pass && (!res.Seeded || a.Order.Standby.Status == cellapi.StandbyDegraded && lags(res.Copy)) {
 			k.Pass = newPass()

@@ -6,6 +6,7 @@ import (
 	"parley/controlplane/state"
 	"parley/internal/backoff"
 	"parley/internal/failpoint"
+	"parley/internal/topology"
 	"parley/internal/wire/cellapi"
 )
 
@@ -32,8 +33,19 @@ type View struct {
 	InCutover  bool   // see state.State.InCutover
 
 	PrimaryUp   bool // the primary's cell responds and can write
-	Connected   bool // the standby's cell does too, and the primary's heartbeats reach it
+	Connected   bool // the newest standby's cell does too, and the primary's heartbeats reach it
 	StandbyLost bool // the standby's cell has failed for Config.ReplaceAfter
+
+	Cells      map[string]CellView // the cells that have been polled
+	Unverified bool                // the standby has yet to pass a scrub, which both cells support
+	Rewinds    []string            // the cells of which state.State.CanRewind is true
+}
+
+// CellView is what the planner knows about a cell.
+type CellView struct {
+	Up      bool
+	Damaged bool
+	Repairs bool // see cellapi.ReplicationReport; the control nodes support them too
 }
 
 // Class separates the orders to one cell, so that slow ones do not delay urgent ones.
@@ -54,8 +66,10 @@ type Action struct {
 	Cell  string
 	Class Class
 	Order cellapi.AssignmentOrder
-	// Provisional marks an order to retain a copy only until the primary is up. Raft does not record it.
+	// Provisional marks an order to retain a copy only until it is no longer needed. Raft does not record it.
 	Provisional bool
+	// Outgoing marks an order to a standby that is being replaced.
+	Outgoing bool
 
 	Entry state.Type
 	Step  state.Step
@@ -72,22 +86,23 @@ func Settled(r state.Replication) bool {
 	if r.Standby.Cell == "" {
 		return r.Applied == r.Version && r.Policy.Mode == state.StandbyNone
 	}
-	return r.Applied == r.Version && r.Standby.Applied == r.Version && r.Standby.Ready() && !misplaced(r)
+	return r.Applied == r.Version && r.Standby.Applied == r.Version && r.Newest().Ready() && !misplaced(r)
 }
 
 // misplaced reports whether the policy names another cell than the standby's.
 func misplaced(r state.Replication) bool {
-	return r.Policy.Mode == state.StandbyNamed && r.Policy.Cell != r.Standby.Cell
+	return r.Policy.Mode == state.StandbyNamed && r.Policy.Cell != r.Newest().Cell
 }
 
 // Plan returns the actions to execute now, concurrently, and the time to call Plan again even if
 // nothing changes, or zero for never. k must be current for v.Version; see Known.For and
 // Known.Observe.
 func Plan(v View, k Known, now time.Time) (do []Action, again time.Time) {
-	p := planner{v: v, k: k, now: now}
+	p := planner{v: v, k: k, now: now, b: v.Newest()}
 	p.formerCopies()
 	if v.State == state.WorkspaceActive {
 		p.primary()
+		p.rewind()
 		p.attach()
 		p.standby()
 	}
@@ -97,6 +112,7 @@ func Plan(v View, k Known, now time.Time) (do []Action, again time.Time) {
 type planner struct {
 	v   View
 	k   Known
+	b   state.Standby // the newest
 	now time.Time
 
 	do    []Action
@@ -125,8 +141,8 @@ func (p *planner) healthy(ok bool) bool { return ok || p.due(p.now.Add(recheckIn
 
 func (p *planner) send(cell string, class Class, o cellapi.AssignmentOrder) {
 	if p.due(p.k.Retries[cell].At) {
-		o.Assignment = p.v.Assignment
-		p.do = append(p.do, Action{Cell: cell, Class: class, Order: o})
+		o.Assignment = p.v.Assignment.For(topology.CellID(cell))
+		p.do = append(p.do, Action{Cell: cell, Class: class, Order: o, Provisional: o.Retain && !p.retains(cell), Outgoing: cell == p.v.Standby.Cell && cell != p.b.Cell})
 	}
 }
 
@@ -146,33 +162,8 @@ func (p *planner) primary() {
 	}
 }
 
-// formerCopies lets a cell drop its copy only after the primary has stored the assignment that ended
-// the cell's role. Until then the primary may be waiting for that copy, or may not have opened. The
-// primary must also be up, because the copy may otherwise be the last one.
-func (p *planner) formerCopies() {
-	for _, f := range p.v.Former {
-		switch {
-		case f.Told:
-		case f.Retained:
-			p.send(f.Cell, Former, cellapi.AssignmentOrder{Retain: true})
-		case p.v.State == state.WorkspaceActive && !f.Discarded() && !p.healthy(p.v.PrimaryUp):
-			p.retainProvisionally(f)
-		case p.v.Applied >= f.Version || p.v.State == "":
-			p.send(f.Cell, Former, cellapi.AssignmentOrder{})
-		}
-	}
-}
-
-// retainProvisionally makes the primary of an earlier epoch stop serving stale reads, but keep its data.
-func (p *planner) retainProvisionally(f state.FormerCopy) {
-	if f.Epoch < uint64(p.v.Assignment.Epoch) && !p.k.Retaining[f.Cell] && p.due(p.k.Retries[f.Cell].At) {
-		order := cellapi.AssignmentOrder{Assignment: p.v.Assignment, Retain: true}
-		p.do = append(p.do, Action{Cell: f.Cell, Class: Former, Order: order, Provisional: true})
-	}
-}
-
 func (p *planner) diverged() bool {
-	return p.v.Standby.Diverged || p.k.Current(p.v.Replication).Diverged
+	return p.b.Diverged || p.k.Current(p.v.Replication).Diverged
 }
 
 // attach plans a new standby. It replaces one only while the primary is up, because the old standby
@@ -180,7 +171,7 @@ func (p *planner) diverged() bool {
 func (p *planner) attach() {
 	v := p.v
 	switch {
-	case p.k.Current(v.Replication).Ahead:
+	case p.k.Current(v.Replication).Ahead && v.Replacement.Cell == "":
 		if !v.Standby.Ready() && p.healthy(v.PrimaryUp) && p.due(p.k.Proposals[state.StandbyAhead]) {
 			p.do = append(p.do, Action{Entry: state.StandbyAhead, Step: state.Step{ID: v.ID, Version: v.Version, Standby: v.Standby.ID}, Why: whyAhead})
 		}
@@ -189,17 +180,32 @@ func (p *planner) attach() {
 		p.propose(state.AttachStandby, v.Policy.Cell, "")
 	case misplaced(v.Replication):
 		if p.healthy(v.PrimaryUp) {
-			p.propose(state.AttachStandby, v.Policy.Cell, "")
+			p.propose(p.attachType(), v.Policy.Cell, "")
 		}
 	case p.diverged():
-		if p.due(rejoinTime(v.Standby)) && p.healthy(v.Connected) {
-			p.propose(state.AttachStandby, v.Standby.Cell, "the standby's copy had diverged")
+		if p.due(rejoinTime(p.b)) && p.healthy(v.Connected) {
+			p.propose(p.attachType(), p.b.Cell, "the standby's copy had diverged")
 		}
-	case v.Policy.Mode == state.StandbyAuto && !v.Standby.Ready():
+	case v.Policy.Mode != state.StandbyAuto:
+	case !p.b.Ready():
 		if p.healthy(v.StandbyLost && v.PrimaryUp) {
-			p.propose(state.AttachStandby, "", "the standby's cell is lost")
+			p.propose(p.attachType(), "", "the standby's cell is lost")
+		}
+	case v.Cells[p.b.Cell].Damaged:
+		if p.healthy(v.PrimaryUp && p.primaryCell().Repairs) {
+			p.propose(state.ReplaceStandby, "", "the standby's cell is damaged")
 		}
 	}
+}
+
+func (p *planner) primaryCell() CellView { return p.v.Cells[string(p.v.Assignment.Primary)] }
+
+// attachType returns the entry type for a new standby. It keeps a ready one if the primary can wait for two.
+func (p *planner) attachType() state.Type {
+	if p.v.Replacement.Cell != "" || p.v.Standby.Ready() && p.primaryCell().Repairs && !p.diverged() {
+		return state.ReplaceStandby
+	}
+	return state.AttachStandby
 }
 
 // rejoinTime returns the earliest time at which a degraded standby may join.
@@ -211,7 +217,10 @@ func rejoinTime(b state.Standby) time.Time {
 }
 
 func (p *planner) standby() {
-	v, b := p.v, p.v.Standby
+	v, b := p.v, p.b
+	if v.Replacement.Cell != "" && v.Standby.Applied != v.Version {
+		p.send(v.Standby.Cell, Standby, cellapi.AssignmentOrder{})
+	}
 	switch {
 	case b.Cell == "":
 	case b.ID == v.Version && v.Applied != v.Version: // the primary would not admit a new standby yet
@@ -232,16 +241,16 @@ func (p *planner) passed() bool {
 
 // admitted reports whether every process of the primary's cell knows about the standby.
 func (p *planner) admitted() bool {
-	b := p.v.Standby
+	b := p.b
 	return b.ReadyUntil != 0 || p.k.Admitted == b.ID && p.due(p.k.AdmittedAt.Add(minAttachAge))
 }
 
 // catchUp polls a degraded standby. It may join once a pass has shown that it keeps up.
 func (p *planner) catchUp() {
 	v := p.v
-	mayJoin := v.Applied == v.Version && !v.InCutover && !p.diverged() && p.admitted() && p.due(rejoinTime(v.Standby)) && p.healthy(v.Connected)
+	mayJoin := v.Applied == v.Version && !v.InCutover && !p.diverged() && p.admitted() && p.due(rejoinTime(p.b)) && p.healthy(v.Connected)
 	class, order := Poll, cellapi.AssignmentOrder{}
-	if v.Standby.Applied != v.Version {
+	if p.b.Applied != v.Version {
 		class = Standby
 	}
 	if mayJoin {
@@ -251,7 +260,7 @@ func (p *planner) catchUp() {
 		p.propose(state.StandbyJoining, "", "")
 		return
 	}
-	p.send(v.Standby.Cell, class, order)
+	p.send(p.b.Cell, class, order)
 }
 
 // join asks for a pass only after the primary has run its barrier. The pass then covers every change
@@ -262,6 +271,6 @@ func (p *planner) join() {
 	case p.passed() || failpoint.Mutant(failpoint.JoinNoPass):
 		p.propose(state.StandbyReady, "", "")
 	default:
-		p.send(p.v.Standby.Cell, Standby, cellapi.AssignmentOrder{Pass: p.k.Pass})
+		p.send(p.b.Cell, Standby, cellapi.AssignmentOrder{Pass: p.k.Pass})
 	}
 }

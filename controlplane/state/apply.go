@@ -276,7 +276,7 @@ func (s *State) checkPlacement(w Workspace) error {
 	c, ok := s.Cells[w.Cell]
 	n, groups := s.placed[w.Cell], s.groups[w.Cell]
 	switch {
-	case !ok || c.State != CellActive:
+	case !ok || c.State != CellActive || c.Discard != "":
 		return problem.New(problem.Unavailable, "cell %q is not accepting workspaces; try again", w.Cell)
 	case w.Pin != "" && w.Pin != w.Cell:
 		return problem.Field("workspace.pin", "the workspace is pinned to %.80q, not to %q", w.Pin, w.Cell)
@@ -389,7 +389,10 @@ func dropKey(s *State, _ uint64, _ int64, b RevokeBody) (string, error) {
 	return b.ID, nil
 }
 
-func note(s *State, _ uint64, _ int64, b NoteBody) (string, error) {
+func note(s *State, _ uint64, at int64, b NoteBody) (string, error) {
+	if b.Integrity != nil {
+		s.recordIntegrity(*b.Integrity, at)
+	}
 	if b.Cluster != nil {
 		s.setCluster(*b.Cluster)
 	}

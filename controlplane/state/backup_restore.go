@@ -217,7 +217,7 @@ func (s *State) CheckRestoreCell(b RestoreRequest) error {
 	switch {
 	case unfinished, s.pendingDeletes[b.ID] == b.Cell, w.Cell == b.Cell && s.Replication[b.ID].Opening():
 		return problem.New(problem.Unavailable, "cell %s has not yet completed a restore, failover or deletion of workspace %s; try again", b.Cell, w.Slug)
-	case s.Replication[b.ID].Standby.Cell == b.Cell:
+	case s.Replication[b.ID].HasStandbyIn(b.Cell):
 		return problem.New(problem.Conflict, "cell %s has the standby of workspace %s; fail over to it, or first run: parley workspace update %s --standby none", b.Cell, w.Slug, w.Slug)
 	case w.Cell == b.Cell:
 		return nil

@@ -151,5 +151,7 @@ type (
 		Cluster *Cluster `json:"cluster,omitempty"`
 		// Store, if set, records a cell's store ID.
 		Store *StoreBody `json:"store,omitempty"`
+		// Integrity, if set, records checkpoints, damage and scrubs.
+		Integrity *IntegrityBody `json:"integrity,omitempty"`
 	}
 )

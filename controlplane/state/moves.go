@@ -53,6 +53,7 @@ func beginMove(s *State, index uint64, at int64, b MoveBody) (string, error) {
 			return "", err
 		}
 	}
+	s.cancelReplacement(w, index, at)
 	s.pruneMoves()
 	s.putMove(m)
 	s.latestMove[w.ID] = index

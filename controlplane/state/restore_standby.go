@@ -110,6 +110,7 @@ func (s *State) distrustReplication(r *Restore, at int64) {
 		if b := &repl.Standby; b.Cell != "" {
 			// ReadyUntil would claim that the standby has every change up to now.
 			b.Status, b.Why, b.Since, b.ReadyUntil = cellapi.StandbyDegraded, "it must join again after "+r.Reason, at, 0
+			s.dropReplacement(&repl, s.Workspaces[id], repl.Version, at)
 			s.putReplication(id, repl, at)
 			standbys++
 		}

@@ -143,11 +143,15 @@ func (s *State) reassignCopy(id, cell string, h HeldCopy, from int64, index uint
 	f, former := r.FormerIn(cell)
 	moving := slices.ContainsFunc(s.activeMoves[id], func(n uint64) bool { return s.Moves[n].From == cell || s.Moves[n].To == cell })
 	switch {
+	case r.Replacement.Cell == cell:
+		s.dropReplacement(&r, s.Workspaces[id], index, at)
 	case r.Standby.Cell == cell:
 		r.setStatus(cellapi.StandbyDegraded, "its cell was rolled back", index, at)
 		r.Standby.Applied, r.Standby.ReadyUntil = 0, min(r.Standby.ReadyUntil, from)
+		r.Standby.Diverged = r.Standby.Diverged || r.Standby.Rewound != 0 // its journal may not describe its rows
+		s.useReplacement(&r, s.Workspaces[id], index, at)
 	case former || h.Generation != 0 && !moving && s.checkNotRestoring(id) == nil:
-		f.Cell, f.Version, f.Told, f.At = cell, index, false, cmp.Or(f.At, at)
+		f.Cell, f.Version, f.Told, f.At, f.Until, f.RolledBack = cell, index, false, cmp.Or(f.At, at), min(f.Until, from), true
 		r.putFormer(f)
 		r.Version = index
 	default:

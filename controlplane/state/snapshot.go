@@ -14,10 +14,11 @@ import (
 // SnapshotVersion is the highest format version that Read accepts. A snapshot is one line of JSON
 // followed by a line with its hex SHA-256. Write uses the lowest version that can represent the
 // state, so that an older build rejects a snapshot only if it would lose data: tombstones, moves,
-// operator settings, retired stores, an unreconciled restore, standbys, limits or machines.
-// State.Cluster and Cell.Store do not count, because the leader records them again after an upgrade.
+// operator settings, retired stores, an unreconciled restore, standbys, limits, machines or repairs.
+// What Note entries record does not count, because the leader records it again after an upgrade.
 const (
-	SnapshotVersion         = 8
+	SnapshotVersion         = 9
+	snapshotWithoutRepairs  = 8
 	snapshotWithoutMachines = 7
 	snapshotWithoutLimits   = 6
 	snapshotWithoutStandbys = 5
@@ -37,7 +38,9 @@ func (s *State) Write(w io.Writer) error {
 	h := sha256.New()
 	v := SnapshotVersion
 	switch {
+	case s != nil && s.hasRepairs():
 	case s != nil && len(s.Machines) > 0:
+		v = snapshotWithoutRepairs
 	case s != nil && s.hasLimits():
 		v = snapshotWithoutMachines
 	case s != nil && (s.hasReplication() || s.hasRestores()):
@@ -158,6 +161,9 @@ func (s *State) initMaps() {
 	initMap(&s.Machines)
 	initMap(&s.JoinTokens)
 	initMap(&s.Shared)
+	initMap(&s.Checkpoints)
+	initMap(&s.Scrubs)
+	initMap(&s.Verifications)
 }
 
 func initMap[K comparable, V any](m *map[K]V) {

@@ -33,7 +33,7 @@ type StandbyPolicy struct {
 }
 
 // Standby is the second copy of a workspace. Cell is empty if there is none.
-type Standby struct {
+type Standby struct { //nolint:recvcheck // it is passed by value, and only the method that changes it takes a pointer
 	ID         uint64                `json:"id"` // Raft index of the entry that attached it
 	Cell       string                `json:"cell"`
 	Generation uint64                `json:"generation"`
@@ -45,6 +45,12 @@ type Standby struct {
 	Diverged   bool                  `json:"diverged,omitempty"` // the copy must be seeded again
 	// ReadyUntil is when it last stopped being ready (µs). It has every change acknowledged before then.
 	ReadyUntil int64 `json:"ready_until,omitempty"`
+	// Rewound is set until a former primary's copy is ready. It is the time of the failover (µs).
+	Rewound int64 `json:"rewound,omitempty"`
+}
+
+func (b Standby) wire() cellapi.Standby {
+	return cellapi.Standby{ID: topology.StandbyID(b.ID), Cell: topology.CellID(b.Cell), Generation: topology.Generation(b.Generation), Status: b.Status}
 }
 
 // Ready reports whether the standby has every acknowledged change.
@@ -64,6 +70,9 @@ type FormerCopy struct {
 	Generation uint64       `json:"generation,omitempty"`
 	At         int64        `json:"at"`
 	Loss       cellapi.Loss `json:"loss,omitzero"` // why it is retained
+	// Earlier releases do not record the remaining fields, so no entry may depend on them.
+	Until      int64 `json:"until,omitempty"` // the copy has every change acknowledged before this time (µs); 0 if unknown
+	RolledBack bool  `json:"rolled_back,omitempty"`
 }
 
 // Discarded reports whether the copy was retained after a loss, and an operator has since given it up.
@@ -76,11 +85,13 @@ type Replication struct { //nolint:recvcheck // it is passed by value, and only 
 	// Version is the version of the assignment, or 0 if the workspace has only a policy so far.
 	Version uint64 `json:"version,omitempty"`
 	// Applied is the version that the primary has stored. It is reset when the primary changes.
-	Applied  uint64       `json:"applied,omitempty"`
-	Timeline uint64       `json:"timeline,omitempty"`
-	Standby  Standby      `json:"standby,omitzero"`
-	Promoted bool         `json:"promoted,omitempty"` // see cellapi.Assignment
-	Loss     cellapi.Loss `json:"loss,omitzero"`
+	Applied  uint64  `json:"applied,omitempty"`
+	Timeline uint64  `json:"timeline,omitempty"`
+	Standby  Standby `json:"standby,omitzero"`
+	// Replacement takes over from Standby once it is ready. It exists only while Standby is ready and no move runs.
+	Replacement Standby      `json:"replacement,omitzero"`
+	Promoted    bool         `json:"promoted,omitempty"` // see cellapi.Assignment
+	Loss        cellapi.Loss `json:"loss,omitzero"`
 	// Unready is when the workspace last lost its ready standby or got its policy (µs). It is 0 while
 	// the standby is ready or none is wanted.
 	Unready int64        `json:"unready,omitempty"`
@@ -152,10 +163,7 @@ func (s *State) Assignment(id string) (cellapi.Assignment, bool) {
 		Workspace: topology.WorkspaceID(id), Slug: w.Slug, Name: w.Name, Version: r.Version,
 		Primary: topology.CellID(w.Cell), Epoch: topology.Epoch(w.Epoch), Generation: topology.Generation(w.Generation),
 		Timeline: topology.Timeline(r.Timeline), Promoted: r.Promoted, Loss: r.Loss,
-		Standby: cellapi.Standby{
-			ID: topology.StandbyID(r.Standby.ID), Cell: topology.CellID(r.Standby.Cell),
-			Generation: topology.Generation(r.Standby.Generation), Status: r.Standby.Status,
-		},
+		Standby: r.Standby.wire(), Replacement: r.Replacement.wire(), Rewind: r.Standby.Rewound != 0,
 	}, true
 }
 
@@ -167,7 +175,7 @@ func (s *State) StandbysIn(cell string) []Workspace {
 // HasCopiesIn reports whether a cell has a standby or a retained copy.
 func (s *State) HasCopiesIn(cell string) bool {
 	for _, r := range s.Replication {
-		if f, _ := r.FormerIn(cell); f.Retained || r.Standby.Cell == cell {
+		if f, _ := r.FormerIn(cell); f.Retained || r.HasStandbyIn(cell) {
 			return true
 		}
 	}
@@ -196,7 +204,7 @@ func (s *State) CheckNoFormerCopy(w Workspace, cell string) error {
 		return problem.New(problem.Conflict, "cell %s retains a copy of workspace %s that may have changes which were lost; export them, then run: parley workspace discard-copy %s --cell %s",
 			cell, w.Slug, w.Slug, cell)
 	default:
-		return problem.New(problem.Conflict, "cell %s has not yet deleted its former copy of workspace %s; try again when that cell and the workspace's cell are running", cell, w.Slug)
+		return problem.New(problem.Conflict, "cell %s has not yet deleted its former copy of workspace %s; try again when that cell and the workspace's cell are running, and a new standby has been verified", cell, w.Slug)
 	}
 }
 
@@ -205,7 +213,7 @@ func (s *State) CheckStandbyCell(w Workspace, cell string) error {
 	if err := s.checkStandbyConstraints(w, cell); err != nil {
 		return err
 	}
-	if s.Replication[w.ID].Standby.Cell == cell { // the new standby takes over the slot
+	if s.Replication[w.ID].HasStandbyIn(cell) { // the new standby takes over the slot
 		return nil
 	}
 	if err := s.CheckNoFormerCopy(w, cell); err != nil {
@@ -261,12 +269,11 @@ func (s *State) hasReplication() bool {
 // checkReplication verifies the invariants of the replication records.
 func (s *State) checkReplication() error {
 	for id, r := range s.Replication {
-		if r.Standby.Cell == "" {
-			continue
-		}
 		w, known := s.Workspaces[id]
-		if _, ok := s.Cells[r.Standby.Cell]; !ok || !known || w.Cell == r.Standby.Cell || r.Version == 0 {
-			return problem.Field("replication", "invalid standby of workspace %.80q", id)
+		for _, cell := range r.StandbyCells() {
+			if _, ok := s.Cells[cell]; !ok || !known || w.Cell == cell || r.Version == 0 {
+				return problem.Field("replication", "invalid standby of workspace %.80q", id)
+			}
 		}
 	}
 	return nil

@@ -28,8 +28,12 @@ func (s *State) dropCopies(w Workspace, index uint64, at int64) {
 // that names the cell stays, so that a cell with the same name gets the standby again.
 func (s *State) forgetCopiesIn(cell string, index uint64, at int64) {
 	for id, r := range s.Replication {
-		if r.Standby.Cell == cell {
-			s.detach(&r, s.Workspaces[id], index, at)
+		switch w := s.Workspaces[id]; cell {
+		case r.Replacement.Cell:
+			s.dropReplacement(&r, w, index, at)
+		case r.Standby.Cell:
+			s.makeFormer(&r, &r.Standby, w, index, at)
+			s.useReplacement(&r, w, index, at)
 		}
 		if _, ok := r.FormerIn(cell); ok {
 			r.removeFormer(cell)
@@ -68,7 +72,7 @@ func (s *State) formerCopiesOf(w Workspace) (copies []Copy) {
 
 // copiesInUse is the part of cellInUse for standbys and former copies.
 func (s *State) copiesInUse(cell string) error {
-	named := s.replicated(func(_ Workspace, r Replication) bool { return r.Standby.Cell == cell || r.Policy.Cell == cell })
+	named := s.replicated(func(_ Workspace, r Replication) bool { return r.HasStandbyIn(cell) || r.Policy.Cell == cell })
 	if slugs := slugsOf(named); len(slugs) > 0 {
 		return problem.New(problem.Conflict, "cell %s is the standby cell of %s; first choose another: parley workspace update %s --standby auto", cell, formatNames("workspace", slugs), slugs[0])
 	}
@@ -85,7 +89,7 @@ func (s *State) copiesInUse(cell string) error {
 // to w.
 func (s *State) checkStandbyUpdate(old, w Workspace) error {
 	r := s.Replication[w.ID]
-	for _, cell := range []string{r.Standby.Cell, r.Policy.Cell} {
+	for _, cell := range append(r.StandbyCells(), r.Policy.Cell) {
 		c, ok := s.Cells[cell]
 		if ok && !slices.Equal(w.Residency, old.Residency) && len(w.Residency) > 0 && !slices.Contains(w.Residency, c.Region) {
 			return problem.New(problem.Conflict, "the standby of workspace %s is in region %s, which the new residency excludes; first choose another cell or none: parley workspace update %s --standby CELL",

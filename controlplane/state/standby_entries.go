@@ -35,6 +35,8 @@ func standbyAppliers() map[Type]applier {
 		AttachStandby: withSteps(attachStep), CellTold: withSteps(toldStep),
 		StandbyJoining: withSteps(joiningStep), StandbyReady: withSteps(readyStep), StandbyDegraded: withSteps(degradedStep),
 		StandbyAhead: withSteps(aheadStep), CellRolledBack: withBody(cellRolledBack),
+		ChangeStandby: withBody(changeStandbyGradually), ReplaceStandby: withSteps(replaceStep), RewindStandby: withSteps(rewindStep),
+		ForceCopy: withBody(forceCopy), RebuildCell: onceReconciled(withBody(rebuildCell)),
 	}
 }
 
@@ -50,6 +52,8 @@ type (
 		Expected uint64        `json:"expected,omitempty"` // version of the workspace; 0 = any
 		Policy   StandbyPolicy `json:"policy"`
 		Cell     string        `json:"cell,omitempty"` // for StandbyAuto: where to put the standby now
+
+		gradual bool // a ready standby stays until the new one is ready
 	}
 	// DiscardBody is the body of DiscardCopy.
 	DiscardBody struct {
@@ -114,11 +118,18 @@ func (s *State) changeStandby(index uint64, at int64, c StandbyChange) error {
 	switch cell := cmp.Or(c.Policy.Cell, c.Cell); {
 	case c.Policy.Mode == StandbyNone:
 		s.detach(&r, w, index, at)
-	case cell != "" && cell != r.Standby.Cell && s.CanAttach(w):
+	case cell == "" || cell == r.Replacement.Cell:
+	case cell == r.Standby.Cell:
+		s.dropReplacement(&r, w, index, at)
+	case s.CanAttach(w):
 		if err := s.CheckStandbyCell(w, cell); err != nil {
 			return err
 		}
-		s.attach(&r, w, cell, index, at)
+		if c.gradual && r.Standby.Ready() {
+			s.attachReplacement(&r, w, cell, index, at)
+		} else {
+			s.attach(&r, w, cell, index, at)
+		}
 	}
 	r.Policy, w.NoStandby, w.Version = c.Policy, c.Policy.Mode == StandbyNone, index
 	s.Workspaces[w.ID] = w
@@ -147,8 +158,7 @@ func (s *State) attach(r *Replication, w Workspace, cell string, index uint64, a
 	was := r.Standby
 	s.detach(r, w, index, at)
 	r.Standby = Standby{ID: index, Cell: cell, Generation: index, Status: cellapi.StandbyDegraded, Since: at}
-	if was.Cell == cell { // the new ID makes the cell start a new copy
-		r.removeFormer(cell)
+	if r.removeFormer(cell); was.Cell == cell { // the new ID makes the cell start a new copy
 		r.Standby.Flaps = was.Flaps
 	}
 	if was.Cell != "" && failpoint.Mutant(failpoint.InheritReady) {
@@ -158,14 +168,24 @@ func (s *State) attach(r *Replication, w Workspace, cell string, index uint64, a
 	s.reserveSlot(cell, w.AntiAffinity)
 }
 
-// detach turns w's standby, if any, into a former copy.
+// detach turns w's standby and its replacement, if any, into former copies.
 func (s *State) detach(r *Replication, w Workspace, index uint64, at int64) {
-	if r.Standby.Cell == "" {
+	s.dropReplacement(r, w, index, at)
+	s.makeFormer(r, &r.Standby, w, index, at)
+}
+
+// makeFormer turns b, which is r's standby or replacement, into a former copy.
+func (s *State) makeFormer(r *Replication, b *Standby, w Workspace, index uint64, at int64) {
+	if b.Cell == "" {
 		return
 	}
-	s.releaseSlot(r.Standby.Cell, w.AntiAffinity)
-	r.putFormer(FormerCopy{Cell: r.Standby.Cell, Version: index, Epoch: w.Epoch, Generation: r.Standby.Generation, At: at})
-	r.Standby, r.Version = Standby{}, index
+	f := FormerCopy{Cell: b.Cell, Version: index, Epoch: w.Epoch, Generation: b.Generation, At: at, Until: max(b.ReadyUntil, b.Rewound)}
+	if b.Ready() {
+		f.Until = at
+	}
+	s.releaseSlot(b.Cell, w.AntiAffinity)
+	r.putFormer(f)
+	*b, r.Version = Standby{}, index
 }
 
 // discardCopy lets a cell delete its retained copies of the given workspaces.
@@ -227,8 +247,7 @@ func withSteps(do func(s *State, c stepContext) bool) applier {
 }
 
 func attachStep(s *State, c stepContext) bool {
-	wanted := c.r.Policy.Mode == StandbyAuto || c.r.Policy.Mode == StandbyNamed && c.r.Policy.Cell == c.Cell
-	if c.Version != c.r.Version || !wanted || !s.CanAttach(c.w) || s.CheckStandbyCell(c.w, c.Cell) != nil {
+	if !s.canStep(c) || s.CheckStandbyCell(c.w, c.Cell) != nil {
 		return false
 	}
 	s.attach(c.r, c.w, c.Cell, c.index, c.at)
@@ -244,26 +263,36 @@ func (s *State) InCutover(workspace string) bool {
 
 // setStatus changes the standby's status in a new version of the assignment.
 func (r *Replication) setStatus(status cellapi.StandbyStatus, why string, index uint64, at int64) {
-	if r.Standby.Ready() {
-		r.Standby.ReadyUntil = at
+	r.Standby.setStatus(status, why, at)
+	r.Version = index
+}
+
+func (b *Standby) setStatus(status cellapi.StandbyStatus, why string, at int64) {
+	if b.Ready() {
+		b.ReadyUntil = at
 	}
-	r.Standby.Status, r.Standby.Why, r.Standby.Since, r.Version = status, why, at, index
+	if b.Status, b.Why, b.Since = status, why, at; b.Ready() {
+		b.Rewound = 0
+	}
 }
 
 func joiningStep(s *State, c stepContext) bool {
-	if c.Version != c.r.Version || c.r.Standby.Status != cellapi.StandbyDegraded || c.r.Standby.Diverged || s.InCutover(c.ID) {
+	b := c.r.newest()
+	if c.Version != c.r.Version || b.Status != cellapi.StandbyDegraded || b.Diverged || s.InCutover(c.ID) {
 		return false
 	}
-	c.r.setStatus(cellapi.StandbyJoining, "", c.index, c.at)
+	b.setStatus(cellapi.StandbyJoining, "", c.at)
+	c.r.Version = c.index
 	return true
 }
 
 // readyStep completes a join. A pass under another version may predate the primary's barrier.
 func readyStep(s *State, c stepContext) bool {
 	current := c.Version == c.r.Version || failpoint.Mutant(failpoint.StaleReady)
-	if !current || c.r.Standby.Status != cellapi.StandbyJoining || s.InCutover(c.ID) {
+	if !current || c.r.Newest().Status != cellapi.StandbyJoining || s.InCutover(c.ID) {
 		return false
 	}
+	s.useReplacement(c.r, c.w, c.index, c.at)
 	c.r.setStatus(cellapi.StandbyReady, "", c.index, c.at)
 	return true
 }
@@ -271,8 +300,11 @@ func readyStep(s *State, c stepContext) bool {
 // stablePeriod is how long a standby must stay ready for its earlier failures to be forgotten.
 const stablePeriod = 2 * time.Minute
 
-func degradedStep(_ *State, c stepContext) bool {
+func degradedStep(s *State, c stepContext) bool {
 	b := &c.r.Standby
+	if c.r.Replacement.Cell != "" && c.r.Replacement.ID == c.Standby {
+		b = &c.r.Replacement
+	}
 	if b.Cell == "" || b.ID != c.Standby || !b.Waits() && (b.Diverged || !c.Diverged) {
 		return false
 	}
@@ -282,7 +314,10 @@ func degradedStep(_ *State, c stepContext) bool {
 	if b.Diverged = c.Diverged; !c.Planned {
 		b.Flaps++
 	}
-	c.r.setStatus(cellapi.StandbyDegraded, c.why, c.index, c.at)
+	b.setStatus(cellapi.StandbyDegraded, c.why, c.at)
+	if c.r.Version = c.index; !c.r.Standby.Ready() {
+		s.useReplacement(c.r, c.w, c.index, c.at)
+	}
 	return true
 }
 
@@ -302,6 +337,8 @@ func toldStep(_ *State, c stepContext) bool {
 		c.r.Applied = c.Version
 	case c.Cell == c.r.Standby.Cell:
 		c.r.Standby.Applied = c.Version
+	case c.Cell == c.r.Replacement.Cell:
+		c.r.Replacement.Applied = c.Version
 	default:
 		return false
 	}

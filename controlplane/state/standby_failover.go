@@ -1,6 +1,7 @@
 package state
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 
@@ -91,6 +92,38 @@ func forceFailover(s *State, index uint64, at int64, b ForceFailoverBody) (strin
 	return fmt.Sprintf("promoted %s; %d may have lost changes", formatNames("workspace", slugs), lossy), nil
 }
 
+// ForceCopy is the entry type that promotes a former copy.
+const ForceCopy Type = "standby.force_copy"
+
+// ForceCopyBody is the body of ForceCopy. The proposer has found the copy to be complete.
+type ForceCopyBody struct {
+	Actor      string `json:"actor"`
+	ID         string `json:"id"`
+	Epoch      uint64 `json:"epoch"` // the workspace's epoch at the time
+	Cell       string `json:"cell"`
+	Generation uint64 `json:"generation"`
+	AsOf       int64  `json:"as_of,omitempty"` // FormerCopy.Until
+}
+
+// forceCopy starts a timeline in a former copy. Every other copy may have the lost changes, and is retained.
+func forceCopy(s *State, index uint64, at int64, b ForceCopyBody) (string, error) {
+	w, ok := s.Workspaces[b.ID]
+	if f, _ := s.Replication[b.ID].FormerIn(b.Cell); !ok || w.Epoch != b.Epoch || f.Generation != b.Generation || f.Generation == 0 || f.Discarded() {
+		return "", problem.New(problem.Conflict, "the copies of workspace %.80s have changed; list them and try again", cmp.Or(w.Slug, b.ID))
+	}
+	loss := cellapi.Loss{Cause: cellapi.LossFailover, From: b.AsOf, Until: at, Actor: b.Actor}
+	if err := cmp.Or(s.CheckReconciled(), s.checkNotRestoring(w.ID)); err != nil {
+		return "", err
+	}
+	if err := s.Promote(index, at, Promotion{Workspace: w.ID, Cell: b.Cell, Generation: b.Generation, Loss: loss}); err != nil {
+		return "", err
+	}
+	r := s.Replication[w.ID]
+	r.retainAll(loss)
+	s.putReplication(w.ID, r, at)
+	return fmt.Sprintf("promoted the former copy of %s in %s, which may have lost changes", w.Slug, b.Cell), nil
+}
+
 func (s *State) checkForced(all []Forced) error {
 	if len(all) == 0 {
 		return problem.Field("workspaces", "must name a workspace")
@@ -155,7 +188,7 @@ func (s *State) Promote(index uint64, at int64, p Promotion) error {
 func (s *State) promote(w Workspace, p Promotion, index uint64, at int64) {
 	r := s.Replication[w.ID]
 	lossy := p.Loss != cellapi.Loss{}
-	old := FormerCopy{Cell: w.Cell, Version: index, Epoch: w.Epoch, Generation: w.Generation, At: at}
+	old := FormerCopy{Cell: w.Cell, Version: index, Epoch: w.Epoch, Generation: w.Generation, At: at, Until: at}
 	if lossy && !failpoint.Mutant(failpoint.DropRetained) {
 		old.Retained, old.Loss = true, p.Loss
 	}
@@ -247,7 +280,7 @@ func (s *State) moveAssignment(w Workspace, m migration.Move, index uint64, at i
 	}
 	if m.Swap {
 		generation = r.Standby.Generation
-		r.Standby.Cell, r.Standby.Generation = m.From, w.Generation
+		r.Standby.Cell, r.Standby.Generation, r.Standby.Rewound = m.From, w.Generation, 0
 	}
 	if r.Version != 0 {
 		r.Version, r.Applied, r.Standby.Applied, r.Promoted, r.Loss = index, 0, 0, false, cellapi.Loss{}
@@ -262,6 +295,9 @@ func (s *State) checkMoveTarget(w Workspace, cell string) (swap bool, err error)
 	r := s.Replication[w.ID]
 	if r.Opening() {
 		return false, problem.New(problem.Conflict, "cell %s has not yet opened workspace %s after a failover or restore; try again when it has", w.Cell, w.Slug)
+	}
+	if cell != "" && cell == r.Replacement.Cell {
+		return false, problem.New(problem.Unavailable, "the standby of workspace %s in cell %s is being set up; try again", w.Slug, cell)
 	}
 	if r.Standby.Cell == "" || r.Standby.Cell != cell {
 		if err := s.CheckNoFormerCopy(w, cell); err != nil {

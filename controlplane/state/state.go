@@ -11,6 +11,7 @@ import (
 	"unicode/utf8"
 
 	"parley/internal/problem"
+	"parley/internal/wire/cellapi"
 	"parley/migration"
 )
 
@@ -50,6 +51,7 @@ type Cell struct {
 	Protected bool              `json:"protected,omitempty"` // deletion protection
 	Store     string            `json:"store,omitempty"`     // ID of the cell's data store; empty until the cell reports it
 	Rollback  int64             `json:"rollback,omitempty"`  // ID of the store's latest rollback that has been handled
+	Discard   string            `json:"discard,omitempty"`   // a damaged store that the cell must replace with an empty one
 }
 
 // RetiredCell lists the stores of the lost cells that were removed under one name. They must never
@@ -181,6 +183,11 @@ type State struct {
 	JoinTokens      map[string]JoinToken   `json:"join_tokens,omitempty"`
 	Shared          map[string]SharedValue `json:"shared,omitempty"`
 
+	// The leader records these in Note entries; see IntegrityBody.
+	Checkpoints   map[string]cellapi.Checkpoint `json:"checkpoints,omitempty"`   // by cell
+	Scrubs        map[string]Scrub              `json:"scrubs,omitempty"`        // by cell
+	Verifications map[string]Verifications      `json:"verifications,omitempty"` // by workspace ID
+
 	// Secondary indexes, built by buildIndexes and maintained by the appliers.
 	slugs          map[string]string   // slug → workspace id
 	hashes         map[string]string   // hash → token id
@@ -199,6 +206,7 @@ func New() *State {
 		Tokens: map[string]OperatorToken{}, Keys: map[string]SigningKey{}, Moves: map[uint64]migration.Move{},
 		Replication: map[string]Replication{}, Restores: map[uint64]WorkspaceRestore{},
 		Machines: map[string]Machine{}, JoinTokens: map[string]JoinToken{}, Shared: map[string]SharedValue{},
+		Checkpoints: map[string]cellapi.Checkpoint{}, Scrubs: map[string]Scrub{}, Verifications: map[string]Verifications{},
 	}
 	s.buildIndexes()
 	return s
@@ -212,8 +220,8 @@ func (s *State) buildIndexes() {
 		s.indexWorkspace(w)
 	}
 	for id, r := range s.Replication {
-		if r.Standby.Cell != "" {
-			s.reserveSlot(r.Standby.Cell, s.Workspaces[id].AntiAffinity)
+		for _, cell := range r.StandbyCells() {
+			s.reserveSlot(cell, s.Workspaces[id].AntiAffinity)
 		}
 	}
 	s.latestMove, s.activeMoves = map[string]uint64{}, map[string][]uint64{}
@@ -286,6 +294,7 @@ func (s *State) Clone() *State {
 		Restore: s.Restore, Cluster: s.Cluster, Retired: s.Retired,
 		Replication: maps.Clone(s.Replication), Restores: maps.Clone(s.Restores), activeMoves: maps.Clone(s.activeMoves),
 		Machines: maps.Clone(s.Machines), RemovedMachines: s.RemovedMachines, JoinTokens: maps.Clone(s.JoinTokens), Shared: maps.Clone(s.Shared),
+		Checkpoints: maps.Clone(s.Checkpoints), Scrubs: maps.Clone(s.Scrubs), Verifications: maps.Clone(s.Verifications),
 	}
 }
 

@@ -29,7 +29,7 @@ type StoreBody struct {
 // recordStore leaves the cell's version unchanged, because older builds do.
 func (s *State) recordStore(b StoreBody) {
 	if c, ok := s.Cells[b.Cell]; ok {
-		c.Store = b.Store
+		c.Store, c.Discard = b.Store, ""
 		s.Cells[b.Cell] = c
 	}
 }

@@ -173,8 +173,10 @@ func updateWorkspace(s *State, index uint64, _ int64, b UpdateWorkspaceBody) (st
 	if err := s.checkStandbyUpdate(was, w); err != nil {
 		return "", err
 	}
-	if standby := s.Replication[w.ID].Standby.Cell; standby != "" && !slices.Contains(cells, standby) {
-		cells = append(cells, standby)
+	for _, standby := range s.Replication[w.ID].StandbyCells() {
+		if !slices.Contains(cells, standby) {
+			cells = append(cells, standby)
+		}
 	}
 	for _, cell := range cells {
 		s.releaseSlot(cell, was.AntiAffinity)

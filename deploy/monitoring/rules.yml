@@ -227,6 +227,13 @@ groups:
         annotations:
           summary: "A cell returned with older data in the last hour. Its workspaces without a ready standby lost changes and are locked."
           runbook_url: docs/runbooks/rolled-back.md
+      - alert: ParleyDataDamaged
+        expr: max(parley_control_integrity_findings) > 0
+        for: 5m
+        labels: {severity: ticket}
+        annotations:
+          summary: "Stored data is damaged, or two copies of a workspace differ, and the cluster has not repaired it."
+          runbook_url: docs/runbooks/data-damaged.md
       - alert: ParleyQuorumAtRisk
         # Without standbys, nothing would fail over even with a quorum.
         expr: |

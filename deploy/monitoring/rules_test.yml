@@ -297,6 +297,7 @@ tests:
       - {series: 'parley_control_replication_failing_seconds{cell="eu-2", partner="us-2"}', values: '0+60x90'}
       - {series: 'parley_control_failovers_total{kind="automatic"}', values: '0x30 12x60'}
       - {series: 'parley_control_rollbacks_total', values: '0x30 1x60'}
+      - {series: 'parley_control_integrity_findings', values: '0x10 1x3 0x20 1x60'}
       - {series: 'parley_control_quorum_at_risk{region="eu"}', values: '1x90'}
       - {series: 'parley_control_quorum_at_risk{region="us"}', values: '0x90'}
       - {series: 'parley_control_standby_workspaces{status="ready"}', values: '3x90'}
@@ -343,6 +344,15 @@ tests:
             exp_annotations:
               summary: "A cell returned with older data in the last hour. Its workspaces without a ready standby lost changes and are locked."
               runbook_url: docs/runbooks/rolled-back.md
+      - eval_time: 14m
+        alertname: ParleyDataDamaged
+      - eval_time: 70m
+        alertname: ParleyDataDamaged
+        exp_alerts:
+          - exp_labels: {severity: ticket}
+            exp_annotations:
+              summary: "Stored data is damaged, or two copies of a workspace differ, and the cluster has not repaired it."
+              runbook_url: docs/runbooks/data-damaged.md
       - eval_time: 70m
         alertname: ParleyQuorumAtRisk
         exp_alerts:

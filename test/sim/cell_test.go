@@ -88,7 +88,7 @@ func (w *world) newCell(id topology.CellID, number int, joined bool, writes time
 // createStores gives the cell empty stores. The cell must not be running.
 func (c *cell) createStores() {
 	c.storeID = fmt.Sprint(c.run())
-	c.useStores(celltest.New(c.t, celltest.Config{ID: c.id, Log: c.log}), newWeakStore(c.writes))
+	c.useStores(celltest.New(c.t, celltest.Config{ID: c.id, Log: c.log, TrackSyncs: true}), newWeakStore(c.writes))
 }
 
 func (c *cell) useStores(stores *celltest.Cell, log *weakStore) {
@@ -166,6 +166,21 @@ func (c *cell) crash(away time.Duration) {
 	c.world.crash(string(c.id))
 	time.Sleep(away)
 	c.restart()
+}
+
+// losePower is like crash for several cells, which also lose their unsynced writes.
+func (w *world) losePower(away time.Duration, cells ...*cell) {
+	for _, c := range cells {
+		w.crash(string(c.id))
+	}
+	for _, c := range cells {
+		c.useStores(c.stores.AfterPowerLoss(), c.store.clone())
+	}
+	w.t.Cleanup(w.stopAll) // before the copies close
+	time.Sleep(away)
+	for _, c := range cells {
+		c.restart()
+	}
 }
 
 func (c *cell) restart() {

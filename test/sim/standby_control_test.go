@@ -128,7 +128,7 @@ func (c *controller) placement() (p placement, changed <-chan struct{}) {
 
 // protected reports whether the standby is ready, and both cells have stored the assignment.
 func (p placement) protected() bool {
-	return !p.moving && p.Standby.Ready() && p.Applied == p.Version && p.Standby.Applied == p.Version
+	return !p.moving && p.Newest().Ready() && p.Applied == p.Version && p.Standby.Applied == p.Version
 }
 
 // settled reports whether the workspace is protected and no former copy remains.
@@ -152,8 +152,13 @@ func (c *controller) awaitPlacement(timeout time.Duration, is func(placement) bo
 }
 
 // setStandby attaches a standby in a cell, replacing any other. The leader chooses the later ones.
-func (c *controller) setStandby(in *cell) error {
-	return c.apply(0, state.SetStandby, state.SetStandbyBody{Changes: []state.StandbyChange{
+func (c *controller) setStandby(in *cell) error { return c.placeStandby(state.SetStandby, in) }
+
+// changeStandby is like setStandby, but keeps a ready standby until the new one is ready.
+func (c *controller) changeStandby(in *cell) error { return c.placeStandby(state.ChangeStandby, in) }
+
+func (c *controller) placeStandby(t state.Type, in *cell) error {
+	return c.apply(0, t, state.SetStandbyBody{Changes: []state.StandbyChange{
 		{ID: string(acme.Workspace), Policy: state.StandbyPolicy{Mode: state.StandbyAuto}, Cell: string(in.id)},
 	}})
 }

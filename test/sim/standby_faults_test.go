@@ -198,6 +198,7 @@ func aroundFailover(r *rand.Rand) time.Duration { return while(r, 9*time.Second,
 func primaryOutages() []outage {
 	return []outage{
 		{"the primary crashes", func(_ *controller, p placement, r *rand.Rand) { p.primary.crash(aroundFailover(r)) }},
+		{"the primary loses power", func(c *controller, p placement, r *rand.Rand) { c.w.losePower(aroundFailover(r), p.primary) }},
 		{"the primary is wiped", func(c *controller, p placement, _ *rand.Rand) { c.wipe(p.primary) }},
 		{"the primary is rolled back", (*controller).rollBackPrimary},
 		{"the primary pauses", func(c *controller, p placement, r *rand.Rand) {
@@ -234,6 +235,9 @@ func primaryOutages() []outage {
 func standbyOutages() []outage {
 	return []outage{
 		{"the standby crashes", func(_ *controller, p placement, r *rand.Rand) { p.standby.crash(while(r, 0, 6*time.Second)) }},
+		{"all cells lose power", func(c *controller, _ placement, r *rand.Rand) {
+			c.w.losePower(while(r, 0, 6*time.Second), c.w.cells...)
+		}},
 		{"the standby is wiped", func(c *controller, p placement, _ *rand.Rand) { c.wipe(p.standby) }},
 		{"the standby is partitioned, and then the primary crashes", func(c *controller, p placement, r *rand.Rand) {
 			heal := c.w.net.Partition(p.primary.hosts(), p.standby.hosts())
@@ -258,7 +262,7 @@ func (c *controller) wipe(lost *cell) {
 	const timeout = 30 * time.Second
 	c.w.crash(string(lost.id))
 	p, err := c.awaitPlacement(timeout, func(p placement) bool {
-		return p.primary != lost && !p.moving && !p.Opening() && (p.standby != lost || !p.Standby.Waits())
+		return p.primary != lost && !p.moving && p.Replacement.Cell == "" && !p.Opening() && (p.standby != lost || !p.Standby.Waits())
 	})
 	if err == nil && p.standby == lost {
 		err = c.setStandby(p.spare)

@@ -44,6 +44,8 @@ func TestStandby_EachGuardIsNeeded(t *testing.T) {
 		{rollBackLastPost, []string{failpoint.OldCheckpoint, failpoint.KeepsPrimary}},
 		{resumeFromMemorySnapshot, []string{failpoint.AnyCheckpoint}},
 		{resumeAfterJournalWasRead, []string{failpoint.BareJournal}},
+		{rewindUnconfirmedPost, []string{failpoint.KeepTail}},
+		{failOverToReplacement, []string{failpoint.SkipReplacement}},
 	} {
 		t.Run(g.mutants[0], func(t *testing.T) {
 			t.Run("guarded", func(t *testing.T) {
@@ -349,4 +351,36 @@ func failOverAfterSwap(s *fixture) {
 	s.crash(string(s.b.id))
 	testutil.Must(s.t, s.control.failOver(s.b, s.a))
 	restore()
+}
+
+func rewindUnconfirmedPost(s *fixture) {
+	s.protect(s.b)
+	s.crash(string(s.c.id)) // so that no other standby becomes ready
+	generation := s.generalIn(s.a).Generation
+	heal := s.net.Partition(s.a.hosts(), s.b.hosts())
+	s.startPost()
+	s.losePrimary(s.b)
+	heal()
+	s.require(s.bob.post(general, callMax), "a post to the new primary")
+	s.background.Wait()
+	s.a.restart()
+	s.await(placement.protected)
+	s.require(s.generalIn(s.a).Generation == generation, "the former primary's own copy")
+	s.crash(string(s.b.id))
+	s.awaitPrimary(s.a)
+}
+
+func failOverToReplacement(s *fixture) {
+	s.protect(s.b)
+	defer s.control.alterAssignments(func(cell string, deliver func() ([]cellapi.AssignmentState, error)) ([]cellapi.AssignmentState, error) {
+		if p, _ := s.control.placement(); cell == string(s.a.id) && p.standby == s.c {
+			return nil, errLost // the primary does not learn that the replacement has taken over
+		}
+		return deliver()
+	})()
+	testutil.Must(s.t, s.control.changeStandby(s.c))
+	s.await(func(p placement) bool { return p.standby == s.c })
+	time.Sleep(time.Second)
+	s.require(s.alice.post(general, callMax), "a post during the replacement")
+	s.losePrimary(s.c)
 }

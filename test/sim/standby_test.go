@@ -136,7 +136,7 @@ func (c *controller) beginOperation(r *rand.Rand) (name string) {
 	to, when := p.spare, moments()[r.IntN(len(moments()))]
 	switch r.IntN(5) {
 	case 0:
-		testutil.Must(c.w.t, c.setStandby(to))
+		testutil.Must(c.w.t, []func(*cell) error{c.setStandby, c.changeStandby}[r.IntN(2)](to))
 		time.Sleep(while(r, 0, 3*time.Second))
 		return "a replacement of the standby"
 	case 1:

@@ -261,6 +261,9 @@ export interface ControlService {
   Failover: [FailoverRequest, FailoverResponse]
   ReplaceStandby: [ReplaceStandbyRequest, ReplaceStandbyResponse]
   DiscardCopy: [DiscardCopyRequest, DiscardCopyResponse]
+  ListCopies: [ListCopiesRequest, ListCopiesResponse]
+  StartScrub: [StartScrubRequest, StartScrubResponse]
+  GetScrubStatus: [GetScrubStatusRequest, GetScrubStatusResponse]
   PlanRebalance: [PlanRebalanceRequest, PlanRebalanceResponse]
   GetPlacementPolicy: [GetPlacementPolicyRequest, GetPlacementPolicyResponse]
   SetPlacementPolicy: [SetPlacementPolicyRequest, SetPlacementPolicyResponse]
@@ -1174,6 +1177,7 @@ export interface CellHealth {
   workspaces?: number
   unserved?: number
   storeId?: string
+  freeBytes?: Digits
 }
 
 export interface EdgeHealth {
@@ -1229,6 +1233,61 @@ export interface SurvivingCopy {
   cell?: string
   move?: Digits
   completeUs?: Digits
+}
+
+export interface ListCopiesRequest {
+  workspace?: string
+}
+
+export interface ListCopiesResponse {
+  copies?: WorkspaceCopy[]
+}
+
+export interface WorkspaceCopy {
+  cell?: string
+  role?: string
+  status?: string
+  completeUntilUs?: Digits
+  complete?: boolean
+  timeline?: Digits
+  changes?: Digits
+  latestChangeUs?: Digits
+  error?: string
+  verifiedUs?: Digits
+  damage?: string
+}
+
+export interface StartScrubRequest {
+  cell?: string
+  workspace?: string
+  trustPrimary?: boolean
+  mutation?: Mutation
+}
+
+export interface StartScrubResponse {
+  done?: Done
+  cells?: string[]
+}
+
+export type GetScrubStatusRequest = Record<string, never>
+
+export interface GetScrubStatusResponse {
+  cells?: CellScrub[]
+  pendingWorkspaces?: string[]
+  findings?: string[]
+}
+
+export interface CellScrub {
+  cell?: string
+  state?: string
+  beganUs?: Digits
+  endedUs?: Digits
+  repaired?: Digits
+  bytesRead?: Digits
+  messagesCompared?: Digits
+  workspacesChecked?: Digits
+  workspaces?: Digits
+  error?: string
 }
 
 export interface ExportLostChangesRequest {
@@ -1395,6 +1454,7 @@ export interface Standby {
   changesBehind?: Digits
   bytesCopied?: Digits
   error?: string
+  replacesCell?: string
 }
 
 export interface RetainedCopy {
@@ -1434,6 +1494,7 @@ export interface FailoverRequest {
   force?: boolean
   mutation?: Mutation
   lossId?: string
+  to?: string
 }
 
 export interface FailoverResponse {

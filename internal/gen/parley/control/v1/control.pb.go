@@ -7821,7 +7821,7 @@ var File_parley_control_v1_control_proto protoreflect.FileDescriptor
 
 const file_parley_control_v1_control_proto_rawDesc = "" +
 	"\n" +
-	"\x1fparley/control/v1/control.proto\x12\x11parley.control.v1\x1a\x1eparley/control/v1/backup.proto\x1a\x1eparley/control/v1/common.proto\x1a\x1dparley/control/v1/drill.proto\x1a\x1cparley/control/v1/etcd.proto\x1a\x1eparley/control/v1/health.proto\x1a\x1cparley/control/v1/lost.proto\x1a\x1cparley/control/v1/node.proto\x1a\x1fparley/control/v1/restore.proto\x1a\x1fparley/control/v1/standby.proto\x1a\x1dparley/control/v1/usage.proto\"0\n" +
+	"\x1fparley/control/v1/control.proto\x12\x11parley.control.v1\x1a\x1eparley/control/v1/backup.proto\x1a\x1eparley/control/v1/common.proto\x1a\x1dparley/control/v1/drill.proto\x1a\x1cparley/control/v1/etcd.proto\x1a\x1eparley/control/v1/health.proto\x1a!parley/control/v1/integrity.proto\x1a\x1cparley/control/v1/lost.proto\x1a\x1cparley/control/v1/node.proto\x1a\x1fparley/control/v1/restore.proto\x1a\x1fparley/control/v1/standby.proto\x1a\x1dparley/control/v1/usage.proto\"0\n" +
 	"\x04Page\x12\x12\n" +
 	"\x04size\x18\x01 \x01(\x05R\x04size\x12\x14\n" +
 	"\x05token\x18\x02 \x01(\tR\x05token\"x\n" +
@@ -8422,7 +8422,7 @@ const file_parley_control_v1_control_proto_rawDesc = "" +
 	"\x05index\x18\x01 \x01(\x04R\x05index\x12\x12\n" +
 	"\x04kind\x18\x02 \x01(\tR\x04kind\x12\x0e\n" +
 	"\x02id\x18\x03 \x01(\tR\x02id\x12\x16\n" +
-	"\x06action\x18\x04 \x01(\tR\x06action2\xb78\n" +
+	"\x06action\x18\x04 \x01(\tR\x06action2\xd4:\n" +
 	"\x0eControlService\x12V\n" +
 	"\tGetStatus\x12#.parley.control.v1.GetStatusRequest\x1a$.parley.control.v1.GetStatusResponse\x12V\n" +
 	"\tGetHealth\x12#.parley.control.v1.GetHealthRequest\x1a$.parley.control.v1.GetHealthResponse\x12V\n" +
@@ -8463,7 +8463,12 @@ const file_parley_control_v1_control_proto_rawDesc = "" +
 	"\rMoveWorkspace\x12'.parley.control.v1.MoveWorkspaceRequest\x1a(.parley.control.v1.MoveWorkspaceResponse\x12S\n" +
 	"\bFailover\x12\".parley.control.v1.FailoverRequest\x1a#.parley.control.v1.FailoverResponse\x12e\n" +
 	"\x0eReplaceStandby\x12(.parley.control.v1.ReplaceStandbyRequest\x1a).parley.control.v1.ReplaceStandbyResponse\x12\\\n" +
-	"\vDiscardCopy\x12%.parley.control.v1.DiscardCopyRequest\x1a&.parley.control.v1.DiscardCopyResponse\x12p\n" +
+	"\vDiscardCopy\x12%.parley.control.v1.DiscardCopyRequest\x1a&.parley.control.v1.DiscardCopyResponse\x12Y\n" +
+	"\n" +
+	"ListCopies\x12$.parley.control.v1.ListCopiesRequest\x1a%.parley.control.v1.ListCopiesResponse\x12Y\n" +
+	"\n" +
+	"StartScrub\x12$.parley.control.v1.StartScrubRequest\x1a%.parley.control.v1.StartScrubResponse\x12e\n" +
+	"\x0eGetScrubStatus\x12(.parley.control.v1.GetScrubStatusRequest\x1a).parley.control.v1.GetScrubStatusResponse\x12p\n" +
 	"\x11ExportLostChanges\x12+.parley.control.v1.ExportLostChangesRequest\x1a,.parley.control.v1.ExportLostChangesResponse0\x01\x12b\n" +
 	"\rPlanRebalance\x12'.parley.control.v1.PlanRebalanceRequest\x1a(.parley.control.v1.PlanRebalanceResponse\x12q\n" +
 	"\x12GetPlacementPolicy\x12,.parley.control.v1.GetPlacementPolicyRequest\x1a-.parley.control.v1.GetPlacementPolicyResponse\x12q\n" +
@@ -8671,36 +8676,42 @@ var file_parley_control_v1_control_proto_goTypes = []any{
 	(*FailoverRequest)(nil),             // 147: parley.control.v1.FailoverRequest
 	(*ReplaceStandbyRequest)(nil),       // 148: parley.control.v1.ReplaceStandbyRequest
 	(*DiscardCopyRequest)(nil),          // 149: parley.control.v1.DiscardCopyRequest
-	(*ExportLostChangesRequest)(nil),    // 150: parley.control.v1.ExportLostChangesRequest
-	(*BeginBackupRequest)(nil),          // 151: parley.control.v1.BeginBackupRequest
-	(*ReadBackupRequest)(nil),           // 152: parley.control.v1.ReadBackupRequest
-	(*GetBackupStatusRequest)(nil),      // 153: parley.control.v1.GetBackupStatusRequest
-	(*ReconcileRequest)(nil),            // 154: parley.control.v1.ReconcileRequest
-	(*RecordDrillEventRequest)(nil),     // 155: parley.control.v1.RecordDrillEventRequest
-	(*GetHealthResponse)(nil),           // 156: parley.control.v1.GetHealthResponse
-	(*ListNodesResponse)(nil),           // 157: parley.control.v1.ListNodesResponse
-	(*GetNodeResponse)(nil),             // 158: parley.control.v1.GetNodeResponse
-	(*RemoveNodeResponse)(nil),          // 159: parley.control.v1.RemoveNodeResponse
-	(*CreateJoinTokenResponse)(nil),     // 160: parley.control.v1.CreateJoinTokenResponse
-	(*ListJoinTokensResponse)(nil),      // 161: parley.control.v1.ListJoinTokensResponse
-	(*RevokeJoinTokenResponse)(nil),     // 162: parley.control.v1.RevokeJoinTokenResponse
-	(*ListEtcdMembersResponse)(nil),     // 163: parley.control.v1.ListEtcdMembersResponse
-	(*AddEtcdMemberResponse)(nil),       // 164: parley.control.v1.AddEtcdMemberResponse
-	(*PromoteEtcdMemberResponse)(nil),   // 165: parley.control.v1.PromoteEtcdMemberResponse
-	(*RemoveEtcdMemberResponse)(nil),    // 166: parley.control.v1.RemoveEtcdMemberResponse
-	(*ClaimEtcdResponse)(nil),           // 167: parley.control.v1.ClaimEtcdResponse
-	(*RemoveLostCellResponse)(nil),      // 168: parley.control.v1.RemoveLostCellResponse
-	(*GetCellContentsResponse)(nil),     // 169: parley.control.v1.GetCellContentsResponse
-	(*GetCellUsageResponse)(nil),        // 170: parley.control.v1.GetCellUsageResponse
-	(*FailoverResponse)(nil),            // 171: parley.control.v1.FailoverResponse
-	(*ReplaceStandbyResponse)(nil),      // 172: parley.control.v1.ReplaceStandbyResponse
-	(*DiscardCopyResponse)(nil),         // 173: parley.control.v1.DiscardCopyResponse
-	(*ExportLostChangesResponse)(nil),   // 174: parley.control.v1.ExportLostChangesResponse
-	(*BeginBackupResponse)(nil),         // 175: parley.control.v1.BeginBackupResponse
-	(*ReadBackupResponse)(nil),          // 176: parley.control.v1.ReadBackupResponse
-	(*GetBackupStatusResponse)(nil),     // 177: parley.control.v1.GetBackupStatusResponse
-	(*ReconcileResponse)(nil),           // 178: parley.control.v1.ReconcileResponse
-	(*RecordDrillEventResponse)(nil),    // 179: parley.control.v1.RecordDrillEventResponse
+	(*ListCopiesRequest)(nil),           // 150: parley.control.v1.ListCopiesRequest
+	(*StartScrubRequest)(nil),           // 151: parley.control.v1.StartScrubRequest
+	(*GetScrubStatusRequest)(nil),       // 152: parley.control.v1.GetScrubStatusRequest
+	(*ExportLostChangesRequest)(nil),    // 153: parley.control.v1.ExportLostChangesRequest
+	(*BeginBackupRequest)(nil),          // 154: parley.control.v1.BeginBackupRequest
+	(*ReadBackupRequest)(nil),           // 155: parley.control.v1.ReadBackupRequest
+	(*GetBackupStatusRequest)(nil),      // 156: parley.control.v1.GetBackupStatusRequest
+	(*ReconcileRequest)(nil),            // 157: parley.control.v1.ReconcileRequest
+	(*RecordDrillEventRequest)(nil),     // 158: parley.control.v1.RecordDrillEventRequest
+	(*GetHealthResponse)(nil),           // 159: parley.control.v1.GetHealthResponse
+	(*ListNodesResponse)(nil),           // 160: parley.control.v1.ListNodesResponse
+	(*GetNodeResponse)(nil),             // 161: parley.control.v1.GetNodeResponse
+	(*RemoveNodeResponse)(nil),          // 162: parley.control.v1.RemoveNodeResponse
+	(*CreateJoinTokenResponse)(nil),     // 163: parley.control.v1.CreateJoinTokenResponse
+	(*ListJoinTokensResponse)(nil),      // 164: parley.control.v1.ListJoinTokensResponse
+	(*RevokeJoinTokenResponse)(nil),     // 165: parley.control.v1.RevokeJoinTokenResponse
+	(*ListEtcdMembersResponse)(nil),     // 166: parley.control.v1.ListEtcdMembersResponse
+	(*AddEtcdMemberResponse)(nil),       // 167: parley.control.v1.AddEtcdMemberResponse
+	(*PromoteEtcdMemberResponse)(nil),   // 168: parley.control.v1.PromoteEtcdMemberResponse
+	(*RemoveEtcdMemberResponse)(nil),    // 169: parley.control.v1.RemoveEtcdMemberResponse
+	(*ClaimEtcdResponse)(nil),           // 170: parley.control.v1.ClaimEtcdResponse
+	(*RemoveLostCellResponse)(nil),      // 171: parley.control.v1.RemoveLostCellResponse
+	(*GetCellContentsResponse)(nil),     // 172: parley.control.v1.GetCellContentsResponse
+	(*GetCellUsageResponse)(nil),        // 173: parley.control.v1.GetCellUsageResponse
+	(*FailoverResponse)(nil),            // 174: parley.control.v1.FailoverResponse
+	(*ReplaceStandbyResponse)(nil),      // 175: parley.control.v1.ReplaceStandbyResponse
+	(*DiscardCopyResponse)(nil),         // 176: parley.control.v1.DiscardCopyResponse
+	(*ListCopiesResponse)(nil),          // 177: parley.control.v1.ListCopiesResponse
+	(*StartScrubResponse)(nil),          // 178: parley.control.v1.StartScrubResponse
+	(*GetScrubStatusResponse)(nil),      // 179: parley.control.v1.GetScrubStatusResponse
+	(*ExportLostChangesResponse)(nil),   // 180: parley.control.v1.ExportLostChangesResponse
+	(*BeginBackupResponse)(nil),         // 181: parley.control.v1.BeginBackupResponse
+	(*ReadBackupResponse)(nil),          // 182: parley.control.v1.ReadBackupResponse
+	(*GetBackupStatusResponse)(nil),     // 183: parley.control.v1.GetBackupStatusResponse
+	(*ReconcileResponse)(nil),           // 184: parley.control.v1.ReconcileResponse
+	(*RecordDrillEventResponse)(nil),    // 185: parley.control.v1.RecordDrillEventResponse
 }
 var file_parley_control_v1_control_proto_depIdxs = []int32{
 	2,   // 0: parley.control.v1.Cell.capacity:type_name -> parley.control.v1.Capacity
@@ -8859,118 +8870,124 @@ var file_parley_control_v1_control_proto_depIdxs = []int32{
 	147, // 153: parley.control.v1.ControlService.Failover:input_type -> parley.control.v1.FailoverRequest
 	148, // 154: parley.control.v1.ControlService.ReplaceStandby:input_type -> parley.control.v1.ReplaceStandbyRequest
 	149, // 155: parley.control.v1.ControlService.DiscardCopy:input_type -> parley.control.v1.DiscardCopyRequest
-	150, // 156: parley.control.v1.ControlService.ExportLostChanges:input_type -> parley.control.v1.ExportLostChangesRequest
-	22,  // 157: parley.control.v1.ControlService.PlanRebalance:input_type -> parley.control.v1.PlanRebalanceRequest
-	89,  // 158: parley.control.v1.ControlService.GetPlacementPolicy:input_type -> parley.control.v1.GetPlacementPolicyRequest
-	91,  // 159: parley.control.v1.ControlService.SetPlacementPolicy:input_type -> parley.control.v1.SetPlacementPolicyRequest
-	93,  // 160: parley.control.v1.ControlService.ExplainPlacement:input_type -> parley.control.v1.ExplainPlacementRequest
-	95,  // 161: parley.control.v1.ControlService.IssueToken:input_type -> parley.control.v1.IssueTokenRequest
-	45,  // 162: parley.control.v1.ControlService.ListMigrations:input_type -> parley.control.v1.ListMigrationsRequest
-	47,  // 163: parley.control.v1.ControlService.GetMigration:input_type -> parley.control.v1.GetMigrationRequest
-	49,  // 164: parley.control.v1.ControlService.CancelMigration:input_type -> parley.control.v1.CancelMigrationRequest
-	51,  // 165: parley.control.v1.ControlService.TuneMigration:input_type -> parley.control.v1.TuneMigrationRequest
-	53,  // 166: parley.control.v1.ControlService.FinalizeMigration:input_type -> parley.control.v1.FinalizeMigrationRequest
-	28,  // 167: parley.control.v1.ControlService.StartConvoy:input_type -> parley.control.v1.StartConvoyRequest
-	30,  // 168: parley.control.v1.ControlService.ListConvoys:input_type -> parley.control.v1.ListConvoysRequest
-	32,  // 169: parley.control.v1.ControlService.StopConvoy:input_type -> parley.control.v1.StopConvoyRequest
-	34,  // 170: parley.control.v1.ControlService.Undrain:input_type -> parley.control.v1.UndrainRequest
-	38,  // 171: parley.control.v1.ControlService.ListSightings:input_type -> parley.control.v1.ListSightingsRequest
-	41,  // 172: parley.control.v1.ControlService.ListTrends:input_type -> parley.control.v1.ListTrendsRequest
-	43,  // 173: parley.control.v1.ControlService.CreateConsoleLink:input_type -> parley.control.v1.CreateConsoleLinkRequest
-	97,  // 174: parley.control.v1.ControlService.ListOperatorTokens:input_type -> parley.control.v1.ListOperatorTokensRequest
-	99,  // 175: parley.control.v1.ControlService.CreateOperatorToken:input_type -> parley.control.v1.CreateOperatorTokenRequest
-	101, // 176: parley.control.v1.ControlService.RevokeOperatorToken:input_type -> parley.control.v1.RevokeOperatorTokenRequest
-	12,  // 177: parley.control.v1.ControlService.ListSigningKeys:input_type -> parley.control.v1.ListSigningKeysRequest
-	14,  // 178: parley.control.v1.ControlService.DropSigningKey:input_type -> parley.control.v1.DropSigningKeyRequest
-	103, // 179: parley.control.v1.ControlService.ListPeers:input_type -> parley.control.v1.ListPeersRequest
-	105, // 180: parley.control.v1.ControlService.AddPeer:input_type -> parley.control.v1.AddPeerRequest
-	107, // 181: parley.control.v1.ControlService.RemovePeer:input_type -> parley.control.v1.RemovePeerRequest
-	109, // 182: parley.control.v1.ControlService.TransferLeader:input_type -> parley.control.v1.TransferLeaderRequest
-	151, // 183: parley.control.v1.ControlService.BeginBackup:input_type -> parley.control.v1.BeginBackupRequest
-	152, // 184: parley.control.v1.ControlService.ReadBackup:input_type -> parley.control.v1.ReadBackupRequest
-	153, // 185: parley.control.v1.ControlService.GetBackupStatus:input_type -> parley.control.v1.GetBackupStatusRequest
-	111, // 186: parley.control.v1.ControlService.SaveSnapshot:input_type -> parley.control.v1.SaveSnapshotRequest
-	113, // 187: parley.control.v1.ControlService.RestoreSnapshot:input_type -> parley.control.v1.RestoreSnapshotRequest
-	115, // 188: parley.control.v1.ControlService.CompareSnapshot:input_type -> parley.control.v1.CompareSnapshotRequest
-	154, // 189: parley.control.v1.ControlService.Reconcile:input_type -> parley.control.v1.ReconcileRequest
-	155, // 190: parley.control.v1.ControlService.RecordDrillEvent:input_type -> parley.control.v1.RecordDrillEventRequest
-	118, // 191: parley.control.v1.ControlService.ListAudit:input_type -> parley.control.v1.ListAuditRequest
-	120, // 192: parley.control.v1.ControlService.Watch:input_type -> parley.control.v1.WatchRequest
-	56,  // 193: parley.control.v1.ControlService.GetStatus:output_type -> parley.control.v1.GetStatusResponse
-	156, // 194: parley.control.v1.ControlService.GetHealth:output_type -> parley.control.v1.GetHealthResponse
-	157, // 195: parley.control.v1.ControlService.ListNodes:output_type -> parley.control.v1.ListNodesResponse
-	158, // 196: parley.control.v1.ControlService.GetNode:output_type -> parley.control.v1.GetNodeResponse
-	159, // 197: parley.control.v1.ControlService.RemoveNode:output_type -> parley.control.v1.RemoveNodeResponse
-	160, // 198: parley.control.v1.ControlService.CreateJoinToken:output_type -> parley.control.v1.CreateJoinTokenResponse
-	161, // 199: parley.control.v1.ControlService.ListJoinTokens:output_type -> parley.control.v1.ListJoinTokensResponse
-	162, // 200: parley.control.v1.ControlService.RevokeJoinToken:output_type -> parley.control.v1.RevokeJoinTokenResponse
-	58,  // 201: parley.control.v1.ControlService.ListRegions:output_type -> parley.control.v1.ListRegionsResponse
-	60,  // 202: parley.control.v1.ControlService.GetRegion:output_type -> parley.control.v1.GetRegionResponse
-	62,  // 203: parley.control.v1.ControlService.CreateRegion:output_type -> parley.control.v1.CreateRegionResponse
-	64,  // 204: parley.control.v1.ControlService.UpdateRegion:output_type -> parley.control.v1.UpdateRegionResponse
-	66,  // 205: parley.control.v1.ControlService.DeleteRegion:output_type -> parley.control.v1.DeleteRegionResponse
-	163, // 206: parley.control.v1.ControlService.ListEtcdMembers:output_type -> parley.control.v1.ListEtcdMembersResponse
-	164, // 207: parley.control.v1.ControlService.AddEtcdMember:output_type -> parley.control.v1.AddEtcdMemberResponse
-	165, // 208: parley.control.v1.ControlService.PromoteEtcdMember:output_type -> parley.control.v1.PromoteEtcdMemberResponse
-	166, // 209: parley.control.v1.ControlService.RemoveEtcdMember:output_type -> parley.control.v1.RemoveEtcdMemberResponse
-	167, // 210: parley.control.v1.ControlService.ClaimEtcd:output_type -> parley.control.v1.ClaimEtcdResponse
-	68,  // 211: parley.control.v1.ControlService.ListCells:output_type -> parley.control.v1.ListCellsResponse
-	70,  // 212: parley.control.v1.ControlService.GetCell:output_type -> parley.control.v1.GetCellResponse
-	72,  // 213: parley.control.v1.ControlService.CreateCell:output_type -> parley.control.v1.CreateCellResponse
-	74,  // 214: parley.control.v1.ControlService.SetCellState:output_type -> parley.control.v1.SetCellStateResponse
-	76,  // 215: parley.control.v1.ControlService.UpdateCell:output_type -> parley.control.v1.UpdateCellResponse
-	78,  // 216: parley.control.v1.ControlService.DeleteCell:output_type -> parley.control.v1.DeleteCellResponse
-	168, // 217: parley.control.v1.ControlService.RemoveLostCell:output_type -> parley.control.v1.RemoveLostCellResponse
-	169, // 218: parley.control.v1.ControlService.GetCellContents:output_type -> parley.control.v1.GetCellContentsResponse
-	170, // 219: parley.control.v1.ControlService.GetCellUsage:output_type -> parley.control.v1.GetCellUsageResponse
-	80,  // 220: parley.control.v1.ControlService.ListWorkspaces:output_type -> parley.control.v1.ListWorkspacesResponse
-	82,  // 221: parley.control.v1.ControlService.GetWorkspace:output_type -> parley.control.v1.GetWorkspaceResponse
-	84,  // 222: parley.control.v1.ControlService.CreateWorkspace:output_type -> parley.control.v1.CreateWorkspaceResponse
-	86,  // 223: parley.control.v1.ControlService.UpdateWorkspace:output_type -> parley.control.v1.UpdateWorkspaceResponse
-	88,  // 224: parley.control.v1.ControlService.DeleteWorkspace:output_type -> parley.control.v1.DeleteWorkspaceResponse
-	20,  // 225: parley.control.v1.ControlService.MoveWorkspace:output_type -> parley.control.v1.MoveWorkspaceResponse
-	171, // 226: parley.control.v1.ControlService.Failover:output_type -> parley.control.v1.FailoverResponse
-	172, // 227: parley.control.v1.ControlService.ReplaceStandby:output_type -> parley.control.v1.ReplaceStandbyResponse
-	173, // 228: parley.control.v1.ControlService.DiscardCopy:output_type -> parley.control.v1.DiscardCopyResponse
-	174, // 229: parley.control.v1.ControlService.ExportLostChanges:output_type -> parley.control.v1.ExportLostChangesResponse
-	23,  // 230: parley.control.v1.ControlService.PlanRebalance:output_type -> parley.control.v1.PlanRebalanceResponse
-	90,  // 231: parley.control.v1.ControlService.GetPlacementPolicy:output_type -> parley.control.v1.GetPlacementPolicyResponse
-	92,  // 232: parley.control.v1.ControlService.SetPlacementPolicy:output_type -> parley.control.v1.SetPlacementPolicyResponse
-	94,  // 233: parley.control.v1.ControlService.ExplainPlacement:output_type -> parley.control.v1.ExplainPlacementResponse
-	96,  // 234: parley.control.v1.ControlService.IssueToken:output_type -> parley.control.v1.IssueTokenResponse
-	46,  // 235: parley.control.v1.ControlService.ListMigrations:output_type -> parley.control.v1.ListMigrationsResponse
-	48,  // 236: parley.control.v1.ControlService.GetMigration:output_type -> parley.control.v1.GetMigrationResponse
-	50,  // 237: parley.control.v1.ControlService.CancelMigration:output_type -> parley.control.v1.CancelMigrationResponse
-	52,  // 238: parley.control.v1.ControlService.TuneMigration:output_type -> parley.control.v1.TuneMigrationResponse
-	54,  // 239: parley.control.v1.ControlService.FinalizeMigration:output_type -> parley.control.v1.FinalizeMigrationResponse
-	29,  // 240: parley.control.v1.ControlService.StartConvoy:output_type -> parley.control.v1.StartConvoyResponse
-	31,  // 241: parley.control.v1.ControlService.ListConvoys:output_type -> parley.control.v1.ListConvoysResponse
-	33,  // 242: parley.control.v1.ControlService.StopConvoy:output_type -> parley.control.v1.StopConvoyResponse
-	35,  // 243: parley.control.v1.ControlService.Undrain:output_type -> parley.control.v1.UndrainResponse
-	39,  // 244: parley.control.v1.ControlService.ListSightings:output_type -> parley.control.v1.ListSightingsResponse
-	42,  // 245: parley.control.v1.ControlService.ListTrends:output_type -> parley.control.v1.ListTrendsResponse
-	44,  // 246: parley.control.v1.ControlService.CreateConsoleLink:output_type -> parley.control.v1.CreateConsoleLinkResponse
-	98,  // 247: parley.control.v1.ControlService.ListOperatorTokens:output_type -> parley.control.v1.ListOperatorTokensResponse
-	100, // 248: parley.control.v1.ControlService.CreateOperatorToken:output_type -> parley.control.v1.CreateOperatorTokenResponse
-	102, // 249: parley.control.v1.ControlService.RevokeOperatorToken:output_type -> parley.control.v1.RevokeOperatorTokenResponse
-	13,  // 250: parley.control.v1.ControlService.ListSigningKeys:output_type -> parley.control.v1.ListSigningKeysResponse
-	15,  // 251: parley.control.v1.ControlService.DropSigningKey:output_type -> parley.control.v1.DropSigningKeyResponse
-	104, // 252: parley.control.v1.ControlService.ListPeers:output_type -> parley.control.v1.ListPeersResponse
-	106, // 253: parley.control.v1.ControlService.AddPeer:output_type -> parley.control.v1.AddPeerResponse
-	108, // 254: parley.control.v1.ControlService.RemovePeer:output_type -> parley.control.v1.RemovePeerResponse
-	110, // 255: parley.control.v1.ControlService.TransferLeader:output_type -> parley.control.v1.TransferLeaderResponse
-	175, // 256: parley.control.v1.ControlService.BeginBackup:output_type -> parley.control.v1.BeginBackupResponse
-	176, // 257: parley.control.v1.ControlService.ReadBackup:output_type -> parley.control.v1.ReadBackupResponse
-	177, // 258: parley.control.v1.ControlService.GetBackupStatus:output_type -> parley.control.v1.GetBackupStatusResponse
-	112, // 259: parley.control.v1.ControlService.SaveSnapshot:output_type -> parley.control.v1.SaveSnapshotResponse
-	114, // 260: parley.control.v1.ControlService.RestoreSnapshot:output_type -> parley.control.v1.RestoreSnapshotResponse
-	116, // 261: parley.control.v1.ControlService.CompareSnapshot:output_type -> parley.control.v1.CompareSnapshotResponse
-	178, // 262: parley.control.v1.ControlService.Reconcile:output_type -> parley.control.v1.ReconcileResponse
-	179, // 263: parley.control.v1.ControlService.RecordDrillEvent:output_type -> parley.control.v1.RecordDrillEventResponse
-	119, // 264: parley.control.v1.ControlService.ListAudit:output_type -> parley.control.v1.ListAuditResponse
-	121, // 265: parley.control.v1.ControlService.Watch:output_type -> parley.control.v1.WatchResponse
-	193, // [193:266] is the sub-list for method output_type
-	120, // [120:193] is the sub-list for method input_type
+	150, // 156: parley.control.v1.ControlService.ListCopies:input_type -> parley.control.v1.ListCopiesRequest
+	151, // 157: parley.control.v1.ControlService.StartScrub:input_type -> parley.control.v1.StartScrubRequest
+	152, // 158: parley.control.v1.ControlService.GetScrubStatus:input_type -> parley.control.v1.GetScrubStatusRequest
+	153, // 159: parley.control.v1.ControlService.ExportLostChanges:input_type -> parley.control.v1.ExportLostChangesRequest
+	22,  // 160: parley.control.v1.ControlService.PlanRebalance:input_type -> parley.control.v1.PlanRebalanceRequest
+	89,  // 161: parley.control.v1.ControlService.GetPlacementPolicy:input_type -> parley.control.v1.GetPlacementPolicyRequest
+	91,  // 162: parley.control.v1.ControlService.SetPlacementPolicy:input_type -> parley.control.v1.SetPlacementPolicyRequest
+	93,  // 163: parley.control.v1.ControlService.ExplainPlacement:input_type -> parley.control.v1.ExplainPlacementRequest
+	95,  // 164: parley.control.v1.ControlService.IssueToken:input_type -> parley.control.v1.IssueTokenRequest
+	45,  // 165: parley.control.v1.ControlService.ListMigrations:input_type -> parley.control.v1.ListMigrationsRequest
+	47,  // 166: parley.control.v1.ControlService.GetMigration:input_type -> parley.control.v1.GetMigrationRequest
+	49,  // 167: parley.control.v1.ControlService.CancelMigration:input_type -> parley.control.v1.CancelMigrationRequest
+	51,  // 168: parley.control.v1.ControlService.TuneMigration:input_type -> parley.control.v1.TuneMigrationRequest
+	53,  // 169: parley.control.v1.ControlService.FinalizeMigration:input_type -> parley.control.v1.FinalizeMigrationRequest
+	28,  // 170: parley.control.v1.ControlService.StartConvoy:input_type -> parley.control.v1.StartConvoyRequest
+	30,  // 171: parley.control.v1.ControlService.ListConvoys:input_type -> parley.control.v1.ListConvoysRequest
+	32,  // 172: parley.control.v1.ControlService.StopConvoy:input_type -> parley.control.v1.StopConvoyRequest
+	34,  // 173: parley.control.v1.ControlService.Undrain:input_type -> parley.control.v1.UndrainRequest
+	38,  // 174: parley.control.v1.ControlService.ListSightings:input_type -> parley.control.v1.ListSightingsRequest
+	41,  // 175: parley.control.v1.ControlService.ListTrends:input_type -> parley.control.v1.ListTrendsRequest
+	43,  // 176: parley.control.v1.ControlService.CreateConsoleLink:input_type -> parley.control.v1.CreateConsoleLinkRequest
+	97,  // 177: parley.control.v1.ControlService.ListOperatorTokens:input_type -> parley.control.v1.ListOperatorTokensRequest
+	99,  // 178: parley.control.v1.ControlService.CreateOperatorToken:input_type -> parley.control.v1.CreateOperatorTokenRequest
+	101, // 179: parley.control.v1.ControlService.RevokeOperatorToken:input_type -> parley.control.v1.RevokeOperatorTokenRequest
+	12,  // 180: parley.control.v1.ControlService.ListSigningKeys:input_type -> parley.control.v1.ListSigningKeysRequest
+	14,  // 181: parley.control.v1.ControlService.DropSigningKey:input_type -> parley.control.v1.DropSigningKeyRequest
+	103, // 182: parley.control.v1.ControlService.ListPeers:input_type -> parley.control.v1.ListPeersRequest
+	105, // 183: parley.control.v1.ControlService.AddPeer:input_type -> parley.control.v1.AddPeerRequest
+	107, // 184: parley.control.v1.ControlService.RemovePeer:input_type -> parley.control.v1.RemovePeerRequest
+	109, // 185: parley.control.v1.ControlService.TransferLeader:input_type -> parley.control.v1.TransferLeaderRequest
+	154, // 186: parley.control.v1.ControlService.BeginBackup:input_type -> parley.control.v1.BeginBackupRequest
+	155, // 187: parley.control.v1.ControlService.ReadBackup:input_type -> parley.control.v1.ReadBackupRequest
+	156, // 188: parley.control.v1.ControlService.GetBackupStatus:input_type -> parley.control.v1.GetBackupStatusRequest
+	111, // 189: parley.control.v1.ControlService.SaveSnapshot:input_type -> parley.control.v1.SaveSnapshotRequest
+	113, // 190: parley.control.v1.ControlService.RestoreSnapshot:input_type -> parley.control.v1.RestoreSnapshotRequest
+	115, // 191: parley.control.v1.ControlService.CompareSnapshot:input_type -> parley.control.v1.CompareSnapshotRequest
+	157, // 192: parley.control.v1.ControlService.Reconcile:input_type -> parley.control.v1.ReconcileRequest
+	158, // 193: parley.control.v1.ControlService.RecordDrillEvent:input_type -> parley.control.v1.RecordDrillEventRequest
+	118, // 194: parley.control.v1.ControlService.ListAudit:input_type -> parley.control.v1.ListAuditRequest
+	120, // 195: parley.control.v1.ControlService.Watch:input_type -> parley.control.v1.WatchRequest
+	56,  // 196: parley.control.v1.ControlService.GetStatus:output_type -> parley.control.v1.GetStatusResponse
+	159, // 197: parley.control.v1.ControlService.GetHealth:output_type -> parley.control.v1.GetHealthResponse
+	160, // 198: parley.control.v1.ControlService.ListNodes:output_type -> parley.control.v1.ListNodesResponse
+	161, // 199: parley.control.v1.ControlService.GetNode:output_type -> parley.control.v1.GetNodeResponse
+	162, // 200: parley.control.v1.ControlService.RemoveNode:output_type -> parley.control.v1.RemoveNodeResponse
+	163, // 201: parley.control.v1.ControlService.CreateJoinToken:output_type -> parley.control.v1.CreateJoinTokenResponse
+	164, // 202: parley.control.v1.ControlService.ListJoinTokens:output_type -> parley.control.v1.ListJoinTokensResponse
+	165, // 203: parley.control.v1.ControlService.RevokeJoinToken:output_type -> parley.control.v1.RevokeJoinTokenResponse
+	58,  // 204: parley.control.v1.ControlService.ListRegions:output_type -> parley.control.v1.ListRegionsResponse
+	60,  // 205: parley.control.v1.ControlService.GetRegion:output_type -> parley.control.v1.GetRegionResponse
+	62,  // 206: parley.control.v1.ControlService.CreateRegion:output_type -> parley.control.v1.CreateRegionResponse
+	64,  // 207: parley.control.v1.ControlService.UpdateRegion:output_type -> parley.control.v1.UpdateRegionResponse
+	66,  // 208: parley.control.v1.ControlService.DeleteRegion:output_type -> parley.control.v1.DeleteRegionResponse
+	166, // 209: parley.control.v1.ControlService.ListEtcdMembers:output_type -> parley.control.v1.ListEtcdMembersResponse
+	167, // 210: parley.control.v1.ControlService.AddEtcdMember:output_type -> parley.control.v1.AddEtcdMemberResponse
+	168, // 211: parley.control.v1.ControlService.PromoteEtcdMember:output_type -> parley.control.v1.PromoteEtcdMemberResponse
+	169, // 212: parley.control.v1.ControlService.RemoveEtcdMember:output_type -> parley.control.v1.RemoveEtcdMemberResponse
+	170, // 213: parley.control.v1.ControlService.ClaimEtcd:output_type -> parley.control.v1.ClaimEtcdResponse
+	68,  // 214: parley.control.v1.ControlService.ListCells:output_type -> parley.control.v1.ListCellsResponse
+	70,  // 215: parley.control.v1.ControlService.GetCell:output_type -> parley.control.v1.GetCellResponse
+	72,  // 216: parley.control.v1.ControlService.CreateCell:output_type -> parley.control.v1.CreateCellResponse
+	74,  // 217: parley.control.v1.ControlService.SetCellState:output_type -> parley.control.v1.SetCellStateResponse
+	76,  // 218: parley.control.v1.ControlService.UpdateCell:output_type -> parley.control.v1.UpdateCellResponse
+	78,  // 219: parley.control.v1.ControlService.DeleteCell:output_type -> parley.control.v1.DeleteCellResponse
+	171, // 220: parley.control.v1.ControlService.RemoveLostCell:output_type -> parley.control.v1.RemoveLostCellResponse
+	172, // 221: parley.control.v1.ControlService.GetCellContents:output_type -> parley.control.v1.GetCellContentsResponse
+	173, // 222: parley.control.v1.ControlService.GetCellUsage:output_type -> parley.control.v1.GetCellUsageResponse
+	80,  // 223: parley.control.v1.ControlService.ListWorkspaces:output_type -> parley.control.v1.ListWorkspacesResponse
+	82,  // 224: parley.control.v1.ControlService.GetWorkspace:output_type -> parley.control.v1.GetWorkspaceResponse
+	84,  // 225: parley.control.v1.ControlService.CreateWorkspace:output_type -> parley.control.v1.CreateWorkspaceResponse
+	86,  // 226: parley.control.v1.ControlService.UpdateWorkspace:output_type -> parley.control.v1.UpdateWorkspaceResponse
+	88,  // 227: parley.control.v1.ControlService.DeleteWorkspace:output_type -> parley.control.v1.DeleteWorkspaceResponse
+	20,  // 228: parley.control.v1.ControlService.MoveWorkspace:output_type -> parley.control.v1.MoveWorkspaceResponse
+	174, // 229: parley.control.v1.ControlService.Failover:output_type -> parley.control.v1.FailoverResponse
+	175, // 230: parley.control.v1.ControlService.ReplaceStandby:output_type -> parley.control.v1.ReplaceStandbyResponse
+	176, // 231: parley.control.v1.ControlService.DiscardCopy:output_type -> parley.control.v1.DiscardCopyResponse
+	177, // 232: parley.control.v1.ControlService.ListCopies:output_type -> parley.control.v1.ListCopiesResponse
+	178, // 233: parley.control.v1.ControlService.StartScrub:output_type -> parley.control.v1.StartScrubResponse
+	179, // 234: parley.control.v1.ControlService.GetScrubStatus:output_type -> parley.control.v1.GetScrubStatusResponse
+	180, // 235: parley.control.v1.ControlService.ExportLostChanges:output_type -> parley.control.v1.ExportLostChangesResponse
+	23,  // 236: parley.control.v1.ControlService.PlanRebalance:output_type -> parley.control.v1.PlanRebalanceResponse
+	90,  // 237: parley.control.v1.ControlService.GetPlacementPolicy:output_type -> parley.control.v1.GetPlacementPolicyResponse
+	92,  // 238: parley.control.v1.ControlService.SetPlacementPolicy:output_type -> parley.control.v1.SetPlacementPolicyResponse
+	94,  // 239: parley.control.v1.ControlService.ExplainPlacement:output_type -> parley.control.v1.ExplainPlacementResponse
+	96,  // 240: parley.control.v1.ControlService.IssueToken:output_type -> parley.control.v1.IssueTokenResponse
+	46,  // 241: parley.control.v1.ControlService.ListMigrations:output_type -> parley.control.v1.ListMigrationsResponse
+	48,  // 242: parley.control.v1.ControlService.GetMigration:output_type -> parley.control.v1.GetMigrationResponse
+	50,  // 243: parley.control.v1.ControlService.CancelMigration:output_type -> parley.control.v1.CancelMigrationResponse
+	52,  // 244: parley.control.v1.ControlService.TuneMigration:output_type -> parley.control.v1.TuneMigrationResponse
+	54,  // 245: parley.control.v1.ControlService.FinalizeMigration:output_type -> parley.control.v1.FinalizeMigrationResponse
+	29,  // 246: parley.control.v1.ControlService.StartConvoy:output_type -> parley.control.v1.StartConvoyResponse
+	31,  // 247: parley.control.v1.ControlService.ListConvoys:output_type -> parley.control.v1.ListConvoysResponse
+	33,  // 248: parley.control.v1.ControlService.StopConvoy:output_type -> parley.control.v1.StopConvoyResponse
+	35,  // 249: parley.control.v1.ControlService.Undrain:output_type -> parley.control.v1.UndrainResponse
+	39,  // 250: parley.control.v1.ControlService.ListSightings:output_type -> parley.control.v1.ListSightingsResponse
+	42,  // 251: parley.control.v1.ControlService.ListTrends:output_type -> parley.control.v1.ListTrendsResponse
+	44,  // 252: parley.control.v1.ControlService.CreateConsoleLink:output_type -> parley.control.v1.CreateConsoleLinkResponse
+	98,  // 253: parley.control.v1.ControlService.ListOperatorTokens:output_type -> parley.control.v1.ListOperatorTokensResponse
+	100, // 254: parley.control.v1.ControlService.CreateOperatorToken:output_type -> parley.control.v1.CreateOperatorTokenResponse
+	102, // 255: parley.control.v1.ControlService.RevokeOperatorToken:output_type -> parley.control.v1.RevokeOperatorTokenResponse
+	13,  // 256: parley.control.v1.ControlService.ListSigningKeys:output_type -> parley.control.v1.ListSigningKeysResponse
+	15,  // 257: parley.control.v1.ControlService.DropSigningKey:output_type -> parley.control.v1.DropSigningKeyResponse
+	104, // 258: parley.control.v1.ControlService.ListPeers:output_type -> parley.control.v1.ListPeersResponse
+	106, // 259: parley.control.v1.ControlService.AddPeer:output_type -> parley.control.v1.AddPeerResponse
+	108, // 260: parley.control.v1.ControlService.RemovePeer:output_type -> parley.control.v1.RemovePeerResponse
+	110, // 261: parley.control.v1.ControlService.TransferLeader:output_type -> parley.control.v1.TransferLeaderResponse
+	181, // 262: parley.control.v1.ControlService.BeginBackup:output_type -> parley.control.v1.BeginBackupResponse
+	182, // 263: parley.control.v1.ControlService.ReadBackup:output_type -> parley.control.v1.ReadBackupResponse
+	183, // 264: parley.control.v1.ControlService.GetBackupStatus:output_type -> parley.control.v1.GetBackupStatusResponse
+	112, // 265: parley.control.v1.ControlService.SaveSnapshot:output_type -> parley.control.v1.SaveSnapshotResponse
+	114, // 266: parley.control.v1.ControlService.RestoreSnapshot:output_type -> parley.control.v1.RestoreSnapshotResponse
+	116, // 267: parley.control.v1.ControlService.CompareSnapshot:output_type -> parley.control.v1.CompareSnapshotResponse
+	184, // 268: parley.control.v1.ControlService.Reconcile:output_type -> parley.control.v1.ReconcileResponse
+	185, // 269: parley.control.v1.ControlService.RecordDrillEvent:output_type -> parley.control.v1.RecordDrillEventResponse
+	119, // 270: parley.control.v1.ControlService.ListAudit:output_type -> parley.control.v1.ListAuditResponse
+	121, // 271: parley.control.v1.ControlService.Watch:output_type -> parley.control.v1.WatchResponse
+	196, // [196:272] is the sub-list for method output_type
+	120, // [120:196] is the sub-list for method input_type
 	120, // [120:120] is the sub-list for extension type_name
 	120, // [120:120] is the sub-list for extension extendee
 	0,   // [0:120] is the sub-list for field type_name
@@ -8986,6 +9003,7 @@ func file_parley_control_v1_control_proto_init() {
 	file_parley_control_v1_drill_proto_init()
 	file_parley_control_v1_etcd_proto_init()
 	file_parley_control_v1_health_proto_init()
+	file_parley_control_v1_integrity_proto_init()
 	file_parley_control_v1_lost_proto_init()
 	file_parley_control_v1_node_proto_init()
 	file_parley_control_v1_restore_proto_init()

@@ -186,10 +186,12 @@ type CellHealth struct {
 	// and is not running, which needs no attention.
 	Health string `protobuf:"bytes,3,opt,name=health,proto3" json:"health,omitempty"`
 	// Why the cell is degraded, lost or unreachable.
-	Reason        string `protobuf:"bytes,4,opt,name=reason,proto3" json:"reason,omitempty"`
-	Workspaces    int32  `protobuf:"varint,5,opt,name=workspaces,proto3" json:"workspaces,omitempty"`
-	Unserved      int32  `protobuf:"varint,6,opt,name=unserved,proto3" json:"unserved,omitempty"`
-	StoreId       string `protobuf:"bytes,7,opt,name=store_id,json=storeId,proto3" json:"store_id,omitempty"`
+	Reason     string `protobuf:"bytes,4,opt,name=reason,proto3" json:"reason,omitempty"`
+	Workspaces int32  `protobuf:"varint,5,opt,name=workspaces,proto3" json:"workspaces,omitempty"`
+	Unserved   int32  `protobuf:"varint,6,opt,name=unserved,proto3" json:"unserved,omitempty"`
+	StoreId    string `protobuf:"bytes,7,opt,name=store_id,json=storeId,proto3" json:"store_id,omitempty"`
+	// Free space on the disk of its embedded stores; unset if unknown.
+	FreeBytes     *int64 `protobuf:"varint,8,opt,name=free_bytes,json=freeBytes,proto3,oneof" json:"free_bytes,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -271,6 +273,13 @@ func (x *CellHealth) GetStoreId() string {
 		return x.StoreId
 	}
 	return ""
+}
+
+func (x *CellHealth) GetFreeBytes() int64 {
+	if x != nil && x.FreeBytes != nil {
+		return *x.FreeBytes
+	}
+	return 0
 }
 
 type EdgeHealth struct {
@@ -830,7 +839,7 @@ const file_parley_control_v1_health_proto_rawDesc = "" +
 	"\bwarnings\x18\b \x03(\tR\bwarnings\x12J\n" +
 	"\x0ffault_tolerance\x18\t \x01(\v2!.parley.control.v1.FaultToleranceR\x0efaultTolerance\x12-\n" +
 	"\x05nodes\x18\n" +
-	" \x03(\v2\x17.parley.control.v1.NodeR\x05nodes\"\xbb\x01\n" +
+	" \x03(\v2\x17.parley.control.v1.NodeR\x05nodes\"\xee\x01\n" +
 	"\n" +
 	"CellHealth\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x16\n" +
@@ -841,7 +850,10 @@ const file_parley_control_v1_health_proto_rawDesc = "" +
 	"workspaces\x18\x05 \x01(\x05R\n" +
 	"workspaces\x12\x1a\n" +
 	"\bunserved\x18\x06 \x01(\x05R\bunserved\x12\x19\n" +
-	"\bstore_id\x18\a \x01(\tR\astoreId\"^\n" +
+	"\bstore_id\x18\a \x01(\tR\astoreId\x12\"\n" +
+	"\n" +
+	"free_bytes\x18\b \x01(\x03H\x00R\tfreeBytes\x88\x01\x01B\r\n" +
+	"\v_free_bytes\"^\n" +
 	"\n" +
 	"EdgeHealth\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x16\n" +
@@ -948,6 +960,7 @@ func file_parley_control_v1_health_proto_init() {
 	file_parley_control_v1_etcd_proto_init()
 	file_parley_control_v1_node_proto_init()
 	file_parley_control_v1_standby_proto_init()
+	file_parley_control_v1_health_proto_msgTypes[2].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{

@@ -46,7 +46,9 @@ type Standby struct {
 	ChangesBehind int64 `protobuf:"varint,10,opt,name=changes_behind,json=changesBehind,proto3" json:"changes_behind,omitempty"`
 	BytesCopied   int64 `protobuf:"varint,11,opt,name=bytes_copied,json=bytesCopied,proto3" json:"bytes_copied,omitempty"`
 	// The error that currently blocks replication, if any.
-	Error         string `protobuf:"bytes,12,opt,name=error,proto3" json:"error,omitempty"`
+	Error string `protobuf:"bytes,12,opt,name=error,proto3" json:"error,omitempty"`
+	// The cell of a ready standby that protects the workspace until this one is ready.
+	ReplacesCell  string `protobuf:"bytes,13,opt,name=replaces_cell,json=replacesCell,proto3" json:"replaces_cell,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -161,6 +163,13 @@ func (x *Standby) GetBytesCopied() int64 {
 func (x *Standby) GetError() string {
 	if x != nil {
 		return x.Error
+	}
+	return ""
+}
+
+func (x *Standby) GetReplacesCell() string {
+	if x != nil {
+		return x.ReplacesCell
 	}
 	return ""
 }
@@ -480,7 +489,10 @@ type FailoverRequest struct {
 	// expected_version is compared with the version of the workspace, cell or region.
 	Mutation *Mutation `protobuf:"bytes,5,opt,name=mutation,proto3" json:"mutation,omitempty"`
 	// The loss_id of a dry run. If set, the failover fails unless it forces exactly the same standbys.
-	LossId        string `protobuf:"bytes,6,opt,name=loss_id,json=lossId,proto3" json:"loss_id,omitempty"`
+	LossId string `protobuf:"bytes,6,opt,name=loss_id,json=lossId,proto3" json:"loss_id,omitempty"`
+	// Requires workspace. The cell whose copy is promoted; any but a ready standby needs force. By
+	// default that is the standby, or with force the newest former copy if the standby cannot be promoted.
+	To            string `protobuf:"bytes,7,opt,name=to,proto3" json:"to,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -553,6 +565,13 @@ func (x *FailoverRequest) GetMutation() *Mutation {
 func (x *FailoverRequest) GetLossId() string {
 	if x != nil {
 		return x.LossId
+	}
+	return ""
+}
+
+func (x *FailoverRequest) GetTo() string {
+	if x != nil {
+		return x.To
 	}
 	return ""
 }
@@ -1048,7 +1067,7 @@ var File_parley_control_v1_standby_proto protoreflect.FileDescriptor
 
 const file_parley_control_v1_standby_proto_rawDesc = "" +
 	"\n" +
-	"\x1fparley/control/v1/standby.proto\x12\x11parley.control.v1\x1a\x1eparley/control/v1/common.proto\"\xec\x02\n" +
+	"\x1fparley/control/v1/standby.proto\x12\x11parley.control.v1\x1a\x1eparley/control/v1/common.proto\"\x91\x03\n" +
 	"\aStandby\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12\x12\n" +
 	"\x04cell\x18\x02 \x01(\tR\x04cell\x12\x16\n" +
@@ -1062,7 +1081,8 @@ const file_parley_control_v1_standby_proto_rawDesc = "" +
 	"\x0echanges_behind\x18\n" +
 	" \x01(\x03R\rchangesBehind\x12!\n" +
 	"\fbytes_copied\x18\v \x01(\x03R\vbytesCopied\x12\x14\n" +
-	"\x05error\x18\f \x01(\tR\x05error\"=\n" +
+	"\x05error\x18\f \x01(\tR\x05error\x12#\n" +
+	"\rreplaces_cell\x18\r \x01(\tR\freplacesCell\"=\n" +
 	"\fRetainedCopy\x12\x12\n" +
 	"\x04cell\x18\x01 \x01(\tR\x04cell\x12\x19\n" +
 	"\bsince_us\x18\x02 \x01(\x03R\asinceUs\"\x9f\x01\n" +
@@ -1086,14 +1106,15 @@ const file_parley_control_v1_standby_proto_rawDesc = "" +
 	"\x04cell\x18\x03 \x01(\tR\x04cell\x12\x16\n" +
 	"\x06status\x18\x04 \x01(\tR\x06status\x12!\n" +
 	"\fstandby_cell\x18\x05 \x01(\tR\vstandbyCell\x12\x19\n" +
-	"\bsince_us\x18\x06 \x01(\x03R\asinceUs\"\xc3\x01\n" +
+	"\bsince_us\x18\x06 \x01(\x03R\asinceUs\"\xd3\x01\n" +
 	"\x0fFailoverRequest\x12\x1c\n" +
 	"\tworkspace\x18\x01 \x01(\tR\tworkspace\x12\x12\n" +
 	"\x04cell\x18\x02 \x01(\tR\x04cell\x12\x16\n" +
 	"\x06region\x18\x03 \x01(\tR\x06region\x12\x14\n" +
 	"\x05force\x18\x04 \x01(\bR\x05force\x127\n" +
 	"\bmutation\x18\x05 \x01(\v2\x1b.parley.control.v1.MutationR\bmutation\x12\x17\n" +
-	"\aloss_id\x18\x06 \x01(\tR\x06lossId\"\xc0\x02\n" +
+	"\aloss_id\x18\x06 \x01(\tR\x06lossId\x12\x0e\n" +
+	"\x02to\x18\a \x01(\tR\x02to\"\xc0\x02\n" +
 	"\x10FailoverResponse\x12+\n" +
 	"\x04done\x18\x01 \x01(\v2\x17.parley.control.v1.DoneR\x04done\x128\n" +
 	"\bpromoted\x18\x02 \x03(\v2\x1c.parley.control.v1.PromotionR\bpromoted\x12=\n" +

@@ -185,9 +185,11 @@ func (x *Machine) GetStopping() bool {
 }
 
 type GetAuthorityRequest struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Set by a machine that expected this member of its own cluster at the address, but found another CA.
+	ExpectedMachine string `protobuf:"bytes,1,opt,name=expected_machine,json=expectedMachine,proto3" json:"expected_machine,omitempty"`
+	unknownFields   protoimpl.UnknownFields
+	sizeCache       protoimpl.SizeCache
 }
 
 func (x *GetAuthorityRequest) Reset() {
@@ -218,6 +220,13 @@ func (x *GetAuthorityRequest) ProtoReflect() protoreflect.Message {
 // Deprecated: Use GetAuthorityRequest.ProtoReflect.Descriptor instead.
 func (*GetAuthorityRequest) Descriptor() ([]byte, []int) {
 	return file_parley_machine_v1_machine_proto_rawDescGZIP(), []int{1}
+}
+
+func (x *GetAuthorityRequest) GetExpectedMachine() string {
+	if x != nil {
+		return x.ExpectedMachine
+	}
+	return ""
 }
 
 type GetAuthorityResponse struct {
@@ -350,10 +359,12 @@ type JoinResponse struct {
 	// The machines that are running.
 	Peers []*Machine `protobuf:"bytes,2,rep,name=peers,proto3" json:"peers,omitempty"`
 	// The shared keys below "settings/". A dry run returns only "settings/values".
-	Settings      []*SharedValue `protobuf:"bytes,3,rep,name=settings,proto3" json:"settings,omitempty"`
-	AuthorityKey  []byte         `protobuf:"bytes,4,opt,name=authority_key,json=authorityKey,proto3" json:"authority_key,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Settings     []*SharedValue `protobuf:"bytes,3,rep,name=settings,proto3" json:"settings,omitempty"`
+	AuthorityKey []byte         `protobuf:"bytes,4,opt,name=authority_key,json=authorityKey,proto3" json:"authority_key,omitempty"`
+	// Identifies the directory that receives the cluster's backups, if there is one.
+	BackupDestinationId string `protobuf:"bytes,5,opt,name=backup_destination_id,json=backupDestinationId,proto3" json:"backup_destination_id,omitempty"`
+	unknownFields       protoimpl.UnknownFields
+	sizeCache           protoimpl.SizeCache
 }
 
 func (x *JoinResponse) Reset() {
@@ -414,6 +425,13 @@ func (x *JoinResponse) GetAuthorityKey() []byte {
 	return nil
 }
 
+func (x *JoinResponse) GetBackupDestinationId() string {
+	if x != nil {
+		return x.BackupDestinationId
+	}
+	return ""
+}
+
 type AnnounceRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Machine       *Machine               `protobuf:"bytes,1,opt,name=machine,proto3" json:"machine,omitempty"`
@@ -459,9 +477,13 @@ func (x *AnnounceRequest) GetMachine() *Machine {
 }
 
 type AnnounceResponse struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The checkpoint that the cluster has recorded for the machine's cell. A cell without it was rolled back.
+	CheckpointStore string `protobuf:"bytes,1,opt,name=checkpoint_store,json=checkpointStore,proto3" json:"checkpoint_store,omitempty"`
+	CheckpointRun   int32  `protobuf:"varint,2,opt,name=checkpoint_run,json=checkpointRun,proto3" json:"checkpoint_run,omitempty"`
+	CheckpointSeq   int64  `protobuf:"varint,3,opt,name=checkpoint_seq,json=checkpointSeq,proto3" json:"checkpoint_seq,omitempty"`
+	unknownFields   protoimpl.UnknownFields
+	sizeCache       protoimpl.SizeCache
 }
 
 func (x *AnnounceResponse) Reset() {
@@ -492,6 +514,27 @@ func (x *AnnounceResponse) ProtoReflect() protoreflect.Message {
 // Deprecated: Use AnnounceResponse.ProtoReflect.Descriptor instead.
 func (*AnnounceResponse) Descriptor() ([]byte, []int) {
 	return file_parley_machine_v1_machine_proto_rawDescGZIP(), []int{6}
+}
+
+func (x *AnnounceResponse) GetCheckpointStore() string {
+	if x != nil {
+		return x.CheckpointStore
+	}
+	return ""
+}
+
+func (x *AnnounceResponse) GetCheckpointRun() int32 {
+	if x != nil {
+		return x.CheckpointRun
+	}
+	return 0
+}
+
+func (x *AnnounceResponse) GetCheckpointSeq() int64 {
+	if x != nil {
+		return x.CheckpointSeq
+	}
+	return 0
 }
 
 type DescribeRequest struct {
@@ -543,8 +586,12 @@ type DescribeResponse struct {
 	HasLeader     bool   `protobuf:"varint,6,opt,name=has_leader,json=hasLeader,proto3" json:"has_leader,omitempty"`
 	// The highest version of the shared keys below "settings/".
 	SettingsVersion uint64 `protobuf:"varint,7,opt,name=settings_version,json=settingsVersion,proto3" json:"settings_version,omitempty"`
-	unknownFields   protoimpl.UnknownFields
-	sizeCache       protoimpl.SizeCache
+	// The CA certificates that the node trusts, in PEM format. The first one has issued its own.
+	Authorities []byte `protobuf:"bytes,8,opt,name=authorities,proto3" json:"authorities,omitempty"`
+	// Whether no machine is stopping or joining, and every workspace that should have a standby has a ready one.
+	Settled       bool `protobuf:"varint,9,opt,name=settled,proto3" json:"settled,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *DescribeResponse) Reset() {
@@ -626,6 +673,110 @@ func (x *DescribeResponse) GetSettingsVersion() uint64 {
 	return 0
 }
 
+func (x *DescribeResponse) GetAuthorities() []byte {
+	if x != nil {
+		return x.Authorities
+	}
+	return nil
+}
+
+func (x *DescribeResponse) GetSettled() bool {
+	if x != nil {
+		return x.Settled
+	}
+	return false
+}
+
+type SetAuthorityRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// As in DescribeResponse.
+	Authorities []byte `protobuf:"bytes,1,opt,name=authorities,proto3" json:"authorities,omitempty"`
+	// The private key of the first one; empty if the machine has it.
+	Key           []byte `protobuf:"bytes,2,opt,name=key,proto3" json:"key,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *SetAuthorityRequest) Reset() {
+	*x = SetAuthorityRequest{}
+	mi := &file_parley_machine_v1_machine_proto_msgTypes[9]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *SetAuthorityRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*SetAuthorityRequest) ProtoMessage() {}
+
+func (x *SetAuthorityRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_parley_machine_v1_machine_proto_msgTypes[9]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use SetAuthorityRequest.ProtoReflect.Descriptor instead.
+func (*SetAuthorityRequest) Descriptor() ([]byte, []int) {
+	return file_parley_machine_v1_machine_proto_rawDescGZIP(), []int{9}
+}
+
+func (x *SetAuthorityRequest) GetAuthorities() []byte {
+	if x != nil {
+		return x.Authorities
+	}
+	return nil
+}
+
+func (x *SetAuthorityRequest) GetKey() []byte {
+	if x != nil {
+		return x.Key
+	}
+	return nil
+}
+
+type SetAuthorityResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *SetAuthorityResponse) Reset() {
+	*x = SetAuthorityResponse{}
+	mi := &file_parley_machine_v1_machine_proto_msgTypes[10]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *SetAuthorityResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*SetAuthorityResponse) ProtoMessage() {}
+
+func (x *SetAuthorityResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_parley_machine_v1_machine_proto_msgTypes[10]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use SetAuthorityResponse.ProtoReflect.Descriptor instead.
+func (*SetAuthorityResponse) Descriptor() ([]byte, []int) {
+	return file_parley_machine_v1_machine_proto_rawDescGZIP(), []int{10}
+}
+
 type HandOverRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Name  string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
@@ -637,7 +788,7 @@ type HandOverRequest struct {
 
 func (x *HandOverRequest) Reset() {
 	*x = HandOverRequest{}
-	mi := &file_parley_machine_v1_machine_proto_msgTypes[9]
+	mi := &file_parley_machine_v1_machine_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -649,7 +800,7 @@ func (x *HandOverRequest) String() string {
 func (*HandOverRequest) ProtoMessage() {}
 
 func (x *HandOverRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_machine_v1_machine_proto_msgTypes[9]
+	mi := &file_parley_machine_v1_machine_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -662,7 +813,7 @@ func (x *HandOverRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HandOverRequest.ProtoReflect.Descriptor instead.
 func (*HandOverRequest) Descriptor() ([]byte, []int) {
-	return file_parley_machine_v1_machine_proto_rawDescGZIP(), []int{9}
+	return file_parley_machine_v1_machine_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *HandOverRequest) GetName() string {
@@ -691,7 +842,7 @@ type HandOverResponse struct {
 
 func (x *HandOverResponse) Reset() {
 	*x = HandOverResponse{}
-	mi := &file_parley_machine_v1_machine_proto_msgTypes[10]
+	mi := &file_parley_machine_v1_machine_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -703,7 +854,7 @@ func (x *HandOverResponse) String() string {
 func (*HandOverResponse) ProtoMessage() {}
 
 func (x *HandOverResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_machine_v1_machine_proto_msgTypes[10]
+	mi := &file_parley_machine_v1_machine_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -716,7 +867,7 @@ func (x *HandOverResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HandOverResponse.ProtoReflect.Descriptor instead.
 func (*HandOverResponse) Descriptor() ([]byte, []int) {
-	return file_parley_machine_v1_machine_proto_rawDescGZIP(), []int{10}
+	return file_parley_machine_v1_machine_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *HandOverResponse) GetPending() int32 {
@@ -742,7 +893,7 @@ type RecoverRequest struct {
 
 func (x *RecoverRequest) Reset() {
 	*x = RecoverRequest{}
-	mi := &file_parley_machine_v1_machine_proto_msgTypes[11]
+	mi := &file_parley_machine_v1_machine_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -754,7 +905,7 @@ func (x *RecoverRequest) String() string {
 func (*RecoverRequest) ProtoMessage() {}
 
 func (x *RecoverRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_machine_v1_machine_proto_msgTypes[11]
+	mi := &file_parley_machine_v1_machine_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -767,7 +918,7 @@ func (x *RecoverRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RecoverRequest.ProtoReflect.Descriptor instead.
 func (*RecoverRequest) Descriptor() ([]byte, []int) {
-	return file_parley_machine_v1_machine_proto_rawDescGZIP(), []int{11}
+	return file_parley_machine_v1_machine_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *RecoverRequest) GetDryRun() bool {
@@ -785,7 +936,7 @@ type RecoverResponse struct {
 
 func (x *RecoverResponse) Reset() {
 	*x = RecoverResponse{}
-	mi := &file_parley_machine_v1_machine_proto_msgTypes[12]
+	mi := &file_parley_machine_v1_machine_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -797,7 +948,7 @@ func (x *RecoverResponse) String() string {
 func (*RecoverResponse) ProtoMessage() {}
 
 func (x *RecoverResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_machine_v1_machine_proto_msgTypes[12]
+	mi := &file_parley_machine_v1_machine_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -810,7 +961,7 @@ func (x *RecoverResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RecoverResponse.ProtoReflect.Descriptor instead.
 func (*RecoverResponse) Descriptor() ([]byte, []int) {
-	return file_parley_machine_v1_machine_proto_rawDescGZIP(), []int{12}
+	return file_parley_machine_v1_machine_proto_rawDescGZIP(), []int{14}
 }
 
 type SharedValue struct {
@@ -825,7 +976,7 @@ type SharedValue struct {
 
 func (x *SharedValue) Reset() {
 	*x = SharedValue{}
-	mi := &file_parley_machine_v1_machine_proto_msgTypes[13]
+	mi := &file_parley_machine_v1_machine_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -837,7 +988,7 @@ func (x *SharedValue) String() string {
 func (*SharedValue) ProtoMessage() {}
 
 func (x *SharedValue) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_machine_v1_machine_proto_msgTypes[13]
+	mi := &file_parley_machine_v1_machine_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -850,7 +1001,7 @@ func (x *SharedValue) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SharedValue.ProtoReflect.Descriptor instead.
 func (*SharedValue) Descriptor() ([]byte, []int) {
-	return file_parley_machine_v1_machine_proto_rawDescGZIP(), []int{13}
+	return file_parley_machine_v1_machine_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *SharedValue) GetKey() string {
@@ -891,7 +1042,7 @@ type GetSharedRequest struct {
 
 func (x *GetSharedRequest) Reset() {
 	*x = GetSharedRequest{}
-	mi := &file_parley_machine_v1_machine_proto_msgTypes[14]
+	mi := &file_parley_machine_v1_machine_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -903,7 +1054,7 @@ func (x *GetSharedRequest) String() string {
 func (*GetSharedRequest) ProtoMessage() {}
 
 func (x *GetSharedRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_machine_v1_machine_proto_msgTypes[14]
+	mi := &file_parley_machine_v1_machine_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -916,7 +1067,7 @@ func (x *GetSharedRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetSharedRequest.ProtoReflect.Descriptor instead.
 func (*GetSharedRequest) Descriptor() ([]byte, []int) {
-	return file_parley_machine_v1_machine_proto_rawDescGZIP(), []int{14}
+	return file_parley_machine_v1_machine_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *GetSharedRequest) GetPrefix() string {
@@ -936,7 +1087,7 @@ type GetSharedResponse struct {
 
 func (x *GetSharedResponse) Reset() {
 	*x = GetSharedResponse{}
-	mi := &file_parley_machine_v1_machine_proto_msgTypes[15]
+	mi := &file_parley_machine_v1_machine_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -948,7 +1099,7 @@ func (x *GetSharedResponse) String() string {
 func (*GetSharedResponse) ProtoMessage() {}
 
 func (x *GetSharedResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_machine_v1_machine_proto_msgTypes[15]
+	mi := &file_parley_machine_v1_machine_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -961,7 +1112,7 @@ func (x *GetSharedResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetSharedResponse.ProtoReflect.Descriptor instead.
 func (*GetSharedResponse) Descriptor() ([]byte, []int) {
-	return file_parley_machine_v1_machine_proto_rawDescGZIP(), []int{15}
+	return file_parley_machine_v1_machine_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *GetSharedResponse) GetValues() []*SharedValue {
@@ -983,7 +1134,7 @@ type PutSharedRequest struct {
 
 func (x *PutSharedRequest) Reset() {
 	*x = PutSharedRequest{}
-	mi := &file_parley_machine_v1_machine_proto_msgTypes[16]
+	mi := &file_parley_machine_v1_machine_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -995,7 +1146,7 @@ func (x *PutSharedRequest) String() string {
 func (*PutSharedRequest) ProtoMessage() {}
 
 func (x *PutSharedRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_machine_v1_machine_proto_msgTypes[16]
+	mi := &file_parley_machine_v1_machine_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1008,7 +1159,7 @@ func (x *PutSharedRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutSharedRequest.ProtoReflect.Descriptor instead.
 func (*PutSharedRequest) Descriptor() ([]byte, []int) {
-	return file_parley_machine_v1_machine_proto_rawDescGZIP(), []int{16}
+	return file_parley_machine_v1_machine_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *PutSharedRequest) GetChanges() []*SharedChange {
@@ -1034,7 +1185,7 @@ type PutSharedResponse struct {
 
 func (x *PutSharedResponse) Reset() {
 	*x = PutSharedResponse{}
-	mi := &file_parley_machine_v1_machine_proto_msgTypes[17]
+	mi := &file_parley_machine_v1_machine_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1046,7 +1197,7 @@ func (x *PutSharedResponse) String() string {
 func (*PutSharedResponse) ProtoMessage() {}
 
 func (x *PutSharedResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_machine_v1_machine_proto_msgTypes[17]
+	mi := &file_parley_machine_v1_machine_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1059,7 +1210,7 @@ func (x *PutSharedResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutSharedResponse.ProtoReflect.Descriptor instead.
 func (*PutSharedResponse) Descriptor() ([]byte, []int) {
-	return file_parley_machine_v1_machine_proto_rawDescGZIP(), []int{17}
+	return file_parley_machine_v1_machine_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *PutSharedResponse) GetVersion() uint64 {
@@ -1085,7 +1236,7 @@ type SharedChange struct {
 
 func (x *SharedChange) Reset() {
 	*x = SharedChange{}
-	mi := &file_parley_machine_v1_machine_proto_msgTypes[18]
+	mi := &file_parley_machine_v1_machine_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1097,7 +1248,7 @@ func (x *SharedChange) String() string {
 func (*SharedChange) ProtoMessage() {}
 
 func (x *SharedChange) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_machine_v1_machine_proto_msgTypes[18]
+	mi := &file_parley_machine_v1_machine_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1110,7 +1261,7 @@ func (x *SharedChange) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SharedChange.ProtoReflect.Descriptor instead.
 func (*SharedChange) Descriptor() ([]byte, []int) {
-	return file_parley_machine_v1_machine_proto_rawDescGZIP(), []int{18}
+	return file_parley_machine_v1_machine_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *SharedChange) GetKey() string {
@@ -1171,8 +1322,9 @@ const file_parley_machine_v1_machine_proto_rawDesc = "" +
 	"\x05build\x18\f \x01(\tR\x05build\x12%\n" +
 	"\x0esettings_error\x18\r \x01(\tR\rsettingsError\x12\x18\n" +
 	"\ajoining\x18\x0e \x01(\bR\ajoining\x12\x1a\n" +
-	"\bstopping\x18\x0f \x01(\bR\bstopping\"\x15\n" +
-	"\x13GetAuthorityRequest\"8\n" +
+	"\bstopping\x18\x0f \x01(\bR\bstopping\"@\n" +
+	"\x13GetAuthorityRequest\x12)\n" +
+	"\x10expected_machine\x18\x01 \x01(\tR\x0fexpectedMachine\"8\n" +
 	"\x14GetAuthorityResponse\x12 \n" +
 	"\vcertificate\x18\x01 \x01(\fR\vcertificate\"\xbb\x01\n" +
 	"\vJoinRequest\x12\x17\n" +
@@ -1180,16 +1332,20 @@ const file_parley_machine_v1_machine_proto_rawDesc = "" +
 	"\x06secret\x18\x02 \x01(\tR\x06secret\x124\n" +
 	"\amachine\x18\x03 \x01(\v2\x1a.parley.machine.v1.MachineR\amachine\x12.\n" +
 	"\x13operator_token_hash\x18\x04 \x01(\tR\x11operatorTokenHash\x12\x15\n" +
-	"\x06now_us\x18\x05 \x01(\x03R\x05nowUs\"\xd7\x01\n" +
+	"\x06now_us\x18\x05 \x01(\x03R\x05nowUs\"\x8b\x02\n" +
 	"\fJoinResponse\x124\n" +
 	"\amachine\x18\x01 \x01(\v2\x1a.parley.machine.v1.MachineR\amachine\x120\n" +
 	"\x05peers\x18\x02 \x03(\v2\x1a.parley.machine.v1.MachineR\x05peers\x12:\n" +
 	"\bsettings\x18\x03 \x03(\v2\x1e.parley.machine.v1.SharedValueR\bsettings\x12#\n" +
-	"\rauthority_key\x18\x04 \x01(\fR\fauthorityKey\"G\n" +
+	"\rauthority_key\x18\x04 \x01(\fR\fauthorityKey\x122\n" +
+	"\x15backup_destination_id\x18\x05 \x01(\tR\x13backupDestinationId\"G\n" +
 	"\x0fAnnounceRequest\x124\n" +
-	"\amachine\x18\x01 \x01(\v2\x1a.parley.machine.v1.MachineR\amachine\"\x12\n" +
-	"\x10AnnounceResponse\"\x11\n" +
-	"\x0fDescribeRequest\"\x8c\x02\n" +
+	"\amachine\x18\x01 \x01(\v2\x1a.parley.machine.v1.MachineR\amachine\"\x8b\x01\n" +
+	"\x10AnnounceResponse\x12)\n" +
+	"\x10checkpoint_store\x18\x01 \x01(\tR\x0fcheckpointStore\x12%\n" +
+	"\x0echeckpoint_run\x18\x02 \x01(\x05R\rcheckpointRun\x12%\n" +
+	"\x0echeckpoint_seq\x18\x03 \x01(\x03R\rcheckpointSeq\"\x11\n" +
+	"\x0fDescribeRequest\"\xc8\x02\n" +
 	"\x10DescribeResponse\x12\x1d\n" +
 	"\n" +
 	"control_id\x18\x01 \x01(\tR\tcontrolId\x126\n" +
@@ -1199,7 +1355,13 @@ const file_parley_machine_v1_machine_proto_rawDesc = "" +
 	"\x0freplaces_log_id\x18\x05 \x01(\tR\rreplacesLogId\x12\x1d\n" +
 	"\n" +
 	"has_leader\x18\x06 \x01(\bR\thasLeader\x12)\n" +
-	"\x10settings_version\x18\a \x01(\x04R\x0fsettingsVersion\";\n" +
+	"\x10settings_version\x18\a \x01(\x04R\x0fsettingsVersion\x12 \n" +
+	"\vauthorities\x18\b \x01(\fR\vauthorities\x12\x18\n" +
+	"\asettled\x18\t \x01(\bR\asettled\"I\n" +
+	"\x13SetAuthorityRequest\x12 \n" +
+	"\vauthorities\x18\x01 \x01(\fR\vauthorities\x12\x10\n" +
+	"\x03key\x18\x02 \x01(\fR\x03key\"\x16\n" +
+	"\x14SetAuthorityResponse\";\n" +
 	"\x0fHandOverRequest\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x14\n" +
 	"\x05hurry\x18\x02 \x01(\bR\x05hurry\"H\n" +
@@ -1233,12 +1395,13 @@ const file_parley_machine_v1_machine_proto_rawDesc = "" +
 	"\x11_expected_version2\xb7\x01\n" +
 	"\vJoinService\x12_\n" +
 	"\fGetAuthority\x12&.parley.machine.v1.GetAuthorityRequest\x1a'.parley.machine.v1.GetAuthorityResponse\x12G\n" +
-	"\x04Join\x12\x1e.parley.machine.v1.JoinRequest\x1a\x1f.parley.machine.v1.JoinResponse2\x91\x04\n" +
+	"\x04Join\x12\x1e.parley.machine.v1.JoinRequest\x1a\x1f.parley.machine.v1.JoinResponse2\xf2\x04\n" +
 	"\x0eMachineService\x12S\n" +
 	"\bAnnounce\x12\".parley.machine.v1.AnnounceRequest\x1a#.parley.machine.v1.AnnounceResponse\x12S\n" +
 	"\bDescribe\x12\".parley.machine.v1.DescribeRequest\x1a#.parley.machine.v1.DescribeResponse\x12S\n" +
 	"\bHandOver\x12\".parley.machine.v1.HandOverRequest\x1a#.parley.machine.v1.HandOverResponse\x12P\n" +
-	"\aRecover\x12!.parley.machine.v1.RecoverRequest\x1a\".parley.machine.v1.RecoverResponse\x12V\n" +
+	"\aRecover\x12!.parley.machine.v1.RecoverRequest\x1a\".parley.machine.v1.RecoverResponse\x12_\n" +
+	"\fSetAuthority\x12&.parley.machine.v1.SetAuthorityRequest\x1a'.parley.machine.v1.SetAuthorityResponse\x12V\n" +
 	"\tGetShared\x12#.parley.machine.v1.GetSharedRequest\x1a$.parley.machine.v1.GetSharedResponse\x12V\n" +
 	"\tPutShared\x12#.parley.machine.v1.PutSharedRequest\x1a$.parley.machine.v1.PutSharedResponseB1Z/parley/internal/gen/parley/machine/v1;machinev1b\x06proto3"
 
@@ -1254,7 +1417,7 @@ func file_parley_machine_v1_machine_proto_rawDescGZIP() []byte {
 	return file_parley_machine_v1_machine_proto_rawDescData
 }
 
-var file_parley_machine_v1_machine_proto_msgTypes = make([]protoimpl.MessageInfo, 19)
+var file_parley_machine_v1_machine_proto_msgTypes = make([]protoimpl.MessageInfo, 21)
 var file_parley_machine_v1_machine_proto_goTypes = []any{
 	(*Machine)(nil),              // 0: parley.machine.v1.Machine
 	(*GetAuthorityRequest)(nil),  // 1: parley.machine.v1.GetAuthorityRequest
@@ -1265,44 +1428,48 @@ var file_parley_machine_v1_machine_proto_goTypes = []any{
 	(*AnnounceResponse)(nil),     // 6: parley.machine.v1.AnnounceResponse
 	(*DescribeRequest)(nil),      // 7: parley.machine.v1.DescribeRequest
 	(*DescribeResponse)(nil),     // 8: parley.machine.v1.DescribeResponse
-	(*HandOverRequest)(nil),      // 9: parley.machine.v1.HandOverRequest
-	(*HandOverResponse)(nil),     // 10: parley.machine.v1.HandOverResponse
-	(*RecoverRequest)(nil),       // 11: parley.machine.v1.RecoverRequest
-	(*RecoverResponse)(nil),      // 12: parley.machine.v1.RecoverResponse
-	(*SharedValue)(nil),          // 13: parley.machine.v1.SharedValue
-	(*GetSharedRequest)(nil),     // 14: parley.machine.v1.GetSharedRequest
-	(*GetSharedResponse)(nil),    // 15: parley.machine.v1.GetSharedResponse
-	(*PutSharedRequest)(nil),     // 16: parley.machine.v1.PutSharedRequest
-	(*PutSharedResponse)(nil),    // 17: parley.machine.v1.PutSharedResponse
-	(*SharedChange)(nil),         // 18: parley.machine.v1.SharedChange
+	(*SetAuthorityRequest)(nil),  // 9: parley.machine.v1.SetAuthorityRequest
+	(*SetAuthorityResponse)(nil), // 10: parley.machine.v1.SetAuthorityResponse
+	(*HandOverRequest)(nil),      // 11: parley.machine.v1.HandOverRequest
+	(*HandOverResponse)(nil),     // 12: parley.machine.v1.HandOverResponse
+	(*RecoverRequest)(nil),       // 13: parley.machine.v1.RecoverRequest
+	(*RecoverResponse)(nil),      // 14: parley.machine.v1.RecoverResponse
+	(*SharedValue)(nil),          // 15: parley.machine.v1.SharedValue
+	(*GetSharedRequest)(nil),     // 16: parley.machine.v1.GetSharedRequest
+	(*GetSharedResponse)(nil),    // 17: parley.machine.v1.GetSharedResponse
+	(*PutSharedRequest)(nil),     // 18: parley.machine.v1.PutSharedRequest
+	(*PutSharedResponse)(nil),    // 19: parley.machine.v1.PutSharedResponse
+	(*SharedChange)(nil),         // 20: parley.machine.v1.SharedChange
 }
 var file_parley_machine_v1_machine_proto_depIdxs = []int32{
 	0,  // 0: parley.machine.v1.JoinRequest.machine:type_name -> parley.machine.v1.Machine
 	0,  // 1: parley.machine.v1.JoinResponse.machine:type_name -> parley.machine.v1.Machine
 	0,  // 2: parley.machine.v1.JoinResponse.peers:type_name -> parley.machine.v1.Machine
-	13, // 3: parley.machine.v1.JoinResponse.settings:type_name -> parley.machine.v1.SharedValue
+	15, // 3: parley.machine.v1.JoinResponse.settings:type_name -> parley.machine.v1.SharedValue
 	0,  // 4: parley.machine.v1.AnnounceRequest.machine:type_name -> parley.machine.v1.Machine
 	0,  // 5: parley.machine.v1.DescribeResponse.machines:type_name -> parley.machine.v1.Machine
-	13, // 6: parley.machine.v1.GetSharedResponse.values:type_name -> parley.machine.v1.SharedValue
-	18, // 7: parley.machine.v1.PutSharedRequest.changes:type_name -> parley.machine.v1.SharedChange
+	15, // 6: parley.machine.v1.GetSharedResponse.values:type_name -> parley.machine.v1.SharedValue
+	20, // 7: parley.machine.v1.PutSharedRequest.changes:type_name -> parley.machine.v1.SharedChange
 	1,  // 8: parley.machine.v1.JoinService.GetAuthority:input_type -> parley.machine.v1.GetAuthorityRequest
 	3,  // 9: parley.machine.v1.JoinService.Join:input_type -> parley.machine.v1.JoinRequest
 	5,  // 10: parley.machine.v1.MachineService.Announce:input_type -> parley.machine.v1.AnnounceRequest
 	7,  // 11: parley.machine.v1.MachineService.Describe:input_type -> parley.machine.v1.DescribeRequest
-	9,  // 12: parley.machine.v1.MachineService.HandOver:input_type -> parley.machine.v1.HandOverRequest
-	11, // 13: parley.machine.v1.MachineService.Recover:input_type -> parley.machine.v1.RecoverRequest
-	14, // 14: parley.machine.v1.MachineService.GetShared:input_type -> parley.machine.v1.GetSharedRequest
-	16, // 15: parley.machine.v1.MachineService.PutShared:input_type -> parley.machine.v1.PutSharedRequest
-	2,  // 16: parley.machine.v1.JoinService.GetAuthority:output_type -> parley.machine.v1.GetAuthorityResponse
-	4,  // 17: parley.machine.v1.JoinService.Join:output_type -> parley.machine.v1.JoinResponse
-	6,  // 18: parley.machine.v1.MachineService.Announce:output_type -> parley.machine.v1.AnnounceResponse
-	8,  // 19: parley.machine.v1.MachineService.Describe:output_type -> parley.machine.v1.DescribeResponse
-	10, // 20: parley.machine.v1.MachineService.HandOver:output_type -> parley.machine.v1.HandOverResponse
-	12, // 21: parley.machine.v1.MachineService.Recover:output_type -> parley.machine.v1.RecoverResponse
-	15, // 22: parley.machine.v1.MachineService.GetShared:output_type -> parley.machine.v1.GetSharedResponse
-	17, // 23: parley.machine.v1.MachineService.PutShared:output_type -> parley.machine.v1.PutSharedResponse
-	16, // [16:24] is the sub-list for method output_type
-	8,  // [8:16] is the sub-list for method input_type
+	11, // 12: parley.machine.v1.MachineService.HandOver:input_type -> parley.machine.v1.HandOverRequest
+	13, // 13: parley.machine.v1.MachineService.Recover:input_type -> parley.machine.v1.RecoverRequest
+	9,  // 14: parley.machine.v1.MachineService.SetAuthority:input_type -> parley.machine.v1.SetAuthorityRequest
+	16, // 15: parley.machine.v1.MachineService.GetShared:input_type -> parley.machine.v1.GetSharedRequest
+	18, // 16: parley.machine.v1.MachineService.PutShared:input_type -> parley.machine.v1.PutSharedRequest
+	2,  // 17: parley.machine.v1.JoinService.GetAuthority:output_type -> parley.machine.v1.GetAuthorityResponse
+	4,  // 18: parley.machine.v1.JoinService.Join:output_type -> parley.machine.v1.JoinResponse
+	6,  // 19: parley.machine.v1.MachineService.Announce:output_type -> parley.machine.v1.AnnounceResponse
+	8,  // 20: parley.machine.v1.MachineService.Describe:output_type -> parley.machine.v1.DescribeResponse
+	12, // 21: parley.machine.v1.MachineService.HandOver:output_type -> parley.machine.v1.HandOverResponse
+	14, // 22: parley.machine.v1.MachineService.Recover:output_type -> parley.machine.v1.RecoverResponse
+	10, // 23: parley.machine.v1.MachineService.SetAuthority:output_type -> parley.machine.v1.SetAuthorityResponse
+	17, // 24: parley.machine.v1.MachineService.GetShared:output_type -> parley.machine.v1.GetSharedResponse
+	19, // 25: parley.machine.v1.MachineService.PutShared:output_type -> parley.machine.v1.PutSharedResponse
+	17, // [17:26] is the sub-list for method output_type
+	8,  // [8:17] is the sub-list for method input_type
 	8,  // [8:8] is the sub-list for extension type_name
 	8,  // [8:8] is the sub-list for extension extendee
 	0,  // [0:8] is the sub-list for field type_name
@@ -1313,14 +1480,14 @@ func file_parley_machine_v1_machine_proto_init() {
 	if File_parley_machine_v1_machine_proto != nil {
 		return
 	}
-	file_parley_machine_v1_machine_proto_msgTypes[18].OneofWrappers = []any{}
+	file_parley_machine_v1_machine_proto_msgTypes[20].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_parley_machine_v1_machine_proto_rawDesc), len(file_parley_machine_v1_machine_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   19,
+			NumMessages:   21,
 			NumExtensions: 0,
 			NumServices:   2,
 		},

@@ -145,6 +145,15 @@ const (
 	// ControlServiceDiscardCopyProcedure is the fully-qualified name of the ControlService's
 	// DiscardCopy RPC.
 	ControlServiceDiscardCopyProcedure = "/parley.control.v1.ControlService/DiscardCopy"
+	// ControlServiceListCopiesProcedure is the fully-qualified name of the ControlService's ListCopies
+	// RPC.
+	ControlServiceListCopiesProcedure = "/parley.control.v1.ControlService/ListCopies"
+	// ControlServiceStartScrubProcedure is the fully-qualified name of the ControlService's StartScrub
+	// RPC.
+	ControlServiceStartScrubProcedure = "/parley.control.v1.ControlService/StartScrub"
+	// ControlServiceGetScrubStatusProcedure is the fully-qualified name of the ControlService's
+	// GetScrubStatus RPC.
+	ControlServiceGetScrubStatusProcedure = "/parley.control.v1.ControlService/GetScrubStatus"
 	// ControlServiceExportLostChangesProcedure is the fully-qualified name of the ControlService's
 	// ExportLostChanges RPC.
 	ControlServiceExportLostChangesProcedure = "/parley.control.v1.ControlService/ExportLostChanges"
@@ -322,6 +331,11 @@ type ControlServiceClient interface {
 	ReplaceStandby(context.Context, *connect.Request[v1.ReplaceStandbyRequest]) (*connect.Response[v1.ReplaceStandbyResponse], error)
 	// DiscardCopy deletes the copy that a former primary retains after a forced failover or a restore.
 	DiscardCopy(context.Context, *connect.Request[v1.DiscardCopyRequest]) (*connect.Response[v1.DiscardCopyResponse], error)
+	// ListCopies asks every cell that has a copy of a workspace how much it has.
+	ListCopies(context.Context, *connect.Request[v1.ListCopiesRequest]) (*connect.Response[v1.ListCopiesResponse], error)
+	// StartScrub queues a check of the stored data, which also runs weekly by itself.
+	StartScrub(context.Context, *connect.Request[v1.StartScrubRequest]) (*connect.Response[v1.StartScrubResponse], error)
+	GetScrubStatus(context.Context, *connect.Request[v1.GetScrubStatusRequest]) (*connect.Response[v1.GetScrubStatusResponse], error)
 	// ExportLostChanges streams the changes that a retained copy has and the primary lacks, including
 	// private ones. It is audited.
 	ExportLostChanges(context.Context, *connect.Request[v1.ExportLostChangesRequest]) (*connect.ServerStreamForClient[v1.ExportLostChangesResponse], error)
@@ -629,6 +643,24 @@ func NewControlServiceClient(httpClient connect.HTTPClient, baseURL string, opts
 			connect.WithSchema(controlServiceMethods.ByName("DiscardCopy")),
 			connect.WithClientOptions(opts...),
 		),
+		listCopies: connect.NewClient[v1.ListCopiesRequest, v1.ListCopiesResponse](
+			httpClient,
+			baseURL+ControlServiceListCopiesProcedure,
+			connect.WithSchema(controlServiceMethods.ByName("ListCopies")),
+			connect.WithClientOptions(opts...),
+		),
+		startScrub: connect.NewClient[v1.StartScrubRequest, v1.StartScrubResponse](
+			httpClient,
+			baseURL+ControlServiceStartScrubProcedure,
+			connect.WithSchema(controlServiceMethods.ByName("StartScrub")),
+			connect.WithClientOptions(opts...),
+		),
+		getScrubStatus: connect.NewClient[v1.GetScrubStatusRequest, v1.GetScrubStatusResponse](
+			httpClient,
+			baseURL+ControlServiceGetScrubStatusProcedure,
+			connect.WithSchema(controlServiceMethods.ByName("GetScrubStatus")),
+			connect.WithClientOptions(opts...),
+		),
 		exportLostChanges: connect.NewClient[v1.ExportLostChangesRequest, v1.ExportLostChangesResponse](
 			httpClient,
 			baseURL+ControlServiceExportLostChangesProcedure,
@@ -892,6 +924,9 @@ type controlServiceClient struct {
 	failover            *connect.Client[v1.FailoverRequest, v1.FailoverResponse]
 	replaceStandby      *connect.Client[v1.ReplaceStandbyRequest, v1.ReplaceStandbyResponse]
 	discardCopy         *connect.Client[v1.DiscardCopyRequest, v1.DiscardCopyResponse]
+	listCopies          *connect.Client[v1.ListCopiesRequest, v1.ListCopiesResponse]
+	startScrub          *connect.Client[v1.StartScrubRequest, v1.StartScrubResponse]
+	getScrubStatus      *connect.Client[v1.GetScrubStatusRequest, v1.GetScrubStatusResponse]
 	exportLostChanges   *connect.Client[v1.ExportLostChangesRequest, v1.ExportLostChangesResponse]
 	planRebalance       *connect.Client[v1.PlanRebalanceRequest, v1.PlanRebalanceResponse]
 	getPlacementPolicy  *connect.Client[v1.GetPlacementPolicyRequest, v1.GetPlacementPolicyResponse]
@@ -1109,6 +1144,21 @@ func (c *controlServiceClient) ReplaceStandby(ctx context.Context, req *connect.
 // DiscardCopy calls parley.control.v1.ControlService.DiscardCopy.
 func (c *controlServiceClient) DiscardCopy(ctx context.Context, req *connect.Request[v1.DiscardCopyRequest]) (*connect.Response[v1.DiscardCopyResponse], error) {
 	return c.discardCopy.CallUnary(ctx, req)
+}
+
+// ListCopies calls parley.control.v1.ControlService.ListCopies.
+func (c *controlServiceClient) ListCopies(ctx context.Context, req *connect.Request[v1.ListCopiesRequest]) (*connect.Response[v1.ListCopiesResponse], error) {
+	return c.listCopies.CallUnary(ctx, req)
+}
+
+// StartScrub calls parley.control.v1.ControlService.StartScrub.
+func (c *controlServiceClient) StartScrub(ctx context.Context, req *connect.Request[v1.StartScrubRequest]) (*connect.Response[v1.StartScrubResponse], error) {
+	return c.startScrub.CallUnary(ctx, req)
+}
+
+// GetScrubStatus calls parley.control.v1.ControlService.GetScrubStatus.
+func (c *controlServiceClient) GetScrubStatus(ctx context.Context, req *connect.Request[v1.GetScrubStatusRequest]) (*connect.Response[v1.GetScrubStatusResponse], error) {
+	return c.getScrubStatus.CallUnary(ctx, req)
 }
 
 // ExportLostChanges calls parley.control.v1.ControlService.ExportLostChanges.
@@ -1363,6 +1413,11 @@ type ControlServiceHandler interface {
 	ReplaceStandby(context.Context, *connect.Request[v1.ReplaceStandbyRequest]) (*connect.Response[v1.ReplaceStandbyResponse], error)
 	// DiscardCopy deletes the copy that a former primary retains after a forced failover or a restore.
 	DiscardCopy(context.Context, *connect.Request[v1.DiscardCopyRequest]) (*connect.Response[v1.DiscardCopyResponse], error)
+	// ListCopies asks every cell that has a copy of a workspace how much it has.
+	ListCopies(context.Context, *connect.Request[v1.ListCopiesRequest]) (*connect.Response[v1.ListCopiesResponse], error)
+	// StartScrub queues a check of the stored data, which also runs weekly by itself.
+	StartScrub(context.Context, *connect.Request[v1.StartScrubRequest]) (*connect.Response[v1.StartScrubResponse], error)
+	GetScrubStatus(context.Context, *connect.Request[v1.GetScrubStatusRequest]) (*connect.Response[v1.GetScrubStatusResponse], error)
 	// ExportLostChanges streams the changes that a retained copy has and the primary lacks, including
 	// private ones. It is audited.
 	ExportLostChanges(context.Context, *connect.Request[v1.ExportLostChangesRequest], *connect.ServerStream[v1.ExportLostChangesResponse]) error
@@ -1666,6 +1721,24 @@ func NewControlServiceHandler(svc ControlServiceHandler, opts ...connect.Handler
 		connect.WithSchema(controlServiceMethods.ByName("DiscardCopy")),
 		connect.WithHandlerOptions(opts...),
 	)
+	controlServiceListCopiesHandler := connect.NewUnaryHandler(
+		ControlServiceListCopiesProcedure,
+		svc.ListCopies,
+		connect.WithSchema(controlServiceMethods.ByName("ListCopies")),
+		connect.WithHandlerOptions(opts...),
+	)
+	controlServiceStartScrubHandler := connect.NewUnaryHandler(
+		ControlServiceStartScrubProcedure,
+		svc.StartScrub,
+		connect.WithSchema(controlServiceMethods.ByName("StartScrub")),
+		connect.WithHandlerOptions(opts...),
+	)
+	controlServiceGetScrubStatusHandler := connect.NewUnaryHandler(
+		ControlServiceGetScrubStatusProcedure,
+		svc.GetScrubStatus,
+		connect.WithSchema(controlServiceMethods.ByName("GetScrubStatus")),
+		connect.WithHandlerOptions(opts...),
+	)
 	controlServiceExportLostChangesHandler := connect.NewServerStreamHandler(
 		ControlServiceExportLostChangesProcedure,
 		svc.ExportLostChanges,
@@ -1962,6 +2035,12 @@ func NewControlServiceHandler(svc ControlServiceHandler, opts ...connect.Handler
 			controlServiceReplaceStandbyHandler.ServeHTTP(w, r)
 		case ControlServiceDiscardCopyProcedure:
 			controlServiceDiscardCopyHandler.ServeHTTP(w, r)
+		case ControlServiceListCopiesProcedure:
+			controlServiceListCopiesHandler.ServeHTTP(w, r)
+		case ControlServiceStartScrubProcedure:
+			controlServiceStartScrubHandler.ServeHTTP(w, r)
+		case ControlServiceGetScrubStatusProcedure:
+			controlServiceGetScrubStatusHandler.ServeHTTP(w, r)
 		case ControlServiceExportLostChangesProcedure:
 			controlServiceExportLostChangesHandler.ServeHTTP(w, r)
 		case ControlServicePlanRebalanceProcedure:
@@ -2187,6 +2266,18 @@ func (UnimplementedControlServiceHandler) ReplaceStandby(context.Context, *conne
 
 func (UnimplementedControlServiceHandler) DiscardCopy(context.Context, *connect.Request[v1.DiscardCopyRequest]) (*connect.Response[v1.DiscardCopyResponse], error) {
 	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("parley.control.v1.ControlService.DiscardCopy is not implemented"))
+}
+
+func (UnimplementedControlServiceHandler) ListCopies(context.Context, *connect.Request[v1.ListCopiesRequest]) (*connect.Response[v1.ListCopiesResponse], error) {
+	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("parley.control.v1.ControlService.ListCopies is not implemented"))
+}
+
+func (UnimplementedControlServiceHandler) StartScrub(context.Context, *connect.Request[v1.StartScrubRequest]) (*connect.Response[v1.StartScrubResponse], error) {
+	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("parley.control.v1.ControlService.StartScrub is not implemented"))
+}
+
+func (UnimplementedControlServiceHandler) GetScrubStatus(context.Context, *connect.Request[v1.GetScrubStatusRequest]) (*connect.Response[v1.GetScrubStatusResponse], error) {
+	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("parley.control.v1.ControlService.GetScrubStatus is not implemented"))
 }
 
 func (UnimplementedControlServiceHandler) ExportLostChanges(context.Context, *connect.Request[v1.ExportLostChangesRequest], *connect.ServerStream[v1.ExportLostChangesResponse]) error {

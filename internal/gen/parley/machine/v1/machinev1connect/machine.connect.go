@@ -51,6 +51,9 @@ const (
 	MachineServiceHandOverProcedure = "/parley.machine.v1.MachineService/HandOver"
 	// MachineServiceRecoverProcedure is the fully-qualified name of the MachineService's Recover RPC.
 	MachineServiceRecoverProcedure = "/parley.machine.v1.MachineService/Recover"
+	// MachineServiceSetAuthorityProcedure is the fully-qualified name of the MachineService's
+	// SetAuthority RPC.
+	MachineServiceSetAuthorityProcedure = "/parley.machine.v1.MachineService/SetAuthority"
 	// MachineServiceGetSharedProcedure is the fully-qualified name of the MachineService's GetShared
 	// RPC.
 	MachineServiceGetSharedProcedure = "/parley.machine.v1.MachineService/GetShared"
@@ -170,6 +173,8 @@ type MachineServiceClient interface {
 	HandOver(context.Context, *connect.Request[v1.HandOverRequest]) (*connect.Response[v1.HandOverResponse], error)
 	// Recover restarts the receiving machine as the only voter.
 	Recover(context.Context, *connect.Request[v1.RecoverRequest]) (*connect.Response[v1.RecoverResponse], error)
+	// SetAuthority replaces the receiving machine's CA files, and restarts it.
+	SetAuthority(context.Context, *connect.Request[v1.SetAuthorityRequest]) (*connect.Response[v1.SetAuthorityResponse], error)
 	// The machines keep settings, the ACME state and locks in a small key-value store.
 	GetShared(context.Context, *connect.Request[v1.GetSharedRequest]) (*connect.Response[v1.GetSharedResponse], error)
 	PutShared(context.Context, *connect.Request[v1.PutSharedRequest]) (*connect.Response[v1.PutSharedResponse], error)
@@ -210,6 +215,12 @@ func NewMachineServiceClient(httpClient connect.HTTPClient, baseURL string, opts
 			connect.WithSchema(machineServiceMethods.ByName("Recover")),
 			connect.WithClientOptions(opts...),
 		),
+		setAuthority: connect.NewClient[v1.SetAuthorityRequest, v1.SetAuthorityResponse](
+			httpClient,
+			baseURL+MachineServiceSetAuthorityProcedure,
+			connect.WithSchema(machineServiceMethods.ByName("SetAuthority")),
+			connect.WithClientOptions(opts...),
+		),
 		getShared: connect.NewClient[v1.GetSharedRequest, v1.GetSharedResponse](
 			httpClient,
 			baseURL+MachineServiceGetSharedProcedure,
@@ -227,12 +238,13 @@ func NewMachineServiceClient(httpClient connect.HTTPClient, baseURL string, opts
 
 // machineServiceClient implements MachineServiceClient.
 type machineServiceClient struct {
-	announce  *connect.Client[v1.AnnounceRequest, v1.AnnounceResponse]
-	describe  *connect.Client[v1.DescribeRequest, v1.DescribeResponse]
-	handOver  *connect.Client[v1.HandOverRequest, v1.HandOverResponse]
-	recover   *connect.Client[v1.RecoverRequest, v1.RecoverResponse]
-	getShared *connect.Client[v1.GetSharedRequest, v1.GetSharedResponse]
-	putShared *connect.Client[v1.PutSharedRequest, v1.PutSharedResponse]
+	announce     *connect.Client[v1.AnnounceRequest, v1.AnnounceResponse]
+	describe     *connect.Client[v1.DescribeRequest, v1.DescribeResponse]
+	handOver     *connect.Client[v1.HandOverRequest, v1.HandOverResponse]
+	recover      *connect.Client[v1.RecoverRequest, v1.RecoverResponse]
+	setAuthority *connect.Client[v1.SetAuthorityRequest, v1.SetAuthorityResponse]
+	getShared    *connect.Client[v1.GetSharedRequest, v1.GetSharedResponse]
+	putShared    *connect.Client[v1.PutSharedRequest, v1.PutSharedResponse]
 }
 
 // Announce calls parley.machine.v1.MachineService.Announce.
@@ -253,6 +265,11 @@ func (c *machineServiceClient) HandOver(ctx context.Context, req *connect.Reques
 // Recover calls parley.machine.v1.MachineService.Recover.
 func (c *machineServiceClient) Recover(ctx context.Context, req *connect.Request[v1.RecoverRequest]) (*connect.Response[v1.RecoverResponse], error) {
 	return c.recover.CallUnary(ctx, req)
+}
+
+// SetAuthority calls parley.machine.v1.MachineService.SetAuthority.
+func (c *machineServiceClient) SetAuthority(ctx context.Context, req *connect.Request[v1.SetAuthorityRequest]) (*connect.Response[v1.SetAuthorityResponse], error) {
+	return c.setAuthority.CallUnary(ctx, req)
 }
 
 // GetShared calls parley.machine.v1.MachineService.GetShared.
@@ -276,6 +293,8 @@ type MachineServiceHandler interface {
 	HandOver(context.Context, *connect.Request[v1.HandOverRequest]) (*connect.Response[v1.HandOverResponse], error)
 	// Recover restarts the receiving machine as the only voter.
 	Recover(context.Context, *connect.Request[v1.RecoverRequest]) (*connect.Response[v1.RecoverResponse], error)
+	// SetAuthority replaces the receiving machine's CA files, and restarts it.
+	SetAuthority(context.Context, *connect.Request[v1.SetAuthorityRequest]) (*connect.Response[v1.SetAuthorityResponse], error)
 	// The machines keep settings, the ACME state and locks in a small key-value store.
 	GetShared(context.Context, *connect.Request[v1.GetSharedRequest]) (*connect.Response[v1.GetSharedResponse], error)
 	PutShared(context.Context, *connect.Request[v1.PutSharedRequest]) (*connect.Response[v1.PutSharedResponse], error)
@@ -312,6 +331,12 @@ func NewMachineServiceHandler(svc MachineServiceHandler, opts ...connect.Handler
 		connect.WithSchema(machineServiceMethods.ByName("Recover")),
 		connect.WithHandlerOptions(opts...),
 	)
+	machineServiceSetAuthorityHandler := connect.NewUnaryHandler(
+		MachineServiceSetAuthorityProcedure,
+		svc.SetAuthority,
+		connect.WithSchema(machineServiceMethods.ByName("SetAuthority")),
+		connect.WithHandlerOptions(opts...),
+	)
 	machineServiceGetSharedHandler := connect.NewUnaryHandler(
 		MachineServiceGetSharedProcedure,
 		svc.GetShared,
@@ -334,6 +359,8 @@ func NewMachineServiceHandler(svc MachineServiceHandler, opts ...connect.Handler
 			machineServiceHandOverHandler.ServeHTTP(w, r)
 		case MachineServiceRecoverProcedure:
 			machineServiceRecoverHandler.ServeHTTP(w, r)
+		case MachineServiceSetAuthorityProcedure:
+			machineServiceSetAuthorityHandler.ServeHTTP(w, r)
 		case MachineServiceGetSharedProcedure:
 			machineServiceGetSharedHandler.ServeHTTP(w, r)
 		case MachineServicePutSharedProcedure:
@@ -361,6 +388,10 @@ func (UnimplementedMachineServiceHandler) HandOver(context.Context, *connect.Req
 
 func (UnimplementedMachineServiceHandler) Recover(context.Context, *connect.Request[v1.RecoverRequest]) (*connect.Response[v1.RecoverResponse], error) {
 	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("parley.machine.v1.MachineService.Recover is not implemented"))
+}
+
+func (UnimplementedMachineServiceHandler) SetAuthority(context.Context, *connect.Request[v1.SetAuthorityRequest]) (*connect.Response[v1.SetAuthorityResponse], error) {
+	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("parley.machine.v1.MachineService.SetAuthority is not implemented"))
 }
 
 func (UnimplementedMachineServiceHandler) GetShared(context.Context, *connect.Request[v1.GetSharedRequest]) (*connect.Response[v1.GetSharedResponse], error) {

@@ -12,6 +12,11 @@ import (
 // SendTestEmail sends one message through the configured mail server, and writes the SMTP
 // conversation to transcript.
 func (c Cell) SendTestEmail(ctx context.Context, to string, transcript io.Writer) error {
+	return c.SendEmail(ctx, to, "Test email from Parley", "Parley at "+c.Notifications.PublicURL+" can send email to this address.\n", transcript)
+}
+
+// SendEmail is like SendTestEmail for any plain text.
+func (c Cell) SendEmail(ctx context.Context, to, subject, text string, transcript io.Writer) error {
 	c, err := c.withOutboundProxy(nil)
 	if err != nil {
 		return err
@@ -34,7 +39,5 @@ func (c Cell) SendTestEmail(ctx context.Context, to string, transcript io.Writer
 	if err != nil {
 		return inSection("email", err)
 	}
-	return server.SendWithTranscript(ctx, mail.Message{
-		ID: rand.Text(), ToAddress: to, Subject: "Test email from Parley", Text: "Parley at " + n.PublicURL + " can send email to this address.\n",
-	}, transcript)
+	return server.SendWithTranscript(ctx, mail.Message{ID: rand.Text(), ToAddress: to, Subject: subject, Text: text}, transcript)
 }

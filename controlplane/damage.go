@@ -1,0 +1,149 @@
+package controlplane
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+	"time"
+
+	"parley/controlplane/failover"
+	"parley/controlplane/state"
+	"parley/internal/problem"
+	"parley/internal/topology"
+)
+
+// A cell that has found a corrupt file keeps serving what it can. The failover driver moves its primaries and standbys
+// away. Once the other copies have been verified, the cell starts again with empty stores.
+
+// handleDamage records the damage that cells report, and rebuilds a cell that is no longer needed.
+func (s *scrubber) handleDamage(ctx context.Context) {
+	loads, health := s.loads(), s.cellHealth()
+	var body state.IntegrityBody
+	var rebuild state.RebuildBody
+	s.n.fsm.read(func(st *state.State) {
+		for id, c := range st.Cells {
+			load, scrub := loads[topology.CellID(id)], st.ScrubOf(id)
+			current := load.Store == "" || string(load.Store) == c.Store
+			if scrub.Damage == "" && load.Damage != "" && current && load.At.UnixMicro() > scrub.Ended {
+				body.Damage = map[string]string{id: load.Damage}
+			}
+			if scrub.Damage == "" || c.Discard != "" || st.CheckRebuild(id) != nil {
+				continue
+			}
+			unscrubbed, err := checkOtherCopies(st, id, health)
+			if body.Cells = append(body.Cells, unscrubbed...); err == nil {
+				rebuild = state.RebuildBody{ID: id, Store: cmp.Or(c.Store, "unknown")}
+			}
+		}
+	})
+	for cell, what := range body.Damage {
+		if s.noteIntegrity(callerInfo{actor: "control plane"}, "cell.damaged", cell, state.IntegrityBody{Damage: body.Damage}) == nil {
+			s.n.log.Error("a cell's stores are damaged; its workspaces fail over if they can", "cell", cell, "damage", what)
+		}
+	}
+	if len(body.Cells) > 0 {
+		_ = s.noteIntegrity(callerInfo{}, "", "", state.IntegrityBody{Cells: body.Cells}) // the next round repeats it
+	}
+	if rebuild.ID != "" && s.n.checkEntrySupport(ctx, state.RebuildCell) == nil && s.proposeForStandbys(ctx, state.RebuildCell, rebuild) {
+		s.n.log.Warn("a damaged cell starts again with empty stores, because other cells have intact copies of all its workspaces", "cell", rebuild.ID)
+	}
+}
+
+// checkOtherCopies returns an error unless each workspace with a copy in a damaged cell has a running primary that has
+// passed a scrub since. It also returns the cells whose scrub must be requested.
+func checkOtherCopies(s *state.State, cell string, health map[string]failover.Health) (unscrubbed []string, err error) {
+	since := s.ScrubOf(cell).DamagedAt
+	for id, r := range s.Replication {
+		w := s.Workspaces[id]
+		if _, former := r.FormerIn(cell); !former && !r.HasStandbyIn(cell) || w.State != state.WorkspaceActive {
+			continue
+		}
+		scrub := s.ScrubOf(w.Cell)
+		if max(scrub.Began, scrub.Requested) < since && !slices.Contains(unscrubbed, w.Cell) {
+			unscrubbed = append(unscrubbed, w.Cell)
+		}
+		v := s.VerificationOf(id, w.Cell)
+		if scrub.Began < since || scrub.Damage != "" || !health[w.Cell].Up() || r.Replacement.Cell != "" || v.Lost != "" {
+			err = problem.New(problem.Conflict, "workspace %s has no verified copy elsewhere yet", w.Slug)
+		}
+	}
+	return unscrubbed, err
+}
+
+// finding is damage or a difference that the cluster has not repaired.
+type finding struct {
+	text     string
+	restores state.Workspace // if only a backup helps
+}
+
+func findingsOf(s *state.State) (all []finding) {
+	for _, c := range state.Sorted(s.Cells, "", len(s.Cells)) {
+		if s.ScrubOf(c.ID).Damage != "" {
+			text, stranded := describeDamage(s, c)
+			all = append(all, finding{text, stranded})
+		}
+	}
+	cells := len(all)
+	for id := range s.Verifications {
+		w, live := s.LiveWorkspace(id)
+		if lost := cmp.Or(s.VerificationOf(id, w.Cell).Lost, s.ComparisonOf(id).Lost); live && lost != "" {
+			all = append(all, finding{fmt.Sprintf("in workspace %s, %s, and no other copy could repair it; delete its message, or restore the workspace, and then run: parley scrub start --workspace %[1]s", w.Slug, lost), w})
+		}
+		if differs := s.ComparisonOf(id).Differs; live && differs != "" {
+			all = append(all, finding{text: fmt.Sprintf("the copies of workspace %s in cells %s and %s differ, and both are kept: %s; if the standby is right, first run `parley workspace move %[1]s --to %[3]s`; "+
+				"then run: parley scrub start --workspace %[1]s --trust-primary", w.Slug, w.Cell, s.Replication[id].Standby.Cell, differs)})
+		}
+	}
+	slices.SortFunc(all[cells:], func(a, b finding) int { return cmp.Compare(a.text, b.text) })
+	return all
+}
+
+// integrityFindings describes the first findings, with their restore points.
+func (l *leader) integrityFindings(ctx context.Context) (findings []string) {
+	const maxFindings = 100
+	var all []finding
+	l.n.fsm.read(func(s *state.State) { all = findingsOf(s) })
+	reports := map[string]backupReport{}
+	for _, f := range all[:min(len(all), maxFindings)] {
+		if w := f.restores; w.ID != "" {
+			if _, asked := reports[w.Cell]; !asked {
+				reports[w.Cell] = l.backupReport(ctx, w.Cell)
+			}
+			f.text += reports[w.Cell].describeRestorePoint(w)
+		}
+		findings = append(findings, f.text)
+	}
+	return findings
+}
+
+// describeDamage explains what happens to a damaged cell. stranded is a workspace that has no other copy, if any.
+func describeDamage(s *state.State, c state.Cell) (text string, stranded state.Workspace) {
+	text = fmt.Sprintf("the stores of cell %s are damaged (%s); ", c.ID, s.ScrubOf(c.ID).Damage)
+	for _, w := range state.Sorted(s.Workspaces, "", len(s.Workspaces)) {
+		if r := s.Replication[w.ID]; w.Cell == c.ID && !r.Standby.Ready() {
+			return text + fmt.Sprintf("workspace %s has no ready standby to fail over to; see `parley workspace copies %[1]s`, or restore it", w.Slug), w
+		}
+	}
+	if c.Discard != "" {
+		return text + "it is starting again with empty stores", stranded
+	}
+	if err := s.CheckRebuild(c.ID); err != nil {
+		return text + "it cannot start again with empty stores while " + problem.Show(err), stranded
+	}
+	return text + "it starts again with empty stores once the other copies of its workspaces have passed a scrub", stranded
+}
+
+// describeRestorePoint returns a sentence that names a workspace's newest restore point. A backup contains only data
+// that has passed its checksums.
+func (r backupReport) describeRestorePoint(w state.Workspace) string {
+	for _, b := range r.Workspaces {
+		if string(b.Workspace) == w.ID && b.NewestUS != 0 {
+			return fmt.Sprintf(". Its newest restore point is %s in %s; see: parley backup restore --help", time.UnixMicro(b.NewestUS).UTC().Format(time.RFC3339), r.Destination)
+		}
+	}
+	if r.err == nil && !r.Enabled {
+		return ". Its cell makes no continuous backups"
+	}
+	return ". To find its newest restore point, run: parley backup list --from DESTINATION"
+}

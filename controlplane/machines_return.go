@@ -1,0 +1,59 @@
+package controlplane
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"parley/controlplane/state"
+	"parley/migration"
+)
+
+// returnDelay is how long a standby must have been ready before its workspace returns. During a rolling restart, the
+// next machine usually stops sooner, so users are not moved back and forth.
+const returnDelay = 30 * time.Second
+
+// returnWorkspaces swaps workspaces back to the machines that handed them over when they stopped.
+func (l *leader) returnWorkspaces(ctx context.Context) {
+	var swaps []state.MoveBody
+	l.n.fsm.read(func(s *state.State) { swaps = planReturns(s, l.n.deps.Now()) })
+	health := l.cellHealth()
+	for _, swap := range swaps[:min(len(swaps), maxHandOverMoves)] {
+		if health[swap.To].Up() {
+			l.proposeForStandbys(ctx, state.BeginMove, swap)
+		}
+	}
+}
+
+// planReturns returns the swaps that undo handovers. It returns none while a machine is stopping or a swap runs.
+func planReturns(s *state.State, now time.Time) (swaps []state.MoveBody) {
+	type began struct {
+		workspace string
+		epoch     uint64
+	}
+	handedOverBy := map[began]string{}
+	for _, m := range s.Moves {
+		switch {
+		case m.Swap && !m.Over():
+			return nil
+		case m.Swap && m.Actor == handOverActor(m.From) && (m.Phase == migration.Moved || m.Phase == migration.Finished):
+			handedOverBy[began{m.Workspace, m.Epoch + 1}] = m.From
+		}
+	}
+	if len(handedOverBy) == 0 || slices.ContainsFunc(s.SortedMachines(), func(m state.Machine) bool { return m.Stopping }) {
+		return nil
+	}
+	for _, w := range state.Sorted(s.Workspaces, "", len(s.Workspaces)) {
+		origin, r := "", s.Replication[w.ID]
+		for epoch := w.Epoch; handedOverBy[began{w.ID, epoch}] != ""; epoch-- {
+			origin = handedOverBy[began{w.ID, epoch}]
+		}
+		last, _ := s.MoveOf(w.ID)
+		settled := now.Sub(time.UnixMicro(max(r.Standby.Since, last.Begun, last.Decided))) >= returnDelay
+		accepts := s.Cells[origin].State == state.CellActive && s.ScrubOf(origin).Damage == "" && (w.Pin == "" || w.Pin == origin)
+		if origin == r.Standby.Cell && r.Newest().Ready() && settled && accepts && s.CanAttach(w) {
+			swaps = append(swaps, state.MoveBody{ID: w.ID, To: origin, Actor: "control plane", Expected: w.Version})
+		}
+	}
+	return swaps
+}

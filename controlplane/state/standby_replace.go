@@ -1,0 +1,127 @@
+package state
+
+import (
+	"cmp"
+	"slices"
+
+	"parley/internal/wire/cellapi"
+)
+
+// Entry types that change a standby without a period of seeding in which the workspace has none.
+const (
+	// ChangeStandby is like SetStandby, but a ready standby stays until the new one is ready.
+	ChangeStandby Type = "standby.change"
+	// ReplaceStandby is AttachStandby with that rule.
+	ReplaceStandby Type = "standby.replace"
+	// RewindStandby makes the former primary in Step.Cell the standby, with the copy that it has.
+	RewindStandby Type = "standby.rewind"
+)
+
+// Newest returns the replacement if there is one, and otherwise the standby.
+func (r Replication) Newest() Standby { return *r.newest() }
+
+func (r *Replication) newest() *Standby {
+	if r.Replacement.Cell != "" {
+		return &r.Replacement
+	}
+	return &r.Standby
+}
+
+// StandbyCells returns the cells of the standby and its replacement, as far as they exist.
+func (r Replication) StandbyCells() []string {
+	return slices.DeleteFunc([]string{r.Standby.Cell, r.Replacement.Cell}, func(cell string) bool { return cell == "" })
+}
+
+// HasStandbyIn reports whether a cell has the standby or its replacement.
+func (r Replication) HasStandbyIn(cell string) bool {
+	return cell != "" && (r.Standby.Cell == cell || r.Replacement.Cell == cell)
+}
+
+// Allows reports whether the policy allows a standby in a cell.
+func (p StandbyPolicy) Allows(cell string) bool {
+	return p.Mode == StandbyAuto || p.Mode == StandbyNamed && p.Cell == cell
+}
+
+func changeStandbyGradually(s *State, index uint64, at int64, b SetStandbyBody) (string, error) {
+	for i := range b.Changes {
+		b.Changes[i].gradual = true
+	}
+	return setStandby(s, index, at, b)
+}
+
+func replaceStep(s *State, c stepContext) bool {
+	if !s.canStep(c) || !c.r.Standby.Ready() || c.Cell == c.r.Standby.Cell || s.CheckStandbyCell(c.w, c.Cell) != nil {
+		return false
+	}
+	s.attachReplacement(c.r, c.w, c.Cell, c.index, c.at)
+	return true
+}
+
+// canStep reports whether a step may give its workspace a standby in Step.Cell.
+func (s *State) canStep(c stepContext) bool {
+	return c.Version == c.r.Version && c.r.Policy.Allows(c.Cell) && s.CanAttach(c.w)
+}
+
+func (s *State) attachReplacement(r *Replication, w Workspace, cell string, index uint64, at int64) {
+	s.dropReplacement(r, w, index, at)
+	r.removeFormer(cell)
+	r.Replacement, r.Version = Standby{ID: index, Cell: cell, Generation: index, Status: cellapi.StandbyDegraded, Since: at}, index
+	s.reserveSlot(cell, w.AntiAffinity)
+}
+
+func (s *State) dropReplacement(r *Replication, w Workspace, index uint64, at int64) {
+	s.makeFormer(r, &r.Replacement, w, index, at)
+}
+
+// useReplacement makes the replacement, if any, the standby.
+func (s *State) useReplacement(r *Replication, w Workspace, index uint64, at int64) {
+	if r.Replacement.Cell != "" {
+		s.makeFormer(r, &r.Standby, w, index, at)
+		r.Standby, r.Replacement = r.Replacement, Standby{}
+	}
+}
+
+// cancelReplacement drops the replacement of a workspace that is about to move.
+func (s *State) cancelReplacement(w Workspace, index uint64, at int64) {
+	if r := s.Replication[w.ID]; r.Replacement.Cell != "" {
+		s.dropReplacement(&r, w, index, at)
+		s.putReplication(w.ID, r, at)
+	}
+}
+
+// CanRewind reports whether the former copy in a cell may become w's standby now.
+func (s *State) CanRewind(w Workspace, cell string) bool {
+	r := s.Replication[w.ID]
+	f, _ := r.FormerIn(cell)
+	if f.Generation == 0 || f.Retained || f.Discarded() || f.Epoch >= w.Epoch || r.Standby.Waits() || r.Standby.Rewound != 0 {
+		return false
+	}
+	there := w
+	there.Cell, there.Pin = cell, "" // a pin applies only to the primary
+	return r.Policy.Allows(cell) && s.CanAttach(w) && !r.Opening() && cmp.Or(s.checkStandbyConstraints(w, cell), s.checkPlacement(there)) == nil
+}
+
+func rewindStep(s *State, c stepContext) bool {
+	if !s.canStep(c) || !s.CanRewind(c.w, c.Cell) {
+		return false
+	}
+	f, _ := c.r.FormerIn(c.Cell)
+	s.attach(c.r, c.w, c.Cell, c.index, c.at)
+	c.r.Standby.Generation, c.r.Standby.Rewound = f.Generation, f.At
+	return true
+}
+
+// hasRepairs reports whether the state has a replacement, a rewind or a rebuild, which earlier builds would drop.
+func (s *State) hasRepairs() bool {
+	for _, r := range s.Replication {
+		if r.Replacement.Cell != "" || r.Standby.Rewound != 0 {
+			return true
+		}
+	}
+	for _, c := range s.Cells {
+		if c.Discard != "" {
+			return true
+		}
+	}
+	return false
+}
