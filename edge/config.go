@@ -45,6 +45,8 @@ type Config struct {
 
 	// Handlers serves additional routes, keyed by http.ServeMux pattern [none].
 	Handlers map[string]http.Handler
+	// CheckHost is called for /readyz, and says why a load balancer should prefer other machines [none].
+	CheckHost func() error
 	// Listeners are served in addition to Listen, as they are: the edge adds neither TLS nor the
 	// PROXY protocol. A TLS socket from such a listener needs a reader goroutine. The edge closes
 	// them at shutdown [none].

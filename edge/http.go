@@ -162,7 +162,11 @@ func writeJSON(w http.ResponseWriter, code int, v any) {
 }
 
 func (e *Edge) readyz(w http.ResponseWriter, _ *http.Request) {
-	if err := e.Ready(); err != nil {
+	err := e.Ready()
+	if err == nil && e.cfg.CheckHost != nil {
+		err = e.cfg.CheckHost()
+	}
+	if err != nil {
 		problem.Write(w, err)
 		return
 	}

@@ -3,13 +3,13 @@ package cli
 import (
 	"context"
 	"fmt"
-	"slices"
 	"strconv"
 	"time"
 
 	"connectrpc.com/connect"
 	"github.com/spf13/cobra"
 
+	checks "parley/app/internal/status"
 	controlv1 "parley/internal/gen/parley/control/v1"
 	"parley/internal/gen/parley/control/v1/controlv1connect"
 )
@@ -46,7 +46,7 @@ func backupStatus() *cobra.Command {
 		if err := show(cmd, status, cellBackupTable(status.GetCells()), workspaces); err != nil {
 			return err
 		}
-		return summarizeProblems(backupProblems(status.GetCells(), "late", "failing", "unknown"))
+		return summarizeProblems(checks.BackupProblems(status.GetCells(), "late", "failing", "unknown"))
 	})
 	return cmd
 }
@@ -78,37 +78,12 @@ func allBackupStatus(ctx context.Context, c controlv1connect.ControlServiceClien
 	}
 }
 
-// cellBackups returns the cells' backup states for `parley status`, or nil if the leader reports none.
-func cellBackups(ctx context.Context, c controlv1connect.ControlServiceClient) []*controlv1.CellBackup {
-	res, err := c.GetBackupStatus(ctx, connect.NewRequest(&controlv1.GetBackupStatusRequest{ProblemsOnly: true, PageSize: 1}))
-	if err != nil { // the health report names an unavailable or older leader
-		return nil
-	}
-	return res.Msg.GetCells()
-}
-
 func cellBackupTable(cells []*controlv1.CellBackup) table {
 	t := table{head: []string{"CELL", "BACKUP", "LAG", "BEHIND", "DESTINATION"}}
 	for _, c := range cells {
 		t.add(c.GetCell(), c.GetState(), formatBackupLag(c.GetLagUs()), strconv.FormatInt(c.GetBehind(), 10), orDash(c.GetDestination()))
 	}
 	return t
-}
-
-// backupProblems describes the cells that are in one of the given states.
-func backupProblems(cells []*controlv1.CellBackup, states ...string) (problems []string) {
-	for _, c := range cells {
-		switch {
-		case !slices.Contains(states, c.GetState()):
-		case c.GetState() == "unknown":
-			problems = append(problems, fmt.Sprintf("the state of cell %s's backups is unknown: %s", c.GetCell(), c.GetError()))
-		case c.GetError() != "":
-			problems = append(problems, fmt.Sprintf("backups of cell %s are failing: %s", c.GetCell(), c.GetError()))
-		default:
-			problems = append(problems, fmt.Sprintf("backups of cell %s are %s behind", c.GetCell(), formatBackupLag(c.GetLagUs())))
-		}
-	}
-	return problems
 }
 
 func formatBackupLag(us int64) string {

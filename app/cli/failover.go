@@ -18,18 +18,23 @@ import (
 )
 
 const failoverHelp = "A ready standby has every acknowledged change, so promoting it loses nothing and users stay connected.\n" +
-	"The old primary deletes its copy, and the control plane seeds a new standby.\n\n" +
-	"With --force, a standby that is seeded but not ready is promoted too. Its workspace may lose\n" +
-	"acknowledged changes, so all its credentials are revoked and it is locked until an admin has reviewed\n" +
-	"it. The old primary retains its copy."
+	"The old primary catches up as the new standby, or keeps its copy until another one is verified.\n\n" +
+	"With --force, a standby that is seeded but not ready is promoted too. If the primary has failed and no\n" +
+	"standby can be promoted, the newest former copy is. The workspace may lose acknowledged changes, so\n" +
+	"all its credentials are revoked and it is locked until an admin has reviewed it. The old primary\n" +
+	"retains its copy."
 
 const skippedHelp = "\n\nThe command lists the workspaces that it skips, with the reason, and then exits with code 4."
 
 func workspaceFailover() *cobra.Command {
-	return failoverCommand(&cobra.Command{
+	var to string
+	cmd := failoverCommand(&cobra.Command{
 		Use: "failover WORKSPACE", Short: "Promote a workspace's standby", Long: failoverHelp,
-		Example: "  # Check that the standby can be promoted\n  parley workspace failover acme --dry-run\n\n  # Promote it\n  parley workspace failover acme",
-	}, func(r *controlv1.FailoverRequest, name string) { r.Workspace = name })
+		Example: "  # Check that the standby can be promoted\n  parley workspace failover acme --dry-run\n\n  # Promote it\n  parley workspace failover acme\n\n" +
+			"  # Return to a copy that `parley workspace copies` lists\n  parley workspace failover acme --to eu-1 --force",
+	}, func(r *controlv1.FailoverRequest, name string) { r.Workspace, r.To = name, to })
+	cmd.Flags().StringVar(&to, "to", "", "promote the copy in this cell")
+	return cmd
 }
 
 func cellFailover() *cobra.Command {
@@ -71,6 +76,11 @@ func failoverCommand(cmd *cobra.Command, setTarget func(*controlv1.FailoverReque
 func (o *failoverOptions) run(cmd *cobra.Command, c controlv1connect.ControlServiceClient, name string) error {
 	if _, err := asJSON(cmd); err != nil { // reject a bad --output before anything changes
 		return err
+	}
+	if o.request.GetTo() != "" { // an earlier release would ignore the field, and promote the standby
+		if _, err := listCopies(cmd, c, name); err != nil {
+			return err
+		}
 	}
 	dry := o.request.GetMutation().GetDryRun()
 	if o.request.GetForce() && !dry && !o.yes {

@@ -23,7 +23,8 @@ import (
 
 func nodeCommand() *cobra.Command {
 	return group("node", "Add, list and remove the machines that run parley serve",
-		nodeToken(), nodeTokens(), nodeRevokeToken(), nodeList(), nodeWait(), nodeDrain(), nodeUndrain(), nodeRemove(), nodeRecover(), nodeSettings())
+		nodeToken(), nodeTokens(), nodeRevokeToken(), nodeList(), nodeWait(), nodeDrain(), nodeUndrain(), nodeRemove(), nodeRecover(), nodeSettings(),
+		nodeAddresses(), nodeRotateCA())
 }
 
 // withNodes is like withControl, but explains the error of a control plane that predates machines.
@@ -132,7 +133,7 @@ func nodeWait() *cobra.Command {
 			var reason string
 			switch kind := operator.KindOf(err); {
 			case err == nil:
-				reason = unsettledReason(r.Msg)
+				reason = operator.UnsettledReason(r.Msg)
 			case kind != problem.Unavailable && kind != problem.Unknown:
 				return err
 			default:
@@ -154,30 +155,6 @@ func nodeWait() *cobra.Command {
 		}
 	})
 	return cmd
-}
-
-// unsettledReason returns what `node wait` is waiting for, or "" if nothing.
-func unsettledReason(h *controlv1.GetHealthResponse) string {
-	const quorumSize = 3
-	voters := 0
-	for _, n := range h.GetNodes() {
-		if n.GetHealth() != "up" {
-			return "machine " + n.GetName() + " is " + n.GetHealth()
-		}
-		if n.GetVoter() {
-			voters++
-		}
-	}
-	switch {
-	case len(h.GetProblems()) > 0:
-		return h.GetProblems()[0]
-	case len(h.GetNodes()) >= quorumSize && voters < quorumSize:
-		return "the cluster is choosing its voters"
-	case h.GetProtection().GetNotReady() > 0:
-		return fmt.Sprintf("%d workspace(s) have no ready standby, including %s", h.GetProtection().GetNotReady(), h.GetProtection().GetUnprotected()[0].GetSlug())
-	default:
-		return ""
-	}
 }
 
 // findNode returns the machine with the given name, address or host name.
@@ -239,9 +216,9 @@ func nodeUndrain() *cobra.Command {
 func nodeRemove() *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "remove MACHINE", Short: "Remove a drained or lost machine from the cluster", Args: exactArgs("MACHINE"),
-		Long: "Remove a machine that is drained or lost. If it is still running, it stops, and it can return only with\n" +
-			"an empty data directory. The command changes nothing if the cluster would lose its quorum or the last\n" +
-			"copy of a workspace.\n\nMACHINE is a name, an address or a host name.",
+		Long: "Remove a machine that is drained or lost. Its operator token is revoked. If it is still running, it\n" +
+			"deletes the cluster's keys and stops. It can return only with an empty data directory. The command\n" +
+			"changes nothing if the cluster would lose its quorum or the last copy of a workspace.\n\nMACHINE is a name, an address or a host name.",
 		Example: "  parley node remove main-2 --dry-run\n  parley node remove 10.0.0.2",
 	}
 	req := &controlv1.RemoveNodeRequest{Mutation: addMutation(cmd)}

@@ -22,14 +22,22 @@ import (
 
 // openLocal returns a client of the `parley serve` on this machine.
 func openLocal(cmd *cobra.Command) (*serve.Local, error) {
-	file, err := infoFile(cmd)
+	dir, err := localDataDir(cmd)
 	if err != nil {
 		return nil, err
 	}
-	if filepath.Base(file) != serve.OperatorFile {
-		return nil, usage("run this command on a machine of the cluster, with --data set to the directory of `parley serve` (for the packaged service, use sudo)")
+	return serve.OpenLocal(dir)
+}
+
+func localDataDir(cmd *cobra.Command) (string, error) {
+	file, err := infoFile(cmd)
+	if err != nil {
+		return "", err
 	}
-	return serve.OpenLocal(filepath.Dir(file))
+	if filepath.Base(file) != serve.OperatorFile {
+		return "", usage("run this command on a machine of the cluster, with --data set to the directory of `parley serve` (for the packaged service, use sudo)")
+	}
+	return filepath.Dir(file), nil
 }
 
 func nodeSettings() *cobra.Command {

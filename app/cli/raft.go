@@ -4,11 +4,11 @@ import (
 	"fmt"
 	"slices"
 	"strconv"
-	"strings"
 
 	"connectrpc.com/connect"
 	"github.com/spf13/cobra"
 
+	"parley/app/internal/status"
 	controlv1 "parley/internal/gen/parley/control/v1"
 	"parley/internal/gen/parley/control/v1/controlv1connect"
 )
@@ -97,25 +97,8 @@ func (unhealthyError) ExitCode() int { return ExitFailure }
 
 // checkPeerHealth returns an error if any node is unhealthy or there is no leader.
 func checkPeerHealth(peers []*controlv1.Peer) error {
-	var bad []string
-	hasLeader := false
-	for _, p := range peers {
-		hasLeader = hasLeader || p.GetLeader()
-		if h := p.GetHealth(); h != "" && h != "well" {
-			text := p.GetId() + " is " + h
-			if h == "silent" && p.GetSinceUs() > 0 {
-				text += " since " + formatTime(p.GetSinceUs())
-			}
-			bad = append(bad, text)
-		} else if !p.GetVoter() && p.GetMachine() == "" {
-			bad = append(bad, p.GetId()+" is not a voter yet")
-		}
+	if text := status.PeerProblem(peers); text != "" {
+		return unhealthyError(text)
 	}
-	if !hasLeader {
-		bad = append(bad, "there is no leader")
-	}
-	if len(bad) == 0 {
-		return nil
-	}
-	return unhealthyError("control plane is unhealthy: " + strings.Join(bad, "; "))
+	return nil
 }

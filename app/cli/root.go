@@ -88,11 +88,12 @@ func newRoot() *cobra.Command {
 	}
 	addToGroup("run", devCommand(), controlCommand(), cellCommand(), edgeCommand(), pkiCommand(), kubernetesCommand())
 	addToGroup("talk", chatCommand(), searchCommand(), seedCommand(), importCommand(), exportCommand())
-	addToGroup("operate", nodeCommand(), regionCommand(), workspaceCommand(), migrationCommand(), rebalanceCommand(), policyCommand(), userCommand(), ssoCommand(), channelCommand(), retentionCommand(), uploadCommand(), emojiCommand(), backupCommand(), raftCommand(), tokenCommand(), keyCommand(), auditCommand(), consoleCommand(), statusCommand(), versionCommand())
+	addToGroup("operate", nodeCommand(), regionCommand(), workspaceCommand(), migrationCommand(), rebalanceCommand(), policyCommand(), userCommand(), ssoCommand(), channelCommand(), retentionCommand(), uploadCommand(), emojiCommand(), backupCommand(), scrubCommand(), raftCommand(), tokenCommand(), keyCommand(), auditCommand(), consoleCommand(), statusCommand(), versionCommand())
 	addToGroup("run", serveCommands()...)
 	addToGroup("talk", loginCommands()...)
 	addToGroup("operate", append(inviteCommands(), botCommands()...)...)
 	addToGroup("operate", group("mail", "Check the connection to the mail server", mailTest()))
+	addToGroup("operate", group("alert", "Check the alerts that parley serve sends to its operator", alertTest()))
 	addExamples(root)
 	return root
 }

@@ -103,6 +103,8 @@ func standbyPhase(w *controlv1.Workspace) string {
 		return "unplaced"
 	case s == nil:
 		return noStandby
+	case s.GetReplacesCell() != "":
+		return "replacing " + s.GetReplacesCell()
 	case s.GetStatus() == string(cellapi.StandbyDegraded) && !s.GetSeeded() && s.GetError() == "":
 		return "seeding"
 	default:

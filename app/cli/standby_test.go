@@ -225,7 +225,7 @@ func TestFailoverCommands(t *testing.T) {
 	cells["us-1"].down.Store(false)
 	awaitOutput(t, "workspace failover one --dry-run", "one", "eu-1", "us-1", "nothing")
 	runSteps(t,
-		step{"status", 0, `\n3 +0 +1 +0\n`, `^$`},
+		step{"status", 0, `\n3 +0 +1 +0\n`, `^warning: continuous backup is off in eu-1;.*\n$`},
 		step{"workspace failover bare", 4, `^$`, `it has no standby`},
 		step{"workspace failover nope", 3, `^$`, ``},
 		step{"workspace failover one --if-version 1", 4, `^$`, `read it again`},

@@ -8,9 +8,9 @@ import (
 	"strconv"
 	"strings"
 
-	"connectrpc.com/connect"
 	"github.com/spf13/cobra"
 
+	"parley/app/internal/status"
 	controlv1 "parley/internal/gen/parley/control/v1"
 	"parley/internal/gen/parley/control/v1/controlv1connect"
 )
@@ -29,59 +29,33 @@ func statusCommand() *cobra.Command {
 			"control nodes, the cells, the edges and each region's etcd, and list the workspaces that no cell\n" +
 			"serves. Exits with code 1 and a summary if anything is unhealthy, and with 5 if no control node\n" +
 			"responds. Without a leader, it shows only the machines and the control nodes.\n\n" +
-			"It also lists the workspaces that have no ready standby, and warns if losing one region would lose\n" +
-			"the control plane's quorum. Neither changes the exit code.\n\n" + healthHelp + "\n\n" + cellHealthHelp,
+			"It also lists the workspaces that have no ready standby, and warns if backups are off or losing one\n" +
+			"region would lose the control plane's quorum. None of these changes the exit code.\n\n" + healthHelp + "\n\n" + cellHealthHelp,
 	}
 	controlOnly := cmd.Flags().Bool("control-only", false, "check only the control nodes")
 	cmd.RunE = withControl(func(cmd *cobra.Command, c controlv1connect.ControlServiceClient, _ []string) error {
-		r, err := c.GetStatus(cmd.Context(), connect.NewRequest(&controlv1.GetStatusRequest{}))
+		r, err := status.Check(cmd.Context(), c, *controlOnly)
 		if err != nil {
 			return err
 		}
-		peers, err := c.ListPeers(cmd.Context(), connect.NewRequest(&controlv1.ListPeersRequest{}))
-		if err != nil {
-			return err
+		if r.Outdated {
+			fmt.Fprintln(cmd.ErrOrStderr(), "cells, edges and etcd were not checked: the control plane leader runs an older version")
 		}
-		if len(peers.Msg.GetPublished()) > 0 { // a follower's status lacks the published indexes
-			r.Msg.Published = peers.Msg.GetPublished()
-		}
-		status := &statusOutput{GetStatusResponse: r.Msg, peers: peers.Msg.GetPeers(), health: &controlv1.GetHealthResponse{}}
-		if !*controlOnly && slices.ContainsFunc(status.peers, (*controlv1.Peer).GetLeader) {
-			status.health, status.backups = clusterHealth(cmd, c), cellBackups(cmd.Context(), c)
-			status.health.Problems = append(status.health.Problems, backupProblems(status.backups, "late", "failing")...)
-		}
-		onMachines := slices.ContainsFunc(status.peers, func(p *controlv1.Peer) bool { return p.GetMachine() != "" })
-		if !*controlOnly && onMachines && status.health.GetFaultTolerance() == nil {
+		out := &statusOutput{GetStatusResponse: r.Node, peers: r.Peers, health: r.Health, backups: r.Backups}
+		if !*controlOnly && r.OnMachines() && out.health.GetFaultTolerance() == nil {
 			nodes, _ := listNodes(cmd.Context(), c) // the control nodes' health explains a failure
-			status.health.Nodes, status.health.FaultTolerance = nodes.GetNodes(), nodes.GetFaultTolerance()
-		}
-		if err := checkPeerHealth(status.peers); err != nil {
-			status.health.Problems = slices.Insert(status.health.GetProblems(), 0, err.Error())
+			out.health.Nodes, out.health.FaultTolerance = nodes.GetNodes(), nodes.GetFaultTolerance()
 		}
 		if isJSON, _ := asJSON(cmd); !isJSON { // loadSession has checked --output
-			printFaultTolerance(cmd, status.health.GetFaultTolerance())
+			printFaultTolerance(cmd, out.health.GetFaultTolerance())
 		}
-		if err := showJSON(cmd, status, status.tables()...); err != nil {
+		if err := showJSON(cmd, out, out.tables()...); err != nil {
 			return err
 		}
-		printWarnings(cmd, status.health.GetWarnings())
-		return summarizeProblems(status.health.GetProblems())
+		printWarnings(cmd, out.health.GetWarnings())
+		return summarizeProblems(out.health.GetProblems())
 	})
 	return cmd
-}
-
-// clusterHealth returns the leader's health report. If there is none, the result says why.
-func clusterHealth(cmd *cobra.Command, c controlv1connect.ControlServiceClient) *controlv1.GetHealthResponse {
-	r, err := c.GetHealth(cmd.Context(), connect.NewRequest(&controlv1.GetHealthRequest{}))
-	switch {
-	case err == nil:
-		return r.Msg
-	case connect.CodeOf(err) == connect.CodeUnimplemented:
-		fmt.Fprintln(cmd.ErrOrStderr(), "cells, edges and etcd were not checked: the control plane leader runs an older version")
-		return &controlv1.GetHealthResponse{}
-	default:
-		return &controlv1.GetHealthResponse{Problems: []string{"cannot check cells, edges and etcd: " + err.Error()}}
-	}
 }
 
 // statusRowsMax limits the workspaces and the problems that are printed without -o json.
@@ -132,9 +106,13 @@ func (s *statusOutput) tables() []table {
 	}
 	node := table{head: []string{"NODE", "ROLE", "LEADER", "APPLIED", "PUBLISHED", "CLUSTER"}}
 	node.add(s.GetNode(), s.GetRole(), orDash(s.GetLeader()), strconv.FormatUint(s.GetAppliedIndex(), 10), orDash(strings.Join(published, " ")), orDash(s.GetClusterId()))
-	cells := table{head: []string{"CELL", "REGION", "HEALTH", "WORKSPACES", "UNSERVED"}}
+	cells := table{head: []string{"CELL", "REGION", "HEALTH", "WORKSPACES", "UNSERVED", "FREE"}}
 	for _, c := range s.health.GetCells() {
-		cells.add(c.GetId(), c.GetRegion(), c.GetHealth(), strconv.Itoa(int(c.GetWorkspaces())), strconv.Itoa(int(c.GetUnserved())))
+		free := "-"
+		if c.FreeBytes != nil {
+			free = fmt.Sprintf("%.1f GB", float64(c.GetFreeBytes())/1e9)
+		}
+		cells.add(c.GetId(), c.GetRegion(), c.GetHealth(), strconv.Itoa(int(c.GetWorkspaces())), strconv.Itoa(int(c.GetUnserved())), free)
 	}
 	edges := table{head: []string{"EDGE", "REGION", "HEALTH", "URL"}}
 	for _, e := range s.health.GetEdges() {

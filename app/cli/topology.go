@@ -233,7 +233,7 @@ func workspaceCommand() *cobra.Command {
 		return show(cmd, r.Msg, nonEmpty(verdictTable(w.GetCell(), r.Msg.GetVerdicts()), standbyVerdictTable(w.GetStandby().GetCell(), r.Msg.GetStandbyVerdicts()))...)
 	})}
 	return group("workspace", "Manage workspaces and their placement", list, get, workspaceCreate(), workspaceUpdate(), workspaceMove(), workspaceDelete(), why, workspaceToken(),
-		workspaceFailover(), workspaceDiscardCopy(), workspaceReview(), workspaceUnlock(), workspaceExportLost(), workspaceAuditCommand())
+		workspaceFailover(), workspaceCopies(), workspaceDiscardCopy(), workspaceReview(), workspaceUnlock(), workspaceExportLost(), workspaceAuditCommand())
 }
 
 func workspaceCreate() *cobra.Command {

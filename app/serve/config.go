@@ -48,10 +48,14 @@ type Config struct {
 	BackupTo  string   `yaml:"backup_to" doc:"directory or s3://BUCKET/PREFIX that receives continuous backups, short for backup.to; it should not be on this machine's disk"`
 	BackupKey []string `yaml:"backup_key" doc:"public key (age1...) from parley backup keygen that backups are encrypted to, short for backup.recipients"`
 
+	AlertEmail   []string      `yaml:"alert_email" doc:"up to 10 addresses that are told when parley status becomes unhealthy, daily while it stays so, and when it recovers; requires smtp"`
+	AlertWebhook string        `yaml:"alert_webhook" doc:"URL of a Slack-format incoming webhook that is told the same; it should not depend on this installation"`
+	AlertAfter   time.Duration `yaml:"alert_after" doc:"how long a problem must last, or have ended, before an alert reports that, 1s to 1h; a low value also reports restarts"`
+
 	Join         string        `yaml:"join" doc:"token from parley node token with which this machine joins a cluster, or @FILE to read it from a file; ignored once the machine has joined"`
 	Region       string        `yaml:"region" doc:"region of this machine, which cannot change after its first start; empty selects main"`
 	Witness      bool          `yaml:"witness" doc:"join as a machine that only votes, and neither stores messages nor serves users"`
-	Advertise    string        `yaml:"advertise" doc:"IP address of this machine at which other machines reach it; a machine that joins detects it. If empty on a machine that runs alone, all internal ports are on the loopback address"`
+	Advertise    string        `yaml:"advertise" doc:"IP address or DNS name at which other machines reach this one; a machine that joins detects its address. If empty on a machine that runs alone, all internal ports are on the loopback address"`
 	ClusterPort  int           `yaml:"cluster_port" doc:"first of ten consecutive ports for traffic within the cluster; other machines connect to the first six, with TCP and UDP"`
 	CertLifetime time.Duration `yaml:"internal_cert_lifetime" doc:"lifetime of the internal certificates, 4s to 8760h; they are renewed after half of it"`
 
@@ -80,7 +84,8 @@ func Default() Config {
 	cell.SSO.AllowPrivate = true
 	return Config{
 		ACMECA: certmagic.LetsEncryptProductionCA, ACMECheck: certmagic.DefaultRenewCheckInterval, ClusterPort: defaultClusterPort, CertLifetime: pki.DefaultLifetime,
-		Files: cell.Files, Backup: cell.Backup, Notifications: cell.Notifications, SSO: cell.SSO,
+		AlertAfter: defaultAlertAfter,
+		Files:      cell.Files, Backup: cell.Backup, Notifications: cell.Notifications, SSO: cell.SSO,
 	}
 }
 
@@ -137,6 +142,14 @@ func (o origin) String() string {
 		return "https://" + host
 	}
 	return "http://" + host
+}
+
+// isHost reports whether text is an IP address or a DNS name that other machines could connect to.
+func isHost(text string) bool {
+	if ip, err := netip.ParseAddr(text); err == nil {
+		return !ip.IsUnspecified()
+	}
+	return len(text) <= 253 && regexp.MustCompile(`^(?i)([a-z0-9][a-z0-9-]*\.)*[a-z][a-z0-9-]*$`).MatchString(text)
 }
 
 func isLoopback(host string) bool {
@@ -241,8 +254,7 @@ func (c Config) validateOwn(v *checker) {
 	if c.HTTPListen != off {
 		v.optionalAddr("http_listen", c.HTTPListen)
 	}
-	ip, err := netip.ParseAddr(c.Advertise)
-	v.check(c.Advertise == "" || err == nil && !ip.IsUnspecified(), "advertise", "%q must be an IP address of this machine, without a port", c.Advertise)
+	v.check(c.Advertise == "" || isHost(c.Advertise), "advertise", "%q must be an IP address or a DNS name of this machine, without a port", c.Advertise)
 	v.check(c.ClusterPort >= 1 && c.ClusterPort <= maxPort-clusterPorts+1, "cluster_port", "must be between 1 and %d", maxPort-clusterPorts+1)
 	v.check(c.CertLifetime >= minCertLifetime && c.CertLifetime <= pki.DefaultLifetime, "internal_cert_lifetime", "must be between 4s and 8760h")
 	v.check(c.Region == "" || regexp.MustCompile(`^[a-z0-9][a-z0-9-]{0,29}$`).MatchString(c.Region), "region", "%.80q must consist of 1 to 30 lowercase letters, digits and hyphens", c.Region)
@@ -261,6 +273,7 @@ func (c Config) validateResolved() error {
 	v.optionalAddr("smtp", c.SMTP)
 	v.check(c.notifications().Email.SMTP.Address != "" || c.SMTPSecurity+c.SMTPUser+c.SMTPPasswordFile == "", "smtp", "is required with the other smtp settings")
 	c.validateBackup(&v)
+	c.validateAlerts(&v)
 	if len(v.errs) > 0 { // the roles would repeat these errors under other names
 		return errors.Join(v.errs...)
 	}

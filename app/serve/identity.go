@@ -7,6 +7,7 @@ import (
 	"os"
 	"path/filepath"
 	"reflect"
+	"slices"
 
 	machinev1 "parley/internal/gen/parley/machine/v1"
 	"parley/internal/problem"
@@ -33,6 +34,7 @@ type identity struct {
 	Member    bool   `json:"member,omitempty"`
 	Joining   bool   `json:"joining,omitempty"`    // it has used a token, but has not announced itself
 	TokenHash string `json:"token_hash,omitempty"` // of that token
+	Removed   bool   `json:"removed,omitempty"`    // it has learned of its removal, and no longer has the cluster's keys
 
 	// The cluster as this machine last saw it.
 	Advertise   string `json:"advertise,omitempty"`
@@ -47,13 +49,19 @@ type peer struct {
 	ControlID   string `json:"control_id"`
 	RaftAddr    string `json:"raft_addr"`
 	ControlAddr string `json:"control_addr"`
+	Moved       bool   `json:"moved,omitempty"` // an operator has given these addresses, and the cluster has not recorded them yet
 }
 
 func (id identity) peersAmong(machines []*machinev1.Machine) (out []peer) {
 	for _, m := range machines {
-		if m.GetName() != id.Name && !m.GetJoining() {
-			out = append(out, peer{m.GetName(), m.GetControlId(), m.GetRaftAddr(), m.GetControlAddr()})
+		if m.GetName() == id.Name || m.GetJoining() {
+			continue
 		}
+		p := peer{Name: m.GetName(), ControlID: m.GetControlId(), RaftAddr: m.GetRaftAddr(), ControlAddr: m.GetControlAddr()}
+		if i := slices.IndexFunc(id.Peers, func(o peer) bool { return o.Name == p.Name && o.Moved && o.ControlAddr != p.ControlAddr }); i >= 0 {
+			p = id.Peers[i]
+		}
+		out = append(out, p)
 	}
 	return out
 }

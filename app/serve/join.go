@@ -36,6 +36,8 @@ const (
 	// joinTimeout limits one request with its retries. It covers an election.
 	joinTimeout    = 30 * time.Second
 	joinRetryDelay = 250 * time.Millisecond
+	// peerStartTimeout is how long a join waits for the cell of a machine that may be starting.
+	peerStartTimeout = 10 * time.Second
 )
 
 // joinToken decodes the join setting, which is a token or @FILE.
@@ -57,7 +59,7 @@ func hashOf(t jointoken.Token) string { return controlstate.HashSecret(t.Secret(
 // token that it joined with is ignored, so that the same command starts the machine again.
 func (c Config) checkJoinSetting(id identity) error {
 	token, err := c.joinToken()
-	if c.Join == "" || err != nil && id.TokenHash != "" { // its file may have been deleted
+	if c.Join == "" || err != nil && id.TokenHash != "" || err == nil && hashOf(token) == id.TokenHash { // its file may have been deleted, or the CA rotated
 		return nil
 	}
 	if err != nil {
@@ -67,7 +69,7 @@ func (c Config) checkJoinSetting(id identity) error {
 	switch moved := c.Advertise != id.Advertise || c.ClusterPort != id.ClusterPort; {
 	case err != nil || !token.Pins(ca):
 		return problem.Field("join", "this token belongs to another cluster than the data in %s; to join that cluster, use an empty data directory", c.Data)
-	case moved && hashOf(token) != id.TokenHash:
+	case moved:
 		return problem.Field("join", "%s already belongs to machine %s, so it may be a clone. To add a machine, use an empty data directory; to change the address of %[2]s, remove this setting", c.Data, id.Name)
 	default:
 		return nil
@@ -156,8 +158,6 @@ func newWebClient(trust *tls.Config) *http.Client {
 func findCluster(ctx context.Context, token jointoken.Token) (*x509.Certificate, netip.AddrPort, error) {
 	ctx, cancel := context.WithTimeout(ctx, discoveryTimeout)
 	defer cancel()
-	web := newWebClient(&tls.Config{MinVersion: tls.VersionTLS13, InsecureSkipVerify: true}) //nolint:gosec // the request has no secret, and the token verifies the response
-	defer web.CloseIdleConnections()
 	type result struct {
 		ca   *x509.Certificate
 		addr netip.AddrPort
@@ -166,14 +166,8 @@ func findCluster(ctx context.Context, token jointoken.Token) (*x509.Certificate,
 	results := make(chan result, len(token.Addrs))
 	for _, addr := range token.Addrs {
 		go func() { // ends with ctx
-			const maxResponse = 64 << 10
-			client := machinev1connect.NewJoinServiceClient(web, "https://"+addr.String(), connect.WithReadMaxBytes(maxResponse))
-			r, err := client.GetAuthority(ctx, connect.NewRequest(&machinev1.GetAuthorityRequest{}))
-			out := result{addr: addr, err: err}
-			if err == nil {
-				out.ca, out.err = x509.ParseCertificate(r.Msg.GetCertificate())
-			}
-			results <- out
+			ca, err := fetchAuthority(ctx, addr.String(), "")
+			results <- result{ca, addr, err}
 		}()
 	}
 	var failures []string
@@ -190,6 +184,20 @@ func findCluster(ctx context.Context, token jointoken.Token) (*x509.Certificate,
 	}
 	return nil, netip.AddrPort{}, cmp.Or(foreign, error(problem.New(problem.Unavailable,
 		"join: cannot reach the cluster at %s; check that Parley is running there, and that the firewall allows this TCP port", strings.Join(failures, " or "))))
+}
+
+// fetchAuthority returns the CA of the control node at addr, without verifying it. expected, if set, names the machine of
+// this cluster that should be there.
+func fetchAuthority(ctx context.Context, addr, expected string) (*x509.Certificate, error) {
+	const maxResponse = 64 << 10
+	web := newWebClient(&tls.Config{MinVersion: tls.VersionTLS13, InsecureSkipVerify: true}) //nolint:gosec // the request has no secret, and a token verifies the response
+	defer web.CloseIdleConnections()
+	client := machinev1connect.NewJoinServiceClient(web, "https://"+addr, connect.WithReadMaxBytes(maxResponse))
+	r, err := client.GetAuthority(ctx, connect.NewRequest(&machinev1.GetAuthorityRequest{ExpectedMachine: expected}))
+	if err != nil {
+		return nil, err
+	}
+	return x509.ParseCertificate(r.Msg.GetCertificate())
 }
 
 func describeFailure(err error) string {
@@ -252,6 +260,9 @@ func (c Config) checkClusterSettings(ctx context.Context, r *machinev1.JoinRespo
 		if err := (roles.Cell{Backup: b}).CheckBackup(ctx); err != nil {
 			return problem.Wrap(err, problem.Invalid, "the cluster backs up to %s, which every machine needs: %s", b.To, problem.Show(err))
 		}
+		if id := r.GetBackupDestinationId(); id != "" && id != backup.DestinationID(b.To) {
+			return problem.New(problem.Invalid, "the cluster backs up to %s, but this machine has another directory there; mount the same one on every machine, or use S3", b.To)
+		}
 	}
 	return roles.CheckFree(ctx, next.publicListeners()...)
 }
@@ -271,11 +282,16 @@ func checkPeersReachable(ctx context.Context, peers []*machinev1.Machine) error 
 		ports := portsOf(m)
 		all.TCP, all.UDP = append(all.TCP, ports.TCP...), append(all.UDP, ports.UDP...)
 	}
-	switch failed := all.Unreachable(ctx); {
+	failed := all.Unreachable(ctx)
+	for began := time.Now(); len(failed.TCP) == 0 && !failed.Empty() && time.Since(began) < peerStartTimeout && ctx.Err() == nil; {
+		_ = sleep.For(ctx, joinRetryDelay) // a machine's cell starts after its control node
+		failed = failed.Unreachable(ctx)
+	}
+	switch {
 	case len(failed.TCP) > 0:
 		return problem.New(problem.Conflict, "this machine cannot reach all machines of the cluster; open %s in the firewall", failed)
 	case !failed.Empty():
-		return problem.New(problem.Conflict, "UDP is blocked between this machine and the cluster, although TCP works; open %s in the firewall, in both directions", failed)
+		return problem.New(problem.Conflict, "UDP is blocked between this machine and the cluster, although TCP works; open %s in the firewall, in both directions, and check with `parley status` that all cells are running", failed)
 	default:
 		return nil
 	}

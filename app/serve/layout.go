@@ -15,6 +15,7 @@ import (
 	"parley/app/roles"
 	"parley/controlplane"
 	"parley/internal/freeport"
+	"parley/internal/network"
 	"parley/internal/problem"
 	"parley/internal/topology"
 	"parley/regions"
@@ -126,6 +127,9 @@ func (c Config) clusterListeners() (all []roles.Address) {
 // checkAdvertise verifies that the advertised address belongs to this machine. It may be assigned later,
 // so the error is not a configuration error.
 func (c Config) checkAdvertise(ctx context.Context) error {
+	if _, err := network.Resolve(ctx, cmp.Or(c.Advertise, loopback)); err != nil {
+		return problem.Wrap(err, problem.Unavailable, "advertise: cannot resolve %s: %v", c.Advertise, err)
+	}
 	if c.Advertise == "" || !errors.Is(roles.CheckFree(ctx, roles.Address{Protocol: "udp", Addr: net.JoinHostPort(c.Advertise, "0")}), syscall.EADDRNOTAVAIL) {
 		return nil
 	}
@@ -197,6 +201,8 @@ func (s *server) control() roles.Control {
 	}
 	r.BootstrapTokenFile, r.OneProcess, r.PlainHTTP = oneprocess.OperatorTokenFile(s.Data), s.Advertise == "", true
 	r.Machine = &controlplane.MachineConfig{Build: s.Build, CADir: s.caDir(), Recover: func() { s.stop(errRecover) }}
+	r.Machine.Moved, r.Machine.SetAuthority, r.Machine.CheckFit = s.movedPeer, s.setAuthority, s.checkFit
+	r.Machine.Expected = func(machine string) { s.expected.Store(&expectation{machine, time.Now()}) }
 	if s.Advertise != "" {
 		r.Site, r.Election, r.Machine.LocalAddr = id.Region, memberElection, a.Control
 		r.FailoverAfter = 0 // selects the adaptive timeout

@@ -3,8 +3,10 @@ package serve
 import (
 	"context"
 	"encoding/json"
+	"fmt"
 	"maps"
 	"net/http"
+	"net/url"
 	"reflect"
 	"slices"
 	"time"
@@ -21,6 +23,7 @@ import (
 // Local is a client of the machine that runs in a data directory. It authenticates with that machine's
 // certificate, so it also works while the cluster has no quorum.
 type Local struct {
+	dir   string
 	id    identity
 	web   *http.Client
 	store shared.Store
@@ -45,7 +48,7 @@ func OpenLocal(dir string) (*Local, error) {
 		return nil, err
 	}
 	web := newWebClient(bundle.Client(pki.RoleControl))
-	return &Local{id, web, shared.Store{Client: machinev1connect.NewMachineServiceClient(web, "https://"+last.Addresses.Control), Machine: id.Name}}, nil
+	return &Local{dir, id, web, shared.Store{Client: machinev1connect.NewMachineServiceClient(web, "https://"+last.Addresses.Control), Machine: id.Name}}, nil
 }
 
 // Close closes the idle connections.
@@ -109,6 +112,9 @@ func displayValues(s shared.Settings) map[string]any {
 		_ = json.Unmarshal(text, &value) // a machine has encoded it
 		if ns, ok := value.(float64); ok && fields[key].IsValid() && fields[key].Type() == reflect.TypeFor[time.Duration]() {
 			value = time.Duration(ns).String()
+		}
+		if u, err := url.Parse(fmt.Sprint(value)); err == nil && key == "alert_webhook" { // the rest is a secret
+			value = u.Scheme + "://" + u.Host + "/..."
 		}
 		out[key] = value
 	}

@@ -14,10 +14,13 @@ import (
 	"connectrpc.com/connect"
 	"google.golang.org/protobuf/proto"
 
+	"parley/app/oneprocess"
 	machinev1 "parley/internal/gen/parley/machine/v1"
 	"parley/internal/gen/parley/machine/v1/machinev1connect"
+	"parley/internal/pki"
 	"parley/internal/problem"
 	"parley/internal/sleep"
+	"parley/internal/wire/cellapi"
 )
 
 const (
@@ -55,6 +58,9 @@ func (s *server) describe(ctx context.Context, addr string) *machinev1.DescribeR
 	defer cancel()
 	r, err := machinev1connect.NewMachineServiceClient(s.web, "https://"+addr).Describe(ctx, connect.NewRequest(&machinev1.DescribeRequest{}))
 	if err != nil {
+		if i := slices.IndexFunc(s.current().Peers, func(p peer) bool { return p.ControlAddr == addr }); i >= 0 && pki.IsForeign(err) {
+			_, _ = fetchAuthority(ctx, addr, s.current().Peers[i].Name) // tells a wiped machine that it is missed
+		}
 		return nil
 	}
 	return r.Msg
@@ -86,7 +92,7 @@ func (s *server) checkView(ctx context.Context, view *machinev1.DescribeResponse
 	case slices.Contains(view.GetRemoved(), id.Name) && id.Joining:
 		return problem.Wrap(errRemoved, problem.Invalid, "the cluster has given up on this machine's join, because it did not start in time; run the command again with a new token")
 	case slices.Contains(view.GetRemoved(), id.Name):
-		return problem.Wrap(errRemoved, problem.Invalid, "this machine (%s) was removed from its cluster; to add it again, delete %s and join with a new token", id.Name, s.Data)
+		return s.errRemoved(id)
 	}
 	if recorded := recordOf(view, id.Name); recorded != nil {
 		if err := s.checkNotCloned(ctx, recorded.GetControlAddr()); err != nil {
@@ -100,6 +106,22 @@ func (s *server) checkView(ctx context.Context, view *machinev1.DescribeResponse
 }
 
 var errRemoved = errors.New("the machine was removed")
+
+func (c Config) errRemoved(id identity) error {
+	return problem.Wrap(errRemoved, problem.Invalid, "this machine (%s) was removed from its cluster; to add it again, delete %s and join with a new token", id.Name, c.Data)
+}
+
+// eraseKeys deletes the cluster's secrets from a machine that was removed. It keeps the cell's data.
+func (s *server) eraseKeys() {
+	id := s.current()
+	errs := []error{s.updateIdentity(func(id *identity) { id.Removed = true })}
+	for _, name := range []string{"ca", nextAuthorityFile, rotationDir, "certs", "acme", firstControlID, id.etcdName(), sharedFilesDir, settingsFile, OperatorFile} {
+		errs = append(errs, os.RemoveAll(filepath.Join(s.Data, name)))
+	}
+	if err := errors.Join(append(errs, os.RemoveAll(oneprocess.OperatorTokenFile(s.Data)))...); err != nil {
+		s.log.Error("failed to delete the cluster's keys from this machine; delete its data directory", "err", err)
+	}
+}
 
 func recordOf(view *machinev1.DescribeResponse, name string) *machinev1.Machine {
 	if i := slices.IndexFunc(view.GetMachines(), func(m *machinev1.Machine) bool { return m.GetName() == name }); i >= 0 {
@@ -188,7 +210,11 @@ func (m *member) verify(ctx context.Context, local *machinev1.DescribeResponse) 
 		return nil
 	}
 	m.nextPeer++
-	return m.checkView(ctx, m.describe(ctx, peers[m.nextPeer%len(peers)].ControlAddr))
+	view := m.describe(ctx, peers[m.nextPeer%len(peers)].ControlAddr)
+	if view != nil || local.GetHasLeader() && len(peers) > 1 { // a leader needs a majority, and a round may take long
+		m.peerSeen.Store(new(time.Now()))
+	}
+	return m.checkView(ctx, view)
 }
 
 func (m *member) update(ctx context.Context, view *machinev1.DescribeResponse) error {
@@ -226,7 +252,11 @@ func (m *member) announce(ctx context.Context, record *machinev1.Machine) error 
 			return err
 		}
 	}
-	_, err := m.store.Client.Announce(ctx, connect.NewRequest(&machinev1.AnnounceRequest{Machine: record}))
-	m.announced = m.announced || err == nil
-	return err
+	r, err := m.store.Client.Announce(ctx, connect.NewRequest(&machinev1.AnnounceRequest{Machine: record}))
+	if err != nil {
+		return err
+	}
+	m.recorded.CompareAndSwap(nil, &cellapi.Checkpoint{Store: r.Msg.GetCheckpointStore(), Run: r.Msg.GetCheckpointRun(), Seq: r.Msg.GetCheckpointSeq()})
+	m.announced = true
+	return nil
 }

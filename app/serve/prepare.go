@@ -35,6 +35,9 @@ func (s *server) prepare(ctx context.Context) (err error) {
 	if err := s.checkOwnFiles(); err != nil {
 		return err
 	}
+	if err := s.applyAuthority(); err != nil {
+		return err
+	}
 	if s.certs, err = newIssuer(s.Config, s.id, s.log, func() { s.reloaded.Store(true) }); err != nil {
 		return err
 	}
@@ -71,6 +74,9 @@ func (s *server) identify(ctx context.Context) error {
 	s.latest.Store(&id)
 	if err != nil {
 		return err
+	}
+	if id.Removed {
+		return s.errRemoved(id)
 	}
 	if s.own, err = s.withIdentity(id); err != nil {
 		return err

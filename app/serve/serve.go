@@ -4,6 +4,7 @@
 package serve
 
 import (
+	"cmp"
 	"context"
 	"crypto/tls"
 	"errors"
@@ -20,12 +21,14 @@ import (
 	"parley/app/oneprocess"
 	"parley/app/roles"
 	"parley/app/serve/internal/shared"
+	"parley/cell/standby"
 	"parley/controlplane"
 	"parley/edge"
 	"parley/internal/admin"
 	"parley/internal/lifecycle"
 	"parley/internal/network"
 	"parley/internal/problem"
+	"parley/internal/wire/cellapi"
 )
 
 // startTimeout limits each wait for the roles of this process.
@@ -71,7 +74,12 @@ type server struct {
 	stop              context.CancelCauseFunc
 	started, stopping atomic.Bool
 	runningEdge       atomic.Pointer[edge.Edge]
-	reloaded          atomic.Bool // a reload signal has arrived since the last check of the settings
+	runningCell       atomic.Pointer[standby.Manager]
+	recorded          atomic.Pointer[cellapi.Checkpoint] // from the first announcement
+	peerSeen          atomic.Pointer[time.Time]          // when another machine last responded
+	expected          atomic.Pointer[expectation]
+	unfit             atomic.Pointer[error] // the result of whyUnfit
+	reloaded          atomic.Bool           // a reload signal has arrived since the last check of the settings
 }
 
 // Run runs the installation until ctx is done. It calls ready once users can connect.
@@ -119,6 +127,9 @@ func (s *server) prepareRestart(ctx context.Context, cause error) error {
 			return cause
 		}
 		return errors.Join(os.RemoveAll(filepath.Join(s.Data, firstControlID)), os.Remove(filepath.Join(s.Data, stateFile)), os.Remove(filepath.Join(s.Data, identityFile)))
+	case errors.Is(cause, errRemoved):
+		s.eraseKeys()
+		return cause
 	case errors.Is(cause, errObsolete), errors.Is(cause, controlplane.ErrObsolete) && s.id.Member:
 		return s.discardControlData()
 	default:
@@ -141,7 +152,7 @@ func (s *server) run(ctx context.Context, ready func(Started)) error {
 	if err := s.prepare(ctx); err != nil {
 		return err
 	}
-	health := &admin.Server{Addr: s.Admin, MetricsAddr: s.MetricsListen, Metrics: &s.monitor, Check: s.monitor.Ready}
+	health := &admin.Server{Addr: s.Admin, MetricsAddr: s.MetricsListen, Metrics: &s.monitor, Check: s.checkReady}
 	var stopper sync.WaitGroup
 	stopper.Go(func() {
 		select {
@@ -197,7 +208,9 @@ func (s *server) parts(group *oneprocess.Group, health *admin.Server) (parts []l
 		add("redirect", s.runRedirect)
 		add("public certificate", s.runACME)
 		add("setup", step(s.finishStartup))
+		add("readiness", s.runReadiness)
 	}
+	add("alerts", s.runAlerts)
 	return parts
 }
 
@@ -217,7 +230,12 @@ func step(do func(context.Context) error) oneprocess.Runner {
 
 func (s *server) runEtcd(ctx context.Context, ready func()) error {
 	c := s.etcd(s.id, s.state.Addresses)
-	c.Log = s.log
+	host, port, _ := net.SplitHostPort(c.ClientAddr) // assignAddresses has joined them
+	ip, err := network.Resolve(ctx, host)            // etcd listens only on an IP address
+	if err != nil {
+		return err
+	}
+	c.Log, c.ClientAddr = s.log, net.JoinHostPort(ip.String(), port)
 	return oneprocess.RunEtcd(ctx, ready, c)
 }
 
@@ -232,14 +250,15 @@ func (s *server) runControl(ctx context.Context, ready func()) error {
 
 func (s *server) runCell(ctx context.Context, ready func()) error {
 	c := s.cell(s.id, s.state.Addresses)
-	c.Monitor, c.Net.Offer = &s.monitor, &s.inProcess
+	c.Monitor, c.Net.Offer, c.OnStart = &s.monitor, &s.inProcess, s.runningCell.Store
+	c.Recorded = func() cellapi.Checkpoint { return *cmp.Or(s.recorded.Load(), &cellapi.Checkpoint{}) }
 	return roles.RunCell(ctx, ready, c, s.log)
 }
 
 func (s *server) runEdge(ctx context.Context, ready func()) error {
 	c := s.edge(s.id, s.state.Addresses)
 	c.Monitor, c.Handlers, c.Net.Local = &s.monitor, s.setup.handlers(), &s.inProcess
-	c.OnStart = s.runningEdge.Store
+	c.OnStart, c.CheckHost = s.runningEdge.Store, s.checkFit
 	if s.acme != nil {
 		c.PublicCert = s.acme
 	}

@@ -32,7 +32,7 @@ func isShared(key string) bool {
 	section, _, _ := strings.Cut(key, ".")
 	topic, _, _ := strings.Cut(section, "_")
 	return slices.Contains([]string{"url", publicCertsKey, "plain_http", "trusted_proxies", "mail_from", "disable_link_previews"}, key) ||
-		slices.Contains([]string{"acme", "app", "smtp", "backup", "files", "link", "notifications", "sso"}, topic)
+		slices.Contains([]string{"acme", "alert", "app", "smtp", "backup", "files", "link", "notifications", "sso"}, topic)
 }
 
 // storedSettings lets a machine start without the cluster.

@@ -1,0 +1,82 @@
+package cli
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"parley/app/serve"
+)
+
+func nodeAddresses() *cobra.Command {
+	cmd := &cobra.Command{
+		Use: "addresses [MACHINE=ADDRESS]...", Short: "Tell a stopped machine where the others have moved",
+		Long: "A machine announces a new address by itself while the others have a quorum. If most machines have\n" +
+			"moved, they cannot find each other. Then run this command with the same arguments on each, while it is\n" +
+			"stopped, and start them with their new advertise settings.\n\n" +
+			"ADDRESS is an IP address or a DNS name, followed by :PORT if cluster_port has changed. Without\n" +
+			"arguments, the command lists the addresses that this machine knows.",
+		Example: "  parley node addresses\n  parley node addresses main-1=10.1.0.1 main-2=10.1.0.2 main-3=chat3.example.com",
+	}
+	dryRun := cmd.Flags().Bool("dry-run", false, "show the result without changing anything")
+	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+		if _, err := asJSON(cmd); err != nil {
+			return err
+		}
+		moved := map[string]string{}
+		for _, arg := range args {
+			name, address, ok := strings.Cut(arg, "=")
+			if moved[name] = address; !ok {
+				return usage("%q must be MACHINE=ADDRESS, such as main-2=10.1.0.2", arg)
+			}
+		}
+		dir, err := localDataDir(cmd)
+		if err != nil {
+			return err
+		}
+		all, err := serve.SetPeerAddresses(dir, moved, *dryRun)
+		if err != nil {
+			return err
+		}
+		t := table{head: []string{"MACHINE", "ADDRESS"}}
+		for _, name := range slices.Sorted(maps.Keys(all)) {
+			t.add(name, all[name])
+		}
+		return showJSON(cmd, all, t)
+	}
+	return cmd
+}
+
+func nodeRotateCA() *cobra.Command {
+	cmd := &cobra.Command{
+		Use: "rotate-ca", Short: "Replace the cluster's internal CA while it serves", Args: exactArgs(),
+		Long: "Replace the CA whose key every machine has, for example after a machine was lost with its disk. Run\n" +
+			"the command on one machine while all are running. Each restarts three times, one at a time, and hands\n" +
+			"its workspaces over first. If the command is interrupted, run it again on the same machine.\n\n" +
+			"Afterwards, earlier join tokens no longer work, and clients of the control plane on other machines\n" +
+			"need the new ca/ca.pem from a data directory.",
+		Example: "  parley node rotate-ca --dry-run\n  parley node rotate-ca",
+	}
+	dryRun := cmd.Flags().Bool("dry-run", false, "check that all machines can take part, without changing anything")
+	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
+		if _, err := asJSON(cmd); err != nil {
+			return err
+		}
+		local, err := openLocal(cmd)
+		if err != nil {
+			return err
+		}
+		defer local.Close()
+		if err := local.RotateCA(cmd.Context(), *dryRun, func(step string) { fmt.Fprintln(cmd.ErrOrStderr(), step) }); err != nil {
+			return err
+		}
+		if !*dryRun {
+			fmt.Fprintln(cmd.ErrOrStderr(), withProgramName(cmd, "all machines use the new CA, and no longer trust the old one; to replace the token signing keys too, see: parley key --help"))
+		}
+		return showJSON(cmd, map[string]bool{"applied": !*dryRun})
+	}
+	return cmd
+}

@@ -1,0 +1,74 @@
+package serve
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"time"
+
+	"parley/cell/standby"
+	"parley/internal/problem"
+	"parley/internal/sleep"
+)
+
+// readinessInterval is how often a machine checks whether a load balancer should send it users.
+const readinessInterval = time.Second
+
+// checkFit returns the reason why this machine steps aside, if any.
+func (s *server) checkFit() error { return *cmp.Or(s.unfit.Load(), new(error)) }
+
+func (s *server) checkReady() error { return errors.Join(s.checkFit(), s.monitor.Ready()) }
+
+// runReadiness updates the reason why this machine steps aside until ctx is done.
+func (s *server) runReadiness(ctx context.Context, ready func()) error {
+	s.peerSeen.Store(new(time.Now()))
+	ready()
+	for sleep.For(ctx, readinessInterval) == nil {
+		why := s.whyUnfit(ctx)
+		if was := s.unfit.Swap(&why); why != nil && (was == nil || *was == nil) && ctx.Err() == nil {
+			s.log.Error("this machine fails its readiness check", "reason", problem.Show(why))
+		}
+	}
+	return nil
+}
+
+// whyUnfit returns an error if users would be better served by another machine.
+func (s *server) whyUnfit(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(ctx, standby.LeaseDuration/2)
+	defer cancel()
+	cell := s.runningCell.Load()
+	if len(s.current().Peers) == 0 || cell == nil {
+		return s.checkNotWiped(ctx)
+	}
+	if err := cell.CheckWritable(); err != nil {
+		return err
+	}
+	if time.Since(*s.peerSeen.Load()) < standby.LeaseDuration {
+		return nil
+	}
+	if alone, _ := cell.WritesAlone(ctx); alone { // after an error it cannot
+		return nil
+	}
+	return problem.New(problem.Unavailable, "this machine reaches no other one, and can complete no write by itself")
+}
+
+// expectation is another cluster's claim that this machine should be its member.
+type expectation struct {
+	machine string
+	at      time.Time
+}
+
+// checkNotWiped returns an error if this machine has formed a new cluster in the place of another one's member. The
+// claim is not authenticated, so it counts only while nobody uses this machine.
+func (s *server) checkNotWiped(ctx context.Context) error {
+	const claimTTL = 30 * time.Second
+	claim := s.expected.Load()
+	if claim == nil || time.Since(claim.at) > claimTTL {
+		return nil
+	}
+	if inUse, err := s.hasWorkspaces(ctx); inUse && err == nil {
+		return nil
+	}
+	return problem.New(problem.Unavailable, "this machine has no data, but another cluster expects its machine %.80q here; if it was wiped, stop it, run `parley node remove` "+
+		"on another machine, and join with an empty data directory and a new token", claim.machine)
+}

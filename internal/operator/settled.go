@@ -1,0 +1,31 @@
+package operator
+
+import (
+	"fmt"
+
+	controlv1 "parley/internal/gen/parley/control/v1"
+)
+
+// UnsettledReason returns why the next machine should not be restarted or removed yet, or "".
+func UnsettledReason(h *controlv1.GetHealthResponse) string {
+	const quorumSize = 3
+	voters := 0
+	for _, n := range h.GetNodes() {
+		if n.GetHealth() != "up" {
+			return "machine " + n.GetName() + " is " + n.GetHealth()
+		}
+		if n.GetVoter() {
+			voters++
+		}
+	}
+	switch {
+	case len(h.GetProblems()) > 0:
+		return h.GetProblems()[0]
+	case len(h.GetNodes()) >= quorumSize && voters < quorumSize:
+		return "the cluster is choosing its voters"
+	case h.GetProtection().GetNotReady() > 0:
+		return fmt.Sprintf("%d workspace(s) have no ready standby, including %s", h.GetProtection().GetNotReady(), h.GetProtection().GetUnprotected()[0].GetSlug())
+	default:
+		return ""
+	}
+}
