@@ -5,6 +5,7 @@ package adoption_test
 import (
 	"encoding/json"
 	"maps"
+	"os/exec"
 	"path/filepath"
 	"regexp"
 	"slices"
@@ -191,4 +192,31 @@ func TestMachines_SettingsApplyToAllAndBackupsContinue(t *testing.T) {
 	if left["smtp"] != nil || left["backup.interval"] != "1s" {
 		t.Errorf("got the settings %v", left)
 	}
+}
+
+func TestMachines_UpgradeFromTheFirstReleaseOneAtATime(t *testing.T) {
+	t.Parallel()
+	if testing.Short() {
+		t.Skip("it builds version 0.1.0")
+	}
+	build := exec.CommandContext(t.Context(), "bash", "../../chaos/build-old.sh", "849aaf55")
+	build.Stderr = t.Output()
+	old := strings.TrimSpace(string(valueOf(build.Output())))
+	f := newFleet(t)
+	current := f.cluster.Binary
+	f.cluster.Binary = old
+	w := f.startTrio(f.add("main"), f.add("main"), f.add("main"))
+	seeded := w.third.Parley(append(workload.SeedArgs("acme"), "-o", "json")...).Stdout
+	w.upload(w.third.client("acme", "ann"))
+	users := workload.Start(t, []byte(seeded), w.primary.URL(), w.standby.URL(), w.third.URL())
+	for _, m := range w.all() {
+		testutil.Must(t, m.Stop())
+		m.Command[0] = current
+		m.start()
+		m.Parley("node", "wait")
+		users.AwaitPosts()
+	}
+	users.Verify()
+	w.third.Parley("scrub", "start")
+	w.verify(w.third)
 }
