@@ -43,7 +43,7 @@ cp bin/package/parley_*.deb "$root/tmp/parley.deb"
 in_root dpkg --install /tmp/parley.deb
 in_root parley version
 for file in usr/share/man/man1/parley-cell-drain.1.gz usr/share/bash-completion/completions/parley usr/lib/sysctl.d/50-parley.conf \
-  etc/needrestart/conf.d/parley.conf usr/share/parley/terraform/examples/cloud-init/{main.tf,cloud-init.yaml.tftpl} \
+  etc/needrestart/conf.d/parley.conf usr/share/parley/terraform/examples/cloud-init/{main.tf,membership.tf,cloud-init.yaml.tftpl} \
   usr/share/doc/parley/{guides/host-a-team.md,operations/upgrades.md,runbooks/no-leader.md} \
   usr/share/parley/helm/parley/{Chart,values}.yaml \
   usr/share/parley/terraform/modules/cell/local/main.tf usr/share/terraform/plugins/parley.internal/parley/parley/*/linux_*/terraform-provider-parley_v*; do

@@ -28,7 +28,11 @@ func (s *cell) drainConfig(ctx context.Context, d *diag.Diagnostics, m cellModel
 
 // drain moves all workspaces out of a cell, resuming an earlier drain if there is one.
 func (s *cell) drain(ctx context.Context, d *diag.Diagnostics, m cellModel) error {
-	cfg := s.drainConfig(ctx, d, m)
+	return s.control.drain(ctx, s.drainConfig(ctx, d, m))
+}
+
+func (c *controlClient) drain(ctx context.Context, cfg convoy.Drain) error {
+	cfg.Client = c
 	return retry(ctx, func() error {
 		plan, err := cfg.Plan(ctx)
 		if err != nil {

@@ -27,10 +27,15 @@ type controlClient struct {
 	tokens     listCache[*controlv1.OperatorToken]
 	joinTokens listCache[*controlv1.JoinToken]
 	nodes      listCache[*controlv1.ListNodesResponse] // one element
+
+	// removing has a value while a machine is drained and removed.
+	removing chan struct{}
+	// leaving holds the names of the machines that the plan removes.
+	leaving sync.Map
 }
 
 func newControlClient(cfg operator.Config) (*controlClient, error) {
-	c := &controlClient{}
+	c := &controlClient{removing: make(chan struct{}, 1)}
 	client, err := operator.New(cfg, connect.WithInterceptors(&c.changes))
 	c.ControlServiceClient = client
 	return c, err

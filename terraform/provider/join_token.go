@@ -56,7 +56,7 @@ func (*joinToken) Schema(ctx context.Context, _ resource.SchemaRequest, r *resou
 	r.Schema = schema.Schema{
 		MarkdownDescription: "Manages a single-use token with which a machine joins a `parley serve` cluster. The provider's own token needs the scope `all`. " +
 			"The token keeps its value after it is used, has expired or is deleted from the cluster, so that no plan replaces a running machine. " +
-			"To get a new token, change `keepers` or apply with `-replace`. Destroying the resource revokes the token, and does not remove the machine.",
+			"To get a new token, change `keepers` or apply with `-replace`. Destroying the resource revokes the token, and does not remove the machine; `parley_machine` does.",
 		Attributes: map[string]schema.Attribute{
 			"id": schema.StringAttribute{Computed: true, PlanModifiers: kept, MarkdownDescription: "Token ID, as in `parley node list-tokens`."},
 			"ttl": schema.StringAttribute{

@@ -98,6 +98,7 @@ func (parley) Resources(context.Context) []func() resource.Resource {
 		func() resource.Resource { return &policy{} },
 		func() resource.Resource { return &operatorToken{} },
 		func() resource.Resource { return &joinToken{} },
+		func() resource.Resource { return &machine{} },
 	}
 }
 

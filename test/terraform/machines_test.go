@@ -98,7 +98,7 @@ func (m *machines) userData(t *testing.T) (out map[string]string) {
 
 // join starts a machine with the files that its user data writes. Only paths and listen addresses differ.
 // test/packaged runs the commands too.
-func (m *machines) join(t *testing.T, userData, host string) {
+func (m *machines) join(t *testing.T, userData, host string) *testcluster.Node {
 	t.Helper()
 	n, root := m.cluster.AddServe("machine"+host, testcluster.LoopbackMachine(m.subnet+host), ""), t.TempDir()
 	cloudinit.Parse(t, userData).WriteFiles(t, root)
@@ -109,6 +109,7 @@ func (m *machines) join(t *testing.T, userData, host string) {
 	testutil.Must(t, yaml.Unmarshal([]byte(strings.ReplaceAll(string(text), "@/", "@"+root+"/")), &n.Config))
 	n.Config["data"], n.Config["listen"], n.Config["admin"], n.Config["metrics_listen"] = local["data"], local["listen"], local["admin"], ""
 	testutil.Must(t, n.Start(t.Context()))
+	return n
 }
 
 func (m *machines) expectStandbys(t *testing.T, want map[string]string) {
@@ -153,6 +154,7 @@ func checkCloudConfigSchema(t *testing.T, userData string) {
 func TestMachines(t *testing.T) { //nolint:tparallel // the subtest is one of the steps
 	t.Parallel()
 	m := startMachines(t)
+	m.drop(t, "membership") // it would wait for the joins
 	m.write(t, "workspaces", machineWorkspaces)
 	m.write(t, "tokens", strings.Replace(spareTokens, "1s", "721h", 1))
 	m.refused(t, "must be a duration from 1s to 720h", "validate")
@@ -210,4 +212,44 @@ output "nodes" { value = join(" ", [for n in data.parley_nodes.now.nodes : "${n.
 	if m.Decode(&list, "node", "list-tokens"); len(list.Tokens) != 4 {
 		t.Errorf("the cluster has %d join tokens, want two used and two new ones", len(list.Tokens))
 	}
+}
+
+func TestMachineResource(t *testing.T) {
+	t.Parallel()
+	m := startMachines(t)
+	m.edit(t, "override", `, witness = true, region = "no"`, "")
+	m.drop(t, "membership")
+	m.apply(t)
+	second, third := m.join(t, m.userData(t)["second"], ".2"), m.join(t, m.userData(t)["third"], ".3")
+	membership, err := os.ReadFile("../../terraform/examples/cloud-init/membership.tf")
+	testutil.Must(t, err)
+	m.write(t, "membership", string(membership))
+	m.Parley("workspace", "create", "--slug", "acme", "--region", "main", "--pin", "main-2")
+	m.Eventually("workspace", "update", "acme", "--pin", "")
+	expectInOutput(t, m.apply(t), "2 added", "[id=main-2]", "[id=main-3]")
+
+	m.edit(t, "override", `.2" }`, `.2", generation = 2 }`)
+	m.edit(t, "override", `.3" }`, `.3", generation = 2 }`)
+	m.refused(t, "would leave 1 of 3 machines", "plan")
+	m.edit(t, "override", `.3", generation = 2 }`, `.3" }`)
+	m.edit(t, "override", `.2", generation`, `.4", generation`)
+	m.edit(t, "membership", `"30m"`, `"1s"`) // no machine boots during this apply
+	m.refused(t, "No machine has joined", "apply", "-auto-approve")
+	testutil.Eventually(t, "the removed machine has stopped", func() bool { return !second.Running() })
+	var w struct {
+		Cell    string
+		Standby struct{ Cell, Status string }
+	}
+	if m.Decode(&w, "workspace", "show", "acme"); w.Cell == "main-2" || w.Standby.Cell == "main-2" || w.Standby.Status != "ready" {
+		t.Errorf("after the removal, the workspace is %+v", w)
+	}
+	m.join(t, m.userData(t)["second"], ".4")
+	m.edit(t, "membership", `"1s"`, `"30m"`)
+	expectInOutput(t, m.apply(t), "[id=main-4]")
+
+	// A machine that is lost needs no drain.
+	testutil.Must(t, third.Wipe())
+	m.edit(t, "override", "third ", "# third ")
+	expectInOutput(t, m.apply(t), "3 destroyed")
+	m.Fails("not found", "node", "drain", "main-3")
 }

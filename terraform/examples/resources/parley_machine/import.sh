@@ -1,0 +1,1 @@
+terraform import parley_machine.second main-2
