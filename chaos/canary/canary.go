@@ -113,7 +113,7 @@ func (w *Workspace) unpin(ctx context.Context, c Cluster, s Spec) error {
 
 // seed creates the users and channels. It is idempotent.
 func (w *Workspace) seed(ctx context.Context, c Cluster, s Spec) error {
-	token, err := w.issueToken(ctx, c, &controlv1.IssueTokenRequest{Role: "admin", TtlSeconds: int64(time.Hour.Seconds())})
+	token, err := w.Token(ctx, c, "", time.Hour)
 	if err != nil {
 		return err
 	}
@@ -125,13 +125,17 @@ func (w *Workspace) seed(ctx context.Context, c Cluster, s Spec) error {
 	for i := 0; i < len(w.People) && err == nil; i++ {
 		p := &w.People[i]
 		p.Workspace = topology.WorkspaceID(w.ID)
-		p.Token, err = w.issueToken(ctx, c, &controlv1.IssueTokenRequest{UserId: string(p.User), TtlSeconds: int64(s.TokenTTL.Seconds())})
+		p.Token, err = w.Token(ctx, c, p.User, s.TokenTTL)
 	}
 	return err
 }
 
-func (w *Workspace) issueToken(ctx context.Context, c Cluster, req *controlv1.IssueTokenRequest) (string, error) {
-	req.Workspace, req.Purpose = w.ID, "canary"
+// Token issues a token for a user, or for an admin service if user is empty.
+func (w *Workspace) Token(ctx context.Context, c Cluster, user topology.UserID, ttl time.Duration) (string, error) {
+	req := &controlv1.IssueTokenRequest{Workspace: w.ID, Purpose: "canary", UserId: string(user), TtlSeconds: int64(ttl.Seconds())}
+	if user == "" {
+		req.Role = "admin"
+	}
 	res, err := c.API.IssueToken(ctx, connect.NewRequest(req))
 	if err != nil {
 		return "", err

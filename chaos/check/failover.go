@@ -41,9 +41,9 @@ func checkFormerPrimaries(r *Run, f *finding) {
 		sent[idempotencyKey{o.begin.Channel, o.client.user, o.begin.ClientMsgID}] = o
 	}
 	for _, failover := range r.failovers {
-		for _, l := range r.appends {
+		for _, l := range r.appendsAsFormerPrimary(failover) {
 			c := r.channels[l.Channel]
-			if l.Workspace != failover.Workspace || l.Cell != failover.Cell || l.Epoch != failover.Epoch || l.AtUS < failover.AtUS || c == nil {
+			if c == nil {
 				continue
 			}
 			f.examined++
@@ -59,6 +59,16 @@ func checkFormerPrimaries(r *Run, f *finding) {
 			}
 		}
 	}
+}
+
+// appendsAsFormerPrimary returns what a cell appended from its failover until it became the standby.
+func (r *Run) appendsAsFormerPrimary(failover *Line) []*Line {
+	follows := func(l *Line) bool {
+		return l.Workspace == failover.Workspace && l.Cell == failover.Cell && l.Epoch == failover.Epoch && l.AtUS >= failover.AtUS
+	}
+	return slices.DeleteFunc(slices.Clone(r.appends), func(l *Line) bool {
+		return !follows(l) || slices.ContainsFunc(r.rewinds, func(rewind *Line) bool { return follows(rewind) && rewind.AtUS <= l.AtUS })
+	})
 }
 
 // readPositionDelay is how long a read position may take to reach a standby or a restore point.

@@ -108,6 +108,7 @@ type Run struct {
 	rollbacks  map[topology.CellID]int
 	placed     []*Line
 	failovers  []*Line
+	rewinds    []*Line
 	restores   []*Line
 	healed     int64 // 0 if there is no Healed record
 	// committed caches the result of commitTimes.
@@ -157,6 +158,8 @@ func (r *Run) add(l *Line) error {
 		r.appends = append(r.appends, l)
 	case history.RolledBack:
 		r.rollbacks[l.Cell]++
+	case history.Rewound:
+		r.rewinds = append(r.rewinds, l)
 	case history.Placed:
 		r.placed = append(r.placed, l)
 	case history.Failover:

@@ -161,7 +161,11 @@ func (f *runFlags) runRandom(cmd *cobra.Command) error {
 	if f.length < scenario.MinRandom || f.length > scenario.MaxRandom {
 		return problem.Field("--for", "must be between %s and %s", scenario.MinRandom, scenario.MaxRandom)
 	}
-	source, err := drill.Random(f.seed, f.length).Marshal()
+	generate := drill.Random
+	if f.Machines {
+		generate = drill.RandomOnMachines
+	}
+	source, err := generate(f.seed, f.length).Marshal()
 	if err != nil {
 		return err
 	}

@@ -54,6 +54,11 @@ func Random(seed uint64, length time.Duration) *scenario.Drill {
 	return scenario.Random(seed, length, []string{"eu-1", "us-1"}, []string{"eu", "us", "ap"})
 }
 
+// RandomOnMachines is like Random for Config.Machines. It fills disks only if this process can mount them.
+func RandomOnMachines(seed uint64, length time.Duration) *scenario.Drill {
+	return scenario.RandomOnMachines(seed, length, []string{"eu-1", "us-1"}, []string{"eu", "us", "ap"}, canMount())
+}
+
 // adjusted returns the drill's file with the budgets and durations of this run.
 func (w *cluster) adjusted(d Drill) *scenario.Drill {
 	f := *d.File
@@ -119,7 +124,7 @@ func (w *cluster) runFile(ctx context.Context, d Drill, name string) (*report.Re
 // protectFromRollback gives the cluster's own workspaces standbys if a drill has a rollback, which would
 // otherwise refuse their cells.
 func (w *cluster) protectFromRollback(ctx context.Context, d *scenario.Drill) error {
-	if w.machines != nil || !slices.ContainsFunc(d.Faults, func(f scenario.Fault) bool { return f.Do == scenario.Rollback }) {
+	if w.machines != nil || !slices.ContainsFunc(d.Faults, func(f scenario.Fault) bool { return f.Do.Damages() }) {
 		return nil
 	}
 	return errors.Join(w.protect(ctx, swarmWorkspace, w.standbyCell().id), w.protect(ctx, controlWorkspace, w.standbyCell().id))

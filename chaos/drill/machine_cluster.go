@@ -35,6 +35,8 @@ type machineOptions struct {
 	onHost bool
 	// floods means that the cells' append logs are too long to check.
 	floods bool
+	// ownDisks gives each machine a file system that a fault can fill.
+	ownDisks bool
 }
 
 const (
@@ -64,6 +66,7 @@ type machineCluster struct {
 	hosts   []*testcluster.Machine
 	users   *testcluster.Machine // runs the swarm and the drill's requests
 	all     []*machine           // in the order in which they joined
+	disks   []string             // mount points
 }
 
 // bootMachines starts a cluster of machines, and waits until it has settled.
@@ -138,10 +141,14 @@ func (c *machineCluster) describeNetwork() string {
 }
 
 func (c *machineCluster) close() error {
-	if c == nil || c.network == nil {
+	if c == nil {
 		return nil
 	}
-	return c.network.Close()
+	err := c.unmountDisks()
+	if c.network != nil {
+		err = errors.Join(err, c.network.Close())
+	}
+	return err
 }
 
 // live returns the machines that have not been destroyed.
@@ -171,6 +178,11 @@ func (c *machineCluster) edges(i int) (urls []string) {
 func (w *cluster) addMachine(ctx context.Context, host *testcluster.Machine, region string) (err error) {
 	c := w.machines
 	m := &machine{Node: w.AddServe(fmt.Sprint("machine-", len(c.all)+1), host, region)}
+	if c.ownDisks {
+		if err := c.mountDisk(m); err != nil {
+			return err
+		}
+	}
 	if len(c.all) == 0 {
 		m.Config["url"] = m.URL()
 		err = m.Start(ctx)

@@ -269,6 +269,7 @@ func (c Config) selected() ([]Drill, error) {
 		d := fromFile(c.File)
 		if d.sites = (&siteOptions{}); c.Machines {
 			d.sites.machines = &machineOptions{regions: []string{"eu", "us", "ap"}, onHost: true}
+			d.sites.machines.ownDisks = slices.ContainsFunc(c.File.Faults, func(f scenario.Fault) bool { return f.Do == scenario.FillDisk })
 		}
 		return []Drill{d}, nil
 	case c.OldBinary == "" && slices.Contains(c.Only, UpgradeDrill):

@@ -65,6 +65,8 @@ const (
 	Append Kind = "append"
 	// RolledBack follows the Append records that a Cell wrote before its stores were rolled back.
 	RolledBack Kind = "rolled_back"
+	// Rewound records that the former primary of a Workspace in a Cell and Epoch has become its standby.
+	Rewound Kind = "rewound"
 	// Failover records that a standby has been promoted without loss: Workspace, and the Cell and Epoch
 	// under which the former primary wrote its Append records. That cell failed at SinceUS, and clients
 	// could reach it until UntilUS.

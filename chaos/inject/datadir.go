@@ -12,6 +12,7 @@ import (
 	"github.com/goccy/go-yaml"
 	"golang.org/x/sys/unix"
 
+	"parley/chaos/scenario"
 	"parley/internal/disk"
 	"parley/internal/problem"
 	"parley/internal/textfile"
@@ -31,11 +32,16 @@ func (s Step) RollbackTarget(h Host, cell Node) (_ Process, dir string, _ error)
 	if err != nil {
 		return Process{}, "", err
 	}
-	if dir, err = found[0].dataDir(); err == nil {
+	if dir, err = found[0].dataDir(); err == nil && s.Do == scenario.RollbackMachine {
+		if dir = filepath.Dir(dir); !found[0].isMachine() {
+			err = errors.New("it does not run in `parley serve`; use --machines")
+		}
+	}
+	if err == nil {
 		err = checkCopyFits(dir)
 	}
 	if err != nil {
-		return Process{}, "", problem.New(problem.Precond, "cannot roll back %s: %v", cell, err)
+		return Process{}, "", problem.New(problem.Precond, "cannot %s %s: %v", map[bool]string{true: "roll back", false: "damage"}[s.Do.RollsBack()], cell, err)
 	}
 	return found[0], dir, nil
 }

@@ -70,8 +70,11 @@ func (in *Injector) Run(ctx context.Context, s Step) (report.Fault, error) {
 	if err == nil {
 		j.hold(ctx)
 	}
-	if err == nil && s.Do == scenario.Rollback {
+	if err == nil && s.Do.RollsBack() {
 		err = j.rollBack(ctx)
+	}
+	if err == nil && s.Reverting != nil {
+		s.Reverting()
 	}
 	if err != nil && ctx.Err() == nil {
 		err = fmt.Errorf("cannot inject fault %s: %w", s, err)
@@ -83,12 +86,17 @@ func (in *Injector) Run(ctx context.Context, s Step) (report.Fault, error) {
 	} else if len(j.undos) > 0 {
 		in.Announce("reverted " + out.Label())
 	}
+	if err == nil && s.Do == scenario.Corrupt {
+		if err = j.scrub(ctx); ctx.Err() != nil {
+			err = nil
+		}
+	}
 	out.Ended, out.Evidence, out.Note = time.Now(), j.evidence, j.note
 	if err != nil {
 		out.Error = err.Error()
 		return out, err
 	}
-	if j.awaitTargets(ctx); s.Do == scenario.Rollback { // it affects users only after the restart
+	if j.awaitTargets(ctx); s.Do.Damages() { // it affects users only after the restart
 		out.Ended = time.Now()
 	}
 	return out, nil
@@ -120,6 +128,9 @@ func (s Step) empties() bool {
 	return s.Do == scenario.Drain || s.Do == scenario.Failover && s.Target != nil
 }
 
+// holdsProcess reports whether the fault excludes others from its targets' processes.
+func (s Step) holdsProcess() bool { return s.Do.Signals() || s.Do == scenario.FillDisk }
+
 // claim chooses the targets. A process gets no signal while another fault holds it, and only one fault at a
 // time moves real workspaces.
 func (j *injection) claim(ctx context.Context) (err error) {
@@ -131,7 +142,7 @@ func (j *injection) claim(ctx context.Context) (err error) {
 	if j.empties() && j.emptying {
 		return errors.New("another drain or failover has not been reverted yet")
 	}
-	if j.emptying = j.emptying || j.empties(); !j.Do.Signals() {
+	if j.emptying = j.emptying || j.empties(); !j.holdsProcess() {
 		return nil
 	}
 	for _, n := range j.nodes {
@@ -147,7 +158,7 @@ func (j *injection) release() {
 	j.mu.Lock()
 	defer j.mu.Unlock()
 	j.emptying = j.emptying && !j.empties()
-	j.busy = slices.DeleteFunc(j.busy, func(n Node) bool { return j.Do.Signals() && slices.ContainsFunc(j.nodes, n.is) })
+	j.busy = slices.DeleteFunc(j.busy, func(n Node) bool { return j.holdsProcess() && slices.ContainsFunc(j.nodes, n.is) })
 }
 
 func (j *injection) inject(ctx context.Context) error {
@@ -162,8 +173,12 @@ func (j *injection) inject(ctx context.Context) error {
 		return j.transferLeader(ctx)
 	case scenario.RunCommand:
 		return j.runCommands(ctx)
-	case scenario.Rollback:
+	case scenario.Rollback, scenario.RollbackMachine:
 		return j.takeCopy(ctx)
+	case scenario.Corrupt:
+		return j.corrupt(ctx)
+	case scenario.FillDisk:
+		return j.fillDisk(ctx)
 	default:
 		return j.signal(ctx)
 	}
@@ -245,16 +260,25 @@ func (j *injection) signal(ctx context.Context) error {
 	return nil
 }
 
+// bootDelay returns how long the restart of a target waits for those that boot before it.
+func (j *injection) bootDelay(n Node) time.Duration {
+	rank := slices.IndexFunc(j.BootOrder, func(name string) bool { return name == n.Name || name == n.Region })
+	if rank < 0 {
+		rank = len(j.BootOrder)
+	}
+	return time.Duration(rank) * j.BootDelay
+}
+
 func (j *injection) beforeSignal(n Node, processes []Process) error {
 	if j.Revert != nil {
 		revert, err := j.Revert.Expand(n.placeholders())
 		if err != nil {
 			return err
 		}
-		return j.beforeChange(Undo{Broken: n.String() + " may not be running", Command: revert, Dir: j.Dir})
+		return j.beforeChange(Undo{Broken: n.String() + " may not be running", Command: revert, Dir: j.Dir, delay: j.bootDelay(n)})
 	}
 	for _, p := range processes {
-		u := Undo{Broken: n.String() + " is not running", Restart: &p}
+		u := Undo{Broken: n.String() + " is not running", Restart: &p, delay: j.bootDelay(n)}
 		if j.Do == scenario.Pause {
 			u = Undo{Broken: fmt.Sprintf("%s is suspended (%s)", n, p), Resume: &p}
 		}

@@ -36,7 +36,8 @@ type Undo struct {
 	Refill    *Refill          `json:"refill,omitempty"`
 	Canary    *canary.Identity `json:"canary,omitempty"`
 
-	failure error // of the last attempt in this process
+	delay   time.Duration // before the revert
+	failure error         // of the last attempt in this process
 }
 
 // needsAPI reports whether the revert needs the control plane.

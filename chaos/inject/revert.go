@@ -47,6 +47,7 @@ func (r Reverter) revertAll(ctx context.Context, ids []int) error {
 	return concurrently(due, func(u Undo) error {
 		ctx, cancel := context.WithTimeout(ctx, u.Timeout)
 		defer cancel()
+		_ = sleep.For(ctx, u.delay) // the revert then fails
 		err := r.revert(ctx, u)
 		r.Journal.settle(u.ID, err)
 		return err

@@ -39,6 +39,7 @@ type dataCopy struct {
 	// copy replaces, and is never removed.
 	path, replaced string
 	taken          time.Time
+	appendLog      string // relative to dir
 }
 
 // CheckProtected fails if a workspace in the cell would lose data in a rollback, because it has no
@@ -69,7 +70,10 @@ func (j *injection) takeCopy(ctx context.Context) error {
 		return err
 	}
 	id := strings.ToLower(rand.Text()[:6])
-	c := &dataCopy{process: p, dir: dir, path: dir + ".drill-copy-" + id, replaced: dir + ".before-rollback-" + id}
+	c := &dataCopy{process: p, dir: dir, path: dir + ".drill-copy-" + id, replaced: dir + ".before-rollback-" + id, appendLog: appendLog}
+	if j.Do == scenario.RollbackMachine {
+		c.appendLog = filepath.Join(cell.Name, appendLog)
+	}
 	if err := j.beforeChange(Undo{Broken: fmt.Sprintf("a copy of the data of %s is left in %s", cell, c.path), Remove: c.path}); err != nil {
 		return err
 	}
@@ -103,6 +107,9 @@ func (j *injection) rollBack(ctx context.Context) error {
 		return fmt.Errorf("replace the data of %s: %w", cell, err)
 	}
 	j.evidence = fmt.Sprintf("%s exited, and its data was replaced with a copy from %s earlier", c.process, report.Duration(time.Since(c.taken)))
+	if j.Do == scenario.RollbackMachine { // the cluster is the drill's own
+		return os.RemoveAll(c.replaced)
+	}
 	j.note = fmt.Sprintf("the data that %s had before its rollback is kept in %s; delete it once you have checked the workspaces", cell, c.replaced)
 	j.Announce(fmt.Sprintf("rolled back %s; its newer data is in %s", cell, c.replaced))
 	return nil
@@ -117,14 +124,14 @@ func (c *dataCopy) restore(cell topology.CellID) error {
 	if err := unix.Renameat2(unix.AT_FDCWD, c.replaced, unix.AT_FDCWD, c.dir, unix.RENAME_EXCHANGE); err != nil {
 		return errors.Join(err, os.Rename(c.replaced, c.path))
 	}
-	err := os.Rename(filepath.Join(c.replaced, appendLog), filepath.Join(c.dir, appendLog))
+	err := os.Rename(filepath.Join(c.replaced, c.appendLog), filepath.Join(c.dir, c.appendLog))
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil
 	}
 	if err != nil {
 		return err
 	}
-	log, err := os.OpenFile(filepath.Join(c.dir, appendLog), os.O_WRONLY|os.O_APPEND, 0)
+	log, err := os.OpenFile(filepath.Join(c.dir, c.appendLog), os.O_WRONLY|os.O_APPEND, 0)
 	if err != nil {
 		return err
 	}

@@ -20,6 +20,8 @@ type Step struct {
 	// Late means that the fault chooses among Targets when it starts, because the leader or the canary's
 	// placement may have changed by then.
 	Late bool
+	// Reverting, if set, is called when the revert of a fault that was injected begins.
+	Reverting func()
 }
 
 // Resolve finds the targets of a drill's faults. cells are those of the canaries. It fails if a selector
@@ -115,7 +117,7 @@ func placedIn(ctx context.Context, api API, cells []Node, s scenario.Selector, c
 
 // choose returns the nodes that a step hits now.
 func (in *Injector) choose(ctx context.Context, s Step) ([]Node, error) {
-	if !s.Late && s.Do == scenario.Rollback {
+	if !s.Late && s.Do.Damages() {
 		return s.Targets, in.checkRollback(ctx, s.Targets[0])
 	}
 	if !s.Late {
@@ -135,7 +137,7 @@ func (in *Injector) choose(ctx context.Context, s Step) ([]Node, error) {
 		})
 	}
 	var refusal error
-	if s.Do == scenario.Rollback {
+	if s.Do.Damages() {
 		nodes = slices.DeleteFunc(slices.Clone(nodes), func(n Node) bool {
 			err := in.checkRollback(ctx, n)
 			refusal = cmp.Or(refusal, err)

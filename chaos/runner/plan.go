@@ -175,6 +175,8 @@ func (p *Plan) checkStep(s inject.Step) error {
 		to.Role = scenario.RoleControl
 	}
 	switch moves := s.Do == scenario.Move || s.Do == scenario.TransferLeader; {
+	case s.NeedsThrowaway() && !p.target.Throwaway:
+		return problem.New(problem.Invalid, "it can damage data, so it runs only with --throwaway")
 	case s.To+s.ToRegion != "" && len(p.before.Matching(to)) == 0:
 		return problem.New(problem.NotFound, "the destination %s matches nothing", to)
 	case moves && len(p.before.Matching(scenario.Selector{Role: to.Role})) < 2:
@@ -194,7 +196,9 @@ func (p *Plan) checkStep(s inject.Step) error {
 // checkTarget verifies that a fault can signal a node and revert that, and that it loses no real data.
 func (p *Plan) checkTarget(s inject.Step, n inject.Node) (err error) {
 	switch {
-	case s.Do == scenario.Rollback:
+	case s.Do == scenario.FillDisk:
+		_, err = s.DiskTarget(p.target.Host, n)
+	case s.Do.Damages():
 		_, p.dataDirs[n.Name], err = s.RollbackTarget(p.target.Host, n)
 		return cmp.Or(err, inject.CheckProtected(p.workspaces, n), p.checkPrograms(scenario.Command{inject.CopyProgram}))
 	case s.Do.Signals():

@@ -174,7 +174,7 @@ func (r *run) createLoad(people []swarm.Person) (err error) {
 
 // experiment runs the phases while it watches the control plane and new connections.
 func (r *run) experiment(ctx context.Context) {
-	w := r.startWatching(ctx)
+	w, finishRecords := r.startWatching(ctx), r.startRecords(ctx)
 	r.trial.Load.BeforeFinalRead = func() error {
 		w.stop()
 		w.recordFailovers(r.trial.Load.Recorder, r.result.Faults)
@@ -182,6 +182,7 @@ func (r *run) experiment(ctx context.Context) {
 		return nil
 	}
 	r.trial.Run(ctx, r.result)
+	finishRecords(r.result)
 	r.result.Add("every fault took effect", evidence(r.result.Faults))
 	if limit := r.drill.Budgets.Connect; limit > 0 {
 		r.result.Add("a new client can connect and read within the budget", withinBudget("connect", w.slowestConnect, limit, report.Duration))

@@ -50,6 +50,9 @@ func (r *run) runTimeline(parent context.Context) error {
 	began, previous := time.Now(), make(chan struct{})
 	close(previous)
 	for i, s := range r.steps {
+		if s.DuringRecovery { // its predecessor starts it
+			continue
+		}
 		after, done := previous, make(chan struct{})
 		previous = done
 		faults.Go(func() {
@@ -59,7 +62,7 @@ func (r *run) runTimeline(parent context.Context) error {
 			} else if sleep.For(ctx, time.Until(began.Add(*s.At))) != nil {
 				return
 			}
-			if errs[i] = r.runStep(ctx, s); errs[i] != nil {
+			if errs[i] = r.runStep(ctx, i); errs[i] != nil {
 				r.Progress(errs[i].Error())
 				stop()
 			}
@@ -70,13 +73,14 @@ func (r *run) runTimeline(parent context.Context) error {
 	return errors.Join(errs...)
 }
 
-func (r *run) runStep(ctx context.Context, s inject.Step) error {
+func (r *run) runStep(ctx context.Context, i int) error {
+	s := r.steps[i]
 	for n := 0; n < max(s.Repeat, 1) && ctx.Err() == nil; n++ {
 		var err error
 		if s.Do == scenario.WaitForStandbys {
 			err = r.runWait(ctx, s)
 		} else {
-			err = r.runFault(ctx, s, s.At == nil || n > 0)
+			err = r.runFault(ctx, i, s.At == nil || n > 0)
 		}
 		if err != nil {
 			return err
@@ -88,30 +92,47 @@ func (r *run) runStep(ctx context.Context, s inject.Step) error {
 // allFaults is the weight of run.exclusion that admits no other fault.
 const allFaults = math.MaxInt32
 
-// runFault runs a fault once. A fault that follows another one first waits for the canaries' standbys. A
-// rollback runs alone until they are ready again, because a second fault could hit the only complete copy.
-func (r *run) runFault(ctx context.Context, s inject.Step, follows bool) error {
+// runFault runs a fault once. A fault that follows another one first waits for the canaries' standbys. One that
+// damages data runs alone until they are ready again, because a second fault could hit the only complete copy.
+func (r *run) runFault(ctx context.Context, i int, follows bool) error {
+	s := r.steps[i]
 	if follows {
 		r.pauseForStandbys(ctx, s)
 	}
 	weight := int64(1)
-	if s.Do == scenario.Rollback {
+	if s.Do.Damages() {
 		weight = allFaults
 	}
 	if r.exclusion.Acquire(ctx, weight) != nil { // the other faults have timeouts
 		return nil // the drill has ended
 	}
 	defer r.exclusion.Release(weight)
+	err := r.injectFrom(ctx, i)
+	if err == nil && s.Do.Damages() {
+		if s.NeedsThrowaway() { // until the damaged cell has been rebuilt; the recovery phase reports a failure
+			AwaitHealth(ctx, r.target.API, nil, s.Timeout)
+		}
+		r.pauseForStandbys(ctx, s)
+	}
+	return err
+}
+
+// injectFrom runs a step, and the following ones that start during its recovery.
+func (r *run) injectFrom(ctx context.Context, i int) error {
+	var next sync.WaitGroup
+	var nextErr error
+	s := r.steps[i]
+	if i+1 < len(r.steps) && r.steps[i+1].DuringRecovery {
+		s.Reverting = func() { next.Go(func() { nextErr = r.injectFrom(ctx, i+1) }) }
+	}
 	r.active.Add(1)
 	f, err := r.injector.Run(ctx, s)
 	r.active.Add(-1)
 	r.mu.Lock()
 	r.result.Faults = append(r.result.Faults, f)
 	r.mu.Unlock()
-	if err == nil && s.Do == scenario.Rollback {
-		r.pauseForStandbys(ctx, s)
-	}
-	return err
+	next.Wait()
+	return errors.Join(err, nextErr)
 }
 
 // pauseForStandbys waits for the canaries' standbys between faults. It does not wait while an overlapping

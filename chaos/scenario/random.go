@@ -3,6 +3,7 @@ package scenario
 import (
 	"fmt"
 	"math/rand/v2"
+	"slices"
 	"time"
 )
 
@@ -30,19 +31,65 @@ const randomPostsPerSecond = 8
 // transfers, with rollbacks between them. Its canaries are in cells, and its faults hit regions. The same
 // arguments give the same drill.
 func Random(seed uint64, length time.Duration, cells, regions []string) *Drill {
+	return generate(seed, length, cells, func(rnd *rand.Rand) ([]Fault, time.Duration) { return randomWave(rnd, regions), waveLength })
+}
+
+// RandomOnMachines is like Random for a throwaway cluster with one machine in each region. Half of its waves are
+// disasters, most of which get a second fault during their recovery. Without fullDisks, a pause replaces each full disk.
+func RandomOnMachines(seed uint64, length time.Duration, cells, regions []string, fullDisks bool) *Drill {
+	d := generate(seed, length, cells, func(rnd *rand.Rand) ([]Fault, time.Duration) {
+		if rnd.IntN(2) == 0 {
+			return randomWave(rnd, regions), waveLength
+		}
+		faults := []Fault{randomDisaster(rnd, regions)}
+		if faults[0].Do == FillDisk && !fullDisks {
+			faults[0].Do = Pause
+		}
+		if second := randomFault(rnd, regions); rnd.IntN(3) > 0 {
+			second.DuringRecovery = true
+			faults = append(faults, second)
+		}
+		return faults, 2 * waveLength
+	})
+	d.Load.FilesAndRevocations = true
+	return d
+}
+
+func randomDisaster(rnd *rand.Rand, regions []string) Fault {
+	target := []Selector{{OwnerOf: Canary}, {StandbyOf: Canary}}[rnd.IntN(2)]
+	switch n := rnd.IntN(5); n {
+	case 0, 1:
+		return Fault{Do: Corrupt, Target: &target, For: randomDuration(rnd, maxRollback)}
+	case 2:
+		return Fault{Do: RollbackMachine, Target: &target, For: 2*time.Second + randomDuration(rnd, maxRollback)}
+	case 3:
+		return Fault{Do: FillDisk, Target: &target, For: maxRollback + randomDuration(rnd, maxHold)}
+	default:
+		order := slices.Clone(regions)
+		rnd.Shuffle(len(order), func(a, b int) { order[a], order[b] = order[b], order[a] })
+		return Fault{Do: Kill, Target: &Selector{Role: RoleCell, Count: All}, BootOrder: order, BootDelay: time.Second + randomDuration(rnd, maxRollback)}
+	}
+}
+
+// generate fills a drill with waves of faults. nextWave also returns the time until the following one.
+func generate(seed uint64, length time.Duration, cells []string, nextWave func(*rand.Rand) ([]Fault, time.Duration)) *Drill {
 	rnd := rand.New(rand.NewPCG(seed, 0))
 	d := Defaults()
 	d.Name = fmt.Sprint("random-", seed)
 	d.Description = fmt.Sprintf("Random faults, moves and failovers for %s, from seed %d.", length, seed)
 	d.Load = Load{Cells: cells, Users: 9, Channels: 3, PostsPerSecond: randomPostsPerSecond, Standby: "auto"}
 	d.Budgets.PauseMax = 90 * time.Second
-	for wave := time.Duration(0); wave+waveLength <= length; wave += waveLength {
+	for wave := time.Duration(0); wave+waveLength <= length; {
+		faults, takes := nextWave(rnd)
 		at := wave
-		for _, f := range randomWave(rnd, regions) {
-			f.At, f.Timeout = new(at), 2*DefaultTimeout
+		for _, f := range faults {
+			if f.Timeout = 2 * DefaultTimeout; !f.DuringRecovery {
+				f.At = new(at)
+			}
 			d.Faults = append(d.Faults, f)
 			at += randomDuration(rnd, waveSpread/2)
 		}
+		wave += takes
 	}
 	return &d
 }

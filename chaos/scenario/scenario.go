@@ -38,6 +38,8 @@ type Load struct {
 	PostsPerSecond float64  `yaml:"posts_per_second"`
 	Standby        string   `yaml:"standby"` // none, auto or a cell
 	ControlCell    string   `yaml:"control_cell,omitempty"`
+	// FilesAndRevocations also uploads files and deactivates users, and checks both.
+	FilesAndRevocations bool `yaml:"files_and_revocations,omitempty"`
 }
 
 // NoStandby is the default standby policy of a canary.
@@ -92,6 +94,12 @@ const (
 	RunCommand     Action = "command"
 	// Rollback restarts a cell on an earlier copy of its data directory.
 	Rollback Action = "rollback"
+	// RollbackMachine also rolls back the machine's etcd and Raft log.
+	RollbackMachine Action = "rollback_machine"
+	// Corrupt restarts a cell after flipping a byte of its data.
+	Corrupt Action = "corrupt"
+	// FillDisk takes all free space of a machine's disk.
+	FillDisk Action = "fill_disk"
 	// WaitForStandbys injects nothing. It waits until every canary has a ready standby.
 	WaitForStandbys Action = "wait_for_standbys"
 )
@@ -100,7 +108,18 @@ const (
 func (a Action) Signals() bool { return a == Pause || a.Restarts() }
 
 // Restarts reports whether the action ends a local process, which must then be started again.
-func (a Action) Restarts() bool { return a == Kill || a == Terminate || a == Rollback }
+func (a Action) Restarts() bool { return a == Kill || a == Terminate || a.Damages() }
+
+// Damages reports whether the action destroys a copy of the data in a cell.
+func (a Action) Damages() bool { return a.RollsBack() || a == Corrupt }
+
+// RollsBack reports whether the action restores an earlier copy of a directory.
+func (a Action) RollsBack() bool { return a == Rollback || a == RollbackMachine }
+
+// NeedsThrowaway reports whether the fault may run only on a cluster that the drill has created.
+func (f Fault) NeedsThrowaway() bool {
+	return f.Do == RollbackMachine || f.Do == Corrupt || f.Do == FillDisk || f.DuringRecovery
+}
 
 // Fault is one entry of the timeline.
 type Fault struct {
@@ -118,6 +137,11 @@ type Fault struct {
 	Verify   Command        `yaml:"verify,omitempty,flow"`
 	Revert   Command        `yaml:"revert,omitempty,flow"`
 	Timeout  time.Duration  `yaml:"timeout,omitempty"`
+	// DuringRecovery starts the fault together with the revert of the previous one.
+	DuringRecovery bool `yaml:"during_recovery,omitempty"`
+	// BootOrder lists names or regions. Their targets restart in that order, BootDelay apart, and the others last.
+	BootOrder []string      `yaml:"boot_order,omitempty,flow"`
+	BootDelay time.Duration `yaml:"boot_delay,omitempty"`
 
 	// Line is the fault's line in the drill file.
 	Line int `yaml:"-"`

@@ -145,6 +145,24 @@ func TestRandom_IsValidAndDeterministic(t *testing.T) {
 	}
 }
 
+func TestRandomOnMachines_CombinesDisasters(t *testing.T) {
+	for _, fullDisks := range []bool{true, false} {
+		b, err := scenario.RandomOnMachines(1, scenario.MaxRandom, []string{"eu-1"}, []string{"eu", "us"}, fullDisks).Marshal()
+		if err != nil {
+			t.Fatal(err)
+		}
+		parse(t, string(b))
+		for _, text := range []string{"do: corrupt", "do: rollback_machine", "boot_order:", "during_recovery: true", "files_and_revocations: true"} {
+			if !strings.Contains(string(b), text) {
+				t.Errorf("the drill lacks %q", text)
+			}
+		}
+		if strings.Contains(string(b), "do: fill_disk") != fullDisks {
+			t.Errorf("fill_disk does not follow fullDisks = %t", fullDisks)
+		}
+	}
+}
+
 func FuzzParse(f *testing.F) {
 	f.Add([]byte(scenario.Example))
 	f.Add([]byte("name: a\nfaults: [&a {do: command, target: {name: b, count: all}, inject: [a, {name}], revert: [b]}, *a, {<<: *a}]"))

@@ -167,8 +167,10 @@ func (v *validator) command(path string, c Command, hasTarget bool) {
 func actionKeys(a Action) (required, optional []string, ok bool) {
 	switch a {
 	case Kill, Terminate:
-		return []string{"target"}, []string{"revert"}, true
-	case Pause:
+		return []string{"target"}, []string{"revert", "boot_order", "boot_delay"}, true
+	case Corrupt:
+		return []string{"target"}, nil, true
+	case Pause, FillDisk, RollbackMachine:
 		return []string{"target", "for"}, nil, true
 	case Rollback:
 		return []string{"target", "for"}, []string{"revert"}, true
@@ -194,16 +196,16 @@ func (v *validator) fault(path string, d *Drill, f *Fault) {
 	f.Line = problemAt(v.locate(path), "").Line
 	required, optional, ok := actionKeys(f.Do)
 	if !ok {
-		v.add(path+".do", "must be kill, terminate, pause, rollback, move, drain, failover, transfer_leader, command or wait_for_standbys")
+		v.add(path+".do", "must be kill, terminate, pause, rollback, rollback_machine, corrupt, fill_disk, move, drain, failover, transfer_leader, command or wait_for_standbys")
 		return
 	}
 	v.text(path+".name", f.Name)
 	f.Name, f.Repeat, f.Timeout = cmp.Or(f.Name, string(f.Do)), cmp.Or(f.Repeat, 1), cmp.Or(f.Timeout, DefaultTimeout)
 	given := map[string]bool{
 		"target": f.Target != nil, "for": f.For != 0, "to": f.To != "", "to_region": f.ToRegion != "",
-		"inject": f.Inject != nil, "verify": f.Verify != nil, "revert": f.Revert != nil,
+		"inject": f.Inject != nil, "verify": f.Verify != nil, "revert": f.Revert != nil, "boot_order": f.BootOrder != nil, "boot_delay": f.BootDelay != 0,
 	}
-	for _, key := range []string{"target", "for", "to", "to_region", "inject", "verify", "revert"} {
+	for _, key := range []string{"target", "for", "to", "to_region", "inject", "verify", "revert", "boot_order", "boot_delay"} {
 		if need := slices.Contains(required, key); need && !given[key] {
 			v.add(path+"."+key, "is required for %s", f.Do)
 		} else if given[key] && !need && key != "for" && !slices.Contains(optional, key) {
@@ -215,6 +217,7 @@ func (v *validator) fault(path string, d *Drill, f *Fault) {
 	}
 	between(v, path+".for", f.For, 0, MaxDuration)
 	between(v, path+".timeout", f.Timeout, time.Second, MaxDuration)
+	between(v, path+".boot_delay", f.BootDelay, 0, f.Timeout/time.Duration(len(f.BootOrder)+1))
 	between(v, path+".repeat", f.Repeat, 1, maxRepeat)
 	for i, c := range []Command{f.Inject, f.Verify, f.Revert} {
 		if c != nil {
@@ -236,7 +239,11 @@ func (v *validator) combinations(path string, d *Drill, f *Fault) {
 		v.add(path+".repeat", "the canary cannot move to the same cell twice; omit to")
 	case f.Do == Failover && f.Target == nil && d.Load.Standby == NoStandby:
 		v.add(path+".do", "a failover of the canary needs load.standby")
-	case (f.Do == Rollback || f.Do == WaitForStandbys) && d.Load.Standby == NoStandby:
+	case (f.BootOrder == nil) != (f.BootDelay == 0):
+		v.add(path+".boot_order", "set it together with boot_delay")
+	case f.DuringRecovery && (f == &d.Faults[0] || f.At != nil || f.Repeat > 1 || f.Do.Damages() || f.Do == WaitForStandbys):
+		v.add(path+".during_recovery", "needs a fault before this one, and excludes at, repeat, wait_for_standbys and faults that damage data")
+	case (f.Do.Damages() || f.Do == WaitForStandbys) && d.Load.Standby == NoStandby:
 		v.add(path+".do", "%s needs load.standby", f.Do)
 	case f.Do == RunCommand && f.Target == nil && f.Verify == nil:
 		v.add(path+".verify", "a command without a target needs it, as evidence that the fault took effect")
@@ -245,7 +252,7 @@ func (v *validator) combinations(path string, d *Drill, f *Fault) {
 
 func (v *validator) selector(path string, d *Drill, f *Fault) {
 	s := f.Target
-	ofCell := s.Cell != "" || s.OwnerOf != "" || s.StandbyOf != "" || f.Do == Drain || f.Do == Failover || f.Do == Rollback
+	ofCell := s.Cell != "" || s.OwnerOf != "" || s.StandbyOf != "" || f.Do == Drain || f.Do == Failover || f.Do.Damages() || f.Do == FillDisk
 	switch {
 	case s.Role != "":
 	case ofCell:
@@ -260,9 +267,9 @@ func (v *validator) selector(path string, d *Drill, f *Fault) {
 	case s.Role != "" && !slices.Contains([]string{RoleCell, RoleEdge, RoleControl, RoleEtcd}, s.Role):
 		v.add(path+".role", "must be cell, edge, control or etcd")
 	case ofCell && s.Role != RoleCell:
-		v.add(path+".role", "must be cell for drain, failover and rollback, and with cell, owner_of or standby_of")
-	case f.Do == Rollback && s.Count != 1:
-		v.add(path+".count", "must be 1 for rollback, because a second cell may hold the standbys")
+		v.add(path+".role", "must be cell for drain, failover and faults of the disk, and with cell, owner_of or standby_of")
+	case (f.Do.Damages() || f.Do == FillDisk) && s.Count != 1:
+		v.add(path+".count", "must be 1 for %s, because a second cell may hold the standbys", f.Do)
 	case s.Leader != nil && s.Role != RoleControl && s.Role != RoleEtcd:
 		v.add(path+".leader", "applies only to the roles control and etcd")
 	case s.StandbyOf == Canary && d.Load.Standby == NoStandby:

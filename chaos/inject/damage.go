@@ -1,0 +1,181 @@
+package inject
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"math/rand/v2"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"time"
+
+	"connectrpc.com/connect"
+	"golang.org/x/sys/unix"
+
+	"parley/chaos/canary"
+	"parley/chaos/scenario"
+	"parley/internal/disk"
+	controlv1 "parley/internal/gen/parley/control/v1"
+	"parley/internal/problem"
+	"parley/internal/sleep"
+)
+
+// corrupt kills a cell and changes one byte of its data. The fault's revert restarts it.
+func (j *injection) corrupt(ctx context.Context) error {
+	_, dir, err := j.RollbackTarget(j.Host, j.nodes[0])
+	if err = cmp.Or(err, j.signal(ctx)); err != nil {
+		return err
+	}
+	kinds, err := damageableFiles(dir)
+	if err != nil {
+		return err
+	}
+	files := kinds[rand.IntN(len(kinds))]
+	file := files[rand.IntN(len(files))]
+	offset, err := flipByte(file)
+	j.evidence += fmt.Sprintf(", and byte %d of %s was flipped", offset, strings.TrimPrefix(file, dir+"/"))
+	j.Announce(j.evidence)
+	return err
+}
+
+// damageableFiles returns the files of a cell that are not empty, grouped by kind.
+func damageableFiles(dir string) (kinds [][]string, _ error) {
+	byKind := map[string][]string{}
+	err := filepath.WalkDir(dir, func(path string, entry fs.DirEntry, err error) error {
+		if err != nil || entry.IsDir() {
+			return err
+		}
+		store, _, _ := strings.Cut(strings.TrimPrefix(path, dir+"/"), "/")
+		isTable := store == "store" && filepath.Ext(path) == ".sst"
+		if info, err := entry.Info(); err == nil && info.Size() > 0 && (isTable || store == "files" || store == directoryFile) {
+			byKind[store] = append(byKind[store], path)
+		}
+		return nil
+	})
+	for _, files := range byKind {
+		kinds = append(kinds, files)
+	}
+	if err == nil && len(kinds) == 0 {
+		err = fmt.Errorf("%s has no data", dir)
+	}
+	return kinds, err
+}
+
+const (
+	directoryFile = "directory.db"
+	directoryPage = 4096
+)
+
+// flipByte inverts a random byte. In the directory, that is the first of a page, because only an operator can decide
+// between two copies of a changed value.
+func flipByte(file string) (offset int64, err error) {
+	f, err := os.OpenFile(file, os.O_RDWR, 0)
+	if err != nil {
+		return 0, err
+	}
+	defer func() { err = errors.Join(err, f.Close()) }()
+	info, err := f.Stat()
+	if err != nil {
+		return 0, err
+	}
+	if offset = rand.Int64N(info.Size()); filepath.Base(file) == directoryFile {
+		offset -= offset % directoryPage
+	}
+	var b [1]byte
+	if _, err := f.ReadAt(b[:], offset); err != nil {
+		return 0, err
+	}
+	_, err = f.WriteAt([]byte{^b[0]}, offset)
+	return offset, err
+}
+
+// scrub waits for a scrub of all cells, which stands for the weekly one. The damage is then known before a later fault
+// hits the other copy.
+func (j *injection) scrub(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(ctx, cmp.Or(j.Timeout, scenario.DefaultTimeout))
+	defer cancel()
+	started := false
+	return canary.Retry(ctx, canary.Recoverable, func() error {
+		ctx, cancel := context.WithTimeout(ctx, surveyTimeout)
+		defer cancel()
+		if !started {
+			if _, err := j.API.StartScrub(ctx, connect.NewRequest(&controlv1.StartScrubRequest{})); err != nil {
+				return err
+			}
+			started = true
+		}
+		res, err := j.API.GetScrubStatus(ctx, connect.NewRequest(&controlv1.GetScrubStatusRequest{}))
+		if err != nil {
+			return err
+		}
+		if i := slices.IndexFunc(res.Msg.GetCells(), func(c *controlv1.CellScrub) bool { return c.GetState() != "idle" }); i >= 0 {
+			c := res.Msg.GetCells()[i]
+			return problem.New(problem.Unavailable, "the scrub of cell %s is %s %s", c.GetCell(), c.GetState(), c.GetError())
+		}
+		return nil
+	})
+}
+
+// DiskTarget returns the data directory of a cell. It refuses one that shares its file system with the host.
+func (s Step) DiskTarget(h Host, cell Node) (dir string, _ error) {
+	found, err := h.Find(cell)
+	if err != nil {
+		return "", err
+	}
+	if dir, err = found[0].dataDir(); err != nil {
+		return "", err
+	}
+	var own, config unix.Stat_t
+	if err := errors.Join(unix.Stat(dir, &own), unix.Stat(found[0].Config, &config)); err != nil || own.Dev == config.Dev {
+		return "", problem.Wrap(err, problem.Precond, "%s has no file system of its own; %s needs --machines and root", cell, s.Do)
+	}
+	return dir, nil
+}
+
+// fillDisk takes all free space, and keeps taking what the cell releases.
+func (j *injection) fillDisk(context.Context) error {
+	dir, err := j.DiskTarget(j.Host, j.nodes[0])
+	if err != nil {
+		return err
+	}
+	filler := dir + ".drill-filler"
+	if err := j.beforeChange(Undo{Broken: fmt.Sprintf("%s fills the disk of %s", filler, j.nodes[0]), Remove: filler}); err != nil {
+		return err
+	}
+	const checkerBytes = 16 << 20
+	if err := allocate(filepath.Join(dir, appendLog), 0, checkerBytes); err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return err
+	}
+	j.observe = func(ctx context.Context) string {
+		for end := time.Now().Add(j.For); time.Now().Before(end) && ctx.Err() == nil; _ = sleep.For(ctx, observeInterval/10) {
+			if free, err := disk.Free(dir); err == nil && free == 0 {
+				j.evidence = "the disk of " + j.nodes[0].String() + " had no free space"
+			} else if err == nil && allocate(filler, os.O_CREATE, int64(min(free, 64<<20))) == nil { // otherwise the cell was faster
+				continue
+			}
+		}
+		return j.evidence
+	}
+	return nil
+}
+
+// allocate reserves space after the end of a file. It also extends one that it may create.
+func allocate(file string, create int, bytes int64) error {
+	f, err := os.OpenFile(file, os.O_WRONLY|create, 0o600)
+	if err != nil {
+		return err
+	}
+	mode := uint32(0)
+	if create == 0 {
+		mode = unix.FALLOC_FL_KEEP_SIZE
+	}
+	info, err := f.Stat()
+	if err == nil {
+		err = unix.Fallocate(int(f.Fd()), mode, info.Size(), bytes)
+	}
+	return errors.Join(err, f.Close())
+}
