@@ -26,7 +26,7 @@ type Workday struct {
 	Machines                 int     // 1 or 3
 	Load                     float64 // multiple of the day's rates; heartbeats do not change with it
 	Search                   bool    // find the highest multiple that passes, starting at Load
-	Event                    string  // machine-loss, move, restart or seeding; "" = none
+	Event                    string  // machine-loss, move, restart, reboot, scrub or seeding; "" = none
 	// Cluster, if not nil, receives the load instead of servers that the workload starts.
 	Cluster *RunningCluster
 }
@@ -64,8 +64,8 @@ func (w Workday) validate(e *Env) error {
 		return problem.Field("machines", "must be 1 or 3")
 	case !(w.Load >= minWorkdayLoad && w.Load <= maxWorkdayLoad):
 		return problem.Field("load", "must be 0.02 to 1,000")
-	case !slices.Contains([]workday.Event{"", workday.MachineLoss, workday.Move, workday.Restart, workday.Seeding}, workday.Event(w.Event)):
-		return problem.Field("event", "must be machine-loss, move, restart or seeding")
+	case !slices.Contains([]workday.Event{"", workday.MachineLoss, workday.Move, workday.Restart, workday.Reboot, workday.Scrub, workday.Seeding}, workday.Event(w.Event)):
+		return problem.Field("event", "must be machine-loss, move, restart, reboot, scrub or seeding")
 	case w.seeds() && (w.Machines != 1 || w.Search || w.Cluster != nil):
 		return problem.Field("event", "seeding adds machines to one, so it excludes --machines, --search and --workspace")
 	case w.Event != "" && !w.seeds() && (w.Machines != 3 || w.Search):
@@ -86,6 +86,8 @@ type workdayRun struct {
 	serverCores, generatorCores float64
 	peakRSS                     int64         // of one server process
 	seeding, idleSeeding        time.Duration // beside the load, and without it
+	recovery                    time.Duration // of a reboot, or the length of a scrub
+	plainDelivery               time.Duration // p99 without a scrub
 }
 
 // workdayRunner runs a Workday.
@@ -170,6 +172,13 @@ func (r *workdayRunner) round(ctx context.Context, binary string) (runs []workda
 	if err == nil && r.seeds() {
 		runs[0].idleSeeding, err = r.seedIdle(ctx, binary)
 	}
+	if err == nil && workday.Event(r.Event) == workday.Scrub {
+		var plain workdayRun
+		plain, err = r.trial(ctx, binary, r.Load, func(ctx context.Context, _ *workday.Site, _ *workday.Generator, _ *workdayRun) error {
+			return sleep.For(ctx, r.env.For)
+		})
+		runs[0].plainDelivery = plain.Steady[workday.Delivery].P99
+	}
 	return runs, err
 }
 
@@ -248,15 +257,21 @@ func (r *workdayRunner) observe(ctx context.Context, site *workday.Site, g *work
 	if site == nil {
 		return sleep.For(ctx, r.env.For)
 	}
-	if r.seeds() {
-		var err error
+	var err error
+	switch event := workday.Event(r.Event); event {
+	case workday.Seeding:
 		run.seeding, err = site.SeedStandby(ctx, r.env.Say)
 		return err
+	case workday.Scrub:
+		run.recovery, err = site.Scrub(ctx)
+		return err
+	case workday.Reboot:
+		run.recovery, err = site.Reboot(ctx, g, r.env.Say)
+	case workday.MachineLoss, workday.Move, workday.Restart:
+		err = site.Disrupt(ctx, event, g)
 	}
-	if r.Event != "" {
-		if err := site.Disrupt(ctx, workday.Event(r.Event), g); err != nil {
-			return err
-		}
+	if err != nil {
+		return err
 	}
 	before, err := site.Usage()
 	if err == nil {

@@ -45,13 +45,16 @@ func (r *workdayRunner) rows(trials [2][][]workdayRun) []Row {
 	case r.seeds():
 		t.name += ", " + r.Event
 		t.addSeeding()
+	case workday.Event(r.Event) == workday.Scrub:
+		t.name += ", " + r.Event
+		t.addScrub()
 	case r.Event != "":
 		t.name += ", " + r.Event
 		t.addEvent(workday.Event(r.Event))
 	default:
 		t.addActions()
 	}
-	if r.Cluster == nil && !r.Search && !r.seeds() {
+	if r.Cluster == nil && !r.Search && !r.seeds() && workday.Event(r.Event) != workday.Scrub {
 		cpu := t.addRun("server CPU, cores", nil, func(run workdayRun) float64 { return run.serverCores })
 		if cpu.Against = earlierBuild; r.Event == "" && r.Machines == 1 && r.Load == 1 {
 			cpu.Targets = atMost(0.4, 0.25)
@@ -101,9 +104,18 @@ func (t *workdayTable) addSeeding() {
 	t.rows = append(t.rows, own.rows...)
 }
 
+func (t *workdayTable) addScrub() {
+	t.addRun("delivery p99 during the scrub, ms", atMost(inMilliseconds(workday.P99Limit)), func(run workdayRun) float64 { return inMilliseconds(run.Steady[workday.Delivery].P99) })
+	t.addRun("the same without a scrub, ms", nil, func(run workdayRun) float64 { return inMilliseconds(run.plainDelivery) })
+	t.addRun("duration of the scrub, s", nil, func(run workdayRun) float64 { return run.recovery.Seconds() })
+}
+
 func (t *workdayTable) addEvent(e workday.Event) {
+	if e == workday.Reboot {
+		t.addRun("from the machine's start until the standby is ready, s", atMost(15, 5), func(run workdayRun) float64 { return run.recovery.Seconds() })
+	}
 	steady, displaced := atMost(2, 0.3), atMost(2, 0.3)
-	if e == workday.MachineLoss {
+	if e == workday.MachineLoss || e == workday.Reboot {
 		steady, displaced = atMost(5, 2), atMost(15, 5)
 	}
 	t.addRun("longest wait on a surviving edge, s", steady, func(run workdayRun) float64 { return run.Steady.LongestWait().Seconds() })

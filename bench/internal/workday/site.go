@@ -41,6 +41,8 @@ type Site struct {
 	cluster *testcluster.Cluster
 	subnet  string
 	nodes   []*testcluster.Node
+	// operator is the index of the machine that runs commands.
+	operator int
 }
 
 // newSite returns a site of machines that are not running. Their data is in dir, or will be created there.
@@ -136,7 +138,7 @@ type placement struct {
 }
 
 func (s *Site) placement(ctx context.Context) (p placement, err error) {
-	err = s.nodes[0].LocalCLI().WithTimeout(statusTimeout).JSON(ctx, &p, "workspace", "show", workspace)
+	err = s.nodes[s.operator].LocalCLI().WithTimeout(statusTimeout).JSON(ctx, &p, "workspace", "show", workspace)
 	return p, unavailable(err)
 }
 
@@ -213,7 +215,40 @@ const (
 	Move        Event = "move"         // the workspace moves to the machine that has no copy of it
 	Restart     Event = "restart"      // it shuts down gracefully and starts again
 	Seeding     Event = "seeding"      // see SeedStandby
+	Reboot      Event = "reboot"       // see Site.Reboot
+	Scrub       Event = "scrub"        // see Site.Scrub
 )
+
+// rebootDuration is how long a machine stays down in a reboot.
+const rebootDuration = 20 * time.Second
+
+// Reboot kills the machine that serves the workspace, and starts it again after rebootDuration. It returns the time
+// from that start until the workspace has a ready standby.
+func (s *Site) Reboot(ctx context.Context, g *Generator, say func(string)) (time.Duration, error) {
+	primary, spare, err := s.roles(ctx)
+	if err != nil {
+		return 0, err
+	}
+	n := s.nodes[primary]
+	s.operator = spare
+	g.EdgeStopping(primary, true)
+	if err := cmp.Or(n.Kill(), sleep.For(ctx, rebootDuration)); err != nil {
+		return 0, unavailable(err)
+	}
+	began := time.Now()
+	if err := n.Start(ctx); err != nil {
+		return 0, unavailable(err)
+	}
+	err = s.awaitStandby(ctx, say)
+	return time.Since(began), err
+}
+
+// Scrub scrubs all cells, and returns how long that took.
+func (s *Site) Scrub(ctx context.Context) (time.Duration, error) {
+	began := time.Now()
+	_, err := s.nodes[s.operator].LocalCLI().WithTimeout(copyTimeout).Run(ctx, "scrub", "start")
+	return time.Since(began), unavailable(err)
+}
 
 // Disrupt causes an event, and returns when it is over. A lost machine stays lost.
 func (s *Site) Disrupt(ctx context.Context, e Event, g *Generator) error {
@@ -231,8 +266,8 @@ func (s *Site) Disrupt(ctx context.Context, e Event, g *Generator) error {
 		if err = n.Stop(); err == nil {
 			err = n.Start(ctx)
 		}
-	case Seeding:
-		err = errors.New("seeding is not a disruption")
+	case Seeding, Reboot, Scrub:
+		err = fmt.Errorf("the event %s has a method of its own", e)
 	case Move:
 		var to string
 		if to, err = s.nodes[spare].MachineName(); err == nil {
