@@ -18,7 +18,7 @@ func alertTest() *cobra.Command {
 		Long: "Send a test alert to alert_email and alert_webhook, and show the result for each.\n\n" +
 			"The command takes the settings of `parley serve`. With only --data, it uses those that the machines of a\n" +
 			"cluster share. It sends the alert itself, so run it on a machine of the cluster.",
-		Example: "  parley alert test --config /etc/parley/serve.yaml\n  parley alert test --url https://chat.example.com --alert-webhook https://hooks.example.com/T0/B0/secret",
+		Example: "  parley alert test --config /etc/parley/serve.yaml\n  parley alert test --data parley-data",
 	}
 	f, defaults := cmd.Flags(), serve.Default()
 	settings.AddFlags(f, &defaults)

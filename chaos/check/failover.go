@@ -63,11 +63,11 @@ func checkFormerPrimaries(r *Run, f *finding) {
 
 // appendsAsFormerPrimary returns what a cell appended from its failover until it became the standby.
 func (r *Run) appendsAsFormerPrimary(failover *Line) []*Line {
-	follows := func(l *Line) bool {
-		return l.Workspace == failover.Workspace && l.Cell == failover.Cell && l.Epoch == failover.Epoch && l.AtUS >= failover.AtUS
+	follows := func(l *Line, since int64) bool {
+		return l.Workspace == failover.Workspace && l.Cell == failover.Cell && l.Epoch == failover.Epoch && l.AtUS >= since
 	}
-	return slices.DeleteFunc(slices.Clone(r.appends), func(l *Line) bool {
-		return !follows(l) || slices.ContainsFunc(r.rewinds, func(rewind *Line) bool { return follows(rewind) && rewind.AtUS <= l.AtUS })
+	return slices.DeleteFunc(slices.Clone(r.appends), func(l *Line) bool { // a rewind can precede the record of its failover
+		return !follows(l, failover.AtUS) || slices.ContainsFunc(r.rewinds, func(rewind *Line) bool { return follows(rewind, failover.SinceUS) && rewind.AtUS <= l.AtUS })
 	})
 }
 
