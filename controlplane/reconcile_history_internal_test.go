@@ -142,7 +142,7 @@ func (h *history) sendOrder(cell string, o cellapi.AssignmentOrder) {
 		if p, ok := h.cells[string(w.Owner)]; ok && o.Pass != 0 && replicates(p.row, w) {
 			c.writes, c.handled, c.row.Seeded, c.row.Copied, h.passed = maps.Clone(p.writes), p.handled, true, directory.Position{Epoch: w.Epoch}, o.Version
 		}
-		if current {
+		if f, _ := h.s.Replication[h.id].FormerIn(cell); current && (f.Retained || !o.Retain) { // Raft does not record a provisional order
 			h.apply(state.CellTold, state.StepsBody{Steps: []state.Step{{ID: h.id, Version: o.Version, Cell: cell, Empty: w.Role == cellapi.RoleNone}}})
 		}
 	})
@@ -210,6 +210,9 @@ func (h *history) driveStandby() {
 	v.Assignment, _ = h.s.Assignment(h.id)
 	k := failover.Known{Admitted: r.Standby.ID}.For(r.Version)
 	k.State = cellapi.AssignmentState{Version: h.passed, Passed: k.Pass, Seeded: true}
+	for name, c := range h.cells {
+		k.Retaining[name] = c.row.Retained() && c.row.Assigned == r.Version
+	}
 	actions, _ := failover.Plan(v, k, time.Now())
 	for _, a := range actions {
 		if a.Entry == "" {
