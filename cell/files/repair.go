@@ -3,10 +3,12 @@ package files
 import (
 	"bytes"
 	"context"
+	"errors"
 	"hash/crc32"
 	"io"
 	"slices"
 	"strings"
+	"syscall"
 
 	"parley/cell/directory"
 	"parley/internal/problem"
@@ -45,6 +47,9 @@ func (s *Service) copyBlob(ctx context.Context, w io.Writer, p topology.Place, c
 	defer func() { _ = body.Close() }() // it was only read
 	sum := crc32.New(crcTable())
 	n, err := io.Copy(w, io.TeeReader(io.LimitReader(body, c.Size), sum))
+	if errors.Is(err, syscall.EIO) && s.isUnreadable(ctx, p, c) {
+		return errContentLost(c, err)
+	}
 	if err != nil {
 		return problem.Wrap(err, problem.Unavailable, "failed to read file %s from the file store", c.File)
 	}
@@ -52,6 +57,18 @@ func (s *Service) copyBlob(ctx context.Context, w io.Writer, p topology.Place, c
 		return errContentLost(c, nil)
 	}
 	return nil
+}
+
+// isUnreadable reports whether a blob opens but fails to read, as with a bad sector. A network file system that is
+// down returns the same error, but then the blob does not open again.
+func (s *Service) isUnreadable(ctx context.Context, p topology.Place, c directory.Chunk) bool {
+	body, err := s.openChunk(ctx, p, c, 0)
+	if err != nil {
+		return false
+	}
+	defer func() { _ = body.Close() }() // it was only read
+	_, err = io.CopyN(io.Discard, body, c.Size)
+	return errors.Is(err, syscall.EIO)
 }
 
 func (s *Service) readLocalBlob(ctx context.Context, p topology.Place, c directory.Chunk) ([]byte, error) {
