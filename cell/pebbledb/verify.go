@@ -7,6 +7,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"syscall"
 
 	"github.com/cockroachdb/pebble/v2"
 	"github.com/cockroachdb/pebble/v2/sstable"
@@ -41,11 +42,23 @@ func (d *DB) VerifyChecksums(ctx context.Context, beforeRead func(bytes int) err
 		if err = errors.Join(interrupted, err); err != nil {
 			return "", err
 		}
-		if slices.Contains(live, file) && d.verifyTable(ctx, file, func(int) error { return nil }) != nil {
-			return describeDamage(file, failed), ctx.Err()
+		if !slices.Contains(live, file) {
+			continue
+		}
+		switch failed = d.verifyTable(ctx, file, func(int) error { return nil }); {
+		case failed == nil:
+		case ctx.Err() != nil, isResourceLimit(failed):
+			return "", d.readError(failed)
+		default:
+			return describeDamage(file, failed), nil
 		}
 	}
 	return "", nil
+}
+
+// isResourceLimit reports whether a read failed for a reason that says nothing about the file.
+func isResourceLimit(err error) bool {
+	return errors.Is(err, syscall.EMFILE) || errors.Is(err, syscall.ENFILE) || errors.Is(err, syscall.ENOMEM)
 }
 
 func (d *DB) tableFiles(ctx context.Context) (files []string, _ error) {
