@@ -187,7 +187,9 @@ func (b *builder) addChannels(ctx context.Context, say func(string)) error {
 			c := &b.company.Channels[i]
 			c.Members = in
 			c.ID, err = b.addChannel(ctx, fmt.Sprintf("%s-%d", b.name(), i+1), in, (b.Messages+i)/len(members))
-			say(fmt.Sprintf("created %d of %d channels with their messages", done.Add(1), len(members)))
+			if err == nil {
+				say(fmt.Sprintf("created %d of %d channels with their messages", done.Add(1), len(members)))
+			}
 			return err
 		})
 	}
