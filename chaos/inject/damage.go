@@ -150,17 +150,34 @@ func (j *injection) fillDisk(context.Context) error {
 	if err := allocate(filepath.Join(dir, appendLog), 0, checkerBytes); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
+	fill := func(ctx context.Context) {
+		if takeFreeSpace(ctx, dir, filler) {
+			j.evidence = "the disk of " + j.nodes[0].String() + " had no free space"
+		}
+	}
 	j.observe = func(ctx context.Context) string {
-		for end := time.Now().Add(j.For); time.Now().Before(end) && ctx.Err() == nil; _ = sleep.For(ctx, observeInterval/10) {
-			if free, err := disk.Free(dir); err == nil && free == 0 {
-				j.evidence = "the disk of " + j.nodes[0].String() + " had no free space"
-			} else if err == nil && allocate(filler, os.O_CREATE, int64(min(free, 64<<20))) == nil { // otherwise the cell was faster
-				continue
-			}
+		fill(ctx) // it can take seconds, which must not shorten the fault
+		for end := time.Now().Add(j.For); time.Now().Before(end) && sleep.For(ctx, observeInterval/10) == nil; {
+			fill(ctx)
 		}
 		return j.evidence
 	}
 	return nil
+}
+
+// takeFreeSpace extends filler, and reports whether the disk of dir is then full. It gives up if the cell takes
+// the same space first.
+func takeFreeSpace(ctx context.Context, dir, filler string) bool {
+	for ctx.Err() == nil {
+		free, err := disk.Free(dir)
+		if err != nil || free == 0 {
+			return err == nil
+		}
+		if allocate(filler, os.O_CREATE, int64(min(free, 64<<20))) != nil {
+			break
+		}
+	}
+	return false
 }
 
 // allocate reserves space after the end of a file. It also extends one that it may create.
