@@ -19,6 +19,8 @@ import (
 // edge is a fake edge at the other end of a link. It follows the clauses of package frame and
 // records every violation.
 type edge struct {
+	reading sync.RWMutex // a test locks it to stall all lanes except the control lane
+
 	tb   testing.TB
 	conn *link.Conn
 
@@ -101,6 +103,10 @@ func (e *edge) Closed(*link.Conn, error) {
 }
 
 func (e *edge) Frames(_ *link.Conn, lane int, fs []frame.Frame) {
+	if lane != frame.Control {
+		e.reading.RLock()
+		defer e.reading.RUnlock()
+	}
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	for _, f := range fs {

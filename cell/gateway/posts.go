@@ -20,6 +20,9 @@ const (
 	// shortPostQueue is the number of a session's requests that wait without that limit, so that a stall does not
 	// reorder a user's messages.
 	shortPostQueue = 16
+	// linkBacklogGrace is how long a session may post at any rate while its link is behind. It admits a burst, such
+	// as the posts that an edge has held during a failover.
+	linkBacklogGrace = 500 * time.Millisecond
 )
 
 // queuedPost is a post that a session has received.
@@ -43,9 +46,15 @@ func (h *requestHandler) post(s *session, f frame.Post) {
 		s.respond(f.Channel, f.Req, errTooManyPosts(), frame.AnswerBody{})
 		return
 	}
+	p := queuedPost{Post: f, arrived: time.Now()}
+	if s.outrunsLink(p.arrived) {
+		s.mu.Unlock()
+		h.admission.RecordTimeout(admission.Post, s.place.Workspace)
+		s.respond(f.Channel, f.Req, errTooManyPosts(), frame.AnswerBody{})
+		return
+	}
 	s.inFlight++
 	busy := s.oldestPost(f.Channel) >= 0
-	p := queuedPost{Post: f, arrived: time.Now()}
 	if busy && s.inFlight > shortPostQueue {
 		p.startBy = h.now().Add(postQueueTimeout)
 	}
@@ -54,6 +63,30 @@ func (h *requestHandler) post(s *session, f frame.Post) {
 	if !busy {
 		h.tasks.Go(func(ctx context.Context) { h.drainPosts(ctx, s, p) })
 	}
+}
+
+// backlogPosts counts a session's posts whose responses may still wait on the link.
+type backlogPosts struct {
+	first time.Time
+	count int
+}
+
+// outrunsLink counts a post, and reports whether the session posts faster than its link carries the responses. All
+// workspaces share the link, so committing more would delay their events too. The caller must hold s.mu.
+func (s *session) outrunsLink(now time.Time) bool {
+	var unsent time.Time
+	if c := s.peer.conn.Load(); c != nil {
+		unsent = c.UnsentSince()
+	}
+	if unsent.IsZero() {
+		s.backlog = nil
+		return false
+	}
+	if s.backlog == nil || unsent.After(s.backlog.first) {
+		s.backlog = &backlogPosts{first: now}
+	}
+	s.backlog.count++
+	return s.backlog.count > shortPostQueue && now.Sub(s.backlog.first) > linkBacklogGrace
 }
 
 func errTooManyPosts() error {

@@ -17,6 +17,7 @@ import (
 	"parley/cell/unread"
 	"parley/internal/admission"
 	"parley/internal/problem"
+	"parley/internal/sleep"
 	"parley/internal/testutil"
 	"parley/internal/topology"
 	"parley/internal/wire/chat"
@@ -196,6 +197,48 @@ func TestGateway_RefusesPostsThatWaitedTooLongInALongQueue(t *testing.T) {
 	if u := controller.TakeUsage()[place.Workspace]; u.Refused != limit-shortQueue {
 		t.Errorf("usage: %+v", u)
 	}
+}
+
+func TestGateway_RefusesOnlyTheSessionThatOutrunsItsLink(t *testing.T) {
+	c := newCell(t)
+	us := c.people(2)
+	c.channel("C1", false, us...)
+	controller := admission.New(nil)
+	e := c.edge(c.gateway("gw", func(_ *gateway.Config, d *gateway.Deps) { d.Admission = controller }), 1)
+	flooder, neighbour := e.open(us[0], nil), e.open(us[1], nil)
+	flooder.live("C1")
+	neighbour.live("C1")
+	var submitted atomic.Uint64
+	c.servers.tap(func(t *tappedServers) { t.post = func(context.Context, channel.Post) { submitted.Add(1) } })
+	// post waits until the gateway has submitted or refused a post.
+	post := func(s *client, req uint64, text string) (refused bool) {
+		before := submitted.Load()
+		s.post(req, "C1", text)
+		testutil.Eventually(t, "the gateway handles the post", func() bool {
+			refused = controller.TakeUsage()[place.Workspace].Refused > 0
+			return refused || submitted.Load() > before
+		})
+		return refused
+	}
+
+	e.reading.Lock()
+	resume := sync.OnceFunc(e.reading.Unlock)
+	defer resume()
+	req := uint64(1)
+	for text := strings.Repeat("long ", 4000); !post(flooder, req, text); req++ {
+		if req == 300 { // below the size at which the link closes
+			t.Fatal("the gateway keeps committing posts that it cannot deliver")
+		}
+		testutil.Must(t, sleep.For(t.Context(), 10*time.Millisecond))
+	}
+	if post(neighbour, 1, "hello") {
+		t.Error("the gateway refused another session's post")
+	}
+	resume()
+	if a := flooder.answer(req); a.Kind != problem.Exhausted || a.RetryMS == 0 {
+		t.Errorf("the refusal is %+v", a)
+	}
+	testutil.Eventually(t, "the session can post again", func() bool { req++; return !post(flooder, req, "later") })
 }
 
 func TestGateway_BlockedPostDelaysOnlyItsChannel(t *testing.T) {

@@ -54,6 +54,7 @@ type session struct {
 	deferPresence  bool                                // the first presence subscription waits for the restorer
 	deferredUsers  []topology.UserID                   // that subscription, once it has arrived
 	inFlight       int                                 // requests awaiting a response
+	backlog        *backlogPosts                       // nil unless the link was behind at the latest post
 }
 
 // sessionDeps holds the dependencies that all sessions share.

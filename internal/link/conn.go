@@ -52,6 +52,8 @@ type lane struct {
 	stream    stream
 	readAhead []byte // bytes that the handshake read past its own frame
 
+	unsentSince atomic.Pointer[time.Time] // see Conn.UnsentSince; nil unless writerActive
+
 	mu           sync.Mutex
 	pending      []byte
 	writerActive bool          // writeLane is active and will write pending
@@ -175,8 +177,20 @@ func (l *lane) flush() error {
 		}
 	}
 	l.writerActive = true
+	l.unsentSince.Store(new(time.Now()))
 	l.wake <- struct{}{} // cannot block: the writer consumed the last signal before clearing writerActive
 	return nil
+}
+
+// UnsentSince returns the time from which flushed frames may still wait for the network or the peer, or zero if
+// none waits.
+func (c *Conn) UnsentSince() (since time.Time) {
+	for i := range c.lanes {
+		if t := c.lanes[i].unsentSince.Load(); t != nil && (since.IsZero() || t.Before(since)) {
+			since = *t
+		}
+	}
+	return since
 }
 
 // Close closes the link and sends the reason to the peer; a nil err means ErrClosed. It drops
@@ -263,14 +277,17 @@ func (c *Conn) writeLane(l *lane) {
 			out := l.pending
 			if l.pending = spare[:0]; len(out) == 0 {
 				l.writerActive = false
+				l.unsentSince.Store(nil)
 				l.mu.Unlock()
 				break
 			}
+			taken := time.Now()
 			l.mu.Unlock()
 			if _, err := l.stream.Write(out); err != nil {
 				c.fail(err)
 				return
 			}
+			l.unsentSince.Store(&taken)
 			if spare = out; cap(spare) > keepBytesMax {
 				spare = nil
 			}
