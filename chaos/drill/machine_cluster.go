@@ -12,12 +12,10 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
-	"strings"
 	"time"
 
 	"connectrpc.com/connect"
 
-	"parley/app/oneprocess"
 	controlv1 "parley/internal/gen/parley/control/v1"
 	"parley/internal/operator"
 	"parley/internal/problem"
@@ -80,7 +78,7 @@ func (w *cluster) bootMachines(ctx context.Context, o machineOptions) error {
 			return err
 		}
 	}
-	if err := w.connectMachineAPI(); err != nil {
+	if err := w.connectMachineAPI(ctx); err != nil {
 		return err
 	}
 	return w.waitForMachines(ctx)
@@ -233,15 +231,16 @@ func (w *cluster) replaceMachine(ctx context.Context, m *machine) error {
 	return w.addMachine(ctx, m.Machine, m.Region)
 }
 
-// connectMachineAPI creates the API client with the first machine's credentials.
-func (w *cluster) connectMachineAPI() error {
+// connectMachineAPI creates the API client with a token of its own, because removing a machine revokes that machine's.
+func (w *cluster) connectMachineAPI(ctx context.Context) error {
 	c := w.machines
 	ca, caErr := os.ReadFile(filepath.Join(c.all[0].DataDir, "ca", "ca.pem"))
-	token, err := os.ReadFile(oneprocess.OperatorTokenFile(c.all[0].DataDir))
+	var token struct{ Secret string }
+	err := c.all[0].LocalCLI().JSON(ctx, &token, "token", "create", "drill", "--scope", "all")
 	if err = errors.Join(caErr, err); err != nil {
 		return err
 	}
-	cfg := operator.Config{Token: strings.TrimSpace(string(token)), TLS: &tls.Config{RootCAs: x509.NewCertPool(), MinVersion: tls.VersionTLS13}}
+	cfg := operator.Config{Token: token.Secret, TLS: &tls.Config{RootCAs: x509.NewCertPool(), MinVersion: tls.VersionTLS13}}
 	cfg.TLS.RootCAs.AppendCertsFromPEM(ca)
 	for _, host := range c.hosts {
 		cfg.URLs = append(cfg.URLs, "https://"+net.JoinHostPort(host.IP, machineAPIPort))
