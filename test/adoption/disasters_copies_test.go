@@ -30,6 +30,10 @@ func TestDisasters_AnOldSnapshotThatBootsFirstWaits(t *testing.T) {
 			w.post(ann, 20)
 			w.upload(ann)
 			old.Parley("user", "deactivate", "bob", "--workspace", "acme")
+			// The snapshot lacks this workspace, whose copies are on the same two machines.
+			old.Parley("workspace", "create", "--slug", "newer", "--region", "main", "--pin", "main-1")
+			old.Eventually("workspace", "update", "newer", "--standby", "main-2")
+			old.Eventually("user", "create", "zeb", "--workspace", "newer")
 			old.Parley("scrub", "start", "--workspace", "acme") // takes longer than the interval of the recorded checkpoints
 			for _, m := range w.all() {
 				m.kill()
@@ -51,6 +55,7 @@ func TestDisasters_AnOldSnapshotThatBootsFirstWaits(t *testing.T) {
 			w.awaitSignedOut(bob)
 			w.third.awaitProtected()
 			w.verify(old)
+			old.awaitOutput("zeb", "user", "list", "--workspace", "newer")
 			w.third.Eventually("status")
 		})
 	}

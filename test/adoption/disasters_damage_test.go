@@ -131,8 +131,11 @@ func TestDisasters_DamagedFilesAreRepairedOrReported(t *testing.T) {
 	w.damageFile(w.primary, onPrimary)
 	w.verify(w.third)
 	w.damageFile(w.standby, onStandby)
-	if out := w.third.Parley("scrub", "start", "-o", "json").Stdout; !strings.Contains(out, `"repaired": "1"`) {
-		t.Errorf("the scrub reports %s", out)
+	var scrub struct {
+		Cells []struct{ Cell, Repaired string }
+	}
+	if w.third.Decode(&scrub, "scrub", "start"); len(scrub.Cells) != 3 || scrub.Cells[1].Repaired != "1" {
+		t.Errorf("the scrub reports %+v", scrub)
 	}
 
 	w.damageFile(w.primary, onBoth)
