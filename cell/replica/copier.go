@@ -63,6 +63,7 @@ type copier struct {
 	records           recordsCursor
 	legacySource      bool      // the source cell does not support CopyChanged
 	finalPass         bool      // the source cell is fenced, so users are waiting
+	rejoining         bool      // a former primary has rewound and not yet joined; see maxRejoinChanges
 	backlog           uint64    // the workers' backlog at the last check
 	backlogShrankAt   time.Time // when the backlog last decreased
 
@@ -449,7 +450,11 @@ func (c *copier) missingRanges(heads []cellapi.CopyHead) (behind []cellapi.CopyR
 			missing += int64(h.Rev - at) //nolint:gosec // far below 2^63
 		}
 	}
-	if missing > maxUrgentChanges && !c.finalPass { // on the first pass, or after an operator paused the move
+	limit := int64(maxUrgentChanges)
+	if c.rejoining {
+		limit = maxRejoinChanges
+	}
+	if missing > limit && !c.finalPass { // on the first pass, or after an operator paused the move
 		c.remote.urgent.Store(false)
 	}
 	c.updateProgress(func(p *cellapi.CopyProgress) { p.Channels, p.Behind = int64(len(c.heads)), missing })

@@ -55,8 +55,11 @@ type PassOptions struct {
 func (f *Follower) Pass(ctx context.Context, o PassOptions) (closed topology.Move, err error) {
 	began := time.Now()
 	f.c.remote.setAddrs(o.From)
-	f.c.remote.urgent.Store(o.Urgent)
+	f.c.remote.urgent.Store(o.Urgent || f.c.rejoining)
 	closed, err = f.pass(ctx, o)
+	if err == nil && o.Urgent { // the pass of a join
+		f.c.rejoining = false
+	}
 	f.c.updateProgress(func(p *cellapi.CopyProgress) {
 		p.Trouble, p.Hopeless = "", problem.Is(err, problem.Unsupported)
 		if err != nil {

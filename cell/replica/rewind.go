@@ -12,6 +12,10 @@ import (
 	"parley/internal/wire/cellapi"
 )
 
+// maxRejoinChanges is the backlog up to which a former primary catches up without yielding to users. Its successor is
+// busy with resuming sessions, so yielding would leave the workspace unprotected for minutes.
+const maxRejoinChanges = 50_000
+
 // Rewinder is an Adopter that can discard changes that were never visible; see channel.Cluster.
 type Rewinder interface {
 	CanRewind() bool
@@ -32,6 +36,8 @@ func (f *Follower) rewind(ctx context.Context, row directory.Workspace) (directo
 	if !ok || !rewinder.CanRewind() {
 		return row, problem.Wrap(directory.ErrCannotRewind, problem.Conflict, "a cell of several processes cannot reuse a former primary's copy")
 	}
+	wasUrgent := c.remote.urgent.Swap(true)
+	defer func() { c.remote.urgent.Store(wasUrgent || c.rejoining) }()
 	source, err := c.remote.State(ctx)
 	if err != nil {
 		return row, err
@@ -58,7 +64,7 @@ func (f *Follower) rewind(ctx context.Context, row directory.Workspace) (directo
 		return row, err
 	}
 	if j.To != (directory.Position{}) { // so the primary is this copy's direct successor
-		c.positionsToken, c.records.token = sincePromotion, sincePromotion
+		c.positionsToken, c.records.token, c.rejoining = sincePromotion, sincePromotion, true
 	}
 	c.Log.Info("rewound a former primary's copy", "workspace", row.ID, "truncated_channels", len(keep), "rows", len(keys), "compares_tables", j.To == directory.Position{})
 	return f.row(ctx)
