@@ -14,6 +14,7 @@ import (
 	"parley/cell/pace"
 	"parley/cell/replica"
 	"parley/internal/problem"
+	"parley/internal/sleep"
 	"parley/internal/topology"
 	"parley/internal/wire/cellapi"
 )
@@ -24,6 +25,7 @@ const (
 	scrubIdleTimeout = 30 * time.Second
 	// scrubSliceBytes is the amount of data that a scrub reads in one time slice of background work.
 	scrubSliceBytes = 1 << 20
+	maxScrubPause   = 2 * time.Second
 	// repairTimeout limits a read from one other copy, for which a user may be waiting.
 	repairTimeout = 10 * time.Second
 )
@@ -35,7 +37,8 @@ type scrub struct {
 	idle  *time.Timer
 	done  chan struct{}
 
-	unpaced int // bytes read since the last wait for the pacer
+	unpaced int       // bytes read since the last wait for the pacer
+	pacedAt time.Time // the end of that wait
 
 	mu    sync.Mutex
 	state cellapi.ScrubState
@@ -154,12 +157,24 @@ func (s *scrub) beforeRead(ctx context.Context) func(bytes int) error {
 		}
 		s.update(func(state *cellapi.ScrubState) { state.Bytes += int64(s.unpaced) })
 		s.unpaced = 0
-		done, err := s.m.deps.Target.Own.Pacer.Acquire(ctx, pace.Import)
-		if err == nil {
-			done()
-		}
-		return err
+		return s.yield(ctx)
 	}
+}
+
+// yield pauses a busy process's scrub in proportion to its work since the last pause.
+func (s *scrub) yield(ctx context.Context) error {
+	pacer := s.m.deps.Target.Own.Pacer
+	if pacer != nil && !s.pacedAt.IsZero() {
+		pause := time.Duration(pacer.Monitor().Backoff() * float64(time.Since(s.pacedAt)))
+		if err := sleep.For(ctx, min(pause, maxScrubPause)); err != nil {
+			return err
+		}
+	}
+	done, err := pacer.Acquire(ctx, pace.Import)
+	if s.pacedAt = time.Now(); err == nil {
+		done()
+	}
+	return err
 }
 
 // checkCopy verifies a copy's files, and compares a standby with its primary.
