@@ -7,8 +7,6 @@ import (
 	"sync"
 	"sync/atomic"
 
-	"golang.org/x/sync/errgroup"
-
 	"parley/cell/change"
 	"parley/cell/channel"
 	"parley/cell/msglog"
@@ -32,7 +30,7 @@ const (
 type fakeStandby struct {
 	waitsCalls atomic.Int64
 	lastBatch  atomic.Pointer[[]msglog.Batch] // of ConfirmAll
-	blocked    atomic.Int64                   // calls to Confirm that are stalled
+	blocked    atomic.Int64                   // channels whose confirmation is stalled
 	responses  gate                           // blocks Confirm after it has decided to return nil
 
 	mu        sync.Mutex
@@ -75,14 +73,24 @@ func (f *fakeStandby) Waits(_ context.Context, p topology.Place, fresh bool) (bo
 }
 
 func (f *fakeStandby) Confirm(ctx context.Context, ref topology.ChannelRef, cs []change.Change) error {
-	s, changed := f.state(ref.Place)
-	for ; s == stalled; s, changed = f.state(ref.Place) {
-		f.blocked.Add(1)
+	return f.confirm(ctx, ref.Place, []msglog.Batch{{Channel: ref, Changes: cs}})
+}
+
+func (f *fakeStandby) ConfirmAll(ctx context.Context, p topology.Place, bs []msglog.Batch) error {
+	f.lastBatch.Store(&bs)
+	return f.confirm(ctx, p, bs)
+}
+
+// confirm decides once for all channels, because they wait together.
+func (f *fakeStandby) confirm(ctx context.Context, p topology.Place, bs []msglog.Batch) error {
+	s, changed := f.state(p)
+	for ; s == stalled; s, changed = f.state(p) {
+		f.blocked.Add(int64(len(bs)))
 		select {
 		case <-changed:
 		case <-ctx.Done():
 		}
-		if f.blocked.Add(-1); ctx.Err() != nil {
+		if f.blocked.Add(-int64(len(bs))); ctx.Err() != nil {
 			return ctx.Err()
 		}
 	}
@@ -91,20 +99,13 @@ func (f *fakeStandby) Confirm(ctx context.Context, ref topology.ChannelRef, cs [
 	}
 	if s == healthy {
 		f.mu.Lock()
-		f.confirmed[ref] = max(f.confirmed[ref], cs[len(cs)-1].Rev)
+		for _, b := range bs {
+			f.confirmed[b.Channel] = max(f.confirmed[b.Channel], b.Changes[len(b.Changes)-1].Rev)
+		}
 		f.mu.Unlock()
 	}
 	f.responses.pass()
 	return nil
-}
-
-func (f *fakeStandby) ConfirmAll(ctx context.Context, _ topology.Place, bs []msglog.Batch) error {
-	f.lastBatch.Store(&bs)
-	var each errgroup.Group
-	for _, b := range bs {
-		each.Go(func() error { return f.Confirm(ctx, b.Channel, b.Changes) })
-	}
-	return each.Wait()
 }
 
 // awaitBlocked waits until exactly n channels wait for the standby.
