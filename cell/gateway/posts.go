@@ -43,14 +43,14 @@ func (h *requestHandler) post(s *session, f frame.Post) {
 	}
 	if s.inFlight >= postsMax {
 		s.mu.Unlock()
-		s.respond(f.Channel, f.Req, errTooManyPosts(), frame.AnswerBody{})
+		s.respondError(f.Channel, f.Req, errTooManyPosts())
 		return
 	}
 	p := queuedPost{Post: f, arrived: time.Now()}
 	if s.outrunsLink(p.arrived) {
 		s.mu.Unlock()
 		h.admission.RecordTimeout(admission.Post, s.place.Workspace)
-		s.respond(f.Channel, f.Req, errTooManyPosts(), frame.AnswerBody{})
+		s.respondError(f.Channel, f.Req, errTooManyPosts())
 		return
 	}
 	s.inFlight++
@@ -102,7 +102,7 @@ func (h *requestHandler) drainPosts(ctx context.Context, s *session, f queuedPos
 		case s.isClosed():
 		case !f.startBy.IsZero() && h.now().After(f.startBy):
 			h.admission.RecordTimeout(admission.Post, s.place.Workspace)
-			s.respond(f.Channel, f.Req, errTooManyPosts(), frame.AnswerBody{})
+			s.respondError(f.Channel, f.Req, errTooManyPosts())
 		default:
 			finished = h.submit(h.deadlines.next(ctx, requestTimeout), s, f)
 		}

@@ -75,7 +75,7 @@ func newReadMarker(deps Deps, tasks *taskGroup, peers *peerSet) *readMarker {
 // if the gateway has just delivered its message.
 func (m *readMarker) markRead(s *session, f frame.MarkRead) {
 	if !s.admitRequest() {
-		s.respond(f.Channel, f.Req, problem.New(problem.Exhausted, "too many requests are in flight on this connection"), frame.AnswerBody{})
+		s.respondError(f.Channel, f.Req, problem.New(problem.Exhausted, "too many requests are in flight on this connection"))
 		return
 	}
 	r := markRequest{s, f.Req}

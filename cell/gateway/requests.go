@@ -75,14 +75,14 @@ func (s *session) admitRequest() bool {
 	return true
 }
 
-// respond sends the response to a request. If the workspace has moved, it sends none: the edge
+// respondError fails a request. If the workspace has moved, it sends no response: the edge
 // keeps the request and retries it in the owning cell.
-func (s *session) respond(ch topology.ChannelID, req uint64, err error, body frame.AnswerBody) {
-	s.queueResponse(frame.LaneOf(string(ch)), ch, req, err, body)
+func (s *session) respondError(ch topology.ChannelID, req uint64, err error) {
+	s.queueResponse(frame.LaneOf(string(ch)), ch, req, err, frame.AnswerBody{})
 	s.peer.flush()
 }
 
-// queueResponse is like respond, but the caller must flush the link.
+// queueResponse is like respondError, but sends body if err is nil. The caller must flush the link.
 func (s *session) queueResponse(lane int, ch topology.ChannelID, req uint64, err error, body frame.AnswerBody) {
 	var timeline topology.Timeline // an error has no rev, and may precede the handshake that sets s.timeline
 	if err == nil {
