@@ -40,3 +40,12 @@ func (n *Node) RecordCluster(c state.Cluster) error {
 	_, _, err := n.recordMembers(callerInfo{}, "raft.identify", c.ID, c)
 	return err
 }
+
+// Demote makes a member a non-voter, which the leader does not promote before release is called.
+func (n *Node) Demote(id string) (release func(), err error) {
+	n.changingMembers.Lock()
+	return n.changingMembers.Unlock, n.raft.DemoteVoter(raft.ServerID(id), 0, proposeTimeout).Error()
+}
+
+// ReadBarrier is the check that precedes a linearizable read.
+func (n *Node) ReadBarrier() error { return n.linearizable() }

@@ -33,12 +33,13 @@ type Node struct {
 	raft *raft.Raft // set by Run
 	lead *leader    // set by Run
 	// stall tracks whether the Raft log's disk is stalled.
-	stall     *stall
-	metrics   *metrics
-	up        atomic.Bool // raft is set
-	startedAt time.Time   // set by Run
-	contacts  contactTracker
-	peerHTTP  *http.Transport // for requests to other nodes
+	stall         *stall
+	metrics       *metrics
+	up            atomic.Bool // raft is set
+	startedAt     time.Time   // set by Run
+	contacts      contactTracker
+	confirmations *confirmations
+	peerHTTP      *http.Transport // for requests to other nodes
 	// caughtUp is the last term in which this node, as leader, applied all entries committed in
 	// earlier terms.
 	caughtUp atomic.Uint64
@@ -69,7 +70,7 @@ func New(cfg Config, deps Deps) (*Node, error) {
 		return nil, err
 	}
 	n := &Node{cfg: cfg, deps: deps, log: deps.Log.With("node", cfg.ID), fsm: newFSM(), stall: newStall(), metrics: newMetrics(), memberAdded: make(chan struct{}, 1)}
-	n.peerHTTP = n.newPeerTransport()
+	n.peerHTTP, n.confirmations = n.newPeerTransport(), newConfirmations()
 	return n, nil
 }
 
@@ -177,7 +178,7 @@ func (n *Node) startRaft() (stop func() error, elected <-chan bool, err error) {
 	if slices.ContainsFunc(n.cfg.Peers, func(p Peer) bool { return n.cfg.moved(p.ID) != Peer{} }) {
 		transportConfig.ServerAddressProvider, transportConfig.Logger = addressProvider{n}, hclog.NewNullLogger() // it would warn of every fallback
 	}
-	transport := raft.NewNetworkTransportWithConfig(transportConfig)
+	transport := confirmingTransport{raft.NewNetworkTransportWithConfig(transportConfig), n.confirmations}
 	watched := &watchedLog{LogStore: log, node: n.cfg.ID, full: full, busy: make(chan struct{}, 1)}
 	notify := make(chan bool, notifyBufferSize)
 	conf := n.raftConfig(notify)
@@ -345,7 +346,7 @@ func (n *Node) linearizable() error {
 			return errNotLeader(err)
 		}
 	}
-	if err := n.await(n.raft.VerifyLeader()); err != nil {
+	if err := n.confirmLeader(); err != nil {
 		return errNotLeader(err)
 	}
 	if n.raft.CurrentTerm() != term { // leadership may have been lost and regained

@@ -69,6 +69,23 @@ func TestAcknowledgedWritesSurviveFailover(t *testing.T) {
 	}
 }
 
+// The leader's lease is long, so only the missing voter can make the read fail.
+func TestReadsNeedAMajorityOfVoters(t *testing.T) {
+	t.Parallel()
+	c := controltest.StartStable(t)
+	leader := c.Leader()
+	followers := slices.DeleteFunc(slices.Clone(c.Nodes), func(n *controltest.Node) bool { return n == leader })
+	release, err := leader.Demote(followers[0].Config.ID)
+	defer release()
+	if err := errors.Join(err, leader.ReadBarrier()); err != nil {
+		t.Fatal(err)
+	}
+	followers[1].Stop()
+	if err := leader.ReadBarrier(); !problem.Is(err, problem.Unavailable) {
+		t.Errorf("a leader that reaches only a non-voter returned %v, want a refusal", err)
+	}
+}
+
 // A read on any node sees all acknowledged writes.
 func TestReadsAreLinearizable(t *testing.T) {
 	t.Parallel()

@@ -12,7 +12,7 @@ const replicationRetryDelay = 200 * time.Millisecond
 // retryingTransport resends log entries until their recipient responds. Raft itself would back off for
 // up to 10 s, in which a node that has restarted receives no entries and cannot help to commit any.
 type retryingTransport struct {
-	*raft.NetworkTransport
+	confirmingTransport
 
 	n *Node
 }
@@ -21,7 +21,7 @@ type retryingTransport struct {
 func (t retryingTransport) AppendEntries(id raft.ServerID, addr raft.ServerAddress, req *raft.AppendEntriesRequest, res *raft.AppendEntriesResponse) error {
 	isHeartbeat := req.PrevLogEntry == 0 && len(req.Entries) == 0 && req.LeaderCommitIndex == 0
 	for {
-		err := t.NetworkTransport.AppendEntries(id, addr, req, res)
+		err := t.confirmingTransport.AppendEntries(id, addr, req, res)
 		if err == nil || isHeartbeat || !t.replicatesTo(id, addr, req.Term) {
 			return err
 		}
