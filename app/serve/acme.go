@@ -17,13 +17,15 @@ import (
 	"github.com/caddyserver/certmagic"
 	"github.com/mholt/acmez/v3"
 	"github.com/mholt/acmez/v3/acme"
-	"go.uber.org/zap"
+	"go.uber.org/zap/zapcore"
 
 	"parley/internal/problem"
 	"parley/internal/textfile"
+	"parley/internal/zaplog"
 )
 
-// acmeTimeout limits the wait for the first certificate.
+// acmeTimeout limits the wait for the first certificate. certmagic makes at most four attempts in this time, so a
+// process that systemd keeps restarting stays below the 300 orders in 3 hours that Let's Encrypt allows.
 const acmeTimeout = 5 * time.Minute
 
 // acmeCert obtains and renews the public certificate. It implements roles.PublicCert.
@@ -33,7 +35,7 @@ type acmeCert struct {
 	cache    *certmagic.Cache
 	magic    *certmagic.Config
 	issuer   *certmagic.ACMEIssuer
-	results  chan error       // the result of the first attempt to load or obtain a certificate
+	results  chan error       // the result of an attempt to load or obtain a certificate
 	previous *tls.Certificate // from the disk, or nil; served until certmagic has loaded one
 }
 
@@ -64,22 +66,22 @@ func newACMECert(c Config, storage certmagic.Storage, log *slog.Logger) (*acmeCe
 		return nil, err
 	}
 	a := &acmeCert{host: c.origin().host, ca: c.ACMECA, log: log, results: make(chan error, 1)}
-	quiet := zap.NewNop() // onEvent logs what an operator needs
+	errorLog := zaplog.New(zapcore.ErrorLevel, a.logError)
 	configured := make(chan struct{})
 	defer close(configured)
 	a.cache = certmagic.NewCache(certmagic.CacheOptions{
 		GetConfigForCert:   func(certmagic.Certificate) (*certmagic.Config, error) { <-configured; return a.magic, nil },
-		RenewCheckInterval: c.ACMECheck, Logger: quiet,
+		RenewCheckInterval: c.ACMECheck, Logger: errorLog,
 	})
 	a.magic = certmagic.New(a.cache, certmagic.Config{
-		Storage: storage, OnEvent: a.onEvent, Logger: quiet,
+		Storage: storage, OnEvent: a.onEvent, Logger: errorLog,
 		DefaultServerName: a.host, FallbackServerName: a.host, OCSP: certmagic.OCSPConfig{HTTPProxy: proxy.ForRequest},
 	})
 	// certmagic finds our listeners at these addresses, and then opens none of its own.
 	host, tlsPort := splitAddr(c.listen())
 	_, httpPort := splitAddr(c.httpListen())
 	template := certmagic.ACMEIssuer{
-		CA: c.ACMECA, TestCA: c.ACMECA, Email: c.ACMEEmail, Agreed: true, TrustedRoots: roots, HTTPProxy: proxy.ForRequest, Logger: quiet,
+		CA: c.ACMECA, TestCA: c.ACMECA, Email: c.ACMEEmail, Agreed: true, TrustedRoots: roots, HTTPProxy: proxy.ForRequest, Logger: errorLog,
 		ListenHost: host, AltTLSALPNPort: tlsPort, AltHTTPPort: httpPort, DisableHTTPChallenge: httpPort == 0,
 	}
 	if c.ACMECA == certmagic.LetsEncryptProductionCA {
@@ -107,7 +109,7 @@ func splitAddr(addr string) (host string, port int) {
 }
 
 // runACME is ready once there is a certificate, and renews it until ctx is done. Without a stored
-// certificate, the first failure ends the process. A failed renewal is logged and retried.
+// certificate, a refusal or a timeout ends the process. A failed renewal is logged and retried.
 func (s *server) runACME(ctx context.Context, ready func()) error {
 	if s.acme != nil {
 		if err := s.acme.start(ctx); err != nil {
@@ -124,15 +126,33 @@ func (a *acmeCert) start(ctx context.Context) error {
 	if err := a.magic.ManageAsync(ctx, []string{a.host}); err != nil {
 		return a.explain(err)
 	}
+	return a.awaitFirst(ctx)
+}
+
+// awaitFirst waits for the first certificate while certmagic retries temporary failures.
+func (a *acmeCert) awaitFirst(ctx context.Context) error {
 	timeout := time.NewTimer(acmeTimeout)
 	defer timeout.Stop()
-	select {
-	case err := <-a.results:
-		return err
-	case <-timeout.C:
-		return a.explain(fmt.Errorf("no result after %s", acmeTimeout))
-	case <-ctx.Done():
-		return ctx.Err()
+	err := a.explain(fmt.Errorf("no result after %s", acmeTimeout))
+	for {
+		select {
+		case err = <-a.results:
+			if !problem.Is(err, problem.Unavailable) {
+				return err
+			}
+			a.log.Error("failed to obtain the public certificate; retrying", "err", problem.Show(err))
+		case <-timeout.C:
+			return err
+		case <-ctx.Done():
+			return ctx.Err()
+		}
+	}
+}
+
+// logError logs an error of certmagic, which has no event for a failure to lock, load or store a certificate.
+func (a *acmeCert) logError(e zapcore.Entry, attrs []slog.Attr) {
+	if e.Message != "tls-alpn challenge" { // any client can cause this one
+		a.log.LogAttrs(context.Background(), slog.LevelWarn, "the ACME client reported a problem", attrs...)
 	}
 }
 
@@ -153,7 +173,7 @@ func (a *acmeCert) onEvent(_ context.Context, event string, data map[string]any)
 	}
 	select {
 	case a.results <- result:
-	default: // only the first result is read
+	default: // nobody reads results after the start
 	}
 	return nil
 }

@@ -1,12 +1,17 @@
 package serve
 
 import (
+	"context"
 	"crypto/tls"
+	"errors"
 	"fmt"
+	"log/slog"
 	"net/http"
 	"net/http/httptest"
 	"strings"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"github.com/caddyserver/certmagic"
 
@@ -87,4 +92,39 @@ func TestACME_UsesTheOutboundProxy(t *testing.T) {
 	if err := firstCertificate(t, config); err == nil || !strings.Contains(err.Error(), "Service busy") {
 		t.Errorf("got %v, want the CA's response", err)
 	}
+}
+
+// An exit after each temporary error would make systemd cause an order every 2 s.
+func TestACME_WaitsForRetriesOfATemporaryError(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		a := &acmeCert{log: testutil.Logger(), results: make(chan error, 2)}
+		busy := a.explain(errors.New("connection reset"))
+		a.results <- busy
+		a.results <- nil
+		testutil.Must(t, a.awaitFirst(t.Context()))
+
+		a.results <- busy
+		began := time.Now()
+		if err := a.awaitFirst(t.Context()); !errors.Is(err, busy) || time.Since(began) != acmeTimeout {
+			t.Errorf("got %v after %s, want the CA's error after %s", err, time.Since(began), acmeTimeout)
+		}
+	})
+}
+
+type leaderlessStorage struct{ certmagic.Storage }
+
+func (leaderlessStorage) Lock(context.Context, string) error {
+	return errors.New("the control plane has no leader")
+}
+
+func TestACME_LogsStorageErrors(t *testing.T) {
+	t.Parallel()
+	config, _ := refusingCA(t, "/account", http.StatusTooManyRequests)
+	var log testutil.Buffer
+	a, err := newACMECert(config, leaderlessStorage{&certmagic.FileStorage{Path: t.TempDir()}}, slog.New(slog.NewTextHandler(&log, nil)))
+	testutil.Must(t, err)
+	defer a.cache.Stop()
+	testutil.Must(t, a.magic.ManageAsync(t.Context(), []string{a.host}))
+	testutil.Eventually(t, "the log names the cause", func() bool { return strings.Contains(log.String(), "has no leader") })
 }
