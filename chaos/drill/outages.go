@@ -83,6 +83,12 @@ func engineOutageDrills() []Drill {
 			Do: func(ctx context.Context, w *cluster) error {
 				return w.searchDuring(ctx, true, func() error { return w.suspendEngine(ctx, "elasticsearch") })
 			},
+		}, {
+			Name: "engines-empty", Title: "Kafka, Redis and Elasticsearch lose their data, one after another", P99: 5 * time.Second, Max: 12 * time.Second,
+			Do: wipeEnginesInTurn,
+		}, {
+			Name: "restart-without-engines", Title: "the cell is killed, and restarts while Kafka, Redis and Elasticsearch are down", P99: 15 * time.Second, Max: 30 * time.Second,
+			Do: restartWithoutEngines,
 		},
 	}
 }

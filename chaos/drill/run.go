@@ -23,6 +23,7 @@ import (
 	"parley/chaos/scenario"
 	"parley/chaos/swarm"
 	"parley/internal/problem"
+	"parley/internal/process"
 	"parley/internal/sleep"
 )
 
@@ -300,7 +301,7 @@ func (c Config) selected() ([]Drill, error) {
 // run runs one drill, checks its history and writes its reports. name is the prefix of the drill's users,
 // channels and files.
 func (w *cluster) run(ctx context.Context, d Drill, name string) Result {
-	began, longestStall := time.Now(), monitorStalls()
+	began, longestStall, idle := time.Now(), monitorStalls(), process.MeasureIdle()
 	w.mu.Lock()
 	w.apiLatency, w.storm, w.violations, w.notes = 0, nil, nil, nil
 	w.mu.Unlock()
@@ -311,6 +312,9 @@ func (w *cluster) run(ctx context.Context, d Drill, name string) Result {
 		run = w.runOnMachines
 	}
 	outcome, err := run(ctx, d, name)
+	if w.cfg.Engines != "" { // they can saturate the machine, which then delays the control group too
+		w.reportNote("the processors were %.0f %% idle", idle())
+	}
 	r := Result{Drill: d, Err: err, API: w.apiLatency, Storm: w.storm, Notes: w.notes, Took: time.Since(began), Stood: longestStall()}
 	if err == nil {
 		r = r.with(outcome)

@@ -5,9 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"os"
 	"runtime"
-	"strconv"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -18,6 +16,7 @@ import (
 	"parley/chaos/swarm"
 	"parley/client"
 	"parley/controlplane/state"
+	"parley/internal/process"
 	"parley/internal/sleep"
 	"parley/internal/wire/chat"
 )
@@ -96,13 +95,12 @@ func (w *cluster) floodMachines(ctx context.Context, people []swarm.Person, leng
 			return err
 		}
 	}
-	idleBefore, totalBefore := processorTimes()
+	idle := process.MeasureIdle()
 	if err := sleep.For(ctx, length); err != nil {
 		return err
 	}
-	idle, total := processorTimes()
 	w.reportNote("%s at %.0f posts per second, with the processors %.0f %% busy and %s", report.Duration(length),
-		float64(f.acked.Load())/length.Seconds(), 100-100*(idle-idleBefore)/max(total-totalBefore, 1), loss)
+		float64(f.acked.Load())/length.Seconds(), 100-idle(), loss)
 	if f.acked.Load() == 0 {
 		return errors.New("no post of the flood was acknowledged")
 	}
@@ -154,18 +152,4 @@ func (w *cluster) countElections() (n int) {
 		n += strings.Count(m.Output(), "became leader")
 	}
 	return n
-}
-
-// processorTimes returns the host's idle and total processor time in ticks, or zeros; see proc_stat(5).
-func processorTimes() (idle, total float64) {
-	const idleField, waitField, fields = 4, 5, 9
-	text, _ := os.ReadFile("/proc/stat") // without it, the report shows no idle time
-	words := strings.Fields(string(text))
-	for i, word := range words[:min(len(words), fields)] {
-		ticks, _ := strconv.ParseFloat(word, 64) // 0 for the line's label
-		if total += ticks; i == idleField || i == waitField {
-			idle += ticks
-		}
-	}
-	return idle, total
 }

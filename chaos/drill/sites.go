@@ -102,7 +102,7 @@ func siteDrills() []Drill {
 			Name: "edge-relay", Title: "an edge cannot reach the cell's region and relays through a third region", Embedded: true,
 			P99: 10 * time.Second, Max: 10 * time.Second, Do: relayThroughThirdRegion, sites: &siteOptions{relay: true},
 		}, {
-			Name: "failover-1000", Title: "a cell with 1,000 workspaces (50 in short mode) is killed and its data deleted", Embedded: true,
+			Name: "failover-1000", Title: "a cell with 1,000 workspaces (50 in short mode) is killed and its data deleted",
 			P99: cellLossBudget, Max: cellLossBudget, Speed: 0.4, Do: failOverMany, sites: standby,
 		}, {
 			Name: "overload", Title: "a workspace overloads the swarm's cell under a memory limit, until the rebalancer has moved it",

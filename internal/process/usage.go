@@ -83,3 +83,26 @@ func CPUOf(pid int) (time.Duration, error) {
 	}
 	return time.Duration(ticks) * 10 * time.Millisecond, nil
 }
+
+// MeasureIdle returns a function that reports the percentage of the host's processor time that was idle since the call.
+func MeasureIdle() (percent func() float64) {
+	idleBefore, totalBefore := processorTimes()
+	return func() float64 {
+		idle, total := processorTimes()
+		return 100 * (idle - idleBefore) / max(total-totalBefore, 1)
+	}
+}
+
+// processorTimes returns the host's idle and total processor time in ticks, or zeros; see proc_stat(5).
+func processorTimes() (idle, total float64) {
+	const idleField, waitField, fields = 4, 5, 9
+	text, _ := os.ReadFile("/proc/stat") // without it, the report shows no idle time
+	words := strings.Fields(string(text))
+	for i, word := range words[:min(len(words), fields)] {
+		ticks, _ := strconv.ParseFloat(word, 64) // 0 for the line's label
+		if total += ticks; i == idleField || i == waitField {
+			idle += ticks
+		}
+	}
+	return idle, total
+}

@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # Runs drills on two cells that each have their own engines; the first has three Cassandra and
-# three Kafka nodes. The engine sets are wiped first and stopped on exit. Arguments are passed to
-# `parley chaos run`. Keep the load well below the machine's capacity, so that the measured pauses
+# three Kafka nodes, or one of each with NODES=1. The engine sets are wiped first and stopped on exit.
+# Arguments are passed to `parley chaos run`. Keep the load well below the machine's capacity, so that the measured pauses
 # come from the faults and not from CPU saturation.
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/../.."
@@ -18,7 +18,7 @@ trap 'exit 130' INT TERM
 
 "$engines" install cell-1
 for set in cell-1 cell-2; do "$engines" wipe "$set"; done
-"$engines" up cell-1 --nodes 3
+"$engines" up cell-1 --nodes "${NODES:-3}"
 "$engines" up cell-2
 "$engines" status
 bin/parley-drill chaos run --engines "$engines" "$@"
