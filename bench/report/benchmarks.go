@@ -164,11 +164,16 @@ func embeddedSections(s *sizes) []section {
 // engineSections returns the only section of docs/benchmarks-engines.md.
 func engineSections(quick bool) []section {
 	posts, lag, cells, moving := workload.EnginePostsSize(), workload.SearchLagSize(), workload.TwoCells{Load: 10 * time.Second}, workload.EngineMovingSize()
+	day, slow := workload.EngineWorkdaySize(), workload.SlowCassandraSize()
 	if quick {
+		day = workload.EngineWorkday{Users: 200, Sockets: 100, Messages: 1000, Duration: 5 * time.Second}
+		slow.Duration, moving.Readers, moving.ReadChannels = 5*time.Second, 1000, 10
 		posts.Typical = workload.Typical{Channels: 100, Members: 10, Online: 10, Sockets: 200}
 		lag.For, cells.Load, moving.Moves = 5*time.Second, 2*time.Second, 2
 	}
 	return []section{{notes: moveNotes, benchmarks: []benchmark{
+		{"workday", 0, day.Run},
+		{"slow-cassandra", 0, slow.Run},
 		{"posts", 0, posts.Run},
 		{"drivers", 0, workload.Drivers{}.Run},
 		{"lag", 0, lag.Run},

@@ -48,6 +48,8 @@ type Site struct {
 	// Took is the time from starting the engines with empty directories until all processes were
 	// ready.
 	Took time.Duration
+	// CellStarts has the duration of each start of the cells.
+	CellStarts []time.Duration
 }
 
 const (
@@ -160,10 +162,27 @@ func (s *Site) startServing(ctx context.Context) error {
 		}
 		s.cells[i].Config["stores"] = stores
 	}
-	if err := testcluster.Start(ctx, s.cells...); err != nil {
+	if err := s.startCells(ctx); err != nil {
 		return err
 	}
 	return s.edge.Start(ctx)
+}
+
+func (s *Site) startCells(ctx context.Context) error {
+	began := time.Now()
+	err := testcluster.Start(ctx, s.cells...)
+	s.CellStarts = append(s.CellStarts, time.Since(began))
+	return err
+}
+
+// RestartCells stops the cells and starts them again.
+func (s *Site) RestartCells(ctx context.Context) error {
+	for _, c := range s.cells {
+		if err := c.Stop(); err != nil {
+			return err
+		}
+	}
+	return s.startCells(ctx)
 }
 
 // Stop stops the processes in reverse start order, and then the engines.
@@ -256,6 +275,16 @@ func (s *Site) CopyAhead(ctx context.Context, slug string) (number string, err e
 func (s *Site) Switch(ctx context.Context, number string) error {
 	_, err := s.CLI(ctx, moveTimeout, "migration", "switch", number)
 	return err
+}
+
+// Fenced returns the time from the start of a move's write pause to its commit.
+func (s *Site) Fenced(ctx context.Context, number string) (time.Duration, error) {
+	var m struct {
+		Switched int64 `json:"switched_us,string"`
+		Decided  int64 `json:"decided_us,string"`
+	}
+	err := s.cluster.CLI().WithTimeout(cliTimeout).JSON(ctx, &m, "migration", "show", number)
+	return time.Duration(m.Decided-m.Switched) * time.Microsecond, err
 }
 
 // MoveToLast moves a workspace to the last cell.
@@ -353,11 +382,11 @@ func (s *Site) expectedLagSeries() int { return 2*partsPerCell + len(s.cfg.worke
 
 // Behind returns the number of changes and events awaiting background processing in a cell.
 func (s *Site) Behind(ctx context.Context, cell int) (float64, error) {
-	b, err := testcluster.Get(ctx, callTimeout, "http://"+s.cells[cell].Addr(testcluster.AdminPort)+"/metrics")
+	page, err := s.metrics(ctx, cell)
 	if err != nil {
 		return 0, err
 	}
-	w, err := backlog.Read(string(b))
+	w, err := backlog.Read(page)
 	if all := s.expectedLagSeries(); err == nil && w.Told < all {
 		err = fmt.Errorf("incomplete metrics: cell %s reports %d of %d lag series", s.cells[cell].Name, w.Told, all)
 	}

@@ -42,6 +42,32 @@ func (e *Env) startSiteWithConfig(ctx context.Context, c site.Config, cells int,
 	return site.Start(ctx, c)
 }
 
+// withSite calls measure with new cells on engines.
+func (e *Env) withSite(ctx context.Context, name string, cells int, measure func(*site.Site) error) (err error) {
+	dir, remove, err := e.tempDir(name)
+	if err != nil {
+		return err
+	}
+	defer remove()
+	s, err := e.startSite(ctx, dir, cells)
+	if err != nil {
+		return err
+	}
+	defer func() { err = errors.Join(err, s.Stop()) }()
+	return measure(s)
+}
+
+// cassandraProcess returns the first cell's Cassandra node.
+func (e *Env) cassandraProcess(ctx context.Context) (pid, error) {
+	nodes, err := e.cellSet(0).Nodes(ctx)
+	for _, n := range nodes {
+		if n.Name == "cassandra-1" {
+			return pid(n.PID), nil
+		}
+	}
+	return 0, errors.Join(err, errors.New("the node cassandra-1 is not running"))
+}
+
 // EnginePosts runs the typical workload on a cell with external database servers. The baseline is a
 // minimal client that writes the same number of rows to the same Cassandra.
 type EnginePosts struct{ Typical }
@@ -56,8 +82,9 @@ func EnginePostsSize() EnginePosts {
 // omits two more, to its advantage, because they are written only every few seconds: the channel's
 // history and event checkpoints, and its entry in the list of channels to recover.
 const (
-	rowsPerPost = 3
-	jitWarmUp   = time.Minute
+	rowsPerPost  = 3
+	jitWarmUp    = time.Minute
+	costInFlight = 64
 )
 
 // Run measures posts per second.
@@ -83,7 +110,7 @@ func (p EnginePosts) Run(ctx context.Context, e *Env) (_ []Row, err error) {
 	}
 	defer end()
 	for _, s := range subjects { // warm up the JIT compilers
-		if _, err := s.measure(ctx, load.Plan{InFlight: 64, For: min(12*e.For, jitWarmUp)}, without(subjects, s)); err != nil {
+		if _, err := s.measure(ctx, load.Plan{InFlight: costInFlight, For: min(12*e.For, jitWarmUp)}, without(subjects, s)); err != nil {
 			return nil, err
 		}
 	}
@@ -101,7 +128,41 @@ func (p EnginePosts) Run(ctx context.Context, e *Env) (_ []Row, err error) {
 	r.Notes = append(r.Notes, p.concurrencyNote(subjects, best, runs), backlog.summary(),
 		"The cell uses Cassandra, Kafka, Redis and Postgres. Search indexing is off, as in the baseline, and is measured separately.",
 		"A post writes three rows: the log entry, the message row and the client_msg_id. Channel checkpoints and the list of channels to recover are written only every few seconds and are not counted. Server CPU excludes the engines for Parley, and is Cassandra's CPU for the baseline.")
-	return []Row{r}, nil
+	costs, err := p.cassandraCosts(ctx, e, s, subjects, r.Workload)
+	return append([]Row{r}, costs...), err
+}
+
+// cassandraCosts measures Cassandra's CPU time and requests per post, including the background work. Unlike the rate of
+// posts, they do not count the other processes on the machine.
+func (p EnginePosts) cassandraCosts(ctx context.Context, e *Env, s *site.Site, subjects []*subject, name string) ([]Row, error) {
+	cassandra, err := e.cassandraProcess(ctx)
+	if err != nil {
+		return nil, err
+	}
+	usage := func() (time.Duration, float64, error) {
+		defer keepAlive(ctx, subjects)()
+		settled := s.Settle(ctx, nil)
+		cpu, cpuErr := cassandra.CPU()
+		requests, err := s.Requests(ctx)
+		return cpu, requests.Cassandra, errors.Join(settled, cpuErr, err)
+	}
+	var cpu, requests [2][]float64
+	for range e.Runs {
+		for i, one := range subjects {
+			cpuBefore, requestsBefore, beforeErr := usage()
+			m, err := one.measure(ctx, load.Plan{InFlight: costInFlight, For: e.For}, without(subjects, one))
+			cpuAfter, requestsAfter, afterErr := usage()
+			if err := errors.Join(beforeErr, err, afterErr); err != nil {
+				return nil, err
+			}
+			posts := float64(max(m.Posts, 1))
+			cpu[i], requests[i] = append(cpu[i], ms(cpuAfter-cpuBefore)/posts), append(requests[i], (requestsAfter-requestsBefore)/posts)
+		}
+	}
+	rows := []Row{{Workload: name, Measure: "Cassandra's CPU per post, ms", Against: "gocql"}, {Workload: name, Measure: "Cassandra requests per post"}}
+	rows[0].set(cpu[0], cpu[1])
+	rows[1].set(requests[0], nil)
+	return rows, nil
 }
 
 // parleySubject seeds the cell and connects its users.
@@ -122,12 +183,11 @@ func (p EnginePosts) parleySubject(ctx context.Context, e *Env, s *site.Site, b 
 
 // baselineSubject connects the minimal Cassandra client.
 func (p EnginePosts) baselineSubject(ctx context.Context, e *Env, dir string, b *backlog) (*subject, error) {
-	set := e.cellSet(0)
-	stores, err := set.Stores(ctx, dir)
+	stores, err := e.cellSet(0).Stores(ctx, dir)
 	if err != nil {
 		return nil, err
 	}
-	nodes, err := set.Nodes(ctx)
+	cassandra, err := e.cassandraProcess(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -137,13 +197,7 @@ func (p EnginePosts) baselineSubject(ctx context.Context, e *Env, dir string, b 
 	if err != nil {
 		return nil, err
 	}
-	out := &subject{name: "baseline", load: b.wrap(&writers{client: c, channels: p.Channels}, false)}
-	for _, n := range nodes {
-		if n.Name == "cassandra-1" {
-			out.proc = pid(n.PID)
-		}
-	}
-	return out, nil
+	return &subject{name: "baseline", proc: cassandra, load: b.wrap(&writers{client: c, channels: p.Channels}, false)}, nil
 }
 
 // rowOverheadBytes is the size of a row's author, ID and key, in addition to the message text.
@@ -300,37 +354,31 @@ const (
 
 // Run measures the startup time, and the memory use after both cells have served load.
 func (c TwoCells) Run(ctx context.Context, e *Env) ([]Row, error) {
-	start := Row{Workload: "two cells, empty directories", Measure: "startup time, s", Targets: atMost(startupTargetSecs), Notes: []string{twoCellsNote}}
+	start := Row{Workload: "two cells, empty directories", Measure: "startup time with the engines, s", Targets: atMost(startupTargetSecs), Notes: []string{twoCellsNote}}
 	memory := Row{Workload: "two cells after load", Measure: "resident memory, MiB", Targets: atMost(memoryTargetMiB)}
-	var took, whole, own []float64
+	first, restart := Row{Workload: start.Workload, Measure: "first start of the cells alone, s"}, Row{Workload: memory.Workload, Measure: "restart of the cells, s"}
+	var took, whole, own, firsts, restarts []float64
 	for run := range e.Runs {
 		e.Say(fmt.Sprintf("run %d of %d", run+1, e.Runs))
-		if err := c.runOnce(ctx, e, func(s *site.Site, parley, engines int64, counts load.Counts) {
-			took = append(took, s.Took.Seconds())
+		record := func(s *site.Site, parley, engines int64, counts load.Counts) {
+			took, firsts, restarts = append(took, s.Took.Seconds()), append(firsts, s.CellStarts[0].Seconds()), append(restarts, s.CellStarts[1].Seconds())
 			whole = append(whole, float64(parley+engines)/mib)
 			own = append(own, float64(parley)/mib)
 			memory.Counts = addCounts(memory.Counts, counts)
-		}); err != nil {
+		}
+		if err := e.withSite(ctx, "two-cells", 2, func(s *site.Site) error { return c.runOnce(ctx, e, s, record) }); err != nil {
 			return nil, err
 		}
 	}
 	start.set(took, nil)
+	first.set(firsts, nil)
+	restart.set(restarts, nil)
 	memory.set(whole, nil)
 	memory.Notes = append(memory.Notes, fmt.Sprintf("Parley's processes (two cells, edge, control node, etcd) account for %.0f MiB.", statOf(own).Median))
-	return []Row{start, memory}, nil
+	return []Row{start, first, restart, memory}, nil
 }
 
-func (c TwoCells) runOnce(ctx context.Context, e *Env, record func(*site.Site, int64, int64, load.Counts)) (err error) {
-	dir, remove, err := e.tempDir("two-cells")
-	if err != nil {
-		return err
-	}
-	defer remove()
-	s, err := e.startSite(ctx, dir, 2)
-	if err != nil {
-		return err
-	}
-	defer func() { err = errors.Join(err, s.Stop()) }()
+func (c TwoCells) runOnce(ctx context.Context, e *Env, s *site.Site, record func(*site.Site, int64, int64, load.Counts)) error {
 	var counts load.Counts
 	for cell := range 2 {
 		seeded, err := s.Seed(ctx, site.Workspace(cell), cluster.Seed{Prefix: "two", Users: twoCellsUsers, Channels: twoCellsChannels, Members: twoCellsMembers})
@@ -352,6 +400,9 @@ func (c TwoCells) runOnce(ctx context.Context, e *Env, record func(*site.Site, i
 		return err
 	}
 	parley, engines, err := s.Memory(ctx)
+	if err == nil {
+		err = s.RestartCells(ctx)
+	}
 	if err == nil {
 		record(s, parley, engines, counts)
 	}

@@ -1,6 +1,7 @@
 package workload
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -24,6 +25,8 @@ type Moving struct {
 	Every  int // moves between measurements of the latency without a move
 	// Apart is the simulated round-trip time between two regions; 0 = move within one region.
 	Apart time.Duration
+
+	probeRate int // posts per second; 0 = probesPerS
 }
 
 // MovingSize returns the parameters used for the published results.
@@ -51,7 +54,6 @@ const (
 type moveEnv struct {
 	seed  func(context.Context, cluster.Seed) (cluster.People, error)
 	edges []string
-	copy  func(context.Context) error // pre-copies the workspace, so that move only cuts over; if nil, move does both
 	move  func(context.Context) error
 }
 
@@ -106,60 +108,26 @@ func (m Moving) runOnNewCluster(ctx context.Context, e *Env, to *pauses) error {
 	return m.measure(ctx, e, moveEnv{seed: c.Seed, edges: edges, move: c.Move}, to)
 }
 
-// EngineMoving is the Moving workload for two cells on external database servers.
-type EngineMoving struct{ Moving }
-
-// EngineMovingSize returns the parameters used for the published results. The probes' posts during
-// one copy lengthen the next, so on a small machine ten moves on one cluster exceed moveTimeout.
-func EngineMovingSize() EngineMoving {
-	return EngineMoving{Moving{Sockets: 500, PerS: 20, Moves: 10, Fresh: 5, Every: 5}}
-}
-
-// Run measures the pause like Moving.Run, but pre-copies the workspace before each move.
-func (m EngineMoving) Run(ctx context.Context, e *Env) ([]Row, error) {
-	all, err := m.collect(ctx, e, Moving.runOnNewEngines)
-	if err != nil {
-		return nil, err
-	}
-	return m.rows(all, atMost(300, 150), nil), nil
-}
-
-// runOnNewEngines starts two cells on empty engines and measures m.Moves moves between them.
-func (m Moving) runOnNewEngines(ctx context.Context, e *Env, to *pauses) (err error) {
-	dir, remove, err := e.tempDir("engine-moving")
-	if err != nil {
-		return err
-	}
-	defer remove()
-	s, err := e.startSite(ctx, dir, 2)
-	if err != nil {
-		return err
-	}
-	defer func() { err = errors.Join(err, s.Stop()) }()
-	const slug = "moving"
-	if err := s.Free(ctx, slug); err != nil {
-		return err
-	}
-	var number string
-	return m.measure(ctx, e, moveEnv{
-		seed:  func(ctx context.Context, seed cluster.Seed) (cluster.People, error) { return s.Seed(ctx, slug, seed) },
-		edges: []string{s.Edge()},
-		copy:  func(ctx context.Context) (err error) { number, err = s.CopyAhead(ctx, slug); return err },
-		move:  func(ctx context.Context) error { return s.Switch(ctx, number) },
-	}, to)
-}
-
-// pauses holds the maximum latency, in ms, of each baseline window, move and pre-copy.
+// pauses holds the maximum latency, in ms, of each baseline window and move.
 type pauses struct {
-	baseline, moving, copying []float64
-	counts                    load.Counts
+	baseline, moving []float64
+	counts           load.Counts
 }
 
 func (p *pauses) moves() int { return len(p.moving) }
 
-func (m Moving) measure(ctx context.Context, e *Env, in moveEnv, to *pauses) error {
+func (m Moving) probePostsPerS() int { return cmp.Or(m.probeRate, probesPerS) }
+
+func (m Moving) validate() error {
 	if m.Sockets < movingMembers || m.Sockets%movingMembers != 0 || m.PerS < 1 || m.Moves < 1 || m.Every < 1 {
 		return problem.Field("sockets", "must be a multiple of %d, with at least 1 post per second and 1 move", movingMembers)
+	}
+	return nil
+}
+
+func (m Moving) measure(ctx context.Context, e *Env, in moveEnv, to *pauses) error {
+	if err := m.validate(); err != nil {
+		return err
 	}
 	t, err := m.connect(ctx, e, in)
 	if err != nil {
@@ -179,9 +147,11 @@ func (m Moving) measure(ctx context.Context, e *Env, in moveEnv, to *pauses) err
 			to.baseline = append(to.baseline, longest)
 		}
 		e.Say(fmt.Sprintf("move %d of %d", n+1, m.Moves))
-		if err := t.move(ctx, in, to); err != nil {
+		longest, err := t.maxLatencyDuring(ctx, in.move)
+		if err != nil {
 			return err
 		}
+		to.moving = append(to.moving, longest)
 	}
 	to.counts = addCounts(to.counts, t.counts)
 	return nil
@@ -198,7 +168,7 @@ func (m Moving) connect(ctx context.Context, e *Env, in moveEnv) (*moveLoad, err
 		users.Close()
 		return nil, err
 	}
-	return &moveLoad{users: users, probe: probe, perS: m.PerS}, nil
+	return &moveLoad{users: users, probe: probe, perS: m.PerS, probeRate: m.probePostsPerS()}, nil
 }
 
 func (m Moving) connectUsers(ctx context.Context, e *Env, in moveEnv, s cluster.Seed) (*load.Load, error) {
@@ -210,20 +180,15 @@ func (m Moving) connectUsers(ctx context.Context, e *Env, in moveEnv, s cluster.
 }
 
 func (m Moving) rows(p pauses, medianTargets, maxTargets []Target) []Row {
-	name := fmt.Sprintf("move to another cell, %d sockets, %d posts/s", m.Sockets, m.PerS)
+	name := fmt.Sprintf("move to another cell, %d sockets, %d posts/s", m.Sockets+probes, m.PerS+m.probePostsPerS())
 	if m.Apart > 0 {
-		name = fmt.Sprintf("move to another region, %s round-trip time, %d sockets, %d posts/s", m.Apart, m.Sockets, m.PerS)
+		name = fmt.Sprintf("move to another region, %s round-trip time, %d sockets, %d posts/s", m.Apart, m.Sockets+probes, m.PerS+m.probePostsPerS())
 	}
 	each := Row{Workload: name, Measure: "pause, ms", Targets: medianTargets, Counts: p.counts}
 	each.set(p.moving, nil)
-	if len(p.copying) > 0 {
-		copying := statOf(p.copying)
-		each.Notes = append(each.Notes, fmt.Sprintf("The workspace is pre-copied, and the pause excludes that phase. During the pre-copy the engines of both cells compete for the same cores, and the maximum ack or delivery latency was %.0f (%.0f … %.0f) ms.",
-			copying.Median, copying.Min, copying.Max))
-	}
 	each.Notes = append(each.Notes,
-		fmt.Sprintf("%d moves back and forth, none discarded. The pause is the maximum ack or delivery latency during a move, sampled with %d posts/s from %d additional users. Nothing is subtracted. For comparison, the median of that maximum was %.1f ms in %.1f s windows without a move.",
-			m.Moves, probesPerS, probes, statOf(p.baseline).Median, (moveBaselineDuration+moveCooldown).Seconds()))
+		fmt.Sprintf("%d moves back and forth, none discarded. The pause is the maximum ack or delivery latency during a move, sampled with %d posts/s from %d of the users. Nothing is subtracted. For comparison, the median of that maximum was %.1f ms in %.1f s windows without a cutover.",
+			m.Moves, m.probePostsPerS(), probes, statOf(p.baseline).Median, (moveBaselineDuration+moveCooldown).Seconds()))
 	if m.Fresh > 0 && m.Fresh < m.Moves {
 		each.Notes = append(each.Notes, fmt.Sprintf("The workspace keeps growing, so a new cluster starts after every %d moves.", m.Fresh))
 	}
@@ -238,28 +203,14 @@ func (m Moving) rows(p pauses, medianTargets, maxTargets []Target) []Row {
 // moveLoad is the load during a move: users that post at a constant rate, and probe users that
 // sample latency.
 type moveLoad struct {
-	users, probe *load.Load
-	perS         int
-	counts       load.Counts
+	users, probe    *load.Load
+	perS, probeRate int
+	counts          load.Counts
 }
 
 func (t *moveLoad) close() {
 	t.probe.Close()
 	t.users.Close()
-}
-
-// move moves the workspace once.
-func (t *moveLoad) move(ctx context.Context, in moveEnv, to *pauses) error {
-	if in.copy != nil {
-		longest, err := t.maxLatencyDuring(ctx, in.copy)
-		if err != nil {
-			return err
-		}
-		to.copying = append(to.copying, longest)
-	}
-	longest, err := t.maxLatencyDuring(ctx, in.move)
-	to.moving = append(to.moving, longest)
-	return err
 }
 
 // maxLatencyDuring returns the probes' maximum ack or delivery latency, in ms, while do runs and
@@ -285,7 +236,7 @@ func (t *moveLoad) maxLatencyDuring(ctx context.Context, do func(context.Context
 		r, err := t.users.Run(ctx, load.Plan{PerS: t.perS, For: moveTimeout, Until: finished})
 		ends <- outcome{r, err}
 	}()
-	seen, err := t.probe.Run(ctx, load.Plan{PerS: probesPerS, For: moveTimeout, Until: finished})
+	seen, err := t.probe.Run(ctx, load.Plan{PerS: t.probeRate, For: moveTimeout, Until: finished})
 	if err != nil {
 		cancel()
 	}

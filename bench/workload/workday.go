@@ -88,6 +88,7 @@ type workdayRun struct {
 	seeding, idleSeeding        time.Duration // beside the load, and without it
 	recovery                    time.Duration // of a reboot, or the length of a scrub
 	plainDelivery               time.Duration // p99 without a scrub
+	engines                     engineUsage
 }
 
 // workdayRunner runs a Workday.

@@ -112,18 +112,12 @@ func Populate(ctx context.Context, cli testcluster.CLI, edge client.Config, work
 	ctx, cancel := context.WithTimeout(ctx, populateTimeout)
 	defer cancel()
 	say(fmt.Sprintf("creating %d users", p.Users))
-	var issued struct{ Token string }
 	var seeded struct{ Users []User }
 	cli = cli.WithTimeout(populateTimeout)
-	err := cli.JSON(ctx, &issued, "workspace", "token", workspace, "--role", "admin", "--ttl", populateTimeout.String())
-	if err == nil {
-		err = cli.JSON(ctx, &seeded, "seed", "--workspace", workspace, "--prefix", "workday", "--users", strconv.Itoa(p.Sockets), "--channels", "0", "--ttl", tokenLifetime.String())
-	}
-	if err != nil {
+	if err := cli.JSON(ctx, &seeded, "seed", "--workspace", workspace, "--prefix", "workday", "--users", strconv.Itoa(p.Sockets), "--channels", "0", "--ttl", tokenLifetime.String()); err != nil {
 		return Company{}, unavailable(err)
 	}
-	edge.Token = issued.Token
-	admin, err := client.New(edge)
+	admin, err := adminClient(ctx, cli, edge, workspace)
 	if err != nil {
 		return Company{}, err
 	}
@@ -134,6 +128,33 @@ func Populate(ctx context.Context, cli testcluster.CLI, edge client.Config, work
 	}
 	err = b.addChannels(ctx, say)
 	return b.company, err
+}
+
+// AddReaders adds offline users to a workspace, and channels in which each of them has a read position.
+func AddReaders(ctx context.Context, cli testcluster.CLI, edge client.Config, workspace string, users, channels int, say func(string)) error {
+	ctx, cancel := context.WithTimeout(ctx, populateTimeout)
+	defer cancel()
+	admin, err := adminClient(ctx, cli.WithTimeout(populateTimeout), edge, workspace)
+	if err != nil {
+		return err
+	}
+	defer admin.Close()
+	b := builder{Population: Population{Users: users}, admin: admin.WithRetryFor(client.BulkRetryFor), texts: archive.GenerateTexts()}
+	err = b.addOfflineUsers(ctx)
+	for i := 1; i <= channels && err == nil; i++ {
+		say(fmt.Sprintf("creating channel %d of %d with its read positions", i, channels))
+		_, err = b.addChannel(ctx, fmt.Sprintf("read-%d", i), b.everyone(), 1)
+	}
+	return err
+}
+
+func adminClient(ctx context.Context, cli testcluster.CLI, edge client.Config, workspace string) (*client.Client, error) {
+	var issued struct{ Token string }
+	if err := cli.JSON(ctx, &issued, "workspace", "token", workspace, "--role", "admin", "--ttl", populateTimeout.String()); err != nil {
+		return nil, unavailable(err)
+	}
+	edge.Token = issued.Token
+	return client.New(edge)
 }
 
 // unavailable gives an error the kind Unavailable, so that the CLI prints its text.
@@ -169,12 +190,16 @@ func (b *builder) addOfflineUsers(ctx context.Context) error {
 	return nil
 }
 
-func (b *builder) addChannels(ctx context.Context, say func(string)) error {
+func (b *builder) everyone() []int {
 	everyone := make([]int, b.Users)
 	for i := range everyone {
 		everyone[i] = i
 	}
-	if _, err := b.addChannel(ctx, b.name()+"-all", everyone, 0); err != nil {
+	return everyone
+}
+
+func (b *builder) addChannels(ctx context.Context, say func(string)) error {
+	if _, err := b.addChannel(ctx, b.name()+"-all", b.everyone(), 0); err != nil {
 		return err
 	}
 	members := b.members()
