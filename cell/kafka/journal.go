@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"hash/fnv"
+	"sync/atomic"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -28,25 +29,22 @@ const (
 type journal struct {
 	db    *DB
 	topic *topic
+
+	producer       atomic.Pointer[journalProducer] // nil until the next append
+	producerLoader loader[*journalProducer]
+	acks           journalAcks
+
+	// The result of the last call to Verify.
+	verified      journalCheckpoint
+	verifiedTopic [16]byte
 }
 
 var _ readstate.Journal = (*journal)(nil)
 
 func newJournal(d *DB) *journal {
-	return &journal{db: d, topic: newTopic(d, d.cfg.readStateTopic(), journalPartitions)}
-}
-
-// journalOptions configures the client library's producer, which only the journal uses. It is
-// idempotent, preserves order per partition, and waits for all in-sync replicas.
-func journalOptions(c Config) []kgo.Opt {
-	return []kgo.Opt{
-		kgo.RequiredAcks(kgo.AllISRAcks()),
-		kgo.RecordPartitioner(kgo.ManualPartitioner()),
-		kgo.MaxBufferedRecords(journalRecords), kgo.MaxBufferedBytes(journalBytes),
-		kgo.RecordDeliveryTimeout(c.AppendMax),
-		kgo.ProducerBatchCompression(kgo.Lz4Compression()),
-		kgo.ProduceRequestTimeout(responseTimeout),
-	}
+	j := &journal{db: d, topic: newTopic(d, d.cfg.readStateTopic(), journalPartitions)}
+	j.producerLoader = newLoader(d, j.openProducer)
+	return j
 }
 
 func (j *journal) partition(key []byte) int32 {
@@ -62,15 +60,18 @@ func (j *journal) Append(ctx context.Context, es []readstate.Entry) error {
 	}
 	ctx, cancel := context.WithTimeout(ctx, j.db.cfg.AppendMax)
 	defer cancel()
-	began := time.Now()
-	err := j.append(ctx, es, false)
-	j.db.metrics.observeJournal(len(es), time.Since(began), err)
-	return err
+	return j.append(ctx, es, false)
 }
 
 // append produces the entries and waits for the acknowledgments. A nil value is written as a
 // tombstone if tombstones is set, and as an empty value otherwise.
-func (j *journal) append(ctx context.Context, es []readstate.Entry, tombstones bool) error {
+func (j *journal) append(ctx context.Context, es []readstate.Entry, tombstones bool) (err error) {
+	began := time.Now()
+	defer func() { j.db.metrics.observeJournal(len(es), time.Since(began), err) }()
+	producer, err := j.currentProducer(ctx)
+	if err != nil {
+		return err
+	}
 	done := make(chan error, len(es)) // buffered, so callbacks do not block after an early return
 	for _, e := range es {
 		if len(e.Key) == 0 {
@@ -81,7 +82,12 @@ func (j *journal) append(ctx context.Context, es []readstate.Entry, tombstones b
 			value = []byte{}
 		}
 		r := &kgo.Record{Topic: j.topic.name, Partition: j.partition(e.Key), Key: e.Key, Value: value}
-		j.db.client.Produce(ctx, r, func(_ *kgo.Record, err error) { done <- err })
+		producer.client.Produce(ctx, r, func(r *kgo.Record, err error) {
+			if err == nil {
+				j.acks.add(r)
+			}
+			done <- err
+		})
 	}
 	var failed error
 	for range es {
