@@ -239,12 +239,20 @@ func (b *backlog) append(ctx context.Context, os []*backlogEntry) error {
 	return b.s.journal.Append(ctx, es)
 }
 
+// isBuffering reports whether acknowledged positions are waiting for the journal.
+func (b *backlog) isBuffering() bool {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	return b.journalDown || len(b.queue) > 0 && b.queue[0].acked
+}
+
 // setJournalDown records a journal outage and acknowledges the entries that are already in Redis.
 func (b *backlog) setJournalDown(os []*backlogEntry, err error) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if !b.journalDown {
 		b.s.d.log.Warn("read state journal is unavailable; buffering read positions", "err", err)
+		b.s.requestCheck()
 	}
 	b.journalDown = true
 	for _, entries := range [][]*backlogEntry{os, b.queue} {

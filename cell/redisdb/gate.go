@@ -108,6 +108,7 @@ func (g *gates) run(ctx context.Context) {
 	for {
 		missing := g.poll(ctx)
 		if len(missing) > 0 {
+			g.s.d.metrics.readState.setComplete(false)
 			if err := g.rebuild(ctx, missing); err != nil && ctx.Err() == nil {
 				g.s.d.log.Warn("failed to rebuild read state; retrying", "err", err)
 			}
@@ -171,6 +172,7 @@ func (g *gates) poll(ctx context.Context) (missing []int) {
 		close(g.changed)
 		g.changed = make(chan struct{})
 		g.mu.Unlock()
+		g.s.requestCheck()
 	}
 	slices.Sort(missing)
 	return missing
@@ -178,7 +180,7 @@ func (g *gates) poll(ctx context.Context) (missing []int) {
 
 // rebuild restores buckets from the journal, unless another process holds the rebuild lock.
 func (g *gates) rebuild(ctx context.Context, missing []int) error {
-	lock := rebuildLock{client: g.s.d.client, key: g.s.buckets.tags[missing[0]] + "lock", token: rand.Text()}
+	lock := &rebuildLock{client: g.s.d.client, key: g.s.buckets.tags[missing[0]] + "lock", token: rand.Text()}
 	if taken, err := lock.tryAcquire(ctx); err != nil || !taken {
 		return err
 	}
@@ -187,26 +189,29 @@ func (g *gates) rebuild(ctx context.Context, missing []int) error {
 		return nil
 	}
 	began := time.Now()
-	f := rebuilder{g: g, name: rand.Text(), lock: lock, renewed: began, failed: map[int]error{}}
+	f := rebuilder{g: g, name: rand.Text(), lock: lock, failed: map[int]error{}, snapshots: map[int]int64{}}
 	if err := f.run(ctx, missing); err != nil {
 		return err
 	}
 	g.s.d.metrics.rebuilds.Inc()
-	g.s.d.log.Info("rebuilt read state from the journal", "entries", f.entries, "buckets", len(missing)-len(f.failed), "dur", time.Since(began))
+	g.s.d.log.Info("replayed the read state journal; verifying that it was complete", "entries", f.entries, "buckets", len(missing)-len(f.failed), "dur", time.Since(began))
 	g.poll(ctx)
 	return nil
 }
 
-// rebuildLock lets one process rebuild at a time. Concurrent rebuilds would be safe but wasteful.
+// rebuildLock lets one process rebuild Redis, or refill the journal, at a time. Concurrent runs
+// would be safe but wasteful.
 type rebuildLock struct {
 	client     redis.UniversalClient
 	key, token string
+	renewed    time.Time
 }
 
 // lockTTL is how long the lock outlives a holder that has crashed.
 const lockTTL = 10 * time.Second
 
-func (l rebuildLock) tryAcquire(ctx context.Context) (bool, error) {
+func (l *rebuildLock) tryAcquire(ctx context.Context) (bool, error) {
+	l.renewed = time.Now()
 	ctx, cancel := context.WithTimeout(ctx, commandTimeout)
 	defer cancel()
 	err := l.client.SetArgs(ctx, l.key, l.token, redis.SetArgs{Mode: "NX", TTL: lockTTL}).Err()
@@ -221,7 +226,12 @@ const (
 	releaseScript = `if redis.call('GET', KEYS[1]) == ARGV[1] then return redis.call('DEL', KEYS[1]) end return 0`
 )
 
-func (l rebuildLock) renew(ctx context.Context) error {
+// renew extends the lock, at most once per lockRenewInterval.
+func (l *rebuildLock) renew(ctx context.Context) error {
+	if time.Since(l.renewed) < lockRenewInterval {
+		return nil
+	}
+	l.renewed = time.Now()
 	held, err := redis.NewScript(renewScript).Run(ctx, l.client, []string{l.key}, l.token, lockTTL.Milliseconds()).Bool()
 	if err == nil && !held {
 		err = errors.New("lost the read state rebuild lock; another process may have taken over")
@@ -229,7 +239,7 @@ func (l rebuildLock) renew(ctx context.Context) error {
 	return err
 }
 
-func (l rebuildLock) release(ctx context.Context) {
+func (l *rebuildLock) release(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), commandTimeout)
 	defer cancel()
 	_ = redis.NewScript(releaseScript).Run(ctx, l.client, []string{l.key}, l.token).Err() // on failure, the lock expires with its TTL

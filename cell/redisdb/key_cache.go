@@ -29,6 +29,7 @@ type keyCache struct {
 	place    topology.Place
 	channels []topology.ChannelID
 	expires  time.Time // zero if only the current call's users are cached
+	refilled int64     // number of the last refill before the replay
 	count    int
 	keys     map[topology.UserID]map[string]struct{}
 	done     map[topology.UserID]struct{} // users already purged; purging one again forces a replay
@@ -62,6 +63,15 @@ func (h *keyCache) purge(
 		}
 	}
 	return broadcastChannels, nil
+}
+
+// expireAfterRefill drops the cached keys if a refill has added keys to the journal.
+func (h *keyCache) expireAfterRefill(refilled int64) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	if h.refilled != refilled {
+		h.refilled, h.expires = refilled, time.Time{}
+	}
 }
 
 func (h *keyCache) isDone(u topology.UserID) bool {

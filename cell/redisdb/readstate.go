@@ -5,6 +5,7 @@ import (
 	"encoding/binary"
 	"maps"
 	"slices"
+	"sync/atomic"
 	"time"
 
 	"github.com/redis/go-redis/v9"
@@ -50,6 +51,7 @@ type readStateStore struct {
 	results  resultPool
 	backlog  backlog
 	keyCache keyCache
+	monitor  atomic.Pointer[monitor] // nil until Monitor is called
 
 	recordLocks [readBuckets]chan struct{} // semaphores; see mergeAndJournal
 }

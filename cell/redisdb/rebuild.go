@@ -3,7 +3,7 @@ package redisdb
 import (
 	"context"
 	"errors"
-	"time"
+	"strconv"
 
 	"github.com/redis/go-redis/v9"
 
@@ -17,10 +17,12 @@ type rebuilder struct {
 	g       *gates
 	name    string // generation name, without the server suffix
 	gens    [readBuckets]*generation
-	lock    rebuildLock
-	renewed time.Time
+	lock    *rebuildLock
 	entries int
 	failed  map[int]error // buckets that this attempt could not rebuild
+
+	epoch     int64         // of the journal; see epochKey
+	snapshots map[int]int64 // epochs of the buckets that were not empty
 }
 
 // lockRenewInterval is how often the rebuild lock is renewed.
@@ -28,33 +30,41 @@ const lockRenewInterval = lockTTL / 5
 
 func (f *rebuilder) run(ctx context.Context, missing []int) error {
 	s := f.g.s
-	wanted := map[int]bool{}
-	for _, b := range missing {
-		wanted[b] = true
-	}
+	f.findSnapshots(ctx, missing)
 	f.begin(ctx, missing)
 	if err := f.errIfAllFailed(missing); err != nil {
 		return err
 	}
-	err := s.journal.Replay(ctx, func(es []readstate.Entry) error {
-		if time.Since(f.renewed) >= lockRenewInterval {
-			if err := f.lock.renew(ctx); err != nil {
-				return err
-			}
-			f.renewed = time.Now()
-		}
-		f.apply(ctx, wanted, es)
-		f.applyRecords(ctx, wanted, es)
-		f.applyTombstones(ctx, wanted, es)
-		return f.errIfAllFailed(missing)
-	})
-	if err != nil {
+	if err := f.replay(ctx, missing); err != nil {
 		return err
 	}
+	if err := f.replaceOldSnapshots(ctx, missing); err != nil {
+		return err
+	}
+	f.forEachBucket(ctx, missing, func(ctx context.Context, p redis.Pipeliner, b int) redis.Cmder {
+		return s.ifGate(ctx, p, b, gateFill+f.gens[b].name, "SET", s.buckets.tags[b]+epochKey, max(f.epoch, f.snapshots[b]))
+	})
 	f.forEachBucket(ctx, missing, func(ctx context.Context, p redis.Pipeliner, b int) redis.Cmder {
 		return s.script(ctx, p, b, f.gens[b], gateFill, opOpen, nil, []any{gateOpen + f.gens[b].name})
 	})
 	return f.errIfAllFailed(missing)
+}
+
+// replay applies the whole journal to buckets.
+func (f *rebuilder) replay(ctx context.Context, buckets []int) error {
+	wanted := map[int]bool{}
+	for _, b := range buckets {
+		wanted[b] = true
+	}
+	return f.g.s.journal.Replay(ctx, func(es []readstate.Entry) error {
+		if err := f.lock.renew(ctx); err != nil {
+			return err
+		}
+		f.apply(ctx, wanted, es)
+		f.applyRecords(ctx, wanted, es)
+		f.applyTombstones(ctx, wanted, es)
+		return f.errIfAllFailed(buckets)
+	})
 }
 
 // errIfAllFailed returns an error only if every bucket has failed.
@@ -110,7 +120,7 @@ func (f *rebuilder) begin(ctx context.Context, buckets []int) {
 		f.gens[b] = gen
 	}
 	f.forEachBucket(ctx, buckets, func(ctx context.Context, p redis.Pipeliner, b int) redis.Cmder {
-		return p.Set(ctx, f.g.key(b), gateFill+f.gens[b].name, 0)
+		return p.MSet(ctx, f.g.key(b), gateFill+f.gens[b].name, s.rebuildIDKey(b), f.name)
 	})
 	if len(f.failed) < len(buckets) {
 		s.d.log.Info("rebuilding read state from the journal", "buckets", len(buckets))
@@ -124,6 +134,8 @@ func (f *rebuilder) apply(ctx context.Context, wanted map[int]bool, es []readsta
 	for _, e := range es {
 		u, ch, mark, mention := decodeEntry(e)
 		switch {
+		case string(e.Key) == epochKey:
+			f.epoch, _ = strconv.ParseInt(string(e.Value), 10, 64) // 0 if it is malformed
 		case mark != "":
 			name := owner(u.Place, string(u.ID))
 			if bucket := s.buckets.forName(name); wanted[bucket] {
