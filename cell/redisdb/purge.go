@@ -32,6 +32,10 @@ func (s *readStateStore) ForgetReading(ctx context.Context, p topology.Place, us
 	if err := contextError(ctx); err != nil {
 		return err
 	}
+	return s.betweenRefills(ctx, func() error { return s.deleteReadState(ctx, p, us, chs) })
+}
+
+func (s *readStateStore) deleteReadState(ctx context.Context, p topology.Place, us []topology.UserID, chs []topology.ChannelID) error {
 	broadcastChannels, err := s.keyCache.purge(ctx, s.journal, p, us, chs)
 	if err != nil {
 		return ensureKind(err, unavailable)
