@@ -60,14 +60,27 @@ func Open(ctx context.Context, cfg Config, cell topology.CellID, log *slog.Logge
 	if log == nil {
 		log = slog.New(slog.DiscardHandler)
 	}
-	o := options{metrics: reg}
-	notes, err := inspect(ctx, cfg, o, log)
-	if err != nil {
+	if err := Verify(ctx, cfg, log); err != nil {
 		return nil, err
+	}
+	return OpenVerified(ctx, cfg, cell, log, reg)
+}
+
+// Verify runs the same checks as Ready, and logs their warnings.
+func Verify(ctx context.Context, cfg Config, log *slog.Logger) error {
+	notes, err := inspect(ctx, cfg, options{}, log)
+	if err != nil {
+		return err
 	}
 	for _, n := range notes {
 		log.Warn("message store startup notice", "said", n)
 	}
+	return nil
+}
+
+// OpenVerified opens a cluster that has passed Verify, without repeating the checks. log must not be nil.
+func OpenVerified(ctx context.Context, cfg Config, cell topology.CellID, log *slog.Logger, reg prometheus.Registerer) (*DB, error) {
+	o := options{metrics: reg}
 	if err := migrate(ctx, cfg, o, log); err != nil {
 		return nil, err
 	}
