@@ -6,6 +6,7 @@ import (
 	"log/slog"
 	"net"
 	"slices"
+	"sync/atomic"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -41,6 +42,11 @@ const (
 
 // options returns the options shared by all clients in this package.
 func (c Config) options(log *slog.Logger) ([]kgo.Opt, error) {
+	opts, _, err := c.optionsAndDialer(log)
+	return opts, err
+}
+
+func (c Config) optionsAndDialer(log *slog.Logger) ([]kgo.Opt, *detour.Dialer, error) {
 	dialer := &detour.Dialer{Via: c.Via, Net: net.Dialer{Timeout: dialTimeout}}
 	opts := []kgo.Opt{
 		kgo.SeedBrokers(c.Brokers...),
@@ -56,17 +62,29 @@ func (c Config) options(log *slog.Logger) ([]kgo.Opt, error) {
 	}
 	mechanism, err := c.saslMechanism(log)
 	if err != nil {
-		return nil, err
+		return nil, nil, err
 	}
 	if mechanism != nil {
 		opts = append(opts, kgo.SASL(mechanism))
 	}
 	if c.CAFile != "" {
 		if dialer.TLS, err = (credential.Files{CA: c.CAFile, Cert: c.CertFile, Key: c.KeyFile}).TLS(log); err != nil {
-			return nil, err
+			return nil, nil, err
 		}
 	}
-	return slices.Clip(append(opts, kgo.Dialer(dialer.DialContext))), nil // callers append to it
+	return slices.Clip(append(opts, kgo.Dialer(dialer.DialContext))), dialer, nil // callers append to it
+}
+
+var errNotStarted = errors.New("the Kafka cluster has not passed its startup checks yet")
+
+// refuseUntil returns a copy of opts whose clients cannot connect until started is set.
+func refuseUntil(started *atomic.Bool, opts []kgo.Opt, dialer *detour.Dialer) []kgo.Opt {
+	return slices.Clip(append(slices.Clip(opts), kgo.Dialer(func(ctx context.Context, network, addr string) (net.Conn, error) {
+		if !started.Load() {
+			return nil, &net.OpError{Op: "dial", Net: network, Err: errNotStarted}
+		}
+		return dialer.DialContext(ctx, network, addr)
+	})))
 }
 
 func retryDelay(n int) time.Duration {

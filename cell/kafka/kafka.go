@@ -7,6 +7,7 @@ import (
 	"context"
 	"log/slog"
 	"sync"
+	"sync/atomic"
 
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/twmb/franz-go/pkg/kadm"
@@ -30,6 +31,10 @@ type DB struct {
 	journal      *journal
 	metrics      *metrics
 
+	// Until started is set, only clients with setupOptions can connect.
+	started      *atomic.Bool
+	setupOptions []kgo.Opt
+
 	ctx    context.Context //nolint:containedctx // context of the background goroutines, canceled by Close
 	cancel context.CancelFunc
 
@@ -41,16 +46,35 @@ type DB struct {
 // Open connects to the cluster and creates any missing topics. It validates the cluster like Check,
 // but tolerates some unavailable brokers. log and reg may be nil.
 func Open(ctx context.Context, cfg Config, log *slog.Logger, reg prometheus.Registerer) (*DB, error) {
+	d, err := New(cfg, log, reg)
+	if err != nil {
+		return nil, err
+	}
+	if err = d.Ready(ctx); err == nil {
+		err = d.Start(ctx)
+	}
+	if err != nil {
+		d.Close()
+		return nil, err
+	}
+	return d, nil
+}
+
+// New returns a DB without contacting the cluster. Until Start succeeds, its operations fail as they
+// do when no broker is reachable. log and reg may be nil.
+func New(cfg Config, log *slog.Logger, reg prometheus.Registerer) (*DB, error) {
 	if err := cfg.Validate(); err != nil {
 		return nil, err
 	}
 	if log == nil {
 		log = slog.New(slog.DiscardHandler)
 	}
-	opts, err := cfg.options(log)
+	setupOptions, dialer, err := cfg.optionsAndDialer(log)
 	if err != nil {
 		return nil, err
 	}
+	started := new(atomic.Bool)
+	opts := refuseUntil(started, setupOptions, dialer)
 	compressor, err := kgo.DefaultCompressor(kgo.Lz4Compression())
 	if err != nil {
 		return nil, problem.Wrap(err, problem.Internal, "cannot create the LZ4 compressor for the event log")
@@ -61,29 +85,51 @@ func Open(ctx context.Context, cfg Config, log *slog.Logger, reg prometheus.Regi
 	}
 	d := &DB{
 		cfg: cfg, log: log, options: opts, client: client, admin: kadm.NewClient(client),
-		compressor: compressor, decompressor: kgo.DefaultDecompressor(),
+		compressor: compressor, decompressor: kgo.DefaultDecompressor(), started: started, setupOptions: setupOptions,
 	}
 	d.ctx, d.cancel = context.WithCancel(context.Background())
 	d.events, d.journal = newEventLog(d), newJournal(d)
 	d.metrics = newMetrics(d, reg)
-	if err := d.start(ctx); err != nil {
+	if err := d.metrics.register(); err != nil {
 		d.Close()
 		return nil, err
 	}
 	return d, nil
 }
 
-func (d *DB) start(ctx context.Context) error {
-	if err := ready(ctx, d.cfg, d.options, d.log); err != nil {
+// Ready runs the startup checks, like the function Ready.
+func (d *DB) Ready(ctx context.Context) error { return ready(ctx, d.cfg, d.setupOptions, d.log) }
+
+// Start creates any missing topics and lets the DB connect. Ready must have succeeded. After an error,
+// the caller may retry both.
+func (d *DB) Start(ctx context.Context) error {
+	client, err := kgo.NewClient(d.setupOptions...)
+	if err != nil {
+		return problem.Wrap(err, problem.Internal, "kafka: cannot create the client")
+	}
+	defer client.Close()
+	setup := &DB{cfg: d.cfg, log: d.log, client: client, admin: kadm.NewClient(client)}
+	if err := setup.ensureTopics(ctx); err != nil {
 		return err
+	}
+	d.started.Store(true)
+	return nil
+}
+
+// ensureTopics creates and checks the topics unless both exist. It does not wait for the leaders of
+// existing topics, because the other partitions work without them.
+func (d *DB) ensureTopics(ctx context.Context) error {
+	topics, err := d.admin.ListTopics(ctx, d.cfg.changesTopic(), d.cfg.readStateTopic())
+	if err != nil {
+		return unavailable(err, "cannot list topics")
+	}
+	if topics.Has(d.cfg.changesTopic()) && topics.Has(d.cfg.readStateTopic()) {
+		return nil
 	}
 	if err := d.createTopics(ctx); err != nil {
 		return err
 	}
-	if err := checkTopics(ctx, d.cfg, d.admin); err != nil {
-		return err
-	}
-	return d.metrics.register()
+	return checkTopics(ctx, d.cfg, d.admin)
 }
 
 // Events returns the event log, which also implements eventlog.Assigner.

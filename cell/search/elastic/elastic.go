@@ -39,6 +39,8 @@ type DB struct {
 	cfg Config
 	log *slog.Logger
 
+	gate *startGate
+
 	mu      sync.Mutex
 	aliases map[string]string // write aliases known to exist, by quarter and by their own name
 }
@@ -47,11 +49,28 @@ var _ search.Index = (*DB)(nil)
 
 // Open runs the same checks as Ready, installs the index template and returns the DB.
 func Open(ctx context.Context, cfg Config, log *slog.Logger) (*DB, error) {
+	d, err := New(cfg, log)
+	if err != nil {
+		return nil, err
+	}
+	if err = d.Ready(ctx); err == nil {
+		err = d.Start(ctx)
+	}
+	if err != nil {
+		d.close()
+		return nil, err
+	}
+	return d, nil
+}
+
+// New returns a DB without contacting the cluster. Until Start succeeds, its operations fail as they
+// do when no node is reachable.
+func New(cfg Config, log *slog.Logger) (*DB, error) {
 	cfg = cfg.WithDefaults()
 	if log == nil {
 		log = slog.New(slog.DiscardHandler)
 	}
-	if err := Ready(ctx, cfg); err != nil {
+	if err := cfg.Validate(); err != nil {
 		return nil, err
 	}
 	s, err := cfg.loadSecrets(log)
@@ -63,10 +82,8 @@ func Open(ctx context.Context, cfg Config, log *slog.Logger) (*DB, error) {
 		return nil, err
 	}
 	d := &DB{client: c, cfg: cfg, log: log, aliases: map[string]string{}}
-	if err := d.putTemplate(ctx); err != nil {
-		c.close()
-		return nil, err
-	}
+	d.gate = &startGate{next: c.nodes.transport}
+	c.nodes.transport = d.gate
 	return d, nil
 }
 
