@@ -7,8 +7,10 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"slices"
 	"strconv"
 	"strings"
+	"sync"
 
 	"github.com/redis/go-redis/v9"
 
@@ -26,31 +28,44 @@ func Check(ctx context.Context, cfg Config) error {
 	if err != nil {
 		return err
 	}
-	_, _, err = a.check(ctx)
-	return err
+	found, err := a.check(ctx)
+	return cmp.Or(err, found.partialOutage)
 }
 
-// check detects the mode and the nodes, and checks each node.
-func (a connector) check(ctx context.Context) (string, *layout, error) {
+// deployment is the result of a successful check.
+type deployment struct {
+	mode          string
+	initialLayout *layout
+	partialOutage error // why a part of the cluster is unavailable; nil if all of it works
+}
+
+// check detects the mode and the nodes, and checks each node. It fails if a node is misconfigured or none
+// is available.
+func (a connector) check(ctx context.Context) (deployment, error) {
 	mode, err := a.findMode(ctx)
 	if err != nil {
-		return "", nil, err
+		return deployment{}, err
 	}
 	l, err := a.findLayout(ctx, mode, nil)
 	if err != nil {
-		return "", nil, a.diagnose(strings.Join(a.Addrs, ", "), err)
+		return deployment{}, a.diagnose(strings.Join(a.Addrs, ", "), err)
 	}
-	var faults []error
-	if mode == modeCluster {
-		faults = append(faults, l.checkSlots(a.Addrs))
+	nodeErrs, clusterErrs := make([]error, len(l.nodes)), make([]error, len(l.nodes))
+	var all sync.WaitGroup // each unresponsive node takes a full timeout
+	for i, addr := range l.nodes {
+		all.Go(func() {
+			if nodeErrs[i] = a.checkNode(ctx, mode, addr); nodeErrs[i] == nil && mode == modeCluster {
+				clusterErrs[i] = a.checkCluster(ctx, addr)
+			}
+		})
 	}
-	for _, addr := range l.nodes {
-		faults = append(faults, a.checkNode(ctx, mode, addr))
+	all.Wait()
+	faults := slices.Concat(nodeErrs, clusterErrs)
+	misconfigured := slices.ContainsFunc(faults, func(err error) bool { return err != nil && !problem.Is(err, problem.Unavailable) })
+	if err := l.checkSlots(a.Addrs); err != nil || misconfigured || !slices.Contains(nodeErrs, nil) {
+		return deployment{}, errors.Join(err, errors.Join(faults...))
 	}
-	if err := errors.Join(faults...); err != nil {
-		return "", nil, err
-	}
-	return mode, l, a.checkPermissions(ctx, mode)
+	return deployment{mode: mode, initialLayout: l, partialOutage: errors.Join(faults...)}, a.checkPermissions(ctx, mode)
 }
 
 // checkPermissions tests the ACL user's access to keys and topics. It uses an otherwise unused
@@ -124,7 +139,11 @@ func info(ctx context.Context, o *redis.Options) (map[string]string, error) {
 	defer cancel()
 	c := redis.NewClient(o)
 	defer c.Close() //nolint:errcheck // short-lived client; a close error does not affect the result
-	text, err := c.Info(ctx).Result()
+	return parseInfo(c.Info(ctx))
+}
+
+func parseInfo(cmd *redis.StringCmd) (map[string]string, error) {
+	text, err := cmd.Result()
 	if err != nil {
 		return nil, err
 	}
@@ -159,8 +178,9 @@ func (a connector) checkNode(ctx context.Context, mode, addr string) error {
 	}
 	switch {
 	case in["role"] != "slave":
-	case mode == modeSingle:
-		fault("the server is a read-only replica of %s:%s: configure the primary, or the sentinels with mode sentinel", in["master_host"], in["master_port"])
+	case mode == modeSingle: // also the state of a managed service during a switchover
+		faults = append(faults, problem.New(problem.Unavailable,
+			"redis %s: the server is a read-only replica of %s:%s: configure the primary, or the sentinels with mode sentinel", addr, in["master_host"], in["master_port"]))
 	default:
 		faults = append(faults, problem.New(problem.Unavailable, "redis %s: the primary has become a replica: wait for the failover to finish", addr))
 	}
@@ -170,9 +190,6 @@ func (a connector) checkNode(ctx context.Context, mode, addr string) error {
 	isCluster := serverMode(in) == "cluster"
 	if isCluster != (mode == modeCluster) {
 		fault("the server runs in mode %s, but the config specifies %s: correct redis.mode", serverMode(in), mode)
-	}
-	if isCluster && mode == modeCluster {
-		faults = append(faults, a.checkCluster(ctx, addr))
 	}
 	return errors.Join(faults...)
 }

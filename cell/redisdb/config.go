@@ -19,7 +19,7 @@ import (
 
 // Config configures the Redis deployment that a cell uses for pub/sub, presence and read state.
 type Config struct {
-	Addrs                []string `yaml:"addrs" doc:"addresses (host:port) of the standalone server, some cluster nodes or the sentinels, tried in order. With only one, the cell cannot start while that node is unavailable. If empty, the cell uses its embedded router, presence and read state"`
+	Addrs                []string `yaml:"addrs" doc:"addresses (host:port) of the standalone server, some cluster nodes or the sentinels, tried in order. With only one, a starting cell runs without Redis while that node is unavailable. If empty, the cell uses its embedded router, presence and read state"`
 	Mode                 string   `yaml:"mode" doc:"type of deployment: auto, single, cluster or sentinel. With auto, the cell detects it from the first server that responds"`
 	MasterName           string   `yaml:"master_name" doc:"name under which the sentinels monitor the primary; required with sentinels and ignored otherwise"`
 	Username             string   `yaml:"username" doc:"ACL user to authenticate as; requires password_file. Empty selects Redis's default user"`

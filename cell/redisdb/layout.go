@@ -24,6 +24,9 @@ type layout struct {
 	slots []string // address by slot, "" if unassigned; nil if nodes[0] serves all
 }
 
+// emptyLayout returns a layout in which no node serves any slot.
+func emptyLayout() *layout { return &layout{slots: make([]string, slotCount)} }
+
 // node returns the address of the node that serves a slot.
 func (l *layout) node(slot int) string {
 	if l.slots == nil {
@@ -99,6 +102,8 @@ func (a connector) findLayout(ctx context.Context, mode string, known *layout) (
 }
 
 func (a connector) fetchLayout(ctx context.Context, mode, addr string) (*layout, error) {
+	ctx, cancel := context.WithTimeout(ctx, commandTimeout) // per server, so that a hung one leaves time for the next
+	defer cancel()
 	switch mode {
 	case modeSentinel:
 		return a.askSentinel(ctx, addr)
@@ -118,7 +123,7 @@ func (a connector) fetchLayout(ctx context.Context, mode, addr string) (*layout,
 // layoutOf builds a layout from a CLUSTER SLOTS reply. An empty host refers to the queried node,
 // which does not know its own address.
 func layoutOf(queried string, ranges []redis.ClusterSlot) *layout {
-	l := &layout{slots: make([]string, slotCount)}
+	l := emptyLayout()
 	for _, r := range ranges {
 		if len(r.Nodes) == 0 || r.Start < 0 || r.End >= slotCount {
 			continue
@@ -159,24 +164,34 @@ func (d *DB) watchLayout(ctx context.Context) {
 		case <-d.refresh:
 		}
 		if d.mode == modeSingle {
-			continue
-		}
-		fetchCtx, cancel := context.WithTimeout(ctx, commandTimeout)
-		l, err := d.connector.findLayout(fetchCtx, d.mode, d.layout.Load())
-		cancel()
-		switch {
-		case err != nil:
-			if ctx.Err() == nil {
-				d.log.Warn("failed to refresh Redis topology; retrying", "err", err)
-			}
-		case len(l.nodes) > 0 && !l.equal(d.layout.Load()):
-			d.log.Info("Redis topology changed", "nodes", l.nodes)
-			d.layout.Store(l)
-			d.bus.applyLayout(l)
+			d.followSwitchover(ctx)
+		} else {
+			d.refreshLayout(ctx)
 		}
 		if sleep.For(ctx, minRefreshInterval) != nil {
 			return
 		}
+	}
+}
+
+// refreshLayout fetches the layout and applies it to pub/sub and to the command client.
+func (d *DB) refreshLayout(ctx context.Context) {
+	l, err := d.connector.findLayout(ctx, d.mode, d.layout.Load())
+	if err != nil {
+		if ctx.Err() == nil {
+			d.log.Warn("failed to refresh Redis topology; retrying", "err", err)
+		}
+		return
+	}
+	if len(l.nodes) > 0 && !l.equal(d.layout.Load()) {
+		d.log.Info("Redis topology changed", "nodes", l.nodes)
+		d.layout.Store(l)
+		d.bus.applyLayout(l)
+	}
+	// The client library keeps its own slot map for a minute unless a node redirects it, which a dead node
+	// cannot do. One reload per change is not enough, because it may ask a node that has the old map.
+	if c, ok := d.forwarder.current().(*redis.ClusterClient); ok {
+		c.ReloadState(ctx)
 	}
 }
 

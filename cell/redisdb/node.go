@@ -42,6 +42,9 @@ type node struct {
 	restoring    atomic.Bool  // drop incoming messages while resubscribing; Lost follows
 	lastReceived atomic.Int64 // Unix nanoseconds
 
+	subscribedTo atomic.Pointer[string] // run ID of the subscriber connection's server; nil while disconnected
+	publisher    atomic.Pointer[redis.Client]
+
 	// Guarded by Bus.mu.
 	dirty     map[*topic]struct{}
 	up        bool // resubscription is complete; new topics may still be pending
@@ -80,6 +83,7 @@ func (n *node) publishLoop(ctx context.Context) {
 	o := n.bus.d.connector.options(n.addr)
 	o.PoolSize = 1
 	c := redis.NewClient(o)
+	n.publisher.Store(c)
 	n.out.run(ctx, c)
 	_ = c.Close() // no command is in flight
 }
@@ -125,7 +129,10 @@ func dialOnce(o *redis.Options) *redis.Options {
 
 // runConnection opens a subscriber connection and serves it until it fails or ctx is done.
 func (n *node) runConnection(ctx context.Context) error {
-	c := redis.NewClient(dialOnce(n.bus.d.connector.options(n.addr)))
+	o := dialOnce(n.bus.d.connector.options(n.addr))
+	o.OnConnect = n.recordServer
+	defer n.subscribedTo.Store(nil)
+	c := redis.NewClient(o)
 	defer c.Close() //nolint:errcheck // the connection has failed or is shutting down
 	ps := c.SSubscribe(ctx)
 	dial, cancel := context.WithTimeout(ctx, dialTimeout+commandTimeout)

@@ -34,12 +34,14 @@ type Deps struct {
 // DB is a cell's connection to Redis. Its stores are safe for concurrent use.
 type DB struct {
 	connector connector
-	mode      string
 	log       *slog.Logger
 	metrics   *metrics
-	client    redis.UniversalClient // routes commands by key
+	client    redis.UniversalClient // sends commands through forwarder, which has the concrete client
+	forwarder forwarder
 	layout    atomic.Pointer[layout]
 	refresh   chan struct{} // capacity 1; requests a layout refresh
+
+	deployment // set by Ready
 
 	ctx    context.Context //nolint:containedctx // context of background work, canceled by Close
 	cancel context.CancelFunc
@@ -50,9 +52,24 @@ type DB struct {
 	reads    *readStateStore // nil without a journal
 }
 
-// Open validates the servers like Check and connects to them. Read state may return Unavailable
-// until it has been rebuilt from the journal.
+// Open calls New, Ready and Start.
 func Open(ctx context.Context, cfg Config, deps Deps) (*DB, error) {
+	d, err := New(cfg, deps)
+	if err != nil {
+		return nil, err
+	}
+	if err = d.Ready(ctx); err == nil {
+		err = d.Start(ctx)
+	}
+	if err != nil {
+		return nil, errors.Join(err, d.Close())
+	}
+	return d, nil
+}
+
+// New returns a DB without contacting a server. Until Start succeeds, its stores behave as they do
+// when Redis is unreachable.
+func New(cfg Config, deps Deps) (*DB, error) {
 	if deps.Journal != nil && deps.Name == "" {
 		return nil, problem.New(problem.Invalid, "redis: a process name is required when a read state journal is configured")
 	}
@@ -63,28 +80,49 @@ func Open(ctx context.Context, cfg Config, deps Deps) (*DB, error) {
 	if err != nil {
 		return nil, err
 	}
-	mode, l, err := a.check(ctx)
-	if err != nil {
-		return nil, err
-	}
-	d := &DB{connector: a, mode: mode, log: deps.Log, refresh: make(chan struct{}, 1)}
+	d := &DB{connector: a, log: deps.Log, refresh: make(chan struct{}, 1)}
 	if d.metrics, err = newMetrics(deps.Metrics); err != nil {
 		return nil, err
 	}
-	d.client = a.client(mode)
+	d.client = d.forwarder.newClient(a)
+	l := emptyLayout()
 	d.layout.Store(l)
-	d.ctx, d.cancel = context.WithCancel(context.WithoutCancel(ctx))
+	d.ctx, d.cancel = context.WithCancel(context.Background())
 	d.bus, d.presence = newBus(d), newPresence(d)
 	d.bus.start(l)
-	d.work.Go(func() { d.watchLayout(d.ctx) })
 	if deps.Journal != nil {
 		d.reads = newReadState(d, deps)
 		d.reads.start()
 	}
-	if !d.bus.waitReady(dialTimeout + commandTimeout) {
-		return nil, errors.Join(problem.New(problem.Unavailable, "redis: timed out opening pub/sub connections to %v", l.nodes), d.Close())
-	}
 	return d, nil
+}
+
+// Ready validates the servers like Check, but tolerates unavailable primaries of a cluster as long as
+// one responds. It must not be called after Start has succeeded.
+func (d *DB) Ready(ctx context.Context) (err error) {
+	d.deployment, err = d.connector.check(ctx)
+	return err
+}
+
+// Start connects to the servers. Ready must have succeeded. Read state may return Unavailable until it
+// has been rebuilt from the journal.
+func (d *DB) Start(ctx context.Context) error {
+	if err := contextError(ctx); err != nil {
+		return err
+	}
+	d.forwarder.replace(d.connector.client(d.mode))
+	d.layout.Store(d.initialLayout)
+	d.bus.applyLayout(d.initialLayout)
+	d.work.Go(func() { d.watchLayout(d.ctx) })
+	if d.reads != nil {
+		notify(d.reads.gates.wake)
+	}
+	if d.partialOutage != nil {
+		d.log.Warn("part of the Redis cluster failed the startup check; continuing without it", "err", d.partialOutage)
+	} else if !d.bus.waitReady(dialTimeout + commandTimeout) {
+		d.log.Warn("timed out opening Redis pub/sub connections; retrying", "nodes", d.initialLayout.nodes)
+	}
+	return nil
 }
 
 // Close stops background work and disconnects, after a final attempt to append buffered read
@@ -93,6 +131,7 @@ func (d *DB) Close() error {
 	d.bus.close()
 	d.cancel()
 	d.work.Wait()
+	d.forwarder.close()
 	if err := d.client.Close(); err != nil && !errors.Is(err, redis.ErrClosed) {
 		return problem.Wrap(err, problem.Internal, "can't close the connections to Redis")
 	}
