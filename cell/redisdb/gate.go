@@ -52,7 +52,7 @@ func (g *gates) key(bucket int) string { return g.s.buckets.tags[bucket] + g.nam
 //
 //nolint:ireturn // the concrete client type depends on the mode
 func (g *gates) server(ctx context.Context, bucket int) (client redis.Cmdable, addr string, err error) {
-	c, ok := g.s.d.client.(*redis.ClusterClient)
+	c, ok := g.s.d.forwarder.current().(*redis.ClusterClient)
 	if !ok {
 		return g.s.d.client, "", nil
 	}
@@ -77,6 +77,9 @@ func (g *gates) opened() <-chan struct{} {
 func (g *gates) await(ctx context.Context, bucket int) (*generation, error) {
 	if gen := g.current(bucket); gen != nil {
 		return gen, nil
+	}
+	if g.s.d.forwarder.current() == nil {
+		return nil, unavailable(errNotStarted)
 	}
 	t := time.NewTimer(gateWaitTimeout)
 	defer t.Stop()
@@ -128,14 +131,16 @@ func (g *gates) run(ctx context.Context) {
 // poll reads all gates and returns the buckets that have lost data. It leaves the buckets of
 // unresponsive servers unchanged.
 func (g *gates) poll(ctx context.Context) (missing []int) {
-	ctx, cancel := context.WithTimeout(ctx, gatePollTimeout)
+	getCtx, cancel := context.WithTimeout(ctx, commandTimeout)
 	defer cancel()
 	get := g.s.d.client.Pipeline()
 	gates := make([]*redis.StringCmd, readBuckets)
 	for b := range gates {
 		gates[b] = get.Get(ctx, g.key(b))
 	}
-	execPipeline(ctx, get)
+	execPipeline(getCtx, get)
+	ctx, cancel = context.WithTimeout(ctx, gatePollTimeout) // a hung server uses up the first timeout
+	defer cancel()
 	check := g.s.d.client.Pipeline()
 	checks := make([]*redis.Cmd, readBuckets)
 	gens := make([]*generation, readBuckets)

@@ -296,11 +296,13 @@ func (s *readStateStore) EachReading(ctx context.Context, found func(topology.Ch
 			return found(ref)
 		})
 	}
-	switch c := s.d.client.(type) {
+	switch c := s.d.forwarder.current().(type) {
 	case *redis.ClusterClient:
 		err = c.ForEachMaster(ctx, each)
 	case *redis.Client:
 		err = each(ctx, c)
+	default:
+		err = unavailable(errNotStarted)
 	}
 	if err != nil {
 		return err
