@@ -192,6 +192,8 @@ func judgeCell(c state.Cell, p cellProbe, loads map[topology.CellID]regions.Load
 		return conditionDegraded, fmt.Sprintf("it does not hold %d of its %d workspaces", len(p.missing), len(p.active)), p.missing
 	case len(load.Refusing) > 0:
 		return conditionDegraded, "these processes have the wrong store: " + strings.Join(load.Refusing, ", "), nil
+	case len(load.UnhealthyEngines) > 0:
+		return conditionDegraded, "these engines fail their health check: " + strings.Join(load.UnhealthyEngines, ", "), nil
 	default:
 		return conditionHealthy, "", nil
 	}

@@ -96,6 +96,9 @@ type Load struct {
 	Damage    string `json:"damage,omitempty"`     // the first corruption that the process has found in its embedded stores
 	FreeBytes *int64 `json:"free_bytes,omitempty"` // on their disk
 	LowSpace  bool   `json:"low_space,omitempty"`  // that is too little for uploads
+
+	// UnhealthyEngines lists the databases that fail their health check, in order of name.
+	UnhealthyEngines []string `json:"unhealthy_engines,omitempty"`
 }
 
 // TopWorkspace is one of the busiest workspaces of a cell.

@@ -44,6 +44,7 @@ func addLoad(sum, p Load) Load {
 	sum.Workspaces = max(sum.Workspaces, p.Workspaces)
 	sum.BytesStored = max(sum.BytesStored, p.BytesStored)
 	sum.Whole = sum.Whole && p.Whole
+	sum.UnhealthyEngines = slices.Compact(slices.Sorted(slices.Values(slices.Concat(sum.UnhealthyEngines, p.UnhealthyEngines))))
 	// One misconfigured process must not make a serving cell appear lost.
 	if p.StoreFault == "" && (sum.StoreFault != "" || sum.Store == "") {
 		sum.Store, sum.StoreFault, sum.Rollback = p.Store, "", p.Rollback

@@ -100,6 +100,13 @@ func TestServer_WithoutAnAddress(t *testing.T) {
 	}
 }
 
+func TestSumLoads_ListsTheUnhealthyEnginesOfAllProcesses(t *testing.T) {
+	sum := sumLoads([]Load{{UnhealthyEngines: []string{"redis"}}, {UnhealthyEngines: []string{"kafka", "redis"}}, {}})[0]
+	if !slices.Equal(sum.UnhealthyEngines, []string{"kafka", "redis"}) {
+		t.Errorf("got %q, want kafka and redis", sum.UnhealthyEngines)
+	}
+}
+
 func TestSumLoads_ACellIsLostOnlyIfAllProcessesRefuse(t *testing.T) {
 	good := Load{Cell: "eu-1", Process: "good", Store: "a-b"}
 	bad := Load{Cell: "eu-1", Process: "bad", Store: "x-y", StoreFault: "empty"}

@@ -32,6 +32,8 @@ type Server struct {
 	// Check is an optional readiness check. The role is ready once MarkReady has been called and
 	// Check returns nil.
 	Check func() error
+	// UnhealthyEngines, if set, returns the databases that a ready role reports as unhealthy.
+	UnhealthyEngines func() []string
 
 	mu    sync.Mutex
 	state lifecycle.State
@@ -146,8 +148,18 @@ func (s *Server) handleReady(w http.ResponseWriter, _ *http.Request) {
 	case checkErr != nil:
 		problem.Write(w, problem.New(problem.Unavailable, "%s", problem.Show(checkErr)))
 	default:
-		writeJSON(w, map[string]string{"status": "ready"})
+		out := readiness{Status: "ready"}
+		if s.UnhealthyEngines != nil {
+			out.UnhealthyEngines = s.UnhealthyEngines()
+		}
+		writeJSON(w, out)
 	}
+}
+
+// readiness is the response to GET /readyz of a role that is ready.
+type readiness struct {
+	Status           string   `json:"status"`
+	UnhealthyEngines []string `json:"unhealthy_engines,omitempty"`
 }
 
 // part is an element of the GET /parts response.
