@@ -164,6 +164,8 @@ type cell struct {
 
 	damage damageReport
 
+	failedEngines sync.Map // names of the databases that failed their last health check
+
 	previousRun topology.Incarnation
 	checkpoints *checkpoint.Writer // nil while a rollback is pending
 	rollback    checkpoint.Rollback
@@ -315,7 +317,7 @@ func (w *cell) serveStores(ctx context.Context, ready func()) error {
 			return err
 		}
 	}
-	a := &admin.Server{Metrics: w.metrics, Switches: func() []*lifecycle.Switch { return w.switches }}
+	a := &admin.Server{Metrics: w.metrics, Switches: func() []*lifecycle.Switch { return w.switches }, UnhealthyEngines: w.unhealthyEngines}
 	return w.serve(ctx, ready, a, w.log, w.parts)
 }
 

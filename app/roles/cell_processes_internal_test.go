@@ -39,6 +39,7 @@ type cellOfProcesses struct {
 	etcd   string
 	stores *stores
 	edge   *link.Requests
+	user   string // sender of requests
 
 	stopEtcd func()
 }
@@ -59,7 +60,7 @@ func newCellOfProcesses(t *testing.T) *cellOfProcesses {
 		messages: c.DB.Log(), history: c.DB.History(), events: c.DB.Events(), marks: c.DB.ReadState(),
 		bus: c.Bus, presence: c.Presence, directory: c.Rows, index: index, failed: c.DB.Failed, failure: c.DB.Err,
 	}
-	c.edge = c.client(pki.RoleEdge, "", "edge")
+	c.edge, c.user = c.client(pki.RoleEdge, "", "edge"), "U1"
 	return c
 }
 
@@ -114,7 +115,7 @@ func (c *cellOfProcesses) ask(gateway, method, path string, body, into any) erro
 		return err
 	}
 	r.Header.Set("Content-Type", "application/json")
-	for k, v := range map[string]string{"Workspace": "W1", "User": "U1", "Role": "member", "Epoch": "1", "Request-Id": "r"} {
+	for k, v := range map[string]string{"Workspace": "W1", "User": c.user, "Role": "member", "Epoch": "1", "Request-Id": "r"} {
 		r.Header.Set("Parley-"+k, v)
 	}
 	res, err := c.edge.RoundTrip(r)

@@ -31,6 +31,9 @@ func CompareStores(ctx context.Context, c Cell, log *slog.Logger, progress func(
 		return agree.Report{}, err
 	}
 	defer func() { err = errors.Join(err, s.closeAll()) }()
+	if err := s.optional.awaitAll(ctx, max(c.Stores.StartTimeout, engineCheckTimeout)); err != nil {
+		return agree.Report{}, err
+	}
 	f, err := s.purgeStores()
 	if err != nil {
 		return agree.Report{}, err

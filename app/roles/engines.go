@@ -26,7 +26,7 @@ type Engines struct {
 	Redis         redisdb.Config   `yaml:"redis" doc:"Redis deployment for pub/sub, presence and read state; requires stores.kafka"`
 	Postgres      directory.Config `yaml:"postgres" doc:"Postgres server (version 14 or later) that stores the directory of workspaces, users and channels. A value of 0 selects the default unless stated otherwise"`
 	Elasticsearch elastic.Config   `yaml:"elasticsearch" doc:"Elasticsearch cluster that holds the search indexes"`
-	StartTimeout  time.Duration    `yaml:"start_timeout" doc:"how long a starting cell retries databases that are unavailable or reject its credentials before it exits, 0 (no retry) to 1h"`
+	StartTimeout  time.Duration    `yaml:"start_timeout" doc:"how long a starting cell retries Cassandra and Postgres, if they are unavailable or reject its credentials, before it exits, 0 (no retry) to 1h. It starts without the other databases"`
 	Via           detour.Map       `yaml:"via" doc:"map from a database's configured or advertised host:port to the host:port to dial instead, for databases behind a NAT or bastion host and for fault drills"`
 }
 
@@ -61,7 +61,7 @@ type engine struct {
 	used     bool
 	validate func() error
 	check    func(context.Context) error
-	ready    func(context.Context) error // like check, but tolerates unavailable nodes
+	ready    func(context.Context) error // like check, but tolerates unavailable nodes; nil for an optionalEngine
 }
 
 func (e Engines) all(log *slog.Logger) []engine {
@@ -72,19 +72,19 @@ func (e Engines) all(log *slog.Logger) []engine {
 		{
 			"cassandra", e.cassandra(), e.Cassandra.Validate,
 			func(ctx context.Context) error { return cassandra.Check(ctx, e.Cassandra) },
-			func(ctx context.Context) error { return cassandra.Ready(ctx, e.Cassandra) },
+			func(ctx context.Context) error { return cassandra.Verify(ctx, e.Cassandra, log) },
 		},
 		{
 			"kafka", e.kafka(), e.Kafka.Validate,
 			func(ctx context.Context) error { return kafka.Check(ctx, e.Kafka) },
-			func(ctx context.Context) error { return kafka.Ready(ctx, e.Kafka, log) },
+			nil,
 		},
-		{"redis", e.redis(), e.Redis.Validate, redis, redis},
+		{"redis", e.redis(), e.Redis.Validate, redis, nil},
 		{"postgres", e.postgres(), e.Postgres.Validate, postgres, postgres},
 		{
 			"elasticsearch", e.elasticsearch(), e.Elasticsearch.Validate,
 			func(ctx context.Context) error { return elastic.Check(ctx, e.Elasticsearch) },
-			func(ctx context.Context) error { return elastic.Ready(ctx, e.Elasticsearch) },
+			nil,
 		},
 	}
 }
@@ -138,8 +138,7 @@ func (c Cell) readyEtcd(ctx context.Context, identity *pki.Bundle, log *slog.Log
 	return nil
 }
 
-// readyEngines checks all databases up front, so that a problem with one is reported before
-// anything is created in another.
+// readyEngines checks the databases without which a process cannot start.
 func (c Cell) readyEngines(ctx context.Context, log *slog.Logger) error {
 	return c.probeEngines(ctx, log, func(g engine) func(context.Context) error { return g.ready })
 }
@@ -149,7 +148,7 @@ func (c Cell) probeEngines(ctx context.Context, log *slog.Logger, probe func(eng
 	errs := make([]error, len(engines))
 	var all sync.WaitGroup
 	for i, g := range engines {
-		if !g.used {
+		if !g.used || probe(g) == nil {
 			continue
 		}
 		all.Go(func() {

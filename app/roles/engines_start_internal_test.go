@@ -3,6 +3,7 @@ package roles
 import (
 	"context"
 	"errors"
+	"fmt"
 	"io"
 	"log/slog"
 	"net"
@@ -20,7 +21,7 @@ import (
 )
 
 // startWith opens the stores of a cell with the given engines and no time to retry.
-func startWith(t *testing.T, configure func(*Engines)) error {
+func startWith(t *testing.T, configure func(*Engines)) (*stores, error) {
 	t.Helper()
 	c := DefaultCell()
 	c.ID, c.Dir, c.Stores.StartTimeout = "eu-1", t.TempDir(), 0
@@ -28,9 +29,9 @@ func startWith(t *testing.T, configure func(*Engines)) error {
 	configure(&c.Stores)
 	s, err := c.openStores(t.Context(), slog.New(slog.DiscardHandler), newMetricSet(), processLoad().pacer)
 	if err == nil {
-		t.Fatalf("the stores opened; closing them returned %v", s.closeAll())
+		t.Cleanup(func() { testutil.Must(t, s.closeAll()) })
 	}
-	return err
+	return s, err
 }
 
 // replyingServer starts a TCP server that sends reply for each request, or closes the connection if reply
@@ -69,14 +70,21 @@ func TestStartup_OutagesAreRetried(t *testing.T) {
 	check := func(engine, outage, addr string) {
 		t.Run(engine+"/"+outage, func(t *testing.T) {
 			t.Parallel()
-			err := startWith(t, func(e *Engines) { engines[engine](e, addr) })
-			if text := err.Error(); !problem.Is(err, problem.Unavailable) || !strings.Contains(text, "stores.start_timeout") || !strings.Contains(text, "stores."+engine) {
+			s, err := startWith(t, func(e *Engines) { engines[engine](e, addr) })
+			if engine != "cassandra" && engine != "postgres" {
+				testutil.Must(t, err)
+				if err := s.optional.awaitAll(t.Context(), 0); !problem.Is(err, problem.Unavailable) || !strings.Contains(err.Error(), "stores."+engine) {
+					t.Errorf("the status is %v; want an Unavailable error that names the engine", err)
+				}
+				return
+			}
+			if text := fmt.Sprint(err); !problem.Is(err, problem.Unavailable) || !strings.Contains(text, "stores.start_timeout") || !strings.Contains(text, "stores."+engine) {
 				t.Errorf("got %v; want an Unavailable error that names the engine and the timeout", err)
 			}
 		})
 	}
 	for engine := range engines {
-		check(engine, "connection refused", "127.0.0.1:1")
+		check(engine, "connection refused", testutil.FreeAddr(t))
 		check(engine, "unresolvable name", "not..resolvable:1")
 		check(engine, "load balancer without a backend", replyingServer(t, ""))
 	}
@@ -90,11 +98,14 @@ func TestStartup_OnlyConfigErrorsAreInvalid(t *testing.T) {
 	t.Parallel()
 	ingress := httptest.NewServer(http.NotFoundHandler())
 	defer ingress.Close()
-	err := startWith(t, func(e *Engines) { e.Elasticsearch.Addresses = []string{ingress.URL} })
+	s, err := startWith(t, func(e *Engines) { e.Elasticsearch.Addresses = []string{ingress.URL} })
+	if err == nil { // on a slow machine, the check can outlast optionalCheckWait
+		err = s.optional.awaitChecks(t.Context(), time.Now().Add(testutil.Timeout))
+	}
 	if !problem.Is(err, problem.Precond) || !strings.Contains(err.Error(), "not Elasticsearch") {
 		t.Errorf("with another server: %v; want Precond, after which systemd restarts the cell", err)
 	}
-	err = startWith(t, func(e *Engines) {
+	_, err = startWith(t, func(e *Engines) {
 		e.Elasticsearch.Addresses, e.Elasticsearch.APIKeyFile = []string{ingress.URL}, "/nowhere"
 	})
 	if !problem.Is(err, problem.Invalid) {

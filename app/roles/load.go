@@ -70,7 +70,7 @@ type load struct {
 func (w *cell) report(ctx context.Context, l load, at time.Time, seconds float64, top []regions.TopWorkspace) {
 	r := regions.Load{
 		Cell: w.ID, At: at, PeriodS: seconds, PostsPerS: l.posts, DeliveriesPerS: l.deliveries, SearchesPerS: l.searches, BytesPerS: l.bytes,
-		Connections: l.connections, Usage: l.usage, Top: top, Store: w.storeID,
+		Connections: l.connections, Usage: l.usage, Top: top, Store: w.storeID, UnhealthyEngines: w.unhealthyEngines(),
 	}
 	if len(w.Gateways) > 0 { // these totals are cell-wide, so not every process needs to count them
 		r.Workspaces = w.countWorkspaces(ctx)

@@ -1,11 +1,13 @@
 package roles
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"log/slog"
 	"path/filepath"
 	"slices"
+	"sync"
 	"time"
 
 	"parley/cell/cassandra"
@@ -44,6 +46,7 @@ type stores struct {
 	directory *directory.Directory
 	index     search.Index
 	pebble    *pebbledb.DB // nil if no store uses it
+	optional  optionalEngines
 
 	failed  func() <-chan struct{} // closed when a store fails permanently; nil if none can
 	failure func() error           // cause of the permanent failure
@@ -58,9 +61,13 @@ type storeOpener struct {
 	metrics *metricSet
 	pacer   *pace.Pacer
 	journal readstate.Journal
+
+	mu sync.Mutex // guards closers while stores open concurrently
 }
 
-// openStores opens the configured drivers. If one fails, it closes those already open.
+// openStores opens the configured drivers. If one fails, it closes those already open. It checks all
+// databases first, so that a problem with one is reported before anything is created in another. An
+// optionalEngine that is unavailable connects later.
 func (c Cell) openStores(ctx context.Context, log *slog.Logger, metrics *metricSet, pacer *pace.Pacer) (_ *stores, err error) {
 	c.Stores = c.Stores.withVia()
 	o := storeOpener{stores: &stores{}, c: c, log: log, metrics: metrics, pacer: pacer}
@@ -69,30 +76,52 @@ func (c Cell) openStores(ctx context.Context, log *slog.Logger, metrics *metricS
 			err = errors.Join(err, o.closeAll())
 		}
 	}()
-	ready := func(ctx context.Context) error { return c.readyEngines(ctx, log) }
-	r := startRetrier{deadline: time.Now().Add(c.Stores.StartTimeout), log: log}
-	for _, step := range []struct {
-		run      func(context.Context) error
-		external bool
-	}{
-		{ready, true},
-		{o.openEmbedded, false},
-		{o.openKafka, true},
-		{o.openCassandra, true},
-		{o.openRedis, true},
-		{o.openDirectory, c.Stores.postgres()},
-		{o.openIndex, c.Stores.elasticsearch()},
-	} {
-		if step.external {
-			err = r.retry(ctx, step.run)
-		} else {
-			err = step.run(ctx)
-		}
-		if err != nil {
-			return nil, err
-		}
+	if err := errors.Join(o.newKafka(), o.newRedis(), o.newElasticsearch()); err != nil {
+		return nil, restartable(err)
 	}
+	r := startRetrier{deadline: time.Now().Add(c.Stores.StartTimeout), log: log}
+	checkDeadline, allowSetup := time.Now().Add(optionalCheckWait), make(chan struct{})
+	o.onClose(o.optional.connect(ctx, allowSetup, log))
+	if err := r.retry(ctx, func(ctx context.Context) error { return c.readyEngines(ctx, log) }); err != nil {
+		return nil, err
+	}
+	if err := o.optional.awaitChecks(ctx, checkDeadline); err != nil {
+		return nil, err
+	}
+	close(allowSetup)
+	if err := o.openRequired(ctx, r); err != nil {
+		return nil, err
+	}
+	if err := o.optional.awaitSetup(ctx); err != nil {
+		return nil, err
+	}
+	o.optional.logMissing(log)
 	return o.stores, nil
+}
+
+// openRequired opens the stores without which a process cannot start.
+func (o *storeOpener) openRequired(ctx context.Context, r startRetrier) error {
+	err := o.openEmbedded()
+	if err != nil {
+		return err
+	}
+	opened := make(chan error, 1)
+	go func() { opened <- r.retry(ctx, o.openCassandra) }()
+	if o.c.Stores.postgres() {
+		err = r.retry(ctx, o.openDirectory)
+	} else {
+		err = o.openDirectory(ctx)
+	}
+	if err := errors.Join(err, <-opened); err != nil {
+		return err
+	}
+	return o.openEmbeddedIndex()
+}
+
+func (o *storeOpener) onClose(f func() error) {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	o.closers = append(o.closers, f)
 }
 
 // damageIn returns the function with which a store reports damage, or nil outside a running cell.
@@ -104,7 +133,7 @@ func (c Cell) damageIn(store string) func(what string) {
 }
 
 // openEmbedded opens Pebble for the stores that have no external database.
-func (o *storeOpener) openEmbedded(context.Context) error {
+func (o *storeOpener) openEmbedded() error {
 	if e := o.c.Stores; e.cassandra() && e.kafka() && e.redis() {
 		return nil
 	}
@@ -116,23 +145,26 @@ func (o *storeOpener) openEmbedded(context.Context) error {
 	if err != nil {
 		return err
 	}
-	o.closers = append(o.closers, db.Close)
-	o.messages, o.history, o.events, o.marks = db.Log(), db.History(), db.Events(), db.ReadState()
+	o.onClose(db.Close)
+	o.messages, o.history, o.events = db.Log(), db.History(), cmp.Or[eventlog.Log](o.events, db.Events())
 	o.pebble, o.failed, o.failure = db, db.Failed, db.Err
-	o.bus, o.presence = router.NewLocal(router.LocalConfig{}), presence.NewMemory(time.Now)
+	if !o.c.Stores.redis() {
+		o.bus, o.presence, o.marks = router.NewLocal(router.LocalConfig{}), presence.NewMemory(time.Now), db.ReadState()
+	}
 	return nil
 }
 
-func (o *storeOpener) openKafka(ctx context.Context) error {
+func (o *storeOpener) newKafka() error {
 	if !o.c.Stores.kafka() {
 		return nil
 	}
-	db, err := kafka.Open(ctx, o.c.Stores.Kafka, o.log, o.metrics.newRegistry("kafka"))
+	db, err := kafka.New(o.c.Stores.Kafka, o.log, o.metrics.newRegistry("kafka"))
 	if err != nil {
 		return withSection("stores.kafka", err)
 	}
-	o.closers = append(o.closers, func() error { db.Close(); return nil })
+	o.onClose(func() error { db.Close(); return nil })
 	o.events, o.journal = db.Events(), db.Journal()
+	o.optional = append(o.optional, newOptionalEngine("kafka", db, nil))
 	return nil
 }
 
@@ -140,25 +172,26 @@ func (o *storeOpener) openCassandra(ctx context.Context) error {
 	if !o.c.Stores.cassandra() {
 		return nil
 	}
-	db, err := cassandra.Open(ctx, o.c.Stores.Cassandra, o.c.ID, o.log, o.metrics.newRegistry("cassandra"))
+	db, err := cassandra.OpenVerified(ctx, o.c.Stores.Cassandra, o.c.ID, o.log, o.metrics.newRegistry("cassandra"))
 	if err != nil {
 		return withSection("stores.cassandra", err)
 	}
-	o.closers = append(o.closers, db.Close)
+	o.onClose(db.Close)
 	o.messages, o.history = db.Log(), db.History()
 	return nil
 }
 
-func (o *storeOpener) openRedis(ctx context.Context) error {
+func (o *storeOpener) newRedis() error {
 	if !o.c.Stores.redis() {
 		return nil
 	}
-	db, err := redisdb.Open(ctx, o.c.Stores.Redis, redisdb.Deps{Name: o.c.name(), Journal: o.journal, Log: o.log, Metrics: o.metrics.newRegistry("redis")})
+	db, err := redisdb.New(o.c.Stores.Redis, redisdb.Deps{Name: o.c.name(), Journal: o.journal, Log: o.log, Metrics: o.metrics.newRegistry("redis")})
 	if err != nil {
 		return withSection("stores.redis", err)
 	}
-	o.closers = append(o.closers, db.Close)
+	o.onClose(db.Close)
 	o.bus, o.presence, o.marks = db.Bus(), db.Presence(), db.ReadState()
+	o.optional = append(o.optional, newOptionalEngine("redis", db, o.optional.find("kafka"))) // an empty Redis reads the journal
 	return nil
 }
 
@@ -173,18 +206,26 @@ func (o *storeOpener) openDirectory(ctx context.Context) (err error) {
 		o.directory, err = directory.OpenSQLite(ctx, cfg, time.Now, o.log)
 	}
 	if err == nil {
-		o.closers = append(o.closers, o.directory.Close)
+		o.onClose(o.directory.Close)
 	}
 	return err
 }
 
-func (o *storeOpener) openIndex(ctx context.Context) error {
+func (o *storeOpener) newElasticsearch() error {
+	if !o.c.Stores.elasticsearch() {
+		return nil
+	}
+	db, err := elastic.New(o.c.Stores.Elasticsearch, o.log)
+	if err != nil {
+		return withSection("stores.elasticsearch", err)
+	}
+	o.onClose(db.Close)
+	o.index, o.optional = db, append(o.optional, newOptionalEngine("elasticsearch", db, nil))
+	return nil
+}
+
+func (o *storeOpener) openEmbeddedIndex() error {
 	if o.c.Stores.elasticsearch() {
-		db, err := elastic.Open(ctx, o.c.Stores.Elasticsearch, o.log)
-		if err != nil {
-			return withSection("stores.elasticsearch", err)
-		}
-		o.index, o.closers = db, append(o.closers, db.Close)
 		return nil
 	}
 	turn := func(ctx context.Context) (func(), error) { return o.pacer.Acquire(ctx, pace.Old) }
@@ -192,7 +233,8 @@ func (o *storeOpener) openIndex(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	o.index, o.closers = db, append(o.closers, db.Close)
+	o.onClose(db.Close)
+	o.index = db
 	old, err := upgrade.OpenLegacy(filepath.Join(o.c.Dir, "search")) // index location in older versions
 	if err == nil && !old.Empty() {
 		o.index = upgrade.New(db, old)

@@ -203,7 +203,11 @@ func TestBadInput(t *testing.T) {
 				if f.section == "etcd" && len(args) == 3 && (strings.HasSuffix(name, "nobody") || strings.HasSuffix(name, "silence")) {
 					continue
 				}
-				wantSaid(t, f, parley(t.Context(), args...), args)
+				r := parley(t.Context(), args...)
+				wantSaid(t, f, r, args)
+				if startsDespite(f, r) {
+					break
+				}
 			}
 			for engine, made := range e.traces() {
 				if made && (!f.leaves || engine != f.section) {
@@ -212,6 +216,14 @@ func TestBadInput(t *testing.T) {
 			}
 		})
 	}
+}
+
+// startsDespite reports whether a failed check found a fault that does not prevent startup: an engine that
+// chat does not need is unavailable or rejects the credentials.
+func startsDespite(f fault, check ran) bool {
+	const exitUnavailable = 5
+	optional := f.section == "kafka" || f.section == "redis" || f.section == "elasticsearch"
+	return optional && (check.code == exitUnavailable || strings.Contains(check.errs, "authentication failed") || strings.Contains(check.errs, "lacks required permissions"))
 }
 
 func wantSaid(t *testing.T, f fault, r ran, args []string) {
