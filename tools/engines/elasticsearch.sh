@@ -25,7 +25,10 @@ elasticsearch_configure() {
   mkdir -p "$home/conf/jvm.options.d"
   sed -i '/UseG1GC/d; /file=gc.log/d' "$home/conf/jvm.options" # G1 conflicts with SerialGC; the GC log is unused
   printf '%s\n' -Xms256m -Xmx256m "${jit[@]}" >"$home/conf/jvm.options.d/small.options"
-  cat >"$home/conf/elasticsearch.yml" <<YAML
+  { elasticsearch_settings; elasticsearch_security; } >"$home/conf/elasticsearch.yml"
+}
+elasticsearch_settings() {
+  cat <<YAML
 cluster.name: $set
 node.name: $node
 path.data: $home/data
@@ -39,7 +42,6 @@ action.destructive_requires_name: true
 cluster.routing.allocation.disk.threshold_enabled: false
 node.processors: 2
 YAML
-  elasticsearch_security >>"$home/conf/elasticsearch.yml"
 }
 
 # In the set "secure", users and roles are in files that tests edit. This distribution cannot create the

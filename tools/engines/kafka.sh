@@ -37,6 +37,10 @@ kafka_properties() {
   if (( nodes_of_set >= 3 )); then replicas=3 in_sync=2 session=${PARLEY_ENGINES_KAFKA_SESSION:-3000}; fi
   for k in "${!addresses[@]}"; do voters+=("$((k + 1))@${addresses[k]}:9093"); done
   if kafka_has_sasl; then sasl=,SASL://$ip:9094; kafka_sasl_properties; fi
+  if [[ $set == secure ]]; then # SASL users are restricted on the resources for which a test creates ACLs
+    printf '%s\n' authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer \
+      super.users=User:ANONYMOUS allow.everyone.if.no.acl.found=true
+  fi
   cat <<PROPERTIES
 process.roles=broker,controller
 node.id=$number
