@@ -2,7 +2,9 @@ package elastic
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
+	"io"
 	"maps"
 	"net/http"
 	"strings"
@@ -21,6 +23,13 @@ const checkTimeout = 5 * time.Second
 // indexes and the user's privileges. It is read-only.
 func Check(ctx context.Context, cfg Config) error {
 	unavailable, faults := runChecks(ctx, cfg, (*client).checkIndexes, (*client).checkPrivileges)
+	return errors.Join(append(unavailable, faults...)...)
+}
+
+// CheckAccess reports the indexes that reject writes whatever the user's privileges. Call it after
+// Check. It writes no document, because deleting one would make Expunge rewrite a segment.
+func CheckAccess(ctx context.Context, cfg Config) error {
+	unavailable, faults := runChecks(ctx, cfg, (*client).checkBlocks)
 	return errors.Join(append(unavailable, faults...)...)
 }
 
@@ -93,18 +102,35 @@ func (c *client) checkNode(ctx context.Context, address string) error {
 		} `json:"nodes"`
 	}
 	err := c.do(ctx, esapi.NodesInfoRequest{FilterPath: []string{"nodes.*.name", "nodes.*.version"}}, &got)
+	if errors.Is(err, errNotElastic) && c.isOpenSearch(ctx) {
+		return problem.New(problem.Unsupported, "elasticsearch %s: the server is OpenSearch, which Parley does not support; use Elasticsearch 8 or 9", address)
+	}
 	if err != nil {
 		return diagnose(err, address)
 	}
 	for _, n := range got.Nodes {
-		if !strings.HasPrefix(n.Version, "8.") {
-			return problem.New(problem.Unsupported, "elasticsearch %s: node %s runs version %s; version 8 is needed", address, n.Name, n.Version)
+		if !strings.HasPrefix(n.Version, "8.") && !strings.HasPrefix(n.Version, "9.") {
+			return problem.New(problem.Unsupported, "elasticsearch %s: node %s runs version %s; version 8 or 9 is needed", address, n.Name, n.Version)
 		}
 	}
 	if len(got.Nodes) == 0 {
 		return problem.New(problem.Unavailable, "elasticsearch %s: the server reports no nodes; the cluster may not have formed yet", address)
 	}
 	return nil
+}
+
+// isOpenSearch identifies OpenSearch by its tagline, because its compatibility mode hides the
+// distribution and the real version.
+func (c *client) isOpenSearch(ctx context.Context) bool {
+	res, err := esapi.InfoRequest{}.Do(ctx, c.transport)
+	if err != nil {
+		return false
+	}
+	defer func() { _ = res.Body.Close() }() // a close error does not affect the result
+	var info struct {
+		Tagline string `json:"tagline"`
+	}
+	return json.NewDecoder(io.LimitReader(res.Body, errorBytesMax)).Decode(&info) == nil && strings.Contains(info.Tagline, "OpenSearch")
 }
 
 func diagnose(err error, address string) error {

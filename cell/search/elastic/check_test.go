@@ -47,8 +47,9 @@ func TestCheck_ReportsMisconfiguration(t *testing.T) {
 		"no privilege":      {answering(t, 403, "", `{"error":{"type":"security_exception","reason":"no"},"status":403}`), "privilege monitor", problem.Denied},
 		"proxy's 503":       {answering(t, 503, "", `<html>no healthy upstream</html>`), "a proxy in front of it returned 503 Service Unavailable", problem.Unavailable},
 		"proxy's 404":       {answering(t, 404, "", `no route`), "not Elasticsearch", problem.Invalid},
-		"too old":           {answering(t, 200, es, nodes("7.17.1")), "version 7.17.1; version 8 is needed", problem.Unsupported},
-		"too new":           {answering(t, 200, es, nodes("9.0.0")), "version 9.0.0; version 8 is needed", problem.Unsupported},
+		"too old":           {answering(t, 200, es, nodes("7.17.1")), "version 7.17.1; version 8 or 9 is needed", problem.Unsupported},
+		"too new":           {answering(t, 200, es, nodes("10.0.0")), "version 10.0.0; version 8 or 9 is needed", problem.Unsupported},
+		"OpenSearch":        {answering(t, 200, "", `{"tagline":"The OpenSearch Project"}`), "is OpenSearch", problem.Unsupported},
 		"garbage":           {answering(t, 200, es, "\x00\x01<html>"), "sent an invalid response", problem.Unavailable},
 		"no cluster":        {answering(t, 200, es, `{"nodes":{}}`), "reports no nodes", problem.Unavailable},
 		"failing":           {answering(t, 500, es, `oops`), "the server returned 500", problem.Unavailable},
@@ -60,6 +61,21 @@ func TestCheck_ReportsMisconfiguration(t *testing.T) {
 				t.Errorf("Check = %v; want kind %s, %q", err, c.kind, c.says)
 			}
 		})
+	}
+}
+
+func TestCheck_AcceptsARollingUpgrade(t *testing.T) {
+	srv := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		w.Header().Set("X-Elastic-Product", "Elasticsearch")
+		if r.URL.Path != "/_nodes" {
+			http.NotFound(w, r)
+			return
+		}
+		_, _ = w.Write([]byte(`{"nodes":{"a":{"version":"8.19.8"},"b":{"version":"9.5.3"}}}`))
+	}))
+	defer srv.Close()
+	if err := elastic.Check(t.Context(), elastic.Config{Addresses: []string{srv.URL}}); err != nil {
+		t.Error(err)
 	}
 }
 

@@ -108,6 +108,17 @@ func (c *client) do(ctx context.Context, r request, out any) error {
 	return json.NewDecoder(io.LimitReader(res.Body, responseBytesMax)).Decode(out)
 }
 
+// flatSettings holds an index's settings by their full names.
+type flatSettings struct {
+	Settings map[string]string `json:"settings"`
+}
+
+// settingsByIndex returns the settings that match pattern for each index of an alias, if it exists.
+func (c *client) settingsByIndex(ctx context.Context, alias, pattern string) (indexes map[string]flatSettings, err error) {
+	err = c.do(ctx, esapi.IndicesGetSettingsRequest{Index: []string{alias}, Name: []string{pattern}, FlatSettings: new(true), IgnoreUnavailable: new(true)}, &indexes)
+	return indexes, err
+}
+
 // isGatewayError reports whether a status says that the request was stopped on its way, by authentication
 // or by a proxy, so that the lack of productHeader says nothing about the server. Other statuses must come
 // from Elasticsearch, because callers take 404 for a missing index and 400 for a bad document.

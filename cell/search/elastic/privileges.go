@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"encoding/json"
+	"errors"
 	"maps"
 	"net/http"
 	"slices"
@@ -30,6 +31,12 @@ func requiredRole(prefix string) role {
 		Cluster: []string{"monitor", "manage_index_templates"},
 		Index:   []indexPrivileges{{Names: []string{prefix, prefix + "-*"}, Privileges: []string{"manage", "read", "write"}}},
 	}
+}
+
+// Role returns the request body that creates a role with the privileges that a cell needs.
+func (c Config) Role() (json.RawMessage, error) {
+	r := requiredRole(c.WithDefaults().Prefix)
+	return json.Marshal(object{"cluster": r.Cluster, "indices": r.Index})
 }
 
 // checkPrivileges reports the privileges that the user lacks. The other checks only read, so they
@@ -64,6 +71,24 @@ func (c *client) checkPrivileges(ctx context.Context, prefix string) error {
 		return nil
 	}
 	return problem.New(problem.Denied, "elasticsearch: user %s lacks privileges; grant %s", got.User, strings.Join(missing, "; "))
+}
+
+// checkBlocks reports index blocks, which operators, lifecycle policies and a full disk set.
+func (c *client) checkBlocks(ctx context.Context, prefix string) error {
+	indexes, err := c.settingsByIndex(ctx, prefix, "index.blocks.*")
+	if err != nil {
+		return setupError(err, "read the settings of the indexes with prefix "+prefix, "the index privilege manage")
+	}
+	var errs []error
+	for _, index := range slices.Sorted(maps.Keys(indexes)) {
+		for block, value := range indexes[index].Settings {
+			if value == "true" {
+				errs = append(errs, problem.New(problem.Precond,
+					"elasticsearch: index %s has %s, but the cell reads and writes indexes of any age; check the nodes' free disk space, and remove the setting", index, block))
+			}
+		}
+	}
+	return errors.Join(errs...)
 }
 
 // setupError wraps the error of a request that inspects or prepares the indexes. privilege is the one

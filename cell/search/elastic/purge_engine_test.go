@@ -74,10 +74,17 @@ func TestExpunge(t *testing.T) {
 	if !stored() {
 		t.Fatal("the term was already gone before Expunge")
 	}
-	for deadline := time.Now().Add(4 * time.Minute); stored(); <-time.After(2 * time.Second) {
-		if time.Now().After(deadline) {
-			t.Fatal("the deleted term is still in the index")
+	await := func(what string, pending func() bool) {
+		for deadline := time.Now().Add(4 * time.Minute); pending(); <-time.After(2 * time.Second) {
+			if time.Now().After(deadline) {
+				t.Fatalf("timed out waiting for %s", what)
+			}
 		}
-		testutil.Must(t, db.Expunge(t.Context()))
 	}
+	await("the retention lease to pass the deletion", func() bool {
+		_, stats := admin(t, "GET", "/"+c.Prefix+"/_stats?level=shards&filter_path=**.retaining_seq_no", "")
+		return !strings.Contains(stats, `"retaining_seq_no":201`)
+	})
+	testutil.Must(t, db.ExpungeScheduled(t.Context())) // the erasure deadline leaves time for only one merge
+	await("the deleted term to leave the index", stored)
 }
