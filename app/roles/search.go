@@ -8,6 +8,7 @@ import (
 	"parley/cell/finder"
 	"parley/cell/pace"
 	"parley/cell/search"
+	"parley/cell/search/elastic"
 	"parley/cell/search/rebuild"
 	"parley/cell/search/upgrade"
 	"parley/internal/lifecycle"
@@ -78,10 +79,14 @@ const (
 	expungeDelay = 10 * time.Minute
 )
 
-// expungeIndex periodically removes deleted text from the index files. Runs are aligned to the clock,
-// so that processes that share an index do not rewrite it at different times.
+// expungeIndex periodically removes deleted text from the index files. Elasticsearch has a schedule
+// for each of its indexes.
 func (w *cell) expungeIndex(ctx context.Context, ready func()) error {
 	ready()
+	if db, ok := w.index.(*elastic.DB); ok {
+		db.RunExpunge(ctx)
+		return nil
+	}
 	index, ok := w.index.(search.Expunger)
 	for wait := expungeDelay; ok && sleep.For(ctx, wait) == nil; {
 		err := index.Expunge(ctx)
