@@ -51,7 +51,7 @@ func Check(ctx context.Context, cfg Config) error {
 	}
 	defer client.Close()
 	admin := kadm.NewClient(client)
-	errs = append(errs, cfg.checkCluster(ctx, client, admin), checkTopics(ctx, cfg, admin), checkOffsets(ctx, cfg, admin))
+	errs = append(errs, cfg.checkCluster(ctx, client, admin), checkTopics(ctx, cfg, admin, cfg.checkEventLogSettings), checkOffsets(ctx, cfg, admin))
 	return errors.Join(errs...)
 }
 
@@ -145,13 +145,19 @@ func (c Config) checkSeed(ctx context.Context, addr string, opts []kgo.Opt) erro
 	if err != nil {
 		return c.diagnose(addr, err)
 	}
+	// Brokers authenticate on connect, but check authorization only on the first request.
+	req := kmsg.NewPtrMetadataRequest()
+	req.Topics = []kmsg.MetadataRequestTopic{} // nil would list every topic of the cluster
+	meta, err := req.RequestWith(ctx, broker)
+	if err != nil {
+		return c.diagnose(addr, err)
+	}
+	if meta.ClusterID != nil && strings.HasPrefix(*meta.ClusterID, "redpanda.") {
+		return problem.New(problem.Unsupported, "kafka at %s: the server is Redpanda, which Parley does not support: use Apache Kafka %s or later", addr, minKafkaVersion)
+	}
 	has := kversion.FromApiVersionsResponse(versions)
 	if v, ok := has.LookupMaxKeyVersion(kmsg.OffsetFetch.Int16()); !ok || v < minOffsetFetchVersion {
 		return problem.New(problem.Unsupported, "kafka at %s: runs version %s, but %s or later is required: upgrade the broker", addr, has.VersionGuess(), minKafkaVersion)
-	}
-	// Brokers authenticate on connect, but check authorization only on the first request.
-	if _, err := broker.Request(ctx, kmsg.NewPtrMetadataRequest()); err != nil {
-		return c.diagnose(addr, err)
 	}
 	return nil
 }

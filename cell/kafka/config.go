@@ -132,6 +132,7 @@ func (c Config) inSync() int {
 }
 
 func (c Config) changesTopic() string   { return c.Prefix + ".changes" }
+func (c Config) groupPrefix() string    { return c.Prefix + "." }
 func (c Config) readStateTopic() string { return c.Prefix + ".readstate" }
 
 // addresses formats the broker list for error messages.

@@ -1,6 +1,7 @@
 package kafka
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -20,11 +21,13 @@ import (
 
 // Topic settings that this package checks or sets.
 const (
-	cleanupPolicy = "cleanup.policy"
-	minInSync     = "min.insync.replicas"
-	retentionMs   = "retention.ms"
-	unclean       = "unclean.leader.election.enable"
-	messageBytes  = "max.message.bytes"
+	cleanupPolicy  = "cleanup.policy"
+	minInSync      = "min.insync.replicas"
+	retentionMs    = "retention.ms"
+	retentionBytes = "retention.bytes"
+	timestampType  = "message.timestamp.type"
+	unclean        = "unclean.leader.election.enable"
+	messageBytes   = "max.message.bytes"
 )
 
 // Segments are small and roll often, because retention and compaction work on whole segments.
@@ -32,6 +35,9 @@ const (
 	segmentBytes = 64 << 20
 	segmentAge   = 24 * time.Hour
 )
+
+// topicMessageBytes is the max.message.bytes of new topics. It exceeds batchBytesMax.
+const topicMessageBytes = 1 << 20
 
 // topicSpec describes the required configuration of a topic.
 type topicSpec struct {
@@ -45,14 +51,15 @@ func (c Config) specs() []topicSpec {
 	common := func(more map[string]string) map[string]string {
 		more[minInSync] = strconv.Itoa(c.inSync())
 		more[unclean] = "false"
+		more[messageBytes] = strconv.Itoa(topicMessageBytes)
 		more["segment.bytes"] = strconv.Itoa(segmentBytes)
 		more["segment.ms"] = milliseconds(segmentAge)
 		return more
 	}
 	return []topicSpec{
 		{c.changesTopic(), topology.Shards, "delete", common(map[string]string{
-			cleanupPolicy: "delete", retentionMs: milliseconds(eventlog.Retention),
-			"message.timestamp.type": "LogAppendTime", // base retention on the brokers' clocks, not a producer's
+			cleanupPolicy: "delete", retentionMs: milliseconds(eventlog.Retention), retentionBytes: "-1",
+			timestampType: "LogAppendTime", // base retention on the brokers' clocks, not a producer's
 		})},
 		{c.readStateTopic(), journalPartitions, "compact", common(map[string]string{
 			cleanupPolicy: "compact", "max.compaction.lag.ms": milliseconds(segmentAge),
@@ -73,24 +80,36 @@ func (d *DB) createTopics(ctx context.Context) error {
 		if topics.Has(s.name) {
 			continue
 		}
-		configs := map[string]*string{}
-		for k, v := range s.configs {
-			configs[k] = &v
-		}
-		created, err := d.admin.CreateTopic(ctx, int32(s.partitions), int16(d.cfg.Replication), configs, s.name) //nolint:gosec // both are small
-		switch {
-		case errors.Is(err, kerr.TopicAlreadyExists):
+		created, err := d.admin.CreateTopic(ctx, int32(s.partitions), int16(d.cfg.Replication), s.createConfigs(), s.name) //nolint:gosec // both are small
+		if errors.Is(err, kerr.TopicAlreadyExists) {
 			continue
-		case errors.Is(err, kerr.InvalidReplicationFactor):
-			return problem.Wrap(err, problem.Unavailable, "kafka: creating topic %s requires %d running brokers; start the missing ones, or lower replication (1 is enough for tests)", s.name, d.cfg.Replication)
-		case isTemporary(err):
-			return problem.Wrap(err, problem.Unavailable, "kafka: cannot create topic %s (%v); check that the controllers have a quorum", s.name, err)
-		case err != nil:
-			return problem.Wrap(err, problem.Precond, "kafka: cannot create topic %s: %s", s.name, created.ErrMessage)
+		}
+		if err != nil {
+			return d.cfg.creationError(s.name, err, created.ErrMessage)
 		}
 		d.log.Info("created Kafka topic", "topic", s.name, "partitions", s.partitions, "replication", d.cfg.Replication)
 	}
 	return d.waitForTopics(ctx, specs)
+}
+
+func (s topicSpec) createConfigs() map[string]*string {
+	configs := map[string]*string{}
+	for k, v := range s.configs {
+		configs[k] = &v
+	}
+	return configs
+}
+
+// creationError explains a failure to create a topic. message is the broker's explanation, if any.
+func (c Config) creationError(topic string, err error, message string) error {
+	switch {
+	case errors.Is(err, kerr.InvalidReplicationFactor):
+		return problem.Wrap(err, problem.Unavailable, "kafka: creating topic %s requires %d running brokers; start the missing ones, or lower replication (1 is enough for tests)", topic, c.Replication)
+	case isTemporary(err):
+		return problem.Wrap(err, problem.Unavailable, "kafka: cannot create topic %s (%v); check that the controllers have a quorum", topic, err)
+	default:
+		return problem.Wrap(err, problem.Precond, "kafka: cannot create topic %s (%s); allow the user to create it, or create it yourself"+seeRequirements, topic, cmp.Or(message, err.Error()))
+	}
 }
 
 // leaderElectionTimeout is how long brokers have to elect leaders for new topics. Busy brokers need
@@ -116,8 +135,9 @@ func (d *DB) waitForTopics(ctx context.Context, specs []topicSpec) error {
 	}
 }
 
-// checkTopics reports all misconfigurations of the existing topics.
-func checkTopics(ctx context.Context, c Config, admin *kadm.Client) error {
+// checkTopics reports all misconfigurations of the existing topics that prevent startup, and the
+// errors of any further checks of their settings.
+func checkTopics(ctx context.Context, c Config, admin *kadm.Client, further ...func(topicSpec, map[string]string) error) error {
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
 	specs := c.specs()
@@ -135,7 +155,7 @@ func checkTopics(ctx context.Context, c Config, admin *kadm.Client) error {
 			errs = append(errs, problem.Wrap(t.Err, problem.Unavailable, "kafka: topic %s is unavailable: %v", s.name, t.Err))
 			continue
 		case t.Err != nil:
-			errs = append(errs, problem.Wrap(t.Err, problem.Precond, "kafka: cannot describe topic %s; grant the user Read, Write and Describe on it", s.name))
+			errs = append(errs, problem.Wrap(t.Err, problem.Precond, "kafka: cannot describe topic %s; grant the user Read, Write and Describe on it"+seeRequirements, s.name))
 			continue
 		}
 		settings, err := topicSettings(ctx, admin, s.name)
@@ -144,6 +164,9 @@ func checkTopics(ctx context.Context, c Config, admin *kadm.Client) error {
 			continue
 		}
 		errs = append(errs, c.validateTopic(s, t, settings)...)
+		for _, check := range further {
+			errs = append(errs, check(s, settings))
+		}
 	}
 	return errors.Join(errs...)
 }
@@ -219,7 +242,7 @@ func topicSettings(ctx context.Context, admin *kadm.Client, name string) (map[st
 		return nil, problem.Wrap(err, problem.Unavailable, "kafka: cannot read the settings of topic %s: %v", name, err)
 	}
 	if err != nil {
-		return nil, problem.Wrap(err, problem.Precond, "kafka: cannot read the settings of topic %s; grant the user DescribeConfigs", name)
+		return nil, problem.Wrap(err, problem.Precond, "kafka: cannot read the settings of topic %s; grant the user DescribeConfigs"+seeRequirements, name)
 	}
 	return settings, nil
 }
@@ -231,9 +254,7 @@ func (c Config) validateTopic(s topicSpec, t kadm.TopicDetail, settings map[stri
 	fault := func(has, needs, fix string) {
 		errs = append(errs, problem.New(problem.Precond, "kafka: the topic %s has %s but needs %s: run %s", s.name, has, needs, fix))
 	}
-	set := func(key, value string) string {
-		return fmt.Sprintf("kafka-configs.sh --bootstrap-server %s --alter --entity-type topics --entity-name %s --add-config %s=%s", c.Brokers[0], s.name, key, value)
-	}
+	set := func(key, value string) string { return c.alterCommand(s.name, key, value) }
 	if n := len(t.Partitions); n < s.partitions {
 		fault(fmt.Sprintf("%d partitions", n), strconv.Itoa(s.partitions),
 			fmt.Sprintf("kafka-topics.sh --bootstrap-server %s --alter --topic %s --partitions %d (only if the topic is empty; otherwise use another prefix)", c.Brokers[0], s.name, s.partitions))
@@ -245,14 +266,14 @@ func (c Config) validateTopic(s topicSpec, t kadm.TopicDetail, settings map[stri
 	if has := settings[cleanupPolicy]; has != s.policy {
 		fault(cleanupPolicy+" "+has, s.policy, set(cleanupPolicy, s.policy))
 	}
-	if has, err := strconv.Atoi(settings[minInSync]); err != nil || has != c.inSync() {
+	if has, err := strconv.Atoi(settings[minInSync]); err == nil && has != c.inSync() {
 		fault(minInSync+" "+settings[minInSync], strconv.Itoa(c.inSync()), set(minInSync, strconv.Itoa(c.inSync())))
 	}
 	if settings[unclean] == "true" {
 		fault(unclean+" true", "false to avoid losing acknowledged events", set(unclean, "false"))
 	}
 	if has, err := strconv.ParseInt(settings[messageBytes], 10, 64); err == nil && has < batchBytesMax {
-		fault(fmt.Sprintf("%s %d", messageBytes, has), fmt.Sprintf("at least %d", batchBytesMax), set(messageBytes, strconv.Itoa(1<<20)))
+		fault(fmt.Sprintf("%s %d", messageBytes, has), fmt.Sprintf("at least %d", batchBytesMax), set(messageBytes, strconv.Itoa(topicMessageBytes)))
 	}
 	if want := eventlog.Retention; strings.Contains(s.policy, "delete") {
 		if has, err := strconv.ParseInt(settings[retentionMs], 10, 64); err == nil && has >= 0 && has < want.Milliseconds() {
@@ -260,6 +281,23 @@ func (c Config) validateTopic(s topicSpec, t kadm.TopicDetail, settings map[stri
 		}
 	}
 	return errs
+}
+
+// checkEventLogSettings rejects a size limit and producers' timestamps on the event log. They do not
+// prevent startup, because earlier releases accepted them.
+func (c Config) checkEventLogSettings(s topicSpec, settings map[string]string) error {
+	var errs []error
+	for _, key := range []string{retentionBytes, timestampType} {
+		if has, want := settings[key], s.configs[key]; has != "" && want != "" && has != want {
+			errs = append(errs, problem.New(problem.Precond, "kafka: the topic %s has %s %s but needs %s, or the workers can miss events: run %s",
+				s.name, key, has, want, c.alterCommand(s.name, key, want)))
+		}
+	}
+	return errors.Join(errs...)
+}
+
+func (c Config) alterCommand(topic, key, value string) string {
+	return fmt.Sprintf("kafka-configs.sh --bootstrap-server %s --alter --entity-type topics --entity-name %s --add-config %s=%s", c.Brokers[0], topic, key, value)
 }
 
 func fewestReplicas(t kadm.TopicDetail) int {
