@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"log/slog"
+	"slices"
 	"strconv"
 	"strings"
 	"sync"
@@ -31,11 +32,11 @@ func Check(ctx context.Context, cfg Config) error {
 // Inspect is like Check, but also returns warnings and notes about what Open would create.
 func Inspect(ctx context.Context, cfg Config) (notes []string, err error) {
 	f := runChecks(ctx, cfg, options{}, slog.New(slog.DiscardHandler))
-	return f.notes, errors.Join(append(f.unavailable, f.faults...)...)
+	return f.notes, f.err()
 }
 
-// Ready runs the startup checks of Open. Unlike Check, it tolerates unavailable nodes as long as
-// one node responds.
+// Ready runs the startup checks of Open. Unlike Check, it tolerates clock skew, and unavailable
+// nodes as long as one node responds.
 func Ready(ctx context.Context, cfg Config) error {
 	_, err := inspect(ctx, cfg, options{}, slog.New(slog.DiscardHandler))
 	return err
@@ -45,9 +46,9 @@ func Ready(ctx context.Context, cfg Config) error {
 func inspect(ctx context.Context, cfg Config, o options, log *slog.Logger) (notes []string, err error) {
 	f := runChecks(ctx, cfg, o, log)
 	if !f.reached {
-		return nil, errors.Join(append(f.unavailable, f.faults...)...)
+		return nil, f.err()
 	}
-	for _, hostErr := range f.unavailable {
+	for _, hostErr := range append(f.unavailable, f.skewed...) {
 		f.notes = append(f.notes, hostErr.Error())
 	}
 	return f.notes, errors.Join(f.faults...)
@@ -58,8 +59,13 @@ type findings struct {
 	mu          sync.Mutex
 	reached     bool     // at least one node responded
 	unavailable []error  // nodes and tables that could not be reached
+	skewed      []error  // nodes with a wrong clock; the order of writes does not depend on clocks
 	faults      []error  // problems that the operator must fix
 	notes       []string // warnings and notices for the operator
+}
+
+func (f *findings) err() error {
+	return errors.Join(slices.Concat(f.unavailable, f.faults, f.skewed)...)
 }
 
 func (f *findings) addFaultf(format string, args ...any) {
@@ -171,6 +177,9 @@ func (c Config) connectHost(ctx context.Context, cl *gocql.ClusterConfig, host s
 		return nil, problem.Wrap(err, problem.Invalid, "Cassandra: %s requires authentication: set username and password_file", host)
 	case has("password are incorrect", "username and/or password", "ad credentials"):
 		return nil, problem.Wrap(err, problem.Unauthentic, "Cassandra: %s rejected the credentials: check username and password_file", host)
+	case has("certificate is valid for", "certificate is not valid for any", "any IP SANs"):
+		return nil, problem.Wrap(err, problem.Invalid,
+			"Cassandra: the certificate of %s is for another name: list the node in hosts by that name, or set server_name to a name that all nodes' certificates have", host)
 	case has("x509:", "tls:"):
 		return nil, problem.Wrap(err, problem.Invalid, "Cassandra: TLS handshake with %s failed: check that the node has TLS enabled and that a CA in ca_file signed its certificate", host)
 	case has("unsupported protocol response version", "unsupported response version", "protocol version"):
@@ -192,9 +201,15 @@ func (f *findings) checkVersion(ctx context.Context, s *gocql.Session, host stri
 		f.addQueryError(err, "read the version of "+host)
 		return
 	}
-	if majorVersion(release) < majorMin {
-		f.addFaultf("%s runs version %s; %d.0 or later is needed", host, release, majorMin)
+	if majorVersion(release) >= majorMin {
+		return
 	}
+	// ScyllaDB reports version 3.0.8, and Cassandra does not have this column.
+	if s.Query(`SELECT supported_features FROM system.local`).WithContext(ctx).Consistency(gocql.One).Exec() == nil {
+		f.addFaultf("%s runs ScyllaDB, which Parley does not support: use Apache Cassandra %d.0 or later", host, majorMin)
+		return
+	}
+	f.addFaultf("%s runs version %s; %d.0 or later is needed", host, release, majorMin)
 }
 
 func majorVersion(release string) int {
@@ -217,6 +232,8 @@ func (f *findings) checkClock(ctx context.Context, s *gocql.Session, host string
 	rtt := time.Since(before)
 	skew := id.Time().Sub(before.Add(rtt / 2))
 	if skew.Abs() > clockSkewMax+rtt/2 {
-		f.addFaultf("the clock of %s differs from this machine's by %v: synchronize both with NTP", host, skew.Round(time.Millisecond))
+		f.mu.Lock()
+		defer f.mu.Unlock()
+		f.skewed = append(f.skewed, problem.New(problem.Invalid, "Cassandra: the clock of %s differs from this machine's by %v: synchronize both with NTP", host, skew.Round(time.Millisecond)))
 	}
 }

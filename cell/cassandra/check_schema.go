@@ -67,16 +67,30 @@ func (f *findings) checkKeyspace(ctx context.Context, cfg Config, s *gocql.Sessi
 		f.addQueryError(err, "inspect keyspace "+cfg.Keyspace)
 		return false
 	}
-	_, class, _ := cutLast(replication["class"], ".")
-	delete(replication, "class")
-	if class != "NetworkTopologyStrategy" || len(replication) != 1 || replication[cfg.Datacenter] != strconv.Itoa(cfg.Replication) {
-		f.addFaultf("keyspace %s has replication %s %v, but the config specifies %d in %s only. Run ALTER KEYSPACE and a repair, or correct the config",
-			cfg.Keyspace, class, replication, cfg.Replication, cfg.Datacenter)
-	}
+	f.checkReplication(cfg, replication)
 	if !durable {
 		f.addFaultf("keyspace %s has durable_writes false, which can lose messages. Run: ALTER KEYSPACE %s WITH durable_writes = true", cfg.Keyspace, cfg.Keyspace)
 	}
 	return true
+}
+
+// checkReplication compares the keyspace's replicas with the config. QUORUM and SERIAL span all
+// datacenters, so remote replicas are safe once they have the data. A quorum that consists mostly of
+// new replicas can miss acknowledged writes, and only the operator can rule that out.
+func (f *findings) checkReplication(cfg Config, replication map[string]string) {
+	_, class, _ := cutLast(replication["class"], ".")
+	maps.DeleteFunc(replication, func(key, replicas string) bool { return key == "class" || replicas == "0" })
+	switch {
+	case class != "NetworkTopologyStrategy" || replication[cfg.Datacenter] != strconv.Itoa(cfg.Replication):
+		f.addFaultf("keyspace %s has replication %s %v, but the config specifies %d in %s only. Run ALTER KEYSPACE and a repair, or correct the config",
+			cfg.Keyspace, class, replication, cfg.Replication, cfg.Datacenter)
+	case len(replication) == 1:
+	case cfg.AllowOtherDatacenters:
+		f.addNote(fmt.Sprintf("keyspace %s has replicas outside %s (%v): posts can wait for the other datacenter, and fail if it is unavailable", cfg.Keyspace, cfg.Datacenter, replication))
+	default:
+		f.addFaultf("keyspace %s has replicas outside %s (%v), so a quorum can miss acknowledged messages until they have the data. "+
+			"Run a full repair, and then set allow_other_datacenters", cfg.Keyspace, cfg.Datacenter, replication)
+	}
 }
 
 // cutLast splits s around the last sep. If there is no sep, after is all of s.

@@ -3,6 +3,8 @@ package cassandra
 import (
 	"context"
 	"crypto/tls"
+	"crypto/x509"
+	"errors"
 	"fmt"
 	"log/slog"
 	"net"
@@ -79,26 +81,46 @@ func (c Config) cluster(o options, log *slog.Logger, only string) (*gocql.Cluste
 		if err != nil {
 			return nil, err
 		}
-		cl.HostDialer = tlsDialer{cl.Dialer, conf}
+		cl.HostDialer = tlsDialer{cl.Dialer, conf, c.ServerName, c.Hosts}
 	}
 	return cl, nil
 }
 
 // tlsDialer builds the TLS config for each connection. gocql's own dialer would keep the first one.
 type tlsDialer struct {
-	dialer gocql.Dialer
-	config func() *tls.Config
+	dialer     gocql.Dialer
+	config     func() *tls.Config
+	serverName string
+	hosts      []string
 }
 
-// DialHost implements gocql.HostDialer.
+// DialHost implements gocql.HostDialer. Discovery yields only IP addresses. If a node's certificate is
+// instead for a configured host name, DialHost connects again and verifies that name.
 func (d tlsDialer) DialHost(ctx context.Context, host *gocql.HostInfo) (*gocql.DialedHost, error) {
+	conn, err := d.dialAs(ctx, host, d.serverName)
+	mismatch, ok := errors.AsType[x509.HostnameError](err)
+	if !ok || d.serverName != "" || net.ParseIP(strings.Trim(mismatch.Host, "[]")) == nil {
+		return conn, err
+	}
+	for _, h := range d.hosts {
+		if name, _, _ := net.SplitHostPort(h); net.ParseIP(name) == nil && mismatch.Certificate.VerifyHostname(name) == nil {
+			return d.dialAs(ctx, host, name)
+		}
+	}
+	return nil, err
+}
+
+// dialAs verifies the node's certificate for name, or for its address if name is empty.
+func (d tlsDialer) dialAs(ctx context.Context, host *gocql.HostInfo, name string) (*gocql.DialedHost, error) {
 	ctx, cancel := context.WithTimeout(ctx, 2*connectTimeout) // includes the handshake
 	defer cancel()
 	conn, err := d.dialer.DialContext(ctx, "tcp", host.ConnectAddressAndPort())
 	if err != nil {
 		return nil, err
 	}
-	return gocql.WrapTLS(ctx, conn, host.HostnameAndPort(), d.config())
+	conf := d.config()
+	conf.ServerName = name
+	return gocql.WrapTLS(ctx, conn, host.HostnameAndPort(), conf)
 }
 
 // policy returns a new host selection policy. gocql does not let sessions share one.

@@ -37,7 +37,11 @@ func TestCassandra_TLS(t *testing.T) {
 			bad := cfg
 			edit(&bad)
 			err := cassandra.Check(t.Context(), bad)
-			if err == nil || !strings.Contains(err.Error(), bad.Hosts[0]) || !strings.Contains(err.Error(), "_file") {
+			setting := "_file"
+			if name == "another name" {
+				setting = "server_name"
+			}
+			if err == nil || !strings.Contains(err.Error(), bad.Hosts[0]) || !strings.Contains(err.Error(), setting) {
 				t.Errorf("Check returned %v", err)
 			}
 			t.Log(err)
