@@ -147,10 +147,8 @@ func createKeyspace(ctx context.Context, cfg Config, o options, log *slog.Logger
 	if !errors.Is(err, gocql.ErrNotFound) {
 		return readError(err)
 	}
-	cql := fmt.Sprintf(`CREATE KEYSPACE IF NOT EXISTS %s WITH replication = {'class': 'NetworkTopologyStrategy', '%s': %d} AND durable_writes = true`,
-		cfg.Keyspace, strings.ReplaceAll(cfg.Datacenter, "'", "''"), cfg.Replication)
 	log.Info("setting up message store", "step", "create the keyspace")
-	return schemaError(s.Query(cql).WithContext(ctx).Exec(), "keyspace "+cfg.Keyspace)
+	return schemaError(s.Query(cfg.createKeyspaceCQL()).WithContext(ctx).Exec(), "keyspace "+cfg.Keyspace)
 }
 
 // migrator applies schema migrations to a keyspace.
@@ -287,7 +285,7 @@ func schemaError(err error, what string) error {
 	case err == nil:
 		return nil
 	case errorCode(err) == gocql.ErrCodeUnauthorized:
-		return problem.Wrap(err, problem.Denied, "Cassandra: permission denied for the schema change for %s: grant the user CREATE, ALTER, SELECT and MODIFY, or have an administrator apply it", what)
+		return problem.Wrap(err, problem.Denied, "Cassandra: permission denied for the schema change for %s: grant the user CREATE, ALTER, SELECT and MODIFY, or have an administrator apply it"+seeRequirements, what)
 	case isRejected(err):
 		return problem.Wrap(err, problem.Internal, "Cassandra: schema change for %s was rejected: %s", what, err.Error())
 	default:
