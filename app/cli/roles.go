@@ -30,6 +30,11 @@ type checker interface {
 	Check(ctx context.Context) error
 }
 
+// inspector is like checker, but also returns warnings about the servers.
+type inspector interface {
+	Inspect(ctx context.Context) (warnings []string, err error)
+}
+
 // role describes the command that runs one server role.
 type role[C config] struct {
 	use, short, example string
@@ -62,6 +67,7 @@ func cellCommand() *cobra.Command {
 			"servers: [eu-1-cs-1, eu-1-cs-2]\nadmin: 127.0.0.1:9410\ngateways:\n  - {id: eu-1-gw-1, link_addr: 10.0.2.1:8500, api_addr: 10.0.2.1:8501}\n  - …",
 	}.command()
 	cmd.AddCommand(cellCommands()...)
+	cmd.AddCommand(cellRequirementsCommand())
 	return cmd
 }
 
@@ -123,14 +129,19 @@ func (r role[C]) serve(ctx context.Context, c C, log *slog.Logger) error {
 }
 
 // checkConfig prints the warnings for a validated configuration and checks its files and servers.
-func checkConfig(cmd *cobra.Command, c config) error {
-	for _, risk := range c.Risks() {
-		fmt.Fprintln(cmd.ErrOrStderr(), "warning:", risk)
+func checkConfig(cmd *cobra.Command, c config) (err error) {
+	var warnings []string
+	switch with := c.(type) {
+	case inspector:
+		warnings, err = with.Inspect(cmd.Context())
+	case checker:
+		err = with.Check(cmd.Context())
 	}
-	if with, ok := c.(checker); ok {
-		if err := with.Check(cmd.Context()); err != nil {
-			return err
-		}
+	for _, warning := range append(c.Risks(), warnings...) {
+		fmt.Fprintln(cmd.ErrOrStderr(), "warning:", printable(warning))
+	}
+	if err != nil {
+		return err
 	}
 	fmt.Fprintln(cmd.OutOrStdout(), "configuration is valid")
 	return nil

@@ -7,10 +7,15 @@ import (
 	"log/slog"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
+	"sync"
 
 	"golang.org/x/sys/unix"
 
+	"parley/cell/cassandra"
+	"parley/cell/kafka"
+	"parley/cell/search/elastic"
 	"parley/internal/pki"
 	"parley/internal/problem"
 	"parley/internal/settings"
@@ -49,21 +54,66 @@ func (c Edge) Check(ctx context.Context) error {
 	return errors.Join(err, proxy, checkDir("dir", c.Dir, c.dirOwner()))
 }
 
-// Check verifies all configured files and servers without modifying any data. It reports every
-// error, including unavailable nodes that would not prevent startup.
+// Check is like Inspect, but discards the warnings.
 func (c Cell) Check(ctx context.Context) error {
+	_, err := c.Inspect(ctx)
+	return err
+}
+
+// Inspect verifies all configured files and servers. It reports every error, including unavailable
+// nodes that would not prevent startup. It creates nothing, and writes only test records that a running
+// cell ignores.
+func (c Cell) Inspect(ctx context.Context) (warnings []string, err error) {
 	if err := c.Validate(); err != nil {
-		return err
+		return nil, err
 	}
-	c, err := c.withOutboundProxy(nil)
-	if err != nil {
-		return err
+	if c, err = c.withOutboundProxy(nil); err != nil {
+		return nil, err
 	}
 	identity, err := c.loadIdentity()
 	if err == nil {
 		err = checkEtcd(ctx, c.Etcd, identity)
 	}
-	return errors.Join(err, checkDir("dir", c.Dir, c.dirOwner()), c.CheckServices(ctx), c.probeEngines(ctx, slog.New(slog.DiscardHandler), func(g engine) func(context.Context) error { return g.check }))
+	warnings, engines := c.inspectEngines(ctx)
+	return warnings, errors.Join(err, checkDir("dir", c.Dir, c.dirOwner()), c.CheckServices(ctx), engines)
+}
+
+// inspectEngines runs each database's health check and, if that passes, checkAccess.
+func (c Cell) inspectEngines(ctx context.Context) (warnings []string, err error) {
+	var mu sync.Mutex
+	err = c.probeEngines(ctx, slog.New(slog.DiscardHandler), func(g engine) func(context.Context) error {
+		return func(checkCtx context.Context) error {
+			if err := g.check(checkCtx); err != nil {
+				return err
+			}
+			found, err := c.checkAccess(ctx, g.name)
+			mu.Lock()
+			defer mu.Unlock()
+			for _, warning := range found {
+				warnings = append(warnings, "stores."+g.name+": "+warning)
+			}
+			return err
+		}
+	})
+	slices.Sort(warnings)
+	return warnings, err
+}
+
+// checkAccess runs the checks of a database that are too expensive for startup and for the periodic
+// health check.
+func (c Cell) checkAccess(ctx context.Context, name string) (warnings []string, err error) {
+	ctx, cancel := context.WithTimeout(ctx, engineCheckTimeout)
+	defer cancel()
+	switch e := c.Stores.withVia(); name {
+	case "cassandra":
+		return cassandra.CheckAccess(ctx, e.Cassandra)
+	case "kafka":
+		return kafka.CheckAccess(ctx, e.Kafka, c.Workers) // each worker's group has its name
+	case "elasticsearch":
+		return nil, elastic.CheckAccess(ctx, e.Elasticsearch)
+	default: // the health check covers the permissions
+		return nil, nil
+	}
 }
 
 // CheckServices verifies the file store, the backup destination, the secret key and the files that notifications need.
