@@ -193,7 +193,7 @@ sim: ## Simulate hours of cell, Raft, move and failover faults, and check protoc
 sim-moves: ## Test the move protocol in depth: random schedules (MOVES=1000000), simulation (SEEDS=50), model checking; 20 minutes, 4 GB
 	MOVES=$(or $(MOVES),1000000) $(GO) test -count=1 -timeout 5h -run TestPlan ./migration
 	$(GO) test -tags failpoints -count=1 -timeout 5h -run TestMoves ./test/sim -seeds $(or $(SEEDS),50)
-	for m in members marks cells edge deltas rows blobs restore restore/standby failover; do $(GO) run ./migration/model/$$m || exit 1; done
+	for m in members marks cells edge deltas rows blobs counts restore restore/standby failover; do $(GO) run ./migration/model/$$m || exit 1; done
 
 .PHONY: walk
 walk: build ## Run the end-to-end tests: import, posts through both edges, terminal chat, restart, full disk
