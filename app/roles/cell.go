@@ -165,6 +165,7 @@ type cell struct {
 	damage damageReport
 
 	failedEngines sync.Map // names of the databases that failed their last health check
+	monitors      lossMonitors
 
 	previousRun topology.Incarnation
 	checkpoints *checkpoint.Writer // nil while a rollback is pending
@@ -312,7 +313,10 @@ func (w *cell) prepare(ctx context.Context) (err error) {
 
 // serveStores runs the cell's components. It returns a *storeFault if the stores are not the cell's.
 func (w *cell) serveStores(ctx context.Context, ready func()) error {
-	for _, wire := range []func() error{w.wireRegistry, w.wireAdmission, w.wireStoreCheck, w.wireCheckpoints, w.wireReadStateMonitor, w.wireCluster, w.wireCacheMetrics, w.wireSender, w.wireServers, func() error { return w.wireFiles(ctx) }, w.wireNotifications, w.wireServices, w.wireWorkers, w.wireGateways} {
+	for _, wire := range []func() error{
+		w.wireRegistry, w.wireAdmission, w.wireStoreCheck, w.wireCheckpoints, w.wireReadStateMonitor, w.wireCluster, w.wireCacheMetrics, w.wireSender,
+		w.wireLossMonitors, w.wireServers, func() error { return w.wireFiles(ctx) }, w.wireNotifications, w.wireServices, w.wireWorkers, w.wireGateways,
+	} {
 		if err := wire(); err != nil {
 			return err
 		}

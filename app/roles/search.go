@@ -47,7 +47,7 @@ func (s *searchCounter) collect() map[topology.WorkspaceID]int {
 // newFinder returns a search executor for the cell's index.
 func (w *cell) newFinder() *finder.Finder {
 	return finder.New(finder.Deps{
-		Index: w.index, Directory: w.cached, Messages: w.servers, Now: time.Now, Log: w.log,
+		Index: w.monitoredIndex(), Directory: w.cached, Messages: w.servers, Now: time.Now, Log: w.log,
 	})
 }
 

@@ -26,7 +26,7 @@ func (w *cell) wireWorkers() error {
 		},
 		workerSearch: func() (*worker.Worker, error) {
 			return worker.NewSearchIndexer(worker.SearchDeps{
-				Events: w.events, Changes: changes, History: w.history, Directory: w.cached, Index: w.index, Pacer: w.pacer, Log: w.log,
+				Events: w.events, Changes: changes, History: w.history, Directory: w.cached, Index: w.monitoredIndex(), Pacer: w.pacer, Log: w.log,
 			})
 		},
 		workerNotifications: func() (*worker.Worker, error) {
@@ -40,6 +40,7 @@ func (w *cell) wireWorkers() error {
 		if err != nil {
 			return err
 		}
+		w.addRefillJob(name, made)
 		if err := w.metrics.newRegistry(name).Register(made); err != nil {
 			return err
 		}

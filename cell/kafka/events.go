@@ -3,27 +3,31 @@ package kafka
 import (
 	"context"
 	"sync"
+	"sync/atomic"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"parley/cell/eventlog"
 	"parley/internal/problem"
+	"parley/internal/refill"
 	"parley/internal/topology"
 )
 
 // eventLog implements eventlog.Log. Partition p of the topic holds shard p, and an event's position
 // is its offset plus one.
 type eventLog struct {
-	db       *DB
-	topic    *topic
-	writers  [topology.Shards]*partitionWriter
-	follower *follower
+	db      *DB
+	topic   *topic
+	writers [topology.Shards]*partitionWriter
+	session atomic.Pointer[eventSession] // replaced under mu
 
 	producerLoader loader[*producerID]
 
-	mu       sync.Mutex
-	groups   map[string]*group
-	producer *producerID // shared by all partition writers; nil until first use
+	mu         sync.Mutex
+	groups     map[string]*group
+	producer   *producerID   // shared by all partition writers; nil until first use
+	unreported *eventSession // the first session that has ended since the last call of Progress
 }
 
 var (
@@ -36,7 +40,7 @@ func newEventLog(db *DB) *eventLog {
 	for p := range l.writers {
 		l.writers[p] = newPartitionWriter(l, topology.Shard(p))
 	}
-	l.follower = newFollower(l)
+	l.session.Store(newEventSession(l))
 	l.producerLoader = newLoader(db, l.newProducer)
 	return l
 }
@@ -60,7 +64,8 @@ func (l *eventLog) Read(ctx context.Context, p topology.Shard, after eventlog.Po
 	if limit <= 0 {
 		return nil, after, nil
 	}
-	if es, ok := l.follower.windows[p].read(after, limit); ok {
+	s := l.session.Load()
+	if es, ok := s.follower.windows[p].read(after, limit); ok {
 		return es, after + eventlog.Position(len(es)), nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
@@ -75,12 +80,14 @@ func (l *eventLog) Read(ctx context.Context, p topology.Shard, after eventlog.Po
 		}
 		if got.start > int64(last) { //nolint:gosec // offsets fit in an int64
 			last = eventlog.Position(got.start) //nolint:gosec // offsets are non-negative
+			s.advance(p, refill.Checkpoint{End: got.start, Time: time.Now().UnixMilli()})
 			continue
 		}
 		rs := got.records[:min(len(got.records), limit-len(out))]
 		if len(rs) == 0 {
 			break
 		}
+		s.observeRecords(p, rs)
 		out = append(out, l.decode(rs)...)
 		last = eventlog.Position(rs[len(rs)-1].Offset + 1) //nolint:gosec // offsets are non-negative
 	}

@@ -33,6 +33,7 @@ const (
 // neither delays the others nor causes buffering.
 type follower struct {
 	l          *eventLog
+	session    *eventSession
 	windows    [topology.Shards]window
 	subscriber loader[struct{}]
 
@@ -52,9 +53,9 @@ type window struct {
 	used     time.Time
 }
 
-func newFollower(l *eventLog) *follower {
-	f := &follower{l: l, wanted: map[topology.Shard]bool{}}
-	f.subscriber = newLoader(l.db, f.subscribe)
+func newFollower(s *eventSession) *follower {
+	f := &follower{l: s.l, session: s, wanted: map[topology.Shard]bool{}}
+	f.subscriber = newLoader(s.l.db, f.subscribe)
 	return f
 }
 
@@ -65,14 +66,15 @@ func (l *eventLog) Wait(ctx context.Context, p topology.Shard, after eventlog.Po
 	if p >= topology.Shards {
 		return errNoPartition(p)
 	}
-	w := &l.follower.windows[p]
 	for {
+		s := l.session.Load()
+		w := &s.follower.windows[p]
 		grown, ready := w.await(after)
 		if ready {
 			return nil
 		}
 		if grown == nil {
-			if err := l.follower.follow(ctx, p); err != nil {
+			if err := s.follower.follow(ctx, p); err != nil {
 				return err
 			}
 			continue
@@ -83,9 +85,11 @@ func (l *eventLog) Wait(ctx context.Context, p topology.Shard, after eventlog.Po
 		case <-ctx.Done():
 			w.doneWaiting()
 			return problem.Wrap(ctx.Err(), problem.Unavailable, "timed out or canceled while waiting for events")
-		case <-l.db.ctx.Done():
+		case <-s.ctx.Done():
 			w.doneWaiting()
-			return errClosed()
+			if !s.ended() {
+				return errClosed()
+			}
 		}
 	}
 }
@@ -238,21 +242,22 @@ func (f *follower) start() error {
 	return nil
 }
 
-// run adds fetched events to the windows until the DB closes.
+// run adds fetched events to the windows until the session ends.
 func (f *follower) run(client *kgo.Client) {
 	defer client.Close()
 	swept := time.Now()
-	for f.l.db.ctx.Err() == nil {
-		ctx, cancel := context.WithTimeout(f.l.db.ctx, sweepInterval)
+	for f.session.ctx.Err() == nil {
+		ctx, cancel := context.WithTimeout(f.session.ctx, sweepInterval)
 		fetches := client.PollFetches(ctx)
 		cancel()
 		fetches.EachError(func(_ string, p int32, err error) {
-			if !errors.Is(err, context.DeadlineExceeded) && f.l.db.ctx.Err() == nil {
+			if !errors.Is(err, context.DeadlineExceeded) && f.session.ctx.Err() == nil {
 				f.l.db.log.Warn("failed to fetch event log partition; retrying", "shard", p, "err", err)
 			}
 		})
 		fetches.EachPartition(func(p kgo.FetchTopicPartition) {
 			if len(p.Records) > 0 && p.Partition >= 0 && p.Partition < topology.Shards {
+				f.session.observeRecords(topology.Shard(p.Partition), p.Records)
 				f.windows[p.Partition].add(eventlog.Position(p.Records[0].Offset), f.l.decode(p.Records)) //nolint:gosec // offsets are non-negative
 			}
 		})
@@ -262,7 +267,7 @@ func (f *follower) run(client *kgo.Client) {
 		}
 		// The client prefetches once, so an event is delayed by at most two intervals. A minimum
 		// fetch size would instead make the brokers check all partitions on every event.
-		_ = sleep.For(f.l.db.ctx, batchInterval)
+		_ = sleep.For(f.session.ctx, batchInterval)
 	}
 }
 

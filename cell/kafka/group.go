@@ -1,6 +1,7 @@
 package kafka
 
 import (
+	"cmp"
 	"context"
 	"slices"
 	"time"
@@ -31,7 +32,10 @@ func (l *eventLog) Assign(ctx context.Context, name string, m eventlog.Member) e
 	if err != nil {
 		return err
 	}
-	session := l.db.cfg.SessionMax
+	if err := l.checkTopicID(ctx); err != nil {
+		return err
+	}
+	s, session := l.session.Load(), l.db.cfg.SessionMax
 	client, err := kgo.NewClient(append(l.db.options,
 		kgo.ConsumerGroup(g.name), kgo.ConsumeTopics(l.topic.name), kgo.Balancers(kgo.CooperativeStickyBalancer()),
 		kgo.DisableAutoCommit(), kgo.SessionTimeout(session), kgo.HeartbeatInterval(session/heartbeatsPerSession), kgo.RebalanceTimeout(rebalanceTimeout),
@@ -41,7 +45,11 @@ func (l *eventLog) Assign(ctx context.Context, name string, m eventlog.Member) e
 		}),
 		kgo.OnPartitionsRevoked(func(_ context.Context, _ *kgo.Client, ps map[string][]int32) {
 			shards := shardsOf(ps[l.topic.name])
-			m.Release(shards)
+			if s.ended() {
+				m.Lose(shards)
+			} else {
+				m.Release(shards)
+			}
 			g.removeOwned(shards)
 		}),
 		kgo.OnPartitionsLost(func(_ context.Context, _ *kgo.Client, ps map[string][]int32) {
@@ -54,30 +62,34 @@ func (l *eventLog) Assign(ctx context.Context, name string, m eventlog.Member) e
 		return problem.Wrap(err, problem.Internal, "cannot create the Kafka client for the event log")
 	}
 	client.PauseFetchTopics(l.topic.name)
-	defer client.Close()
-	if !g.setMember(client) {
+	if !g.setMember(client, s) {
+		client.Close()
 		return problem.New(problem.Internal, "this process is already a member of consumer group %s", name)
 	}
 	defer g.clearMember()
-	l.pollErrors(ctx, client, name)
+	defer client.Close() // first, because it waits until the member has stopped committing
+	s.pollErrors(ctx, client, name)
 	leaving, cancel := context.WithTimeout(context.WithoutCancel(ctx), leaveTimeout)
 	defer cancel()
 	if err := client.LeaveGroupContext(leaving); err != nil {
 		l.db.log.Warn("failed to leave consumer group; partitions will be reassigned after the session timeout", "group", name, "err", err)
 	}
+	if s.ended() {
+		return unavailable(errEventsLost, "the consumer group must verify its offsets")
+	}
 	return nil
 }
 
-// pollErrors logs the client's errors until ctx is done. Since fetching is paused, an error means
+// pollErrors logs the client's errors until ctx or the session ends. Since fetching is paused, an error means
 // that the client lost its group membership. It rejoins automatically.
-func (l *eventLog) pollErrors(ctx context.Context, client *kgo.Client, name string) {
+func (s *eventSession) pollErrors(ctx context.Context, client *kgo.Client, name string) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	defer context.AfterFunc(l.db.ctx, cancel)()
+	defer context.AfterFunc(s.ctx, cancel)()
 	for ctx.Err() == nil {
 		client.PollFetches(ctx).EachError(func(_ string, _ int32, err error) {
 			if ctx.Err() == nil {
-				l.db.log.Warn("lost consumer group membership; rejoining", "group", name, "err", err)
+				s.l.db.log.Warn("lost consumer group membership; rejoining", "group", name, "err", err)
 			}
 		})
 	}
@@ -96,20 +108,27 @@ func shardsOf(ps []int32) []topology.Shard {
 
 // setMember registers client as this process's group member. It returns false if there already is
 // one.
-func (g *group) setMember(client *kgo.Client) bool {
+func (g *group) setMember(client *kgo.Client, s *eventSession) bool {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	if g.member != nil {
 		return false
 	}
-	g.member, g.owned = client, map[topology.Shard]bool{}
+	g.member, g.joinedIn, g.owned = client, s, map[topology.Shard]bool{}
 	return true
 }
 
 func (g *group) clearMember() {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	g.member, g.owned = nil, nil
+	g.member, g.joinedIn, g.owned = nil, nil, nil
+}
+
+// session returns the session to which the group's positions refer.
+func (g *group) session() *eventSession {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	return cmp.Or(g.joinedIn, g.l.session.Load())
 }
 
 func (g *group) addOwned(ps []int32) []topology.Shard {

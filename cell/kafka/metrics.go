@@ -3,12 +3,12 @@ package kafka
 import (
 	"context"
 	"maps"
-	"slices"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
 
 	"parley/internal/problem"
+	"parley/internal/refill"
 )
 
 // scrapeTimeout limits how long a scrape waits for the brokers.
@@ -104,26 +104,34 @@ func (m *metrics) observe(log string, n int, dur time.Duration, err error) {
 	m.records.WithLabelValues(log).Add(float64(n))
 }
 
-// lags returns the total lag, across all members, of each consumer group that this process uses.
-func (l *eventLog) lags(ctx context.Context) map[string]uint64 {
+// lags returns the total lag, across all members, of each consumer group that this process uses. It
+// omits a group whose offsets are unknown or past the end.
+func (l *eventLog) lags(ctx context.Context) map[string]int64 {
 	l.mu.Lock()
 	groups := maps.Clone(l.groups)
 	l.mu.Unlock()
 	if len(groups) == 0 {
 		return nil
 	}
-	ends, err := l.Ends(ctx)
+	committed := map[string]*refill.Checkpoints{}
+	for name, g := range groups {
+		if at, err := g.offsetsLoader(ctx); err == nil {
+			committed[name] = at
+		}
+	}
+	ends, err := l.Ends(ctx) // last, so that only a loss puts an offset past the end
 	if err != nil {
 		return nil
 	}
-	out := map[string]uint64{}
-	for _, name := range slices.Sorted(maps.Keys(groups)) {
-		at, err := groups[name].offsetsLoader(ctx)
-		if err != nil {
-			return out
-		}
+	out := map[string]int64{}
+	for name, at := range committed {
 		for p, end := range ends {
-			out[name] += uint64(end - min(at[p], end))
+			lag := int64(end) - at[p].End //nolint:gosec // offsets fit in an int64
+			if lag < 0 {
+				delete(out, name)
+				break
+			}
+			out[name] += lag
 		}
 	}
 	return out

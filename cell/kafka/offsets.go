@@ -3,6 +3,8 @@ package kafka
 import (
 	"context"
 	"errors"
+	"strconv"
+	"strings"
 	"sync"
 	"time"
 
@@ -12,6 +14,7 @@ import (
 
 	"parley/cell/eventlog"
 	"parley/internal/problem"
+	"parley/internal/refill"
 	"parley/internal/sleep"
 	"parley/internal/topology"
 )
@@ -19,22 +22,24 @@ import (
 // group is a consumer group used by this process. Committed offsets equal positions: the next
 // offset to read is the position of the last processed event.
 type group struct {
-	l             *eventLog
-	name          string // Kafka group ID, including the prefix
-	offsetsLoader loader[[]eventlog.Position]
+	l              *eventLog
+	name           string // Kafka group ID, including the prefix
+	offsetsLoader  loader[*refill.Checkpoints]
+	verifiedLoader loader[verifiedOffsets]
 
-	mu     sync.Mutex
-	member *kgo.Client // if nil, offsets are committed without group membership
-	owned  map[topology.Shard]bool
-	busy   bool
-	next   *commit
+	mu       sync.Mutex
+	member   *kgo.Client   // if nil, offsets are committed without group membership
+	joinedIn *eventSession // nil without a member
+	owned    map[topology.Shard]bool
+	busy     bool
+	next     *commit
 
 	lastStart time.Time // start of the last commit; used only by run
 }
 
 // commit is a set of positions that are committed in one request.
 type commit struct {
-	at   map[topology.Shard]eventlog.Position
+	at   map[topology.Shard]refill.Checkpoint
 	done chan struct{} // closed once errs and err are set
 	errs map[topology.Shard]error
 	err  error
@@ -42,6 +47,12 @@ type commit struct {
 
 // groupNameMax is the maximum length of a group name, excluding the prefix.
 const groupNameMax = 255
+
+// commitTimePrefix precedes the time of a refill.Checkpoint in the metadata of a committed offset. Earlier
+// releases and Kafka's tools commit without it.
+const commitTimePrefix = "time="
+
+func (l *eventLog) groupID(name string) string { return l.db.cfg.Prefix + "." + name }
 
 func (l *eventLog) group(name string) (*group, error) {
 	if n := len(name); n == 0 || n > groupNameMax {
@@ -51,8 +62,9 @@ func (l *eventLog) group(name string) (*group, error) {
 	defer l.mu.Unlock()
 	g := l.groups[name]
 	if g == nil {
-		g = &group{l: l, name: l.db.cfg.Prefix + "." + name}
+		g = &group{l: l, name: l.groupID(name)}
 		g.offsetsLoader = newLoader(l.db, g.fetchOffsets)
+		g.verifiedLoader = newLoader(l.db, g.verifyOffsets)
 		l.groups[name] = g
 	}
 	return g, nil
@@ -71,12 +83,12 @@ func (l *eventLog) Committed(ctx context.Context, name string, p topology.Shard)
 	if err != nil {
 		return 0, err
 	}
-	return at[p], nil
+	return eventlog.Position(at[p].End), nil //nolint:gosec // offsets are non-negative
 }
 
 // fetchOffsets returns the group's committed positions for all partitions, using one request.
-func (g *group) fetchOffsets(ctx context.Context) ([]eventlog.Position, error) {
-	out := make([]eventlog.Position, topology.Shards)
+func (g *group) fetchOffsets(ctx context.Context) (*refill.Checkpoints, error) {
+	out := new(refill.Checkpoints)
 	err := retry(ctx, func() error {
 		offsets, err := g.l.db.admin.FetchOffsets(ctx, g.name)
 		if err != nil && !errors.Is(err, kerr.GroupIDNotFound) {
@@ -88,7 +100,8 @@ func (g *group) fetchOffsets(ctx context.Context) ([]eventlog.Position, error) {
 				return o.Err
 			}
 			if ok && o.At > 0 {
-				out[p] = eventlog.Position(o.At)
+				out[p].End = o.At
+				out[p].Time, _ = strconv.ParseInt(strings.TrimPrefix(o.Metadata, commitTimePrefix), 10, 64) // 0 if it has none
 			}
 		}
 		return nil
@@ -109,23 +122,33 @@ func (l *eventLog) Commit(ctx context.Context, name string, p topology.Shard, at
 	if p >= topology.Shards {
 		return errNoPartition(p)
 	}
-	c, err := g.add(p, at)
+	s, to := g.session(), refill.Checkpoint{End: int64(at)} //nolint:gosec // offsets fit in an int64
+	if seen := s.checkpoint(p); seen.End >= to.End {
+		to.Time = seen.Time
+	}
+	if s.ended() {
+		return errReassigned(errEventsLost)
+	}
+	c, err := g.add(p, to)
 	if err != nil {
 		return err
 	}
 	select {
 	case <-c.done:
-		return errors.Join(c.err, c.errs[p])
+		if err = errors.Join(c.err, c.errs[p]); err == nil {
+			s.setCommitted(g.name, p, to.End)
+		}
+		return err
 	case <-ctx.Done():
 		return unavailable(ctx.Err(), "cannot commit consumer group offsets")
 	}
 }
 
-func (g *group) add(p topology.Shard, at eventlog.Position) (*commit, error) {
+func (g *group) add(p topology.Shard, at refill.Checkpoint) (*commit, error) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	if g.next == nil {
-		g.next = &commit{at: map[topology.Shard]eventlog.Position{}, done: make(chan struct{}), errs: map[topology.Shard]error{}}
+		g.next = &commit{at: map[topology.Shard]refill.Checkpoint{}, done: make(chan struct{}), errs: map[topology.Shard]error{}}
 	}
 	c := g.next
 	c.at[p] = at
@@ -190,7 +213,7 @@ func (g *group) storeOnce(ctx context.Context, c *commit) error {
 			continue
 		}
 		rp := kmsg.NewOffsetCommitRequestTopicPartition()
-		rp.Partition, rp.Offset = int32(p), int64(at) //nolint:gosec // offsets fit in an int64
+		rp.Partition, rp.Offset, rp.Metadata = int32(p), at.End, new(commitTimePrefix+strconv.FormatInt(at.Time, 10))
 		rt.Partitions = append(rt.Partitions, rp)
 	}
 	g.mu.Unlock()

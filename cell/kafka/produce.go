@@ -11,6 +11,7 @@ import (
 
 	"parley/cell/eventlog"
 	"parley/internal/problem"
+	"parley/internal/refill"
 	"parley/internal/sleep"
 	"parley/internal/topology"
 )
@@ -37,12 +38,13 @@ type partitionWriter struct {
 	shard  topology.Shard
 	sem    chan struct{} // capacity 1; full while a batch is in flight
 
-	producer producerID // epoch -1 means that a new ID is needed
-	sequence int32      // sequence number of the next event
+	session  *eventSession // in which producer was obtained
+	producer producerID    // epoch -1 means that a new ID is needed
+	sequence int32         // sequence number of the next event
 }
 
 func newPartitionWriter(l *eventLog, p topology.Shard) *partitionWriter {
-	return &partitionWriter{events: l, shard: p, sem: make(chan struct{}, 1), producer: producerID{id: -1, epoch: -1}}
+	return &partitionWriter{events: l, shard: p, sem: make(chan struct{}, 1)}
 }
 
 // Append implements eventlog.Log.
@@ -111,6 +113,9 @@ const (
 
 func (w *partitionWriter) attempt(ctx context.Context, b batch) (outcome, error) {
 	t := w.events.topic
+	if s := w.events.session.Load(); s != w.session {
+		w.session, w.producer = s, producerID{id: -1, epoch: -1}
+	}
 	if err := w.ensureProducerID(ctx); err != nil {
 		return notStored, err
 	}
@@ -122,7 +127,11 @@ func (w *partitionWriter) attempt(ctx context.Context, b batch) (outcome, error)
 	part.Partition, part.Records = int32(w.shard), b.encode(w.producer, w.sequence)
 	ctx, done := t.whileLeader(ctx, int32(w.shard), broker)
 	defer done()
-	sent, err := t.senderFor(broker).submit(ctx, id, part)
+	pending := &pendingBatch{part: part, id: id}
+	sent, err := t.senderFor(broker).submit(ctx, pending)
+	if err == nil {
+		w.observe(b, &pending.response)
+	}
 	if sent && errors.As(err, new(*kerr.Error)) || err == nil {
 		return w.handleResponse(err)
 	}
@@ -131,6 +140,15 @@ func (w *partitionWriter) attempt(ctx context.Context, b batch) (outcome, error)
 		return notStored, err
 	}
 	return inDoubt, err
+}
+
+// observe tells the session where the brokers stored a batch.
+func (w *partitionWriter) observe(b batch, r *kmsg.ProduceResponseTopicPartition) {
+	c := refill.Checkpoint{End: r.BaseOffset + int64(b.count), Time: r.LogAppendTime}
+	if c.Time < 0 { // the topic keeps the producer's timestamps
+		c.Time = b.timestamp
+	}
+	w.session.observe(w.shard, r.BaseOffset, c)
 }
 
 // handleResponse maps a broker's response to an outcome, and resets the producer or the cached

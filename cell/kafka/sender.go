@@ -37,7 +37,8 @@ type pendingBatch struct {
 	id       [16]byte // topic ID
 	dequeued bool     // included in the request in flight; guarded by brokerSender.mu
 	done     chan struct{}
-	sent     bool // sent and err are valid once done is closed
+	response kmsg.ProduceResponseTopicPartition
+	sent     bool // response, sent and err are valid once done is closed
 	err      error
 }
 
@@ -54,8 +55,8 @@ func (t *topic) senderFor(broker int32) *brokerSender {
 
 // submit queues a batch and waits for the result. sent is false if the batch was definitely not
 // sent.
-func (s *brokerSender) submit(ctx context.Context, id [16]byte, part kmsg.ProduceRequestTopicPartition) (sent bool, err error) {
-	p := &pendingBatch{part: part, id: id, done: make(chan struct{})}
+func (s *brokerSender) submit(ctx context.Context, p *pendingBatch) (sent bool, err error) {
+	p.done = make(chan struct{})
 	s.mu.Lock()
 	if !s.busy {
 		if !s.t.db.spawn(s.run) {
@@ -91,11 +92,11 @@ func (s *brokerSender) run() {
 			return
 		}
 		s.lastStart = time.Now()
-		codes, sent, err := s.send(batches)
+		responses, sent, err := s.send(batches)
 		for _, p := range batches {
 			p.sent, p.err = sent, err
-			if code, ok := codes[p.part.Partition]; ok {
-				p.err = kerr.ErrorForCode(code)
+			if r, ok := responses[p.part.Partition]; ok {
+				p.response, p.err = r, kerr.ErrorForCode(r.ErrorCode)
 			} else if err == nil {
 				p.err = kerr.UnknownServerError // the partition is missing from the response
 			}
@@ -119,7 +120,7 @@ func (s *brokerSender) next() (batches []*pendingBatch) {
 	return batches
 }
 
-func (s *brokerSender) send(batches []*pendingBatch) (codes map[int32]int16, sent bool, err error) {
+func (s *brokerSender) send(batches []*pendingBatch) (responses map[int32]kmsg.ProduceResponseTopicPartition, sent bool, err error) {
 	rt := kmsg.NewProduceRequestTopic()
 	rt.Topic, rt.TopicID = s.t.name, batches[len(batches)-1].id
 	for _, p := range batches {
@@ -133,14 +134,14 @@ func (s *brokerSender) send(batches []*pendingBatch) (codes map[int32]int16, sen
 	if err != nil {
 		return nil, !neverSent(err), err
 	}
-	codes = map[int32]int16{}
+	responses = map[int32]kmsg.ProduceResponseTopicPartition{}
 	for _, t := range resp.Topics {
 		for _, p := range t.Partitions {
-			codes[p.Partition] = p.ErrorCode
+			responses[p.Partition] = p
 		}
 	}
-	if len(codes) == 0 {
+	if len(responses) == 0 {
 		return nil, true, errors.New("the produce response contains no partitions")
 	}
-	return codes, true, nil
+	return responses, true, nil
 }

@@ -17,7 +17,7 @@ func (w *Worker) runAssigned(ctx context.Context, ready func()) error {
 	ready()
 	retry := backoff.New(minBackoff, maxJoinBackoff)
 	for ctx.Err() == nil {
-		w.join(ctx, retry.Next())
+		w.join(ctx, &retry)
 	}
 	// Release any partitions that the event log did not revoke.
 	m := member{w, ctx}
@@ -26,12 +26,18 @@ func (w *Worker) runAssigned(ctx context.Context, ready func()) error {
 }
 
 // join keeps the worker in the group until ctx is done or the membership fails. After a failure, it
-// sleeps for wait.
-func (w *Worker) join(ctx context.Context, wait time.Duration) {
+// sleeps for the next backoff delay.
+func (w *Worker) join(ctx context.Context, retry *backoff.Backoff) {
+	began := time.Now()
 	err := w.assigner.Assign(ctx, w.cfg.Group, member{w, ctx})
 	if ctx.Err() != nil {
 		return // normal shutdown
 	}
+	member{w, ctx}.Lose(w.partitionIDs()) // the next membership must verify the positions again
+	if time.Since(began) > maxJoinBackoff {
+		retry.Reset()
+	}
+	wait := retry.Next()
 	w.retries.Add(1)
 	w.deps.Log.Warn("consumer group membership failed; rejoining", "err", err, "dur", wait)
 	_ = sleep.For(ctx, wait)

@@ -42,11 +42,15 @@ func TestGroup_ConsumesAssignedPartitions(t *testing.T) {
 	m := <-l.members
 	add(t, l, 3, revs(1, 10))
 	add(t, l, 5, revs(1, 10)) // an unassigned partition
+	if lag, err := w.Lag(t.Context()); err == nil {
+		t.Errorf("lag = %d before the worker has joined its group; want an error", lag)
+	}
 	m.Gain([]topology.Shard{3, 4})
 	testutil.Eventually(t, "10 are handled", func() bool { return w.Handled() == 10 })
-	if lag, err := w.Lag(t.Context()); err != nil || lag != 0 {
-		t.Errorf("lag = %d, %v; want that of its own partitions, 0", lag, err)
-	}
+	testutil.Eventually(t, "the lag is that of its own partitions, 0", func() bool {
+		lag, err := w.Lag(t.Context())
+		return err == nil && lag == 0
+	})
 	wantCommitted(t, l, 3, 0)
 	m.Release([]topology.Shard{3})
 	wantCommitted(t, l, 3, 10)

@@ -28,7 +28,7 @@ func (w *Worker) Describe(to chan<- *prometheus.Desc) {
 	to <- w.descs.lag
 }
 
-// Collect implements prometheus.Collector. It omits the lag while the event log is unavailable.
+// Collect implements prometheus.Collector. It omits the lag while it is unknown.
 func (w *Worker) Collect(to chan<- prometheus.Metric) {
 	to <- prometheus.MustNewConstMetric(w.descs.handled, prometheus.CounterValue, float64(w.Handled()))
 	to <- prometheus.MustNewConstMetric(w.descs.retries, prometheus.CounterValue, float64(w.Retries()))

@@ -15,7 +15,7 @@ import (
 const channelsMax = 10_000
 
 // partition consumes one event log partition. Of its progress fields, other goroutines may read
-// only at.
+// only at and started.
 type partition struct {
 	w  *Worker
 	id topology.Shard
@@ -24,7 +24,8 @@ type partition struct {
 	committed eventlog.Position
 	due       time.Time // when to commit, if at is ahead of committed
 	lastBatch time.Time
-	started   bool
+	started   atomic.Bool
+	reported  eventlog.Position // the end of the last gap that was reported
 	earlier   eventlog.Position // the end of the log at the start
 	lastRev   map[topology.ChannelRef]topology.Rev
 
@@ -77,8 +78,8 @@ func (p *partition) consume(ctx context.Context) {
 
 // poll waits for events, handles one batch, and commits if a commit is due.
 func (p *partition) poll(ctx context.Context) error {
-	if !p.started {
-		at, err := p.w.deps.Events.Committed(ctx, p.w.cfg.Group, p.id)
+	if !p.started.Load() {
+		at, err := p.resume(ctx)
 		if err != nil {
 			return err
 		}
@@ -86,7 +87,8 @@ func (p *partition) poll(ctx context.Context) error {
 			return err
 		}
 		p.at.Store(uint64(at))
-		p.committed, p.started = at, true
+		p.committed = at
+		p.started.Store(true)
 	}
 	if err := p.wait(ctx); err != nil {
 		return err
@@ -144,7 +146,7 @@ func (p *partition) processBatch(ctx context.Context) error {
 	if old {
 		limit = int(min(p.earlier-p.position(), eventlog.Position(limit))) //nolint:gosec // at most batchMax
 	}
-	events, last, err := p.w.deps.Events.Read(ctx, p.id, p.position(), limit)
+	events, last, err := p.read(ctx, limit)
 	if err != nil || last <= p.position() { // last can also advance without events, past those deleted by retention
 		return err
 	}

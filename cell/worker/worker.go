@@ -96,6 +96,7 @@ type Worker struct {
 	handled  atomic.Uint64
 	retries  atomic.Uint64
 	descs    descs
+	onGap    GapHandler
 
 	mu         sync.Mutex
 	partitions map[topology.Shard]*partition
@@ -139,7 +140,7 @@ func New(cfg Config, deps Deps) (*Worker, error) {
 	deps.Log = deps.Log.With("group", cfg.Group)
 	w := &Worker{
 		cfg: cfg, deps: deps, assigner: assigner, slots: make(chan struct{}, cfg.Active), descs: newDescs(cfg.Group),
-		created: time.Now(), partitions: map[topology.Shard]*partition{},
+		created: time.Now(), partitions: map[topology.Shard]*partition{}, onGap: func(context.Context, int64) error { return nil },
 	}
 	for _, p := range cfg.Partitions {
 		w.partitions[p] = newPartition(w, p)
@@ -250,29 +251,46 @@ func Waiting(ctx context.Context, events eventlog.Log, group string) (uint64, er
 	return all.Load(), err
 }
 
-// Lag returns the number of unprocessed events in this worker's partitions.
-func (w *Worker) Lag(ctx context.Context) (uint64, error) {
-	end, err := endLookup(ctx, w.deps.Events)
+// Lag returns the number of unprocessed events in this worker's partitions. It fails if the worker has no
+// partitions, or no valid position in one of them.
+func (w *Worker) Lag(ctx context.Context) (lag uint64, err error) {
+	partitions := w.sortedPartitions()
+	if len(partitions) == 0 && w.assigner != nil {
+		return 0, problem.New(problem.Unavailable, "the lag is unknown: consumer group %s has assigned no partitions to this worker", w.cfg.Group)
+	}
+	at := make([]eventlog.Position, len(partitions))
+	for i, p := range partitions {
+		if at[i], err = p.lagPosition(ctx); err != nil {
+			return 0, err
+		}
+	}
+	endOf, err := endLookup(ctx, w.deps.Events) // last, so that only a loss puts a position past the end
 	if err != nil {
 		return 0, err
 	}
-	var lag uint64
-	for _, p := range w.sortedPartitions() {
-		at := p.position()
-		if w.deps.Queue == nil { // a Queue reports its own backlog
-			at = p.processed()
-		}
-		if at == 0 { // not started yet
-			var err error
-			if at, err = w.deps.Events.Committed(ctx, w.cfg.Group, p.id); err != nil {
-				return 0, err
-			}
-		}
-		end, err := end(p.id)
+	for i, p := range partitions {
+		end, err := endOf(p.id)
 		if err != nil {
 			return 0, err
 		}
-		lag += uint64(end - min(at, end))
+		if at[i] > end {
+			return 0, problem.New(problem.Unavailable, "the lag is unknown: the position in partition %d is past the end of the event log", p.id)
+		}
+		lag += uint64(end - at[i])
 	}
 	return lag, nil
+}
+
+// lagPosition returns the position from which the partition's lag is counted.
+func (p *partition) lagPosition(ctx context.Context) (eventlog.Position, error) {
+	switch started := p.started.Load(); {
+	case started && p.w.deps.Queue != nil: // a Queue reports its own backlog
+		return p.position(), nil
+	case started:
+		return p.processed(), nil
+	case p.w.assigner == nil:
+		return p.w.deps.Events.Committed(ctx, p.w.cfg.Group, p.id)
+	default:
+		return 0, problem.New(problem.Unavailable, "the lag is unknown: the position in partition %d is not verified yet", p.id)
+	}
 }

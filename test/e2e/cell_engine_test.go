@@ -84,6 +84,12 @@ func expectHits(t *testing.T, c *client.Client, query string, n int) {
 // startCellProcess adds a process of engineCell, with a gateway and a channel server, to d.
 func startCellProcess(t *testing.T, d *dev, name string, workers ...string) *testcluster.Node {
 	t.Helper()
+	return startCellProcessIn(t, d, namespace, name, workers...)
+}
+
+// startCellProcessIn is like startCellProcess, with another schema, keyspace and prefix.
+func startCellProcessIn(t *testing.T, d *dev, namespace, name string, workers ...string) *testcluster.Node {
+	t.Helper()
 	postgres, err := url.Parse(engineAddress(t, "POSTGRES"))
 	testutil.Must(t, err)
 	password, _ := postgres.User.Password()

@@ -160,6 +160,9 @@ func (d *DB) cachedAlias(name string) string {
 
 // ensureIndex creates the index for a write alias if it does not exist.
 func (d *DB) ensureIndex(ctx context.Context, alias string) error {
+	if err := d.restoreTemplate(ctx); err != nil {
+		return err
+	}
 	// All processes use the same name, so the loser of a race finds the existing index.
 	err := d.do(ctx, esapi.IndicesCreateRequest{Index: alias + "-000001", Body: createIndexBody(alias)}, nil)
 	if statusOf(err) != http.StatusBadRequest {

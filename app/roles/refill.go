@@ -1,0 +1,141 @@
+package roles
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"log/slog"
+
+	"parley/cell/directory"
+	"parley/cell/notify"
+	"parley/cell/search"
+	"parley/cell/worker"
+	"parley/internal/lifecycle"
+	"parley/internal/problem"
+	"parley/internal/refill"
+	"parley/internal/topology"
+)
+
+// lossMonitors holds the monitors that detect data loss in Kafka and Elasticsearch. Each is nil if its store
+// is embedded.
+type lossMonitors struct {
+	events *refill.EventMonitor
+	index  *monitoredIndex
+}
+
+// wireLossMonitors sets up the monitors. They must stop after the channel servers and workers, whose last
+// writes they record.
+func (w *cell) wireLossMonitors() error { //nolint:unparam // all wiring steps have this signature
+	if events, ok := w.events.(refill.EventLog); ok {
+		w.monitors.events = refill.NewEventMonitor(w.directory, events, notify.Group, w.log, w.metrics.newRegistry("event log monitor"))
+		w.add(lifecycle.Part{Name: "event log monitor", Run: w.monitors.events.Run})
+	}
+	if index, ok := w.index.(versionedIndex); ok {
+		m := refill.NewIndexMonitor(w.directory, index, w.log, w.metrics.newRegistry("search index monitor"))
+		w.monitors.index = &monitoredIndex{index, m}
+		w.add(lifecycle.Part{Name: "search index monitor", Run: m.Run})
+	}
+	return nil
+}
+
+// addRefillJob sets up the recovery of a worker's results after data loss.
+func (w *cell) addRefillJob(name string, consumer *worker.Worker) {
+	job := &refill.Job{Process: w.name(), Directory: w.directory, Log: w.log, Places: w.placesWithData}
+	events := w.monitors.events
+	onGap := func(ctx context.Context, _ int64) error { return events.Request(ctx, job.Name) }
+	switch name {
+	case workerMentions:
+		r := &worker.MentionReplay{Directory: w.directory, Servers: w.servers, Messages: w.messages, ReadState: w.marks, Bus: w.bus, Pacer: w.pacer, Log: w.log}
+		job.Name, job.Step = refill.Mentions, r.Step
+	case workerSearch:
+		r := w.rebuilder(lenientIndex{w.monitoredIndex(), w.log})
+		job.Name, job.Step = refill.Search, func(ctx context.Context, p topology.Place, cursor string) (string, error) {
+			step, err := r.Step(ctx, p, cursor)
+			return step.Cursor, err
+		}
+	case workerNotifications:
+		onGap = func(_ context.Context, missed int64) error {
+			events.NotificationsLost(missed)
+			return nil
+		}
+	}
+	if events != nil {
+		consumer.OnGap(onGap)
+	}
+	if job.Step != nil && w.monitors != (lossMonitors{}) {
+		w.add(lifecycle.Part{Name: name + " refill", Run: job.Run})
+	}
+}
+
+// placesWithData lists the workspace generations that are not deleted. That includes standbys and retained
+// copies, because a failover can open them.
+func (w *cell) placesWithData(ctx context.Context) (places []topology.Place, _ error) {
+	const pageSize = 1000
+	for after := topology.WorkspaceID(""); ; {
+		rows, err := w.directory.Workspaces(ctx, after, pageSize)
+		if err != nil || len(rows) == 0 {
+			return places, err
+		}
+		for i := range rows {
+			if after = rows[i].ID; rows[i].State != directory.StateDeleted {
+				places = append(places, rows[i].Place())
+			}
+		}
+	}
+}
+
+// versionedIndex is a search index that can lose data while the cell runs.
+type versionedIndex interface {
+	search.Index
+	refill.Indexes
+	WriteAliases(ctx context.Context, docs []search.Doc) ([]string, error)
+}
+
+// monitoredIndex reports writes to the monitor, and refuses searches whose results would be incomplete.
+type monitoredIndex struct {
+	versionedIndex
+
+	monitor *refill.IndexMonitor
+}
+
+func (w *cell) monitoredIndex() search.Index { //nolint:ireturn // the index depends on the configuration
+	if w.monitors.index == nil {
+		return w.index
+	}
+	return w.monitors.index
+}
+
+func (x *monitoredIndex) Put(ctx context.Context, docs []search.Doc) error {
+	result := x.versionedIndex.Put(ctx, docs)
+	if _, partial := errors.AsType[*search.Refused](result); result != nil && !partial {
+		return result
+	}
+	aliases, err := x.WriteAliases(ctx, docs)
+	if err == nil {
+		err = x.monitor.RecordWrite(ctx, aliases)
+	}
+	return cmp.Or(err, result)
+}
+
+func (x *monitoredIndex) Find(ctx context.Context, q search.Query) ([]search.Hit, error) {
+	if x.monitor.Rebuilding(q.Place) {
+		return nil, problem.Wrap(search.ErrRebuilding, problem.Unavailable, "cannot search the workspace until its lost index is rebuilt; try again later")
+	}
+	return x.versionedIndex.Find(ctx, q)
+}
+
+// lenientIndex skips the documents that the index rejects, which would otherwise block a rebuild forever.
+type lenientIndex struct {
+	search.Index
+
+	log *slog.Logger
+}
+
+func (x lenientIndex) Put(ctx context.Context, docs []search.Doc) error {
+	err := x.Index.Put(ctx, docs)
+	if refused, ok := errors.AsType[*search.Refused](err); ok {
+		x.log.Warn("search index rejected messages; they will not be searchable", "message", refused.IDs[0], "count", len(refused.IDs), "err", refused)
+		return nil
+	}
+	return err
+}

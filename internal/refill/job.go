@@ -1,0 +1,194 @@
+package refill
+
+import (
+	"context"
+	"fmt"
+	"log/slog"
+	"slices"
+	"sync"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+
+	"parley/internal/sleep"
+	"parley/internal/topology"
+)
+
+// JobName identifies a job in the stored state.
+type JobName string
+
+// The jobs are separate, so that an outage of one job's store does not delay the other job.
+const (
+	Mentions JobName = "mentions"
+	Search   JobName = "search"
+)
+
+const (
+	// leaseTTL is the time after which another process continues the job of one that stopped.
+	leaseTTL = 30 * time.Second
+	// concurrency is the number of workspaces that a job works on at a time.
+	concurrency = 4
+	stepTimeout = 5 * time.Minute
+)
+
+func (j JobName) key(field string) string { return "job/" + string(j) + "/" + field }
+
+func (j JobName) doneKey(p topology.Place) string {
+	return j.key(fmt.Sprintf("done/%s/%d", p.Workspace, p.Generation))
+}
+
+// request makes jobs start from the beginning, because store has lost data.
+func (s state) request(store string, jobs ...JobName) {
+	for _, j := range jobs {
+		s.deletePrefix(j.key("done/"))
+		s.renew(j.key("request"))
+		s[j.key("for/"+store)] = 1
+	}
+}
+
+func (s state) refilling(store string, j JobName) bool { return s[j.key("for/"+store)] != 0 }
+
+// Job derives one kind of data again for all workspaces when a monitor requests it. Of the processes that
+// run a job, one works at a time. Its successor repeats only the unfinished workspaces.
+type Job struct {
+	Name      JobName
+	Process   string // unique within the cell
+	Directory Directory
+	Log       *slog.Logger
+	// Places lists the workspace generations that have data in the cell.
+	Places func(ctx context.Context) ([]topology.Place, error)
+	// Step does a few seconds of idempotent work and returns the next cursor. The cursor is empty at the
+	// start and at the end of a workspace.
+	Step func(ctx context.Context, p topology.Place, cursor string) (next string, err error)
+}
+
+// Run serves requests until ctx is done.
+func (j *Job) Run(ctx context.Context, ready func()) error {
+	ready()
+	for sleep.For(ctx, checkInterval) == nil {
+		s, err := load(ctx, j.Directory, checkTimeout)
+		if err != nil || s[j.Name.key("request")] == 0 { // the monitors log an unavailable directory
+			continue
+		}
+		if err := j.serve(ctx, s); err != nil && ctx.Err() == nil {
+			j.Log.Warn("cannot start a refill; retrying", "job", j.Name, "err", err)
+		}
+	}
+	return nil
+}
+
+func (j *Job) lease(ctx context.Context) (bool, error) {
+	return j.Directory.Lease(ctx, "refill/"+string(j.Name), j.Process, time.Now(), leaseTTL)
+}
+
+// serve works on the request in s until it is finished or replaced, or another process takes over.
+func (j *Job) serve(ctx context.Context, s state) error {
+	starting, cancel := context.WithTimeout(ctx, checkTimeout)
+	defer cancel()
+	if held, err := j.lease(starting); err != nil || !held {
+		return err
+	}
+	places, err := j.Places(starting)
+	if err != nil {
+		return err
+	}
+	places = slices.DeleteFunc(places, func(p topology.Place) bool { return s[j.Name.doneKey(p)] != 0 })
+	j.Log.Info("refill started", "job", j.Name, "workspaces", len(places))
+	r := &jobRun{Job: j, request: s[j.Name.key("request")], total: len(places)}
+	var working sync.WaitGroup
+	defer working.Wait()
+	ctx, stop := context.WithCancel(ctx)
+	defer stop()
+	working.Go(func() { r.work(ctx, places) })
+	for sleep.For(ctx, checkInterval) == nil {
+		if more, err := r.save(ctx); err != nil {
+			j.Log.Warn("cannot store the progress of a refill; retrying", "job", j.Name, "err", err)
+		} else if !more {
+			break
+		}
+	}
+	return nil
+}
+
+// jobRun is one process's work on one request.
+type jobRun struct {
+	*Job
+
+	request int64
+	total   int
+
+	mu   sync.Mutex
+	done []topology.Place
+}
+
+// task is the unfinished work for one workspace.
+type task struct {
+	place  topology.Place
+	cursor string
+	err    error // of the last step
+}
+
+func (t *task) finished() bool { return t.err == nil && t.cursor == "" }
+
+// work takes one step per workspace in each round, so that a large or failing one does not block the others.
+func (r *jobRun) work(ctx context.Context, places []topology.Place) {
+	tasks := make([]*task, len(places))
+	for i, p := range places {
+		tasks[i] = &task{place: p}
+	}
+	for len(tasks) > 0 && ctx.Err() == nil {
+		var round errgroup.Group
+		round.SetLimit(concurrency)
+		for _, t := range tasks {
+			round.Go(func() error { return r.step(ctx, t) })
+		}
+		if err := round.Wait(); err != nil && ctx.Err() == nil {
+			r.Log.Warn("refill step failed; retrying", "job", r.Name, "err", err)
+			_ = sleep.For(ctx, checkInterval)
+		}
+		tasks = slices.DeleteFunc(tasks, (*task).finished)
+	}
+}
+
+func (r *jobRun) step(ctx context.Context, t *task) error {
+	ctx, cancel := context.WithTimeout(ctx, stepTimeout)
+	defer cancel()
+	next, err := r.Step(ctx, t.place, t.cursor)
+	if t.err = err; err != nil {
+		return fmt.Errorf("workspace %s: %w", t.place.Workspace, err)
+	}
+	if t.cursor = next; t.finished() {
+		r.mu.Lock()
+		defer r.mu.Unlock()
+		r.done = append(r.done, t.place)
+	}
+	return nil
+}
+
+// save stores the progress and renews the lease. It reports whether this process should continue.
+func (r *jobRun) save(ctx context.Context) (more bool, err error) {
+	ctx, cancel := context.WithTimeout(ctx, checkTimeout)
+	defer cancel()
+	r.mu.Lock()
+	done := r.done
+	r.mu.Unlock()
+	current, finished := false, len(done) == r.total
+	err = r.Directory.UpdateRefillState(ctx, func(s map[string]int64) {
+		switch current = s[r.Name.key("request")] == r.request; {
+		case current && finished:
+			state(s).deletePrefix(r.Name.key(""))
+		case current:
+			for _, p := range done {
+				s[r.Name.doneKey(p)] = 1
+			}
+		}
+	})
+	if err != nil || !current {
+		return false, err
+	}
+	if finished {
+		r.Log.Info("refill finished", "job", r.Name, "workspaces", r.total)
+		return false, nil
+	}
+	return r.lease(ctx)
+}
