@@ -27,7 +27,12 @@ func (l *eventLog) Verify(ctx context.Context, recorded *refill.Checkpoints) err
 	if err != nil {
 		return err
 	}
-	s := l.session.Load()
+	l.mu.Lock()
+	s, lost := l.session.Load(), l.unreported != nil
+	l.mu.Unlock()
+	if lost { // recorded predates the loss, and would restart the consumers again
+		return nil
+	}
 	all := []*refill.Checkpoints{recorded}
 	if seen := &s.progress("").Seen; *seen != *recorded {
 		all = append(all, seen)

@@ -250,11 +250,9 @@ func (f *follower) run(client *kgo.Client) {
 		ctx, cancel := context.WithTimeout(f.session.ctx, sweepInterval)
 		fetches := client.PollFetches(ctx)
 		cancel()
-		fetches.EachError(func(_ string, p int32, err error) {
-			if !errors.Is(err, context.DeadlineExceeded) && f.session.ctx.Err() == nil {
-				f.l.db.log.Warn("failed to fetch event log partition; retrying", "shard", p, "err", err)
-			}
-		})
+		if errs := fetches.Errors(); len(errs) > 0 && !errors.Is(errs[0].Err, context.DeadlineExceeded) && f.session.ctx.Err() == nil {
+			f.l.db.log.Warn("failed to fetch event log partition; retrying", "shard", errs[0].Partition, "count", len(errs), "err", errs[0].Err)
+		}
 		fetches.EachPartition(func(p kgo.FetchTopicPartition) {
 			if len(p.Records) > 0 && p.Partition >= 0 && p.Partition < topology.Shards {
 				f.session.observeRecords(topology.Shard(p.Partition), p.Records)

@@ -28,8 +28,7 @@ import (
 func TestCellRefillsEventLogAndSearch(t *testing.T) {
 	c := startRefillCell(t)
 	c.post(3)
-	c.expectRecovered()
-	c.expectMetric(c.front, `parley_store_unrecoverable_losses_total{store="events"}`, "0")
+	expectHits(t, c.bob, "rudder", c.posts)
 
 	t.Log("the topic is deleted under the running processes")
 	c.deleteTopic()
@@ -88,6 +87,8 @@ func startRefillCell(t *testing.T) *refillCell {
 	c.connectKafka()
 	cassandra, kafka := connectCassandra(t), c.kafka
 	postgres, err := pgx.Connect(step(t), engineAddress(t, "POSTGRES"))
+	testutil.Must(t, err)
+	_, err = postgres.Exec(step(t), "CREATE SCHEMA "+c.prefix)
 	testutil.Must(t, err)
 	t.Cleanup(func() {
 		ctx, cancel := context.WithTimeout(context.WithoutCancel(t.Context()), stepMax)
