@@ -225,7 +225,7 @@ groups:
         expr: sum(increase(parley_control_rollbacks_total[1h])) > 0
         labels: {severity: page}
         annotations:
-          summary: "A cell returned with older data in the last hour. Its workspaces without a ready standby lost changes and are locked."
+          summary: "A cell returned with older data in the last hour. Its workspaces without a ready standby are locked if they may have lost changes."
           runbook_url: docs/runbooks/rolled-back.md
       - alert: ParleyDataDamaged
         expr: max(parley_control_integrity_findings) > 0
@@ -306,6 +306,43 @@ groups:
         annotations:
           summary: "At least one {{ $labels.engine }} server of cell {{ $labels.cell }} is unavailable or misconfigured. Another failure may affect users."
           runbook_url: docs/runbooks/engine-unavailable.md
+      - alert: ParleyStoreIncomplete
+        expr: min by (cell, store) (parley_store_complete) == 0
+        for: 10m
+        labels: {severity: ticket}
+        annotations:
+          summary: "Store {{ $labels.store }} of cell {{ $labels.cell }} is unreachable or being refilled. Do not restart or replace another engine."
+          runbook_url: docs/runbooks/store-incomplete.md
+      - alert: ParleyStoreDataLost
+        # The second term covers a loss that a starting process counts before its first scrape.
+        expr: |
+          sum by (cell, store) (
+            increase(parley_store_unrecoverable_losses_total[1h]) > 0
+            or (parley_store_unrecoverable_losses_total > 0 unless last_over_time(parley_store_unrecoverable_losses_total[1h] offset 1h))
+          )
+        labels: {severity: page}
+        annotations:
+          summary: "Store {{ $labels.store }} of cell {{ $labels.cell }} lost data that the cell cannot refill."
+          runbook_url: docs/runbooks/store-data-lost.md
+      - alert: ParleyKafkaAppendsFail
+        expr: |
+          sum by (cell, instance, log) (rate(parley_kafka_append_failures_total[5m]))
+          / sum by (cell, instance, log) (rate(parley_kafka_append_seconds_count[5m])) > 0.1
+        for: 10m
+        labels: {severity: ticket}
+        annotations:
+          summary: "{{ $value | humanizePercentage }} of the appends from {{ $labels.instance }} to the {{ $labels.log }} topic of cell {{ $labels.cell }} fail."
+          runbook_url: docs/runbooks/kafka-appends-fail.md
+      - alert: ParleyEventLogFails
+        # A worker omits its lag while it has no partitions or no verified position.
+        expr: |
+          sum by (cell) (rate(parley_kafka_append_failures_total{log="changes"}[5m])) > 0
+          or count by (cell, group) (parley_worker_handled_total unless parley_worker_lag_events)
+        for: 10m
+        labels: {severity: page}
+        annotations:
+          summary: "Cell {{ $labels.cell }} cannot write or consume its event log. Mentions, notifications and search are delayed."
+          runbook_url: docs/runbooks/event-log-fails.md
       - alert: ParleyRegistryFull
         expr: max by (region) (parley_control_etcd_full) == 1
         for: 1m

@@ -451,3 +451,42 @@ tests:
             exp_annotations:
               summary: "Users in region main cannot connect or are not receiving messages."
               runbook_url: docs/runbooks/cannot-connect.md
+
+  - name: engines lose data or reject appends
+    interval: 1m
+    input_series:
+      - {series: 'parley_store_complete{cell="eu-1", store="journal"}', values: '0x30'}
+      - {series: 'parley_store_complete{cell="us-1", store="journal"}', values: '1x20 0x9'}
+      - {series: 'parley_store_unrecoverable_losses_total{cell="eu-1", store="read_state"}', values: '0x10 1x90'}
+      - {series: 'parley_store_unrecoverable_losses_total{cell="eu-2", store="read_state"}', values: '_x10 1x90'}
+      - {series: 'parley_store_unrecoverable_losses_total{cell="us-1", store="read_state"}', values: '0x100'}
+      - {series: 'parley_kafka_append_failures_total{cell="eu-1", log="readstate"}', values: '0+10x30'}
+      - {series: 'parley_kafka_append_seconds_count{cell="eu-1", log="readstate"}', values: '0+10x30'}
+      - {series: 'parley_kafka_append_failures_total{cell="us-1", log="readstate"}', values: '0+1x30'}
+      - {series: 'parley_kafka_append_seconds_count{cell="us-1", log="readstate"}', values: '0+1000x30'}
+    promql_expr_test:
+      - expr: sum by (alertname, cell) (ALERTS{alertstate="firing", cell!=""})
+        eval_time: 25m
+        exp_samples:
+          - {labels: '{alertname="ParleyStoreIncomplete", cell="eu-1"}', value: 1}
+          - {labels: '{alertname="ParleyStoreDataLost", cell="eu-1"}', value: 1}
+          - {labels: '{alertname="ParleyStoreDataLost", cell="eu-2"}', value: 1}
+          - {labels: '{alertname="ParleyKafkaAppendsFail", cell="eu-1"}', value: 1}
+      - expr: ALERTS{alertname="ParleyStoreDataLost"}
+        eval_time: 90m
+        exp_samples: []
+
+  - name: the event log fails
+    interval: 1m
+    input_series:
+      - {series: 'parley_kafka_append_failures_total{cell="eu-1", log="changes", kind="internal"}', values: '0+5x30'}
+      - {series: 'parley_worker_handled_total{cell="eu-2", group="search"}', values: '0x30'}
+      - {series: 'parley_kafka_append_failures_total{cell="eu-3", log="changes", kind="unavailable"}', values: '0x16 9x14'}
+      - {series: 'parley_worker_handled_total{cell="eu-3", group="search"}', values: '0x30'}
+      - {series: 'parley_worker_lag_events{cell="eu-3", group="search"}', values: '0x30'}
+    promql_expr_test:
+      - expr: sum by (cell) (ALERTS{alertname="ParleyEventLogFails", alertstate="firing"})
+        eval_time: 20m
+        exp_samples:
+          - {labels: '{cell="eu-1"}', value: 1}
+          - {labels: '{cell="eu-2"}', value: 1}

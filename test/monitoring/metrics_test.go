@@ -38,6 +38,12 @@ func TestMetrics_RulesAndDashboardsUseExportedMetrics(t *testing.T) {
 	}
 	c.awaitSample(t, 1, `parley_control_machine_up{machine="main-2"} 1`)
 	has := c.metrics(t)
+	for name, key := range map[string]string{ // only cells on engines export these
+		"parley_store_complete": "store", "parley_store_unrecoverable_losses_total": "store",
+		"parley_kafka_append_failures_total": "log", "parley_kafka_append_seconds_count": "log",
+	} {
+		has[name] = map[string]bool{key: true}
+	}
 	for _, r := range rules(t) {
 		if r.Record != "" {
 			has[r.Record] = map[string]bool{"workspace": true, "cause": true}

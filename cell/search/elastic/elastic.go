@@ -1,4 +1,4 @@
-// Package elastic implements search.Index on Elasticsearch 8. It uses only plain indexes, aliases
+// Package elastic implements search.Index on Elasticsearch 8 or 9. It uses only plain indexes, aliases
 // and bulk requests, because not every build supports data streams, scripts, reindexing or update
 // by query. Elasticsearch only splits on whitespace; package text does all other analysis. The
 // package exposes no types of the client library.
