@@ -18,6 +18,9 @@ func (w *cell) wireAdmission() error {
 		l := w.registry.Limits(ws)
 		return admission.Limits{Weight: l.Weight, PostsPerS: l.PostsPerS, RequestsPerS: l.RequestsPerS}
 	})
+	if store, ok := w.messages.(admission.StoreSensor); ok {
+		w.admission.WatchStore(store)
+	}
 	metrics := w.metrics.newRegistry("admission control")
 	metrics.MustRegister(w.admission.Collectors()...)
 	w.usageMetrics, w.cores = newUsageMetrics(metrics), admission.Cores()

@@ -36,7 +36,7 @@ func TestBatcher_BatchesConcurrentWrites(t *testing.T) {
 		var all sync.WaitGroup
 		for i := range orders {
 			all.Go(func() {
-				errs[i] = tr.put(t.Context(), mutation{{cql: string(rune('0'+i/10)) + string(rune('0'+i%10))}})
+				errs[i] = tr.put(t.Context(), "W1", mutation{{cql: string(rune('0'+i/10)) + string(rune('0'+i%10))}})
 			})
 		}
 		synctest.Wait()
@@ -54,8 +54,8 @@ func TestBatcher_BatchesConcurrentWrites(t *testing.T) {
 		if most := slices.Max(sizes); most != multiBatchPartitions || len(sizes) > orders/2 {
 			t.Errorf("%d writes took %d requests with up to %d partitions each", orders, len(sizes), most)
 		}
-		if tr.active != 0 || tr.waiting != nil {
-			t.Errorf("left behind: %d active, %d waiting", tr.active, len(tr.waiting))
+		if tr.active != 0 || tr.waiting.Len() != 0 || len(tr.unfinished) != 0 {
+			t.Errorf("left behind: %d active, %d waiting", tr.active, tr.waiting.Len())
 		}
 	})
 }
@@ -85,11 +85,11 @@ func TestBatcher_RejectedRetryHasUnknownOutcome(t *testing.T) {
 					}
 					return full
 				}}
-				go func() { _ = tr.put(t.Context(), mutation{{cql: "first"}}) }()
+				go func() { _ = tr.put(t.Context(), "W1", mutation{{cql: "first"}}) }()
 				synctest.Wait()
 				errs := make(chan error, 2)
 				for range 2 {
-					go func() { errs <- tr.put(t.Context(), mutation{{cql: "next"}}) }()
+					go func() { errs <- tr.put(t.Context(), "W1", mutation{{cql: "next"}}) }()
 				}
 				synctest.Wait()
 				close(held)

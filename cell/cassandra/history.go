@@ -114,8 +114,8 @@ func (h *historyStore) apply(ctx context.Context, b history.Batch) error {
 	for i := range b.Tombstones {
 		d.addPart(&b.Tombstones[i])
 	}
-	parts := d.writeGroups()
-	if err := runConcurrently(len(parts), func(i int) error { return writeInOrder(ctx, h.batcher.put, parts[i]) }); err != nil {
+	parts, put := d.writeGroups(), h.batcher.forWorkspace(b.Channel.Workspace)
+	if err := runConcurrently(len(parts), func(i int) error { return writeInOrder(ctx, put, parts[i]) }); err != nil {
 		return err
 	}
 	h.recordProgress(b.Channel, mark, 0)
@@ -252,7 +252,7 @@ func (h *historyStore) saveCheckpoint(ctx context.Context, ch topology.ChannelRe
 	if len(m) == 0 {
 		return nil
 	}
-	if err := h.batcher.put(ctx, m); err != nil {
+	if err := h.batcher.put(ctx, ch.Workspace, m); err != nil {
 		return err
 	}
 	h.recordProgress(ch, p.Checkpoint, p.Applied)

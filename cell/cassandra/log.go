@@ -5,6 +5,7 @@ import (
 	"maps"
 
 	"parley/cell/msglog"
+	"parley/internal/fairqueue"
 	"parley/internal/problem"
 	"parley/internal/topology"
 )
@@ -36,6 +37,14 @@ type logStore struct {
 
 func newLogStore(d *DB) *logStore {
 	return &logStore{db: d, batcher: &writeBatcher{write: d.put, limit: logConcurrency}}
+}
+
+// Backlogs implements admission.StoreSensor for the queues of both the log and the history.
+func (l *logStore) Backlogs() map[topology.WorkspaceID]fairqueue.Backlog {
+	sum := map[topology.WorkspaceID]fairqueue.Backlog{}
+	l.batcher.addBacklogs(sum)
+	l.db.history.batcher.addBacklogs(sum)
+	return sum
 }
 
 func (d *DB) logBucket(rev topology.Rev) int64 { return bigint(uint64(rev) / d.sizes.log) }
@@ -72,7 +81,7 @@ func (l *logStore) append(ctx context.Context, s topology.Shard, t topology.Toke
 				l.db.trimmer.enqueue(w.Channel, r.Rev)
 			}
 		}
-		return writeInOrder(ctx, l.batcher.put, append(ms, l.mutations(w.Channel, w.Rows)...))
+		return writeInOrder(ctx, l.batcher.forWorkspace(w.Channel.Workspace), append(ms, l.mutations(w.Channel, w.Rows)...))
 	})
 }
 

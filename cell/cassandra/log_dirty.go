@@ -96,7 +96,7 @@ func (l *logStore) withDirty(ctx context.Context, s topology.Shard, t topology.T
 	if !listed {
 		last := rows[len(rows)-1]
 		args := append([]any{l.db.cell, int(s)}, partition(ch, bigint(last.Rev), bigint(last.Time), bigint(last.Time))...)
-		if err := l.batcher.put(ctx, mutation{{cql: dirtyInsert, args: args}}); err != nil {
+		if err := l.batcher.put(ctx, ch.Workspace, mutation{{cql: dirtyInsert, args: args}}); err != nil {
 			return err
 		}
 		m.setListed(ch, t)

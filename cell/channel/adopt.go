@@ -169,6 +169,7 @@ func (op *adoptOp) newRequest(c *openChannel, shutCount uint64) *request {
 		bytes += op.Changes[i].ContentBytes()
 	}
 	r := newRequest(c, shutCount, len(op.Changes), bytes, op.stage)
+	r.urgent = op.Urgent
 	r.allowDeleted = true // the request may be a retry of the deletion
 	return r
 }

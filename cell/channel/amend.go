@@ -56,7 +56,7 @@ func (s *Server) amend(ctx context.Context, a Amendment) (Amended, error) {
 	if op.info, err = s.admitAmendment(ctx, sh, a.Channel, a.User, a.writers()); err != nil {
 		return Amended{}, err
 	}
-	if err := s.checkLag(a.Channel.Workspace, len(a.Text)); err != nil {
+	if err := s.checkLag(a.Channel.Workspace); err != nil {
 		return Amended{}, err
 	}
 	if op.channel, err = sh.acquire(ctx, a.Channel); err != nil {

@@ -38,8 +38,9 @@ type Config struct {
 	// larger ones the first change waits until the last is encoded.
 	BatchMax int
 	// LagMax limits this server's confirmed changes that have not been applied to the history
-	// store: 1,024 to 1,000,000. These changes stay in memory, and posts are rejected when they
-	// exceed LagMax or use four times CacheBytes. Changes that are missing only from the event log
+	// store: 1,024 to 1,000,000. These changes stay in memory, where they may use four times
+	// CacheBytes. Near either limit, the workspaces with the most such changes cannot post.
+	// Changes that are missing only from the event log
 	// do not count: they stay in the message log and block nothing.
 	LagMax int
 	// CacheBytes limits the memory of idle open channels: at least 1 MiB. Changes not yet applied

@@ -204,8 +204,7 @@ func (sh *shard) recordApplied(b deriveBatch, now time.Time) {
 	t := b.channel.tail
 	was := t.applied
 	if last > was {
-		sh.lag.Add(-int64(last - was)) //nolint:gosec // far below 2^63
-		sh.lagBytes.Add(-t.rangeBytes(was, last))
+		sh.lag.add(b.channel.ref.Workspace, -int64(last-was), -t.rangeBytes(was, last)) //nolint:gosec // far below 2^63
 		t.applied = last
 	}
 	t.trim(sh.s.recent, now)
@@ -261,8 +260,7 @@ func (sh *shard) reloadCheckpoint(ctx context.Context, c *openChannel) {
 	t := c.tail
 	was := t.applied
 	if m.Applied < was {
-		sh.lag.Add(int64(was - m.Applied)) //nolint:gosec // far below 2^63
-		sh.lagBytes.Add(t.rangeBytes(m.Applied, was))
+		sh.lag.add(c.ref.Workspace, int64(was-m.Applied), t.rangeBytes(m.Applied, was)) //nolint:gosec // far below 2^63
 		t.applied = m.Applied
 	}
 	c.mu.Unlock()

@@ -132,8 +132,8 @@ func TestDerive_RejectsPostsAtTheMemoryLimit(t *testing.T) {
 		for ; err == nil && n < 100; n++ {
 			_, err = c.Servers.Post(c.ctx(), post)
 		}
-		wantKind(t, err, problem.Unavailable)
-		if n < 40 || n > 60 { // twice 40 KB each: text and event
+		wantKind(t, err, problem.Exhausted)
+		if n < 30 || n > 45 { // three quarters of the limit, at twice 40 KB each: text and event
 			t.Errorf("rejected after %d posts", n)
 		}
 		c.history.down.Store(false)

@@ -11,6 +11,7 @@ import (
 	"parley/cell/msglog"
 	"parley/cell/router"
 	"parley/internal/failpoint"
+	"parley/internal/fairqueue"
 	"parley/internal/problem"
 	"parley/internal/topology"
 	"parley/internal/tracing"
@@ -30,6 +31,7 @@ type request struct {
 	state        atomic.Int32  // reqQueued, reqClaimed or reqCanceled
 	allowDeleted bool          // stage even if the channel is deleted, because this may be a retry of the deletion
 	waits        bool          // the workspace waits for a standby
+	urgent       bool          // see Copied.Urgent
 	done         chan struct{} // closed by respond
 	result       result        // the caller may read it once done is closed
 	trace        *commitTrace  // nil if the request is not traced
@@ -149,6 +151,7 @@ type draft struct {
 	publishAfter topology.Rev                         // changes up to this rev were imported or copied and are not published
 	deleted      bool                                 // the channel's last change is its deletion
 	waits        bool                                 // the changes need the standby's confirmation
+	urgent       bool                                 // one of its requests is urgent
 	changes      []change.Change                      // entries as written to the log; set by batch
 	parked       *parkedDraft                         // set once a draft that waits is committed
 }
@@ -237,7 +240,7 @@ func (r *request) prepare() bool {
 		r.respond(result{err: errChannelDeleted()})
 		return false
 	}
-	d.waits = d.waits || r.waits
+	d.waits, d.urgent = d.waits || r.waits, d.urgent || r.urgent
 	res, needsCommit, err := r.stage(sh.ctx, d)
 	if err != nil {
 		res, needsCommit = result{err: sh.notOwnerIfClosed(err)}, false
@@ -296,6 +299,9 @@ func (cp *commitPipeline) commit(drafts []*draft) (began, ended time.Time) {
 	}
 	ctx, cancel := context.WithTimeout(cp.ctx, cp.s.cfg.CommitMax)
 	defer cancel()
+	if slices.ContainsFunc(drafts, func(d *draft) bool { return d.urgent }) {
+		ctx = fairqueue.WithUrgent(ctx)
+	}
 	began = time.Now()
 	errs := cp.s.fences.Commit(ctx, commits)
 	ended = time.Now()
@@ -350,7 +356,6 @@ func (cp *commitPipeline) makeVisible(ps []shardBatch) {
 	}
 	cp.s.activity.record(ps)
 	for _, p := range ps {
-		p.sh.lag.Add(int64(p.count))
 		for _, d := range p.drafts {
 			p.sh.appendToTail(d)
 		}
@@ -371,7 +376,7 @@ func (sh *shard) appendToTail(d *draft) {
 		c.tail.add(e)
 	}
 	c.tail.redact(d.baseRev)
-	sh.lagBytes.Add(c.tail.rangeBytes(d.baseRev, c.tail.head.Rev))
+	sh.lag.add(c.ref.Workspace, int64(len(d.entries)), c.tail.rangeBytes(d.baseRev, c.tail.head.Rev))
 }
 
 // afterCommit records the new heads for the next beacon and queues the channels for deriveLoop.

@@ -188,8 +188,7 @@ func (sh *shard) install(c *openChannel, checkpoint history.Checkpoint, changes 
 	sh.mu.Unlock()
 	sh.scheduleEmit(c.ref, emitted, checkpoint.Applied, nil)
 	if t.applied < t.head.Rev {
-		sh.lag.Add(int64(t.head.Rev - t.applied)) //nolint:gosec // far below 2^63
-		sh.lagBytes.Add(t.rangeBytes(t.applied, t.head.Rev))
+		sh.lag.add(c.ref.Workspace, int64(t.head.Rev-t.applied), t.rangeBytes(t.applied, t.head.Rev)) //nolint:gosec // far below 2^63
 		sh.mu.Lock()
 		sh.scheduleDerive(c)
 		sh.mu.Unlock()

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"parley/internal/problem"
+	"parley/internal/topology"
 )
 
 // A commitPipeline queues requests for group commit, and queues committed changes for the history
@@ -15,14 +16,16 @@ import (
 //
 // All shards of a server share one pipeline if the message store supports multi-shard writes
 // (msglog.Joiner). Otherwise each shard has its own, so that a slow partition of the store does not
-// block the others.
+// block the others. Such a pipeline also commits each workspace separately, because the driver queues
+// writes by workspace, and a commit waits for the slowest of its writes.
 type commitPipeline struct {
-	s     *Server
-	ctx   context.Context //nolint:containedctx // lifetime of the server, or of the pipeline's only shard; not tied to a request
-	group *runGroup
+	s      *Server
+	ctx    context.Context //nolint:containedctx // lifetime of the server, or of the pipeline's only shard; not tied to a request
+	group  *runGroup
+	shared bool // by all shards
 
 	mu     sync.Mutex
-	queues [numClasses]commitQueue
+	queues map[queueKey]*commitQueue
 
 	workers    map[*commitWorker]struct{} // active commit workers
 	commitDone signal                     // fired after each group commit
@@ -42,15 +45,20 @@ type commitQueue struct {
 	limit  int            // maximum number of commit workers
 }
 
+// queueKey identifies a commitQueue.
+type queueKey struct {
+	workspace topology.WorkspaceID // empty in a shared pipeline
+	class     int
+}
+
 const (
 	classSmall = iota
 	classBulk
-	numClasses
 	// bulkThreshold is the minimum number of changes in a bulk request.
 	bulkThreshold = 32
 )
 
-// Limits on concurrent group commits per pipeline. With only one, a post waits for the commits of
+// Limits on concurrent group commits per queue. With only one, a post waits for the commits of
 // other channels, which dominates its latency on a remote store. With too many, each post pays for
 // its own write and fence check. A shared pipeline is bound by disk syncs and needs only two: one
 // batch is prepared while the other syncs.
@@ -60,12 +68,35 @@ const (
 )
 
 // newCommitPipeline returns a pipeline that stops when ctx is canceled.
-func newCommitPipeline(ctx context.Context, s *Server, g *runGroup, concurrency int) *commitPipeline {
+func newCommitPipeline(ctx context.Context, s *Server, g *runGroup, shared bool) *commitPipeline {
 	return &commitPipeline{
-		s: s, ctx: ctx, group: g, queues: [numClasses]commitQueue{classSmall: {limit: concurrency}, classBulk: {limit: concurrency / 2}},
+		s: s, ctx: ctx, group: g, shared: shared, queues: map[queueKey]*commitQueue{},
 		workers:    map[*commitWorker]struct{}{},
 		wakeDerive: make(chan struct{}, 1), wakeEmit: make(chan struct{}, 1),
 	}
+}
+
+func (cp *commitPipeline) keyOf(r *request) queueKey {
+	if cp.shared {
+		return queueKey{class: r.sizeClass()}
+	}
+	return queueKey{r.channel.ref.Workspace, r.sizeClass()}
+}
+
+// queue returns a queue, creating it if necessary. The caller must hold mu.
+func (cp *commitPipeline) queue(key queueKey) *commitQueue {
+	queue := cp.queues[key]
+	if queue == nil {
+		queue = &commitQueue{limit: maxShardCommits}
+		if cp.shared {
+			queue.limit = maxSharedCommits
+		}
+		if key.class == classBulk {
+			queue.limit /= 2
+		}
+		cp.queues[key] = queue
+	}
+	return queue
 }
 
 // start launches deriveLoop and emitLoop. It returns false if the server is shutting down.
@@ -112,7 +143,7 @@ func (cp *commitPipeline) enqueue(r *request) error {
 		return errQueueFull()
 	}
 	first := !c.committing && len(c.waiting) == 0
-	if first && !cp.startWorker(r.sizeClass()) {
+	if first && !cp.startWorker(cp.keyOf(r)) {
 		return notOwner(sh.id)
 	}
 	c.waiting = append(c.waiting, r)
@@ -140,7 +171,7 @@ func (cp *commitPipeline) withdraw(r *request) bool {
 	c.waiting = slices.Delete(c.waiting, i, i+1)
 	c.sh.addQueued(r, -1)
 	if i == 0 && !c.committing { // the request determined the channel's size class
-		queue := &cp.queues[r.sizeClass()]
+		queue := cp.queue(cp.keyOf(r))
 		queue.ready = slices.DeleteFunc(queue.ready, func(other *openChannel) bool { return other == c })
 		cp.resume(c)
 	}
@@ -151,18 +182,18 @@ func (cp *commitPipeline) withdraw(r *request) bool {
 func (cp *commitPipeline) resume(c *openChannel) {
 	if len(c.waiting) > 0 {
 		cp.markReady(c)
-		cp.startWorker(c.waiting[0].sizeClass()) // fails only during shutdown, when stopShard fails the requests
+		cp.startWorker(cp.keyOf(c.waiting[0])) // fails only during shutdown, when stopShard fails the requests
 	}
 }
 
-// startWorker starts a commit worker unless the size class is at its limit. It returns false if the
+// startWorker starts a commit worker unless the queue is at its limit. It returns false if the
 // server is shutting down. The caller must hold mu.
-func (cp *commitPipeline) startWorker(class int) bool {
-	queue := &cp.queues[class]
+func (cp *commitPipeline) startWorker(key queueKey) bool {
+	queue := cp.queue(key)
 	if queue.active == queue.limit {
 		return true
 	}
-	if !cp.group.Go(func() { cp.runWorker(class) }) {
+	if !cp.group.Go(func() { cp.runWorker(key) }) {
 		return false
 	}
 	queue.active++
@@ -172,16 +203,16 @@ func (cp *commitPipeline) startWorker(class int) bool {
 // markReady adds a channel to the queue for the size class of its next request. The caller must
 // hold mu.
 func (cp *commitPipeline) markReady(c *openChannel) {
-	queue := &cp.queues[c.waiting[0].sizeClass()]
+	queue := cp.queue(cp.keyOf(c.waiting[0]))
 	queue.ready = append(queue.ready, c)
 }
 
-// runWorker runs group commits until the queue of the size class is empty.
-func (cp *commitPipeline) runWorker(class int) {
+// runWorker runs group commits until the queue is empty.
+func (cp *commitPipeline) runWorker(key queueKey) {
 	var batch []*request
 	worker := &commitWorker{}
 	for {
-		if batch = cp.nextBatch(class, batch, worker); len(batch) == 0 {
+		if batch = cp.nextBatch(key, batch, worker); len(batch) == 0 {
 			return
 		}
 		batch = cp.groupCommit(batch)
@@ -191,7 +222,7 @@ func (cp *commitPipeline) runWorker(class int) {
 // nextBatch releases the channels of the finished batch and returns the next batch, drawn from
 // channels that no other worker is committing. If there is no work, it deregisters the worker and
 // returns nil.
-func (cp *commitPipeline) nextBatch(class int, done []*request, worker *commitWorker) (batch []*request) {
+func (cp *commitPipeline) nextBatch(key queueKey, done []*request, worker *commitWorker) (batch []*request) {
 	now := time.Now()
 	for _, r := range done {
 		r.channel.sh.releaseAt(r.channel, now)
@@ -200,16 +231,19 @@ func (cp *commitPipeline) nextBatch(class int, done []*request, worker *commitWo
 	defer cp.mu.Unlock()
 	for _, r := range done {
 		if r.channel.committing {
-			cp.finishCommit(r.channel, class)
+			cp.finishCommit(r.channel, key)
 		}
 	}
 	if worker.counter%2 == 1 {
 		worker.counter++
 		cp.commitDone.fire()
 	}
-	batch = cp.dequeueBatch(class)
+	batch = cp.dequeueBatch(key)
 	if len(batch) == 0 {
-		cp.queues[class].active--
+		queue := cp.queue(key)
+		if queue.active--; queue.active == 0 && !cp.shared {
+			delete(cp.queues, key)
+		}
 		delete(cp.workers, worker)
 		return nil
 	}
@@ -220,7 +254,7 @@ func (cp *commitPipeline) nextBatch(class int, done []*request, worker *commitWo
 
 // finishCommit marks a channel's commit as finished and requeues the channel if it has more
 // requests.
-func (cp *commitPipeline) finishCommit(c *openChannel, class int) {
+func (cp *commitPipeline) finishCommit(c *openChannel, key queueKey) {
 	c.committing = false
 	c.sh.committing--
 	c.sh.signalIfDrained()
@@ -228,15 +262,15 @@ func (cp *commitPipeline) finishCommit(c *openChannel, class int) {
 		return
 	}
 	cp.markReady(c)
-	if next := c.waiting[0].sizeClass(); next != class { // that class may have no running worker
+	if next := cp.keyOf(c.waiting[0]); next != key { // that class may have no running worker
 		cp.startWorker(next)
 	}
 }
 
 // dequeueBatch dequeues as many requests as fit in one commit, and at least one if any is ready.
 // The caller must hold mu.
-func (cp *commitPipeline) dequeueBatch(class int) (batch []*request) {
-	queue := &cp.queues[class]
+func (cp *commitPipeline) dequeueBatch(key queueKey) (batch []*request) {
+	queue := cp.queue(key)
 	weight, bytes := 0, 0
 	fits := func(r *request) bool {
 		if len(batch) > 0 && (weight+r.weight > cp.s.cfg.BatchMax || bytes+r.bytes > batchBytes) {
@@ -249,7 +283,7 @@ func (cp *commitPipeline) dequeueBatch(class int) (batch []*request) {
 	for len(queue.ready) > 0 {
 		c := queue.ready[0]
 		n := 0
-		for n < len(c.waiting) && c.waiting[n].sizeClass() == class && fits(c.waiting[n]) {
+		for n < len(c.waiting) && c.waiting[n].sizeClass() == key.class && fits(c.waiting[n]) {
 			batch = append(batch, c.waiting[n])
 			c.sh.addQueued(c.waiting[n], -1)
 			n++
@@ -282,8 +316,7 @@ func (cp *commitPipeline) stopShard(sh *shard) {
 		c.waiting = nil
 	}
 	sh.queued = 0
-	for class := range cp.queues {
-		queue := &cp.queues[class]
+	for _, queue := range cp.queues {
 		queue.ready = slices.DeleteFunc(queue.ready, func(c *openChannel) bool { return c.sh == sh })
 	}
 	sh.signalIfDrained()

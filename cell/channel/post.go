@@ -3,7 +3,6 @@ package channel
 import (
 	"cmp"
 	"context"
-	"errors"
 	"slices"
 	"strings"
 	"time"
@@ -65,7 +64,7 @@ func (s *Server) preparePost(ctx context.Context, p Post) (*postOp, error) {
 	if op.info, err = s.admit(ctx, sh, p); err != nil {
 		return nil, err
 	}
-	if err := s.checkLag(p.Channel.Workspace, len(p.Text)+len(p.Rich)); err != nil {
+	if err := s.checkLag(p.Channel.Workspace); err != nil {
 		return nil, err
 	}
 	if op.mentions, err = sh.resolveMentions(ctx, p, op.info.Direct); err != nil {
@@ -161,42 +160,6 @@ func checkKey(key string) error {
 		}
 	}
 	return nil
-}
-
-// lagMemoryFactor limits the memory of changes not yet in the history store, as a multiple of
-// Config.CacheBytes (256 MiB by default).
-const lagMemoryFactor = 4
-
-// The last part of the lag limit is kept for workspaces that write little, so that neither a flood of
-// posts nor bulk work makes their posts fail. Bulk work waits at bulkLagShare of the limit. Above
-// busyLagShare, each workspace may make reserveWritesPerS writes, of reserveWriteBytes each.
-const (
-	bulkLagShare, busyLagShare = 0.5, 0.75
-	reserveWritesPerS          = 100
-	reserveWriteBytes          = 16 << 10
-)
-
-// checkLag refuses a write of the given size if too many changes are waiting to be applied to the
-// history store. This backpressure bounds memory usage.
-func (s *Server) checkLag(ws topology.WorkspaceID, bytes int) error {
-	if s.checkLagBelow(busyLagShare) == nil {
-		return nil
-	}
-	if err := s.checkLagBelow(1); err != nil {
-		return err
-	}
-	return s.lagReserve.consumeN(ws, time.Now(), 1+bytes/reserveWriteBytes)
-}
-
-// checkLagBelow returns Unavailable if the history store's lag has reached a multiple of the limit.
-func (s *Server) checkLagBelow(multiple float64) error {
-	if n, bytes := s.lag(); float64(n) < multiple*float64(s.cfg.LagMax) && float64(bytes) < multiple*lagMemoryFactor*float64(s.cfg.CacheBytes) {
-		return nil
-	}
-	return &problem.Error{
-		Kind: problem.Unavailable, Msg: "the history store is falling behind; try again", RetryAfter: time.Second,
-		Cause: errors.New("too many changes are waiting to be applied to history"),
-	}
 }
 
 // postOp holds the state of an in-flight Post request.

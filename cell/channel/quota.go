@@ -31,12 +31,6 @@ func newQuotas(perS float64, burst int) *quotas[topology.WorkspaceID] {
 	}
 }
 
-func newLagReserve() *quotas[topology.WorkspaceID] {
-	q := newQuotas(reserveWritesPerS, 2*reserveWritesPerS)
-	q.refusal = "the workspace is posting faster than its messages can be stored; try again shortly"
-	return q
-}
-
 type workspaceUser struct {
 	workspace topology.WorkspaceID
 	user      topology.UserID
@@ -51,14 +45,11 @@ func newAmendQuotas(perS float64, burst int) *quotas[workspaceUser] {
 
 // consume charges one write to the key's quota. It returns Exhausted if the rate limit is
 // exceeded.
-func (q *quotas[K]) consume(key K, now time.Time) error { return q.consumeN(key, now, 1) }
-
-// consumeN is like consume for n writes, which must not exceed the burst.
-func (q *quotas[K]) consumeN(key K, now time.Time, n int) error {
+func (q *quotas[K]) consume(key K, now time.Time) error {
 	if q.perS == 0 {
 		return nil
 	}
-	r := q.limiter(key, now).ReserveN(now, n)
+	r := q.limiter(key, now).ReserveN(now, 1)
 	wait := r.DelayFrom(now)
 	if wait == 0 {
 		return nil

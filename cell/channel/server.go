@@ -24,19 +24,18 @@ import (
 // membershipCache.mu, parking.mu. No lock is held during a call to a store, the directory, the
 // standby or the bus.
 type Server struct {
-	cfg        Config
-	deps       Deps
-	now        func() time.Time
-	log        *slog.Logger
-	admission  *admissionCache
-	recent     *recentLog
-	quotas     *quotas[topology.WorkspaceID]
-	amends     *quotas[workspaceUser]
-	lagReserve *quotas[topology.WorkspaceID] // see checkLag
-	metrics    *metrics
-	activity   activityCounter
-	parking    *parking
-	peers      atomic.Pointer[Cluster]
+	cfg       Config
+	deps      Deps
+	now       func() time.Time
+	log       *slog.Logger
+	admission *admissionCache
+	recent    *recentLog
+	quotas    *quotas[topology.WorkspaceID]
+	amends    *quotas[workspaceUser]
+	metrics   *metrics
+	activity  activityCounter
+	parking   *parking
+	peers     atomic.Pointer[Cluster]
 
 	held             [topology.Shards]atomic.Pointer[shard]
 	wake             chan struct{} // triggers ownership reconciliation
@@ -81,7 +80,7 @@ func New(cfg Config, deps Deps) (*Server, error) {
 	}
 	s := &Server{
 		cfg: cfg, deps: deps, now: deps.Now, log: deps.Logger.With("server", cfg.ID), metrics: newMetrics(cfg.ID),
-		admission: newAdmissionCache(deps.Directory, deps.Now), quotas: newQuotas(cfg.PostsPerS, cfg.PostsBurst), lagReserve: newLagReserve(),
+		admission: newAdmissionCache(deps.Directory, deps.Now), quotas: newQuotas(cfg.PostsPerS, cfg.PostsBurst),
 		amends: newAmendQuotas(cfg.AmendsPerS, cfg.AmendsBurst), recent: newRecentLog(cfg.CacheBytes),
 		wake: make(chan struct{}, 1), evictNow: make(chan struct{}, 1),
 		freed: map[topology.Shard]topology.Token{}, memberLoads: make(chan memberLoad, memberLoadQueueSize), memberPrefetches: make(chan memberLoad, memberLoadQueueSize),
@@ -110,7 +109,7 @@ func (s *Server) Run(ctx context.Context, ready func()) error {
 	}
 	s.group, s.fences = g, msglog.NewLog(s.deps.Log, s.cfg.ID)
 	if supportsMultiShardWrites(s.deps) {
-		s.sharedPipeline = newCommitPipeline(ctx, s, g, maxSharedCommits)
+		s.sharedPipeline = newCommitPipeline(ctx, s, g, true)
 		s.sharedPipeline.start()
 	}
 	s.mu.Unlock()
@@ -232,18 +231,6 @@ func (s *Server) shardCount() int {
 		}
 	}
 	return n
-}
-
-// lag returns the count and memory usage of the confirmed changes not yet applied to the history
-// store.
-func (s *Server) lag() (changes, bytes int64) {
-	for i := range s.held {
-		if sh := s.held[i].Load(); sh != nil {
-			changes += sh.lag.Load()
-			bytes += sh.lagBytes.Load()
-		}
-	}
-	return changes, bytes
 }
 
 // unemitted returns the number of changes that are in the history store but not yet in the event

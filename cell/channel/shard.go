@@ -33,8 +33,7 @@ type shard struct {
 	ctx         context.Context //nolint:containedctx // canceled when the shard is lost; used for work shared between requests
 	cancel      context.CancelFunc
 	confirmedAt atomic.Pointer[time.Time] // start time of the last successful fence check
-	lag         atomic.Int64              // confirmed changes not yet in the history store
-	lagBytes    atomic.Int64              // approximate memory usage of those changes
+	lag         historyLag
 
 	unemitted atomic.Int64 // changes in the history store but not yet in the event log
 
@@ -74,7 +73,7 @@ func newShard(s *Server, g *runGroup, h *msglog.Hold, began time.Time) *shard {
 	}
 	sh.ctx, sh.cancel = context.WithCancel(g.ctx)
 	if sh.pipeline == nil {
-		sh.pipeline = newCommitPipeline(sh.ctx, s, g, maxShardCommits)
+		sh.pipeline = newCommitPipeline(sh.ctx, s, g, false)
 	}
 	sh.recordConfirmed(began)
 	return sh

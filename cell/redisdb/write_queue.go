@@ -8,21 +8,23 @@ import (
 
 	"github.com/redis/go-redis/v9"
 
+	"parley/internal/fairqueue"
 	"parley/internal/problem"
 )
 
 // Write queue limits.
 const (
-	writeQueueSize  = 64 << 10 // read positions per queue
-	writeBatchSize  = 2048     // read positions per round trip
-	queuesPerServer = 2        // one prepares a batch while the server executes the other's
+	writeQueueSize  = 128 << 10 // read positions per queue; a workspace may use as many as remain free
+	writeBatchSize  = 2048      // read positions per round trip
+	queuesPerServer = 2         // one prepares a batch while the server executes the other's
 )
 
 // firstKey is the index of the first key in an EVALSHA command.
 const firstKey = 3
 
 // writeQueues sends read positions to the servers. Each queue has one round trip in flight and
-// batches the writes that arrive meanwhile. A hung server blocks only its own queues.
+// batches the writes that arrive meanwhile, serving workspaces round-robin. A hung server blocks only
+// its own queues.
 type writeQueues struct {
 	s       *readStateStore
 	current atomic.Pointer[routes]
@@ -79,10 +81,10 @@ func (l *writeQueues) push(c *putCall) bool {
 	to := l.forBucket(c.bucket)
 	to.mu.Lock()
 	defer to.mu.Unlock()
-	if len(to.queue) >= writeQueueSize {
+	if to.queue.LenOf(c.user.Workspace) >= writeQueueSize-to.queue.Len() {
 		return false
 	}
-	to.queue = append(to.queue, c)
+	to.queue.Push(c.user.Workspace, c)
 	if !to.busy {
 		to.busy = true
 		l.s.d.work.Go(to.run)
@@ -93,7 +95,7 @@ func (l *writeQueues) push(c *putCall) bool {
 type writeQueue struct {
 	parent *writeQueues
 	mu     sync.Mutex
-	queue  []*putCall
+	queue  fairqueue.Queue[*putCall]
 	busy   bool
 
 	// Buffers for the current round trip, reused for the next.
@@ -111,15 +113,12 @@ type batch struct {
 func (l *writeQueue) run() {
 	for {
 		l.mu.Lock()
-		n := min(len(l.queue), writeBatchSize)
-		if n == 0 {
-			l.busy, l.queue = false, nil
-			l.mu.Unlock()
+		calls := l.queue.Take(func(taken int, _ *putCall) bool { return taken < writeBatchSize })
+		l.busy = len(calls) > 0
+		l.mu.Unlock()
+		if len(calls) == 0 {
 			return
 		}
-		calls := l.queue[:n:n]
-		l.queue = l.queue[n:]
-		l.mu.Unlock()
 		if timedOut := l.apply(l.parent.s.d.ctx, calls); timedOut {
 			l.failQueued()
 		}
@@ -130,8 +129,7 @@ func (l *writeQueue) run() {
 // would exceed the callers' deadlines.
 func (l *writeQueue) failQueued() {
 	l.mu.Lock()
-	calls := l.queue
-	l.queue = nil
+	calls := l.queue.Take(func(int, *putCall) bool { return true })
 	l.mu.Unlock()
 	for _, c := range calls {
 		c.complete(withRetryAfter(problem.New(problem.Unavailable, "Redis is not responding; try again")))

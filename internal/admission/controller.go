@@ -28,6 +28,7 @@ type Controller struct {
 	limits  func(topology.WorkspaceID) Limits
 	queues  [numClasses]*Queue
 	metrics *metrics
+	store   StoreSensor // nil with embedded stores
 
 	mu       sync.Mutex
 	accounts map[topology.WorkspaceID]*account
@@ -47,6 +48,7 @@ type account struct {
 	inFlight        int       // requests that wait or run
 	usage           Usage
 	classes         [numClasses]classLoad
+	store           storeLoad
 	slowUntil       time.Time // see SlowPosts
 	slowPerS        float64
 }

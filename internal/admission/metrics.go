@@ -6,7 +6,7 @@ type metrics struct {
 	all                           []prometheus.Collector
 	admitted, shed, limited, cost [numClasses]prometheus.Counter
 	waited                        [numClasses]prometheus.Observer
-	throttled, delay              prometheus.Gauge
+	throttled, delay, storeWait   prometheus.Gauge
 }
 
 func newMetrics(c *Controller) *metrics {
@@ -25,8 +25,11 @@ func newMetrics(c *Controller) *metrics {
 		delay: prometheus.NewGauge(prometheus.GaugeOpts{
 			Name: "parley_admission_scheduling_delay_seconds", Help: "How long network input waits for a processor; 0 while the process is mostly idle.",
 		}),
+		storeWait: prometheus.NewGauge(prometheus.GaugeOpts{
+			Name: "parley_admission_store_wait_seconds", Help: "Longest current wait of a write in the Cassandra driver's queues; 0 while Cassandra does not respond.",
+		}),
 	}
-	m.all = []prometheus.Collector{requests, cost, waited, m.throttled, m.delay}
+	m.all = []prometheus.Collector{requests, cost, waited, m.throttled, m.delay, m.storeWait}
 	for class := range numClasses {
 		name := class.String()
 		m.admitted[class], m.shed[class] = requests.WithLabelValues(name, "admitted"), requests.WithLabelValues(name, "shed")

@@ -11,7 +11,7 @@ import (
 // The queues bound the work in flight, but that much work can still keep every core busy and so delay
 // the requests of other workspaces. Run therefore gives each workspace a limit per class, much as TCP
 // controls congestion. A limit starts low and doubles while it is reached. It falls for the heaviest
-// workspaces while the scheduling delay exceeds a target, and then rises slowly.
+// workspaces while the scheduling delay or the wait for the store exceeds a target, and then rises slowly.
 
 const (
 	// SampleInterval is the period over which the scheduling delay is averaged.
@@ -72,6 +72,14 @@ func (l *classLoad) endInterval(class Class, now time.Time, elapsed time.Duratio
 	l.completed, l.refused, l.held, l.slotTime, l.cost, l.queued = 0, 0, 0, 0, 0, false
 }
 
+// allowed returns the slots from which a decrease starts.
+func (l *classLoad) allowed() float64 {
+	if l.limit > 0 && (l.backlog || l.limit < l.slots) {
+		return l.limit
+	}
+	return l.slots
+}
+
 func (a *account) load() (sum float64) {
 	for i := range a.classes {
 		sum += a.classes[i].load
@@ -121,25 +129,49 @@ func (c *Controller) adjust(last time.Time, delay time.Duration) time.Time {
 	defer c.mu.Unlock()
 	now := time.Now()
 	heaviest := c.endInterval(now, max(now.Sub(last), time.Millisecond), delay > 0)
+	c.sampleStore(now)
 	target, shared := soloTarget, c.shared(now, heaviest)
 	if shared {
 		target = sharedTarget
 	}
 	for ws, a := range c.accounts {
-		switch {
-		case delay > target && c.isHeavy(a, heaviest):
-			c.tighten(ws, a, shared, max(min(decrease, 2*target.Seconds()/delay.Seconds()), maxDecrease))
-			c.raiseToMinimum(ws, a, shared)
-			a.lastTightened = now
-		case shared && delay > 0 && now.Sub(a.lastTightened) < cautionFor:
-			c.relax(ws, a, slowIncrease)
-		default:
-			c.relax(ws, a, fastIncrease)
-		}
+		c.adjustLimits(ws, a, processLoad{delay, target, heaviest, shared}, now)
 		c.applySlowdown(ws, a, now)
 	}
 	c.metrics.delay.Set(delay.Seconds())
 	return now
+}
+
+// processLoad describes an interval of the whole process.
+type processLoad struct {
+	delay, target time.Duration // of scheduling
+	heaviest      float64       // the highest demand
+	shared        bool
+}
+
+// adjustLimits lowers or raises one workspace's limits.
+func (c *Controller) adjustLimits(ws topology.WorkspaceID, a *account, p processLoad, now time.Time) {
+	slowProcess, slowStore := p.delay > p.target && c.isHeavy(a, p.heaviest), a.store.overloads(p.shared)
+	switch {
+	case slowProcess || slowStore:
+		if slowProcess {
+			c.tighten(ws, a, p.shared, max(min(decrease, 2*p.target.Seconds()/p.delay.Seconds()), maxDecrease))
+		} else {
+			c.relax(ws, a, fastIncrease, Read, SignIn, Search)
+		}
+		if slowStore {
+			c.tightenWrites(ws, a, p.shared)
+			a.store.lastTightened = now
+		}
+		if !p.shared || !a.store.heavy {
+			c.raiseToMinimum(ws, a, p.shared)
+		}
+		a.lastTightened = now
+	case p.shared && (p.delay > 0 || a.store.heavy) && now.Sub(a.lastTightened) < cautionFor:
+		c.relax(ws, a, slowIncrease, Post, Read, SignIn, Search, Bulk)
+	default:
+		c.relax(ws, a, fastIncrease, Post, Read, SignIn, Search, Bulk)
+	}
 }
 
 // isHeavy reports whether a workspace is among the heaviest, given the highest demand.
@@ -154,7 +186,7 @@ func (c *Controller) isHeavy(a *account, heaviest float64) bool {
 // shared reports whether a copy or a light workspace needs the process.
 func (c *Controller) shared(now time.Time, heaviest float64) bool {
 	for _, a := range c.accounts {
-		if now.Sub(a.lastActive) < activeFor && !c.isHeavy(a, heaviest) && !a.hasBacklog() {
+		if now.Sub(a.lastActive) < activeFor && !c.isHeavy(a, heaviest) && !a.store.heavy && !a.hasBacklog() {
 			return true
 		}
 	}
@@ -200,11 +232,7 @@ func (c *Controller) tighten(ws topology.WorkspaceID, a *account, shared bool, f
 		if l.load < a.load()/10 || l.limit > 0 && l.limit <= least {
 			continue
 		}
-		current := l.slots
-		if l.limit > 0 && (l.backlog || l.limit < current) {
-			current = l.limit
-		}
-		c.setLimit(ws, a, class, max(least, current*factor))
+		c.setLimit(ws, a, class, max(least, l.allowed()*factor))
 		return
 	}
 }
@@ -222,9 +250,9 @@ func (c *Controller) raiseToMinimum(ws topology.WorkspaceID, a *account, shared 
 
 // relax raises the limits that are reached; after a decrease, only that of the highest class. It moves the
 // other limits back toward their initial values.
-func (c *Controller) relax(ws topology.WorkspaceID, a *account, factor float64) {
+func (c *Controller) relax(ws topology.WorkspaceID, a *account, factor float64, classes ...Class) {
 	raised := false
-	for class := range numClasses {
+	for _, class := range classes {
 		l, initial := &a.classes[class], class.initialLimit(c.cores)
 		limit := l.limit
 		if limit == 0 {
