@@ -100,25 +100,24 @@ func (r *followerSet) acquire(ref topology.ChannelRef) (f *follower, fresh bool)
 // The caller must release them.
 func (r *followerSet) follow(ctx context.Context, refs []topology.ChannelRef) ([]*follower, error) {
 	out := make([]*follower, len(refs))
-	var fresh, waiting []*follower
+	var starting []*follower
+	var topics []string
 	for i, ref := range refs {
 		f, isNew := r.acquire(ref)
 		out[i] = f
-		switch { // an existing follower may have stopped retrying while it was unreferenced
-		case isNew:
-			fresh = append(fresh, f)
-		case f.isStarted():
-			f.repair(0)
-		default:
-			waiting = append(waiting, f)
+		if !isNew && f.isStarted() {
+			f.repair(0) // it may have stopped retrying while it was unreferenced
+			continue
 		}
+		starting = append(starting, f)
+		topics = append(topics, router.ChannelTopic(f.ref.Channel), router.TypingTopic(f.ref.Channel))
 	}
-	// Subscribe before reading the heads so that no event is missed.
-	for _, f := range fresh {
-		r.topics.Follow(router.ChannelTopic(f.ref.Channel))
-		r.topics.Follow(router.TypingTopic(f.ref.Channel))
+	if len(starting) > 0 {
+		// Subscribe before reading the heads so that no event is missed. That includes the followers that
+		// another session has created, whose subscriptions may not be active yet.
+		router.FollowAll(r.topics, topics)
+		r.heads.refresh(starting...)
 	}
-	r.heads.refresh(append(waiting, fresh...)...)
 	for i, f := range out {
 		select {
 		case <-f.ready:

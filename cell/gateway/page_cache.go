@@ -22,6 +22,7 @@ type pageCache struct {
 	perChannel map[topology.ChannelRef]int // number of entries
 	order      []pageKey                   // loaded pages in eviction order, oldest first
 	bytes      int
+	loading    int // reads in progress
 }
 
 type pageKey struct {
@@ -49,15 +50,7 @@ func (p *pageCache) get(ctx context.Context, ref topology.ChannelRef, after topo
 	if pg != nil {
 		p.lookups.Add(1, 0)
 	} else {
-		p.lookups.Add(0, 1)
-		pg = &page{done: make(chan struct{})}
-		p.entries[key] = pg
-		p.perChannel[ref]++
-		p.tasks.Go(func(ctx context.Context) {
-			pg.events, pg.err = p.logs.read(ctx, ref, after)
-			p.add(key, pg)
-			close(pg.done)
-		})
+		pg = p.load(key)
 	}
 	p.mu.Unlock()
 	select {
@@ -65,6 +58,49 @@ func (p *pageCache) get(ctx context.Context, ref topology.ChannelRef, after topo
 		return pg.events, pg.err
 	case <-ctx.Done(): // the session's context, which ends before the gateway's
 		return nil, ctx.Err()
+	}
+}
+
+// load starts the read of a page that is not cached. The caller must hold mu.
+func (p *pageCache) load(key pageKey) *page {
+	p.lookups.Add(0, 1)
+	pg := &page{done: make(chan struct{})}
+	p.entries[key] = pg
+	p.perChannel[key.ref]++
+	p.loading++
+	p.tasks.Go(func(ctx context.Context) {
+		pg.events, pg.err = p.logs.read(ctx, key.ref, key.after)
+		p.add(key, pg)
+		close(pg.done)
+	})
+	return pg
+}
+
+const (
+	// prefetchEvents limits the events that are prefetched for one session, so that they stay cached until they are sent.
+	prefetchEvents = 2000
+	// prefetchLoadingMax is the number of reads in progress at which prefetching would only lengthen their queue.
+	prefetchLoadingMax = 4 * logReadConcurrency
+)
+
+// prefetch starts reading the first page of each channel in which a session has missed events. The session catches
+// up one channel at a time, and would otherwise wait for a round trip in each.
+func (p *pageCache) prefetch(fs []*follower, cursors map[topology.ChannelID]topology.Rev) {
+	var events topology.Rev
+	for _, f := range fs {
+		cursor, ok := cursors[f.ref.Channel]
+		rev := f.currentRev()
+		if !ok || cursor >= rev {
+			continue
+		}
+		if events += min(rev-cursor, pageSize); events > prefetchEvents {
+			return
+		}
+		p.mu.Lock()
+		if key := (pageKey{f.ref, cursor}); p.entries[key] == nil && p.loading < prefetchLoadingMax {
+			p.load(key)
+		}
+		p.mu.Unlock()
 	}
 }
 
@@ -79,6 +115,7 @@ func (p *pageCache) stats() cache.Stats {
 func (p *pageCache) add(key pageKey, pg *page) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
+	p.loading--
 	if p.entries[key] != pg { // evicted during the read
 		return
 	}

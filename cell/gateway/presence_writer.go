@@ -124,13 +124,18 @@ func (w *presenceWriter) write(ctx context.Context, cs []presence.Change) (kept 
 		byWorkspace[c.Workspace] = append(byWorkspace[c.Workspace], c)
 	}
 	w.mu.Unlock()
+	var topics []string
 	for ws, hasUsers := range followed { // outside the lock, because the router may be slow
 		if hasUsers {
-			w.topics.Follow(router.PresenceTopic(ws))
-			w.watcher.invalidate(userKey{Place: byWorkspace[ws][0].Place}, staleStatus) // changes before Follow were missed
+			topics = append(topics, router.PresenceTopic(ws))
 		} else {
 			w.topics.Unfollow(router.PresenceTopic(ws))
+			delete(followed, ws)
 		}
+	}
+	router.FollowAll(w.topics, topics)
+	for ws := range followed {
+		w.watcher.invalidate(userKey{Place: byWorkspace[ws][0].Place}, staleStatus) // changes before the subscription were missed
 	}
 	for ws, cs := range byWorkspace {
 		w.bus.Publish(router.PresenceTopic(ws), presence.Encode(cs))

@@ -3,9 +3,8 @@ package gateway
 import (
 	"context"
 	"log/slog"
+	"slices"
 	"time"
-
-	"golang.org/x/sync/errgroup"
 
 	"parley/cell/router"
 	"parley/internal/sleep"
@@ -18,8 +17,8 @@ import (
 const (
 	// prewarmTTL is how long subscriptions are kept for users who have not connected.
 	prewarmTTL = time.Minute
-	// subscribeConcurrency limits the concurrent subscription calls for one workspace.
-	subscribeConcurrency = 64
+	// prewarmBatch limits the topics in one subscription call, which must not reach the router's timeout.
+	prewarmBatch = 1024
 )
 
 // prewarmer prepares the gateway for the users of an incoming workspace.
@@ -48,12 +47,9 @@ func (p *prewarmer) prewarm(ctx context.Context, as router.Arrivals) {
 	for _, ch := range chs {
 		topics = append(topics, router.ChannelTopic(ch), router.TypingTopic(ch))
 	}
-	var work errgroup.Group
-	work.SetLimit(subscribeConcurrency)
-	for _, t := range topics {
-		work.Go(func() error { p.topics.Follow(t); return nil })
+	for batch := range slices.Chunk(topics, prewarmBatch) {
+		router.FollowAll(p.topics, batch)
 	}
-	_ = work.Wait() // the goroutines always return nil
 	if sleep.For(ctx, prewarmTTL) != nil {
 		return
 	}

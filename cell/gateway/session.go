@@ -59,6 +59,7 @@ type session struct {
 
 // sessionDeps holds the dependencies that all sessions share.
 type sessionDeps struct {
+	prefetch  bool // catch-up is bound by round trips, not by the CPU
 	now       func() time.Time
 	log       *slog.Logger
 	metrics   *metrics
@@ -217,6 +218,9 @@ func (s *session) catchUp(state helloState) error {
 	s.mu.Unlock()
 	if err := s.storedCursors(state, cursors); err != nil {
 		return err
+	}
+	if s.deps.prefetch {
+		s.deps.followers.deps.pages.prefetch(state.fs, cursors)
 	}
 	gained, err := s.catchUpList(cursors)
 	if err != nil {

@@ -1,7 +1,6 @@
 package gateway
 
 import (
-	"parley/cell/router"
 	"parley/internal/topology"
 )
 
@@ -37,7 +36,7 @@ func newGateway(cfg Config, deps Deps, m *metrics) *Gateway {
 	}
 	sessions.opener = &opener{maxWorkers: cfg.TurnsMax, dir: dir, tasks: tasks, accounts: accounts, followers: followers, run: sessions.run}
 	sessions.sessionDeps = &sessionDeps{
-		now: now, log: log, metrics: m, dir: dir,
+		now: now, log: log, metrics: m, dir: dir, prefetch: cfg.TurnsMax == 0,
 		followers: followers, lists: lists, states: states, moves: moves, presence: presence.writer, onClose: sessions.release,
 	}
 
@@ -56,6 +55,3 @@ func newGateway(cfg Config, deps Deps, m *metrics) *Gateway {
 		},
 	}
 }
-
-// routerTopics is the gateway's router attachment. Run sets it before anything subscribes.
-type routerTopics struct{ router.Attachment }

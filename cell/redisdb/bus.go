@@ -103,20 +103,25 @@ type attachment struct {
 }
 
 // Follow implements router.Attachment.
-func (a *attachment) Follow(name string) {
+func (a *attachment) Follow(name string) { a.FollowAll([]string{name}) }
+
+// FollowAll implements router.BatchFollower.
+func (a *attachment) FollowAll(names []string) {
 	a.mu.Lock()
 	if a.topics == nil {
 		a.mu.Unlock()
 		return
 	}
-	_, known := a.topics[name]
-	if !known {
-		a.topics[name] = struct{}{}
-		a.local.Follow(name)
-		a.bus.retain(name)
+	for _, name := range names {
+		if _, known := a.topics[name]; !known {
+			a.topics[name] = struct{}{}
+			a.local.Follow(name)
+			a.bus.retain(name)
+		}
 	}
 	a.mu.Unlock()
-	a.bus.awaitSubscription(name)
+	a.bus.flushPublishes(names)
+	a.bus.awaitSubscriptions(a.bus.subscribe(names))
 }
 
 // Unfollow implements router.Attachment.
@@ -177,44 +182,65 @@ func (b *Bus) reconcile(t *topic) {
 	}
 }
 
-// awaitSubscription requests a subscription and waits for its confirmation. It does not wait if the
-// node is down or an earlier wait on it timed out. Followers then get Lost later (Bus invariant
-// B2).
-func (b *Bus) awaitSubscription(name string) {
-	bucket, channel := b.locate(name)
-	if n := (*b.routes.Load())[bucket]; n != nil && n.needsSubscribe(channel) {
-		// Flush this process's earlier publishes first, so that the new follower does not receive
-		// them.
-		sent := make(chan struct{})
-		if n.out.push(item{sent: sent}) {
-			waitClosed(sent, followTimeout)
+// flushPublishes sends this process's earlier publishes to the nodes that have yet to subscribe to one of the topics,
+// so that the new follower does not receive them.
+func (b *Bus) flushPublishes(names []string) {
+	barriers := map[*node]chan struct{}{}
+	for _, name := range names {
+		bucket, channel := b.locate(name)
+		if n := (*b.routes.Load())[bucket]; n != nil && barriers[n] == nil && n.needsSubscribe(channel) {
+			if sent := make(chan struct{}); n.out.push(item{sent: sent}) {
+				barriers[n] = sent
+			}
 		}
 	}
-	b.mu.Lock()
-	t := b.topics[channel]
-	if t == nil || t.refs == 0 {
-		b.mu.Unlock()
-		return
+	until := time.Now().Add(followTimeout)
+	for _, sent := range barriers {
+		waitClosed(sent, time.Until(until))
 	}
-	b.reconcile(t)
-	n, on := t.node, t.ready
-	switch {
-	case n == nil || !n.up || n.stuck:
-		t.lostPending = true
-		b.mu.Unlock()
-		return
-	case t.live:
-		b.mu.Unlock()
-		return
-	}
-	b.mu.Unlock()
-	if waitClosed(on, followTimeout) {
-		return
-	}
+}
+
+// pendingSubscription is a topic with its node and ready channel at the time of the request.
+type pendingSubscription struct {
+	topic *topic
+	node  *node
+	ready <-chan struct{}
+}
+
+// subscribe requests subscriptions and returns those to wait for. It omits those whose node is down
+// or has let an earlier wait time out. Their followers get Lost later (Bus invariant B2).
+func (b *Bus) subscribe(names []string) (pending []pendingSubscription) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	if !t.live {
-		t.lostPending, n.stuck = true, true
+	for _, name := range names {
+		_, channel := b.locate(name)
+		t := b.topics[channel]
+		if t == nil || t.refs == 0 {
+			continue
+		}
+		b.reconcile(t)
+		switch n := t.node; {
+		case n == nil || !n.up || n.stuck:
+			t.lostPending = true
+		case !t.live:
+			pending = append(pending, pendingSubscription{t, n, t.ready})
+		}
+	}
+	return pending
+}
+
+// awaitSubscriptions waits for the confirmations, for up to followTimeout in total.
+func (b *Bus) awaitSubscriptions(pending []pendingSubscription) {
+	until := time.Now().Add(followTimeout)
+	for _, p := range pending {
+		if waitClosed(p.ready, time.Until(until)) {
+			continue
+		}
+		b.mu.Lock()
+		if !p.topic.live {
+			p.topic.lostPending, p.node.stuck = true, true
+		}
+		b.mu.Unlock()
 	}
 }
 
