@@ -179,17 +179,6 @@ func (l *logStore) fences(ctx context.Context, c gocql.Consistency, of ...topolo
 	return fences, nil
 }
 
-// fence reads the fence of one shard.
-func (l *logStore) fence(ctx context.Context, s topology.Shard) (msglog.Fence, error) {
-	fences, err := l.fences(ctx, gocql.Quorum, s)
-	for _, f := range fences {
-		if f.Shard == s {
-			return f, nil
-		}
-	}
-	return msglog.Fence{Shard: s}, err
-}
-
 // checkClaims verifies that the claims can form one conditional batch.
 func checkClaims(owner topology.ServerID, claims []msglog.Claim) error {
 	if !validName(string(owner)) {

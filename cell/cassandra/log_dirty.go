@@ -3,9 +3,11 @@ package cassandra
 import (
 	"context"
 	"errors"
+	"slices"
 	"sync"
 
 	"github.com/gocql/gocql"
+	"golang.org/x/sync/errgroup"
 
 	"parley/cell/msglog"
 	"parley/internal/problem"
@@ -126,31 +128,67 @@ func (l *logStore) Dirty(ctx context.Context, s topology.Shard) ([]topology.Chan
 	return refs, readError(rows.Close())
 }
 
-// Clean removes a channel from the dirty list (msglog.Store, clause 6). Losing ownership between
-// the fence check and the delete is harmless: if the new owner writes, its list entry has a later
-// timestamp.
+// cleanConcurrency limits the channels that are cleaned concurrently, so that posts keep most of Cassandra's capacity.
+const cleanConcurrency = 8
+
+// Clean removes a channel from the dirty list (msglog.Store, clause 6).
 func (l *logStore) Clean(ctx context.Context, s topology.Shard, t topology.Token, ch topology.ChannelRef, upTo topology.Rev) error {
 	if err := checkChannels(s, []topology.ChannelRef{ch}); err != nil {
+		return err
+	}
+	return l.CleanAll(ctx, []msglog.Cleanup{{Channel: ch, Token: t, UpTo: upTo}})[0]
+}
+
+// CleanAll implements msglog.BatchCleaner with one fence read.
+func (l *logStore) CleanAll(ctx context.Context, cs []msglog.Cleanup) []error {
+	shards := make([]topology.Shard, len(cs))
+	for i, c := range cs {
+		shards[i] = c.Channel.Shard()
+	}
+	slices.Sort(shards)
+	fences, err := l.Fences(ctx, slices.Compact(shards)...)
+	if err != nil {
+		return slices.Repeat([]error{err}, len(cs))
+	}
+	var tokens [topology.Shards]topology.Token
+	for _, f := range fences {
+		tokens[f.Shard] = f.Token
+	}
+	errs := make([]error, len(cs))
+	var work errgroup.Group
+	work.SetLimit(cleanConcurrency)
+	for i, c := range cs {
+		if s := c.Channel.Shard(); tokens[s] != c.Token {
+			errs[i] = problem.New(problem.Fenced, "shard %d has fencing token %d, not %d", s, tokens[s], c.Token)
+			continue
+		}
+		work.Go(func() error {
+			errs[i] = l.clean(ctx, c.Token, c.Channel, c.UpTo)
+			return nil
+		})
+	}
+	_ = work.Wait() // the goroutines always return nil
+	return errs
+}
+
+// clean removes a channel from the dirty list after the fence check. Losing ownership since then is harmless: clean
+// skips an entry that a newer owner has written, and one that is written later has a timestamp above the delete's.
+func (l *logStore) clean(ctx context.Context, t topology.Token, ch topology.ChannelRef, upTo topology.Rev) error {
+	if err := checkRef(ch); err != nil {
 		return err
 	}
 	if err := l.db.begin(ctx); err != nil {
 		return err
 	}
 	defer l.db.end()
+	s := ch.Shard()
 	if !l.dirty[s].evict(ch) {
 		return nil
 	}
-	f, err := l.fence(ctx, s)
-	if err != nil {
-		return err
-	}
-	if f.Token != t {
-		return problem.New(problem.Fenced, "shard %d has fencing token %d, not %d", s, f.Token, t)
-	}
 	key := append([]any{l.db.cell, int(s)}, partition(ch)...)
 	var rev, time int64
-	err = l.db.get(ctx, dirtyGet, key...).Scan(&rev, &time)
-	if errors.Is(err, gocql.ErrNotFound) || err == nil && rev > bigint(upTo) {
+	err := l.db.get(ctx, dirtyGet, key...).Scan(&rev, &time)
+	if errors.Is(err, gocql.ErrNotFound) || err == nil && (rev > bigint(upTo) || time >= bigint(msglog.Time(t+1, 0))) {
 		return nil
 	}
 	if err != nil {

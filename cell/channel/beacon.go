@@ -38,7 +38,7 @@ func (s *Server) beaconLoop(ctx context.Context) {
 	}
 }
 
-// maintenanceLoop writes channel checkpoints and removes idle channels from the dirty lists until
+// maintenanceLoop writes channel checkpoints and evicts deleted channels until
 // ctx is canceled. It blocks on the stores, so it runs separately from beaconLoop, which must keep
 // publishing during a store outage.
 func (s *Server) maintenanceLoop(ctx context.Context) {
@@ -55,7 +55,6 @@ func (s *Server) maintenanceLoop(ctx context.Context) {
 			if sh := s.held[i].Load(); sh != nil {
 				sh.evictDeleted()
 				sh.trackers.expire()
-				sh.clean(ctx)
 			}
 		}
 	}

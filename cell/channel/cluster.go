@@ -28,7 +28,8 @@ type ClusterConfig struct {
 // Cluster implements Servers on top of all channel servers in a cell. Its table of shard owners is
 // only a hint: a server that receives a misrouted request returns NotOwner.
 type Cluster struct {
-	rewinds sync.Map // topology.ChannelRef to the last topology.Rev to keep, during Rewind
+	rewinds    sync.Map      // topology.ChannelRef to the last topology.Rev to keep, during Rewind
+	recoveries chan struct{} // semaphore of the servers in this process; see maxRecoveries
 
 	log      *slog.Logger
 	outdated [LevelCurrent]atomic.Int64 // open connections to or from processes of earlier releases, by level
@@ -67,7 +68,7 @@ func NewCluster(cfg ClusterConfig) *Cluster {
 	if log == nil {
 		log = slog.New(slog.DiscardHandler)
 	}
-	return &Cluster{log: log.With("cell", cfg.Cell), servers: map[topology.ServerID]Peer{}}
+	return &Cluster{log: log.With("cell", cfg.Cell), servers: map[topology.ServerID]Peer{}, recoveries: make(chan struct{}, maxRecoveries)}
 }
 
 // Add registers a server of this process with the cluster, replacing any server with the same ID,

@@ -10,7 +10,6 @@ import (
 	"parley/internal/backoff"
 	"parley/internal/problem"
 	"parley/internal/sleep"
-	"parley/internal/topology"
 )
 
 const (
@@ -31,13 +30,6 @@ const (
 	// maxBatchDelay, which does not noticeably delay mentions or search.
 	minBatchDelay = 20 * time.Millisecond
 	maxBatchDelay = 160 * time.Millisecond
-	// cleanIdleTicks is the number of beacon intervals for which a channel must be idle before it
-	// is removed from the dirty list. Removal costs four store calls, and the next post undoes it.
-	// On the other hand, the next owner opens every listed channel, so the list should not cover a
-	// whole day.
-	cleanIdleTicks = 60
-	// maxCleanBatch limits the channels removed from a shard's dirty list in one pass.
-	maxCleanBatch = 512
 )
 
 // scheduleDerive queues a channel for deriveLoop. The caller must hold sh.mu.
@@ -267,32 +259,4 @@ func (sh *shard) reloadCheckpoint(ctx context.Context, c *openChannel) {
 	// Reapplied changes will be emitted again. Also emit the earlier ones that the checkpoint does
 	// not record as emitted.
 	sh.scheduleEmit(c.ref, min(m.Emitted, m.Applied), m.Applied, nil)
-}
-
-// clean removes idle, fully applied channels from the dirty list. A channel's checkpoint must be
-// stored first, because readers take the head of a clean channel from its checkpoint.
-func (sh *shard) clean(ctx context.Context) {
-	type job struct {
-		ref topology.ChannelRef
-		cleanCandidate
-	}
-	var jobs []job
-	now := time.Now()
-	sh.mu.Lock()
-	for ref, c := range sh.cleanCandidates {
-		if _, pending := sh.pendingCheckpoints[ref]; !pending && now.Sub(c.since) >= cleanIdleTicks*sh.s.cfg.BeaconEvery && len(jobs) < maxCleanBatch {
-			jobs = append(jobs, job{ref, c})
-		}
-	}
-	sh.mu.Unlock()
-	for _, j := range jobs {
-		if err := sh.hold.Clean(ctx, j.ref, j.upTo); err != nil {
-			return // retry on the next tick
-		}
-		sh.mu.Lock()
-		if sh.cleanCandidates[j.ref] == j.cleanCandidate {
-			delete(sh.cleanCandidates, j.ref)
-		}
-		sh.mu.Unlock()
-	}
 }

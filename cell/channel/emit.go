@@ -316,9 +316,7 @@ func (s *Server) writeCheckpoints(ctx context.Context, tick int) {
 			}
 			all.Go(func() {
 				defer func() { <-slots }()
-				if err := s.deps.History.SetEmitted(ctx, ref, rev); err != nil {
-					sh.requeueCheckpoint(ref, rev)
-				}
+				sh.finishCheckpoint(ref, rev, s.deps.History.SetEmitted(ctx, ref, rev))
 			})
 		}
 	}
@@ -329,14 +327,16 @@ func (sh *shard) drainCheckpoints() map[topology.ChannelRef]topology.Rev {
 	defer sh.mu.Unlock()
 	pending := sh.pendingCheckpoints
 	sh.pendingCheckpoints = map[topology.ChannelRef]topology.Rev{}
+	sh.checkpointWrites += len(pending)
 	return pending
 }
 
-// requeueCheckpoint requeues a checkpoint that could not be written, unless a newer one is pending.
-func (sh *shard) requeueCheckpoint(ref topology.ChannelRef, rev topology.Rev) {
+// finishCheckpoint ends the write of a checkpoint. It requeues a failed one, unless a newer one is pending.
+func (sh *shard) finishCheckpoint(ref topology.ChannelRef, rev topology.Rev, err error) {
 	sh.mu.Lock()
 	defer sh.mu.Unlock()
-	if _, later := sh.pendingCheckpoints[ref]; !later {
+	sh.checkpointWrites--
+	if _, later := sh.pendingCheckpoints[ref]; err != nil && !later {
 		sh.pendingCheckpoints[ref] = rev
 	}
 }

@@ -305,33 +305,34 @@ func (sh *shard) remainingDirty() []topology.ChannelRef {
 	return refs
 }
 
-// openWorkers limits the channels of a shard that are recovered concurrently. Concurrent writes
-// share syncs, but too many would starve the store's other work.
-const openWorkers = 8
+// maxRecoveries limits the dirty channels that a process recovers concurrently in the background. Concurrent writes
+// share syncs, but too many would starve the store's other work. A request opens its channel without this limit.
+const maxRecoveries = 64
 
 // openAll recovers channels and returns those that must be retried. It does not wait for a standby.
 func (sh *shard) openAll(refs []topology.ChannelRef) (failed []topology.ChannelRef) {
+	slots := sh.s.recoveries
+	if c := sh.s.peers.Load(); c != nil {
+		slots = c.recoveries
+	}
 	var wg sync.WaitGroup
 	var mu sync.Mutex
-	next := make(chan topology.ChannelRef)
-	for range min(openWorkers, len(refs)) {
+	for _, ref := range refs {
+		select {
+		case slots <- struct{}{}:
+		case <-sh.ctx.Done():
+			wg.Wait()
+			return nil
+		}
 		wg.Go(func() {
-			for ref := range next {
-				if !sh.openDirty(ref) {
-					mu.Lock()
-					failed = append(failed, ref)
-					mu.Unlock()
-				}
+			defer func() { <-slots }()
+			if !sh.openDirty(ref) {
+				mu.Lock()
+				failed = append(failed, ref)
+				mu.Unlock()
 			}
 		})
 	}
-	for _, ref := range refs {
-		if sh.ctx.Err() != nil {
-			break
-		}
-		next <- ref
-	}
-	close(next)
 	wg.Wait()
 	return failed
 }

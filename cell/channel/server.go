@@ -46,6 +46,8 @@ type Server struct {
 	lookups          cache.Counter // of open channels
 	crashed          atomic.Bool   // a drill simulated a crash, so peers are not notified
 
+	recoveries chan struct{} // replaces Cluster.recoveries for a server that runs alone
+
 	memberLoads      chan memberLoad
 	memberPrefetches chan memberLoad // lower priority than memberLoads
 
@@ -82,7 +84,7 @@ func New(cfg Config, deps Deps) (*Server, error) {
 		cfg: cfg, deps: deps, now: deps.Now, log: deps.Logger.With("server", cfg.ID), metrics: newMetrics(cfg.ID),
 		admission: newAdmissionCache(deps.Directory, deps.Now), quotas: newQuotas(cfg.PostsPerS, cfg.PostsBurst),
 		amends: newAmendQuotas(cfg.AmendsPerS, cfg.AmendsBurst), recent: newRecentLog(cfg.CacheBytes),
-		wake: make(chan struct{}, 1), evictNow: make(chan struct{}, 1),
+		wake: make(chan struct{}, 1), evictNow: make(chan struct{}, 1), recoveries: make(chan struct{}, maxRecoveries),
 		freed: map[topology.Shard]topology.Token{}, memberLoads: make(chan memberLoad, memberLoadQueueSize), memberPrefetches: make(chan memberLoad, memberLoadQueueSize),
 	}
 	s.parking = newParking(s.metrics.parked)
@@ -123,6 +125,7 @@ func (s *Server) Run(ctx context.Context, ready func()) error {
 	g.Go(func() { s.ownershipLoop(ctx, ready) })
 	g.Go(func() { s.beaconLoop(ctx) })
 	g.Go(func() { s.maintenanceLoop(ctx) })
+	g.Go(func() { s.cleanLoop(ctx) })
 	g.Go(func() { s.memberLoadLoop(ctx) })
 	<-ctx.Done()
 	s.crashed.Store(failpoint.Crashed(ctx))

@@ -51,6 +51,7 @@ type shard struct {
 
 	backlogs           map[topology.ChannelRef]*eventBacklog // changes not yet in the event log
 	pendingCheckpoints map[topology.ChannelRef]topology.Rev  // last emitted rev of each channel whose stored checkpoint is outdated
+	checkpointWrites   int                                   // checkpoints that have left pendingCheckpoints and are being written
 
 	beacons uint64
 	changed map[topology.ChannelRef]Head // heads that changed since the last beacon

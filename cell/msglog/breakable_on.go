@@ -42,6 +42,11 @@ func (s *brokenStore) Fences(ctx context.Context, of ...topology.Shard) ([]Fence
 	return s.Store.Fences(ctx, of...)
 }
 
+// CleanAll implements BatchCleaner.
+func (s *brokenStore) CleanAll(ctx context.Context, cs []Cleanup) []error {
+	return CleanAll(ctx, s.Store, cs)
+}
+
 // brokenJoiner is a brokenStore that supports multi-shard writes.
 type brokenJoiner struct {
 	brokenStore
