@@ -31,6 +31,8 @@ type pageKey struct {
 }
 
 type page struct {
+	prefetched bool // the next lookup has been counted as a miss; guarded by pageCache.mu
+
 	done   chan struct{} // closed once the fields below are set
 	events []event
 	err    error
@@ -47,10 +49,13 @@ func (p *pageCache) get(ctx context.Context, ref topology.ChannelRef, after topo
 	key := pageKey{ref, after}
 	p.mu.Lock()
 	pg := p.entries[key]
-	if pg != nil {
-		p.lookups.Add(1, 0)
-	} else {
+	switch {
+	case pg == nil:
 		pg = p.load(key)
+	case pg.prefetched:
+		pg.prefetched = false
+	default:
+		p.lookups.Add(1, 0)
 	}
 	p.mu.Unlock()
 	select {
@@ -98,7 +103,7 @@ func (p *pageCache) prefetch(fs []*follower, cursors map[topology.ChannelID]topo
 		}
 		p.mu.Lock()
 		if key := (pageKey{f.ref, cursor}); p.entries[key] == nil && p.loading < prefetchLoadingMax {
-			p.load(key)
+			p.load(key).prefetched = true
 		}
 		p.mu.Unlock()
 	}
