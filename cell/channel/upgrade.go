@@ -18,8 +18,9 @@ const (
 	LevelStandby    Level = 4 // waiting for a standby, and Cluster.Barrier
 	LevelRemovals   Level = 5 // removing a file or a link preview from a message
 	LevelRepairs    Level = 6 // waiting for a standby's replacement, and hiding a former primary's unconfirmed changes
+	LevelReadFeeds  Level = 7 // appending to readstate.Feeds
 
-	LevelCurrent = LevelRepairs
+	LevelCurrent = LevelReadFeeds
 )
 
 // levelOf returns the lowest feature level that can read all of cs.
