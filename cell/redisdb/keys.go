@@ -126,6 +126,17 @@ const (
 
 func appendName(b []byte, s string) []byte { return append(append(b, byte(len(s))), s...) } //nolint:gosec // length validated to be at most nameMax
 
+// cutNames fills names with the values that appendName wrote at the start of s.
+func cutNames(s string, names []string) (rest string, ok bool) {
+	for i := range names {
+		if len(s) == 0 || len(s) <= int(s[0]) {
+			return "", false
+		}
+		names[i], s = s[1:1+int(s[0])], s[1+int(s[0]):]
+	}
+	return s, true
+}
+
 func appendEntryKey(b []byte, kind byte, u readstate.User, ch topology.ChannelID) []byte {
 	b = appendNumber(append(b, kind), uint64(u.Generation))
 	return appendName(appendName(appendName(b, string(u.Workspace)), string(u.ID)), string(ch))
@@ -148,14 +159,11 @@ func decodeEntry(e readstate.Entry) (u readstate.User, ch topology.ChannelID, ma
 	if len(e.Key) < 9 || len(e.Value) == 0 {
 		return u, ch, "", nil
 	}
-	rest := string(e.Key[9:])
 	u.Generation = topology.Generation(binary.BigEndian.Uint64(e.Key[1:9]))
 	var names [3]string
-	for i := range names {
-		if len(rest) == 0 || len(rest) <= int(rest[0]) {
-			return u, ch, "", nil
-		}
-		names[i], rest = rest[1:1+int(rest[0])], rest[1+int(rest[0]):]
+	rest, ok := cutNames(string(e.Key[9:]), names[:])
+	if !ok {
+		return u, ch, "", nil
 	}
 	u.Workspace, u.ID, ch = topology.WorkspaceID(names[0]), topology.UserID(names[1]), topology.ChannelID(names[2])
 	switch {

@@ -55,9 +55,11 @@ func (s *readStateStore) deleteReadState(ctx context.Context, p topology.Place, 
 			return err
 		}
 	}
-	if len(chs) == 0 {
-		bucket, feed := s.feedKey(p)
-		err = d.add(bucket, command{"unlink", feed})
+	if len(chs) == 0 { // the feeds of read positions hold only IDs, and expire
+		for _, c := range readstate.Consumers() {
+			bucket, feed := s.feedKey(c, p)
+			err = errors.Join(err, d.add(bucket, command{"unlink", feed}))
+		}
 	}
 	return errors.Join(err, d.flush())
 }

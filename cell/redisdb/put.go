@@ -62,9 +62,13 @@ func (s *readStateStore) Put(ctx context.Context, u readstate.User, ch topology.
 			}
 			return decodeMark(c.stored)
 		case <-ctx.Done():
-			return readstate.Position{}, withRetryAfter(problem.Wrap(ctx.Err(), problem.Unknown, "read position update timed out or was canceled; it may have been applied"))
+			return readstate.Position{}, errPutTimeout(ctx)
 		}
 	}
+}
+
+func errPutTimeout(ctx context.Context) error {
+	return withRetryAfter(problem.Wrap(ctx.Err(), problem.Unknown, "read position update timed out or was canceled; it may have been applied"))
 }
 
 // waitForMigration sleeps briefly while a slot migrates. It returns false once the deadline has

@@ -2,6 +2,7 @@ package redisdb
 
 import (
 	"context"
+	"errors"
 	"maps"
 	"slices"
 
@@ -46,7 +47,7 @@ func (s *readStateStore) callAll(ctx context.Context, op string, byBucket map[in
 		if err != nil && (isGenerationLost(err) || isSlotMigrating(err)) {
 			out[bucket], err = s.call(ctx, bucket, op, r.keys, r.args)
 		}
-		if err != nil {
+		if err != nil && !errors.Is(err, redis.Nil) {
 			return nil, err
 		}
 	}
