@@ -329,7 +329,11 @@ func (b *backlog) rewriteLost(ctx context.Context, lost []*backlogEntry) []*back
 		if isGenerationLost(cmd.Err()) {
 			b.s.gates.invalidate(o.bucket, gen)
 		}
-		if parsePutReply(cmd, 1, func(_ int, value string) { o.value = value }) == nil {
+		if parsePutReply(cmd, 1, func(_ int, value string) { o.value = value }) != nil {
+			continue
+		}
+		written := []*putCall{{backlogEntry: backlogEntry{user: o.user, channel: o.channel}}}
+		if b.s.appendToPositionFeeds(ctx, b.s.d.client, o.bucket, gen, written).Err() == nil { // a move may have scanned the rebuilt bucket already
 			o.gen = gen
 		}
 	}

@@ -1,6 +1,7 @@
 package redisdb
 
 import (
+	"cmp"
 	"context"
 	"sync"
 	"sync/atomic"
@@ -108,6 +109,7 @@ type batch struct {
 	calls []*putCall
 	gen   *generation
 	cmd   *redis.Cmd
+	feed  *redis.Cmd // reports the writes to moves, standbys and backups
 }
 
 func (l *writeQueue) run() {
@@ -157,6 +159,7 @@ func (l *writeQueue) apply(ctx context.Context, calls []*putCall) (timedOut bool
 		if b.gen = s.gates.current(bucket); b.gen != nil {
 			b.cmd = l.command(ctx, bucket, b)
 			_ = p.Process(ctx, b.cmd) // only queues the command
+			b.feed = s.appendToPositionFeeds(ctx, p, bucket, b.gen, b.calls)
 		}
 	}
 	began := time.Now()
@@ -202,7 +205,7 @@ func (s *readStateStore) finishBatch(bucket int, b *batch) {
 		fail(errStaleGeneration)
 		return
 	}
-	err := b.cmd.Err()
+	err := cmp.Or(b.cmd.Err(), b.feed.Err())
 	switch {
 	case isGenerationLost(err):
 		s.gates.invalidate(bucket, b.gen)
