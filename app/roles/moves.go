@@ -18,6 +18,7 @@ func (w *cell) wireMoves(marks readstate.Store, readers *replica.Readers) (*repl
 		Files: w.files, Pacer: w.pacer, Admission: w.admission, JournalClaim: w.sender.JournalClaim,
 		FlushReadState: w.forwardedMarks().Flush,
 	}
+	source.Feeds, _ = w.marks.(readstate.Feeds)
 	requests := link.NewRequests(w.identity.Client(pki.RoleGateway), w.Net)
 	orders := replica.NewOrders(replica.Target{
 		Directory: w.cached, Channels: w.servers, Marks: marks, Web: requests, Waiting: w.workerBacklog, Own: source, Log: w.log, Rewound: w.tap.rewound,

@@ -9,7 +9,6 @@ import (
 	"parley/cell/replica"
 	"parley/internal/sleep"
 	"parley/internal/topology"
-	"parley/internal/wire/cellapi"
 )
 
 const (
@@ -78,12 +77,8 @@ func (w *cell) countBytes(ctx context.Context, orders *replica.Orders) (map[topo
 				continue
 			}
 			began := time.Now()
-			status, err := orders.Carry(ctx, row.ID, cellapi.MoveOrder{Step: cellapi.StepSize})
-			if err != nil {
+			if out[row.ID], err = orders.StoredBytes(ctx, row); err != nil {
 				return nil, err
-			}
-			if status.Size != nil {
-				out[row.ID] = status.Size.Bytes
 			}
 			_ = sleep.For(ctx, sizeScanDelayFactor*time.Since(began))
 		}

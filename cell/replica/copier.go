@@ -17,7 +17,6 @@ import (
 	"parley/cell/readstate"
 	"parley/cell/router"
 	"parley/internal/backoff"
-	"parley/internal/failpoint"
 	"parley/internal/problem"
 	"parley/internal/topology"
 	"parley/internal/wire/cellapi"
@@ -55,6 +54,7 @@ type copier struct {
 	// Owned by the run goroutine.
 	headsToken        []byte    // requests the heads that changed after those that the copy has reached
 	dirFormat         int       // the source cell's format at the last directory copy
+	estimated         bool      // the progress has the totals of the first pass
 	dirCopied         bool      // the directory has been copied completely
 	dirWrites         uint64    // the source directory's write counter at the last copy
 	filesFinal        bool      // the copy has the blobs of the closed directory
@@ -244,6 +244,12 @@ func (c *copier) await(ctx context.Context, level cellapi.CopyLevel, passes int)
 
 // pass copies all new data and returns the level that the copy has reached.
 func (c *copier) pass(ctx context.Context) (cellapi.CopyLevel, error) {
+	positionsCtx, cancelPositions := context.WithCancel(ctx)
+	finalPositions := c.startFinalPositions(positionsCtx)
+	defer func() {
+		cancelPositions()
+		_, _ = finalPositions() // the pass has either checked the result or failed
+	}()
 	row, source, heads, err := c.fetchState(ctx)
 	if err != nil {
 		return 0, err
@@ -254,6 +260,7 @@ func (c *copier) pass(ctx context.Context) (cellapi.CopyLevel, error) {
 	p, _ := c.snapshot()
 	c.finalPass = source.Move == c.remote.move && source.State == string(directory.StateFenced)
 	c.remote.urgent.Store(c.finalPass || c.remote.urgent.Load())
+	c.estimateFirstPass(ctx, heads.heads)
 	if c.swap {
 		err = c.followDirectory(ctx, row, source)
 	} else {
@@ -266,9 +273,14 @@ func (c *copier) pass(ctx context.Context) (cellapi.CopyLevel, error) {
 	both, work := errgroup.WithContext(ctx)
 	both.Go(func() error { return c.copyChannels(work, heads) })
 	both.Go(func() error { return c.copyFiles(work, closed) })
-	if !heads.positionsFinal {
-		both.Go(func() error { return c.maybeCopyPositions(work, closed || c.finalPass) })
-	}
+	both.Go(func() error {
+		defer context.AfterFunc(work, cancelPositions)()
+		if final, err := finalPositions(); final || err != nil {
+			return err
+		}
+		// With a token, every pass copies them, so that its duration predicts the write pause.
+		return c.maybeCopyPositions(work, closed || c.finalPass || c.positionsToken != "")
+	})
 	if err := both.Wait(); err != nil {
 		return 0, err
 	}
@@ -327,15 +339,7 @@ func (c *copier) fetchState(ctx context.Context) (row directory.Workspace, sourc
 		heads, err = c.fetchHeads(gctx)
 		return err
 	})
-	final := false
-	if c.cutover.Load() && !failpoint.Mutant(failpoint.LeaveMarks) {
-		g.Go(func() (err error) {
-			final, err = c.copyPositions(gctx)
-			return err
-		})
-	}
 	err = g.Wait() // must return before the results are read
-	heads.positionsFinal = final
 	return row, source, heads, err
 }
 

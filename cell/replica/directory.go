@@ -33,6 +33,7 @@ func (c *copier) copyDirectory(ctx context.Context, source cellapi.CopySource) (
 	}
 	if err == nil {
 		c.dirCopied, c.dirWrites, c.dirFormat = true, source.Writes, source.Format
+		c.updateProgress(func(p *cellapi.CopyProgress) { p.RowsBehind = 0 })
 	}
 	return err
 }
@@ -118,7 +119,9 @@ func (c *copier) putPages(ctx context.Context, size int64, pages ...directory.Ta
 		if err != nil {
 			return err
 		}
-		c.updateProgress(func(p *cellapi.CopyProgress) { p.Rows += int64(changed) })
+		c.updateProgress(func(p *cellapi.CopyProgress) {
+			p.Rows, p.RowsBehind = p.Rows+int64(changed), max(p.RowsBehind-int64(len(page.Rows)), 0)
+		})
 	}
 	return nil
 }

@@ -15,11 +15,10 @@ import (
 // sourceHeads holds the heads that may have advanced in the source cell, and any data fetched with
 // them.
 type sourceHeads struct {
-	heads          []cellapi.CopyHead
-	token          []byte        // requests later changes only; valid once the copy has reached heads
-	final          bool          // no head of the workspace can advance any more
-	chunks         []changeChunk // the changes that the copy lacked, or some of them
-	positionsFinal bool          // the final read positions were copied too
+	heads  []cellapi.CopyHead
+	token  []byte        // requests later changes only; valid once the copy has reached heads
+	final  bool          // no head of the workspace can advance any more
+	chunks []changeChunk // the changes that the copy lacked, or some of them
 }
 
 // changeChunk holds the changes received for a list of ranges.

@@ -7,7 +7,6 @@ import (
 	"net/http"
 	"net/url"
 	"slices"
-	"sync"
 	"time"
 
 	"golang.org/x/sync/errgroup"
@@ -18,11 +17,8 @@ import (
 	"parley/internal/wire/cellapi"
 )
 
-// positionConcurrency limits the number of users whose read positions are looked up concurrently.
-const positionConcurrency = 16
-
-// positionCopyInterval is how often read positions are copied until cutover is near. Copying them
-// costs one query per user, and most are unchanged.
+// positionCopyInterval is how often read positions are copied until cutover is near, if that may take a
+// scan of all users.
 const positionCopyInterval = 20 * time.Second
 
 // maybeCopyPositions copies read positions if cutover is near or positionCopyInterval has elapsed.
@@ -37,8 +33,26 @@ func (c *copier) maybeCopyPositions(ctx context.Context, nearCutover bool) error
 	_, err := c.copyPositions(ctx)
 	if err == nil {
 		c.positionsCopiedAt = now
+		c.updateProgress(func(p *cellapi.CopyProgress) { p.ReadStateBehind = 0 })
 	}
 	return err
+}
+
+// startFinalPositions starts to copy read positions and records if the source cell was told to fence the
+// workspace. The caller must call wait, which returns the results of copyPositions.
+func (c *copier) startFinalPositions(ctx context.Context) (wait func() (final bool, err error)) {
+	var g errgroup.Group
+	final := false
+	if c.cutover.Load() && !failpoint.Mutant(failpoint.LeaveMarks) {
+		g.Go(func() (err error) {
+			final, err = c.copyPositions(ctx)
+			return err
+		})
+	}
+	return func() (bool, error) {
+		err := g.Wait()
+		return final, err
+	}
 }
 
 // copyPositions copies users' read positions and records. final reports whether they can no longer
@@ -111,18 +125,6 @@ func (r *Client) eachMarksPage(ctx context.Context, since string, handle func(pa
 	return next, cmp.Or(handleErr, err)
 }
 
-// forEachUser calls do concurrently for the users that have read positions.
-func forEachUser(ctx context.Context, users []cellapi.CopyUser, do func(context.Context, cellapi.CopyUser) error) error {
-	g, ctx := errgroup.WithContext(ctx)
-	g.SetLimit(positionConcurrency)
-	for _, u := range users {
-		if len(u.Marks) > 0 {
-			g.Go(func() error { return do(ctx, u) })
-		}
-	}
-	return g.Wait()
-}
-
 // hashPositions returns an order-independent hash of read positions.
 func hashPositions(marks []cellapi.CopyMark) (hash uint64) {
 	for _, m := range marks {
@@ -141,11 +143,14 @@ func (c *copier) mergePositions(ctx context.Context, users []cellapi.CopyUser) e
 	if err := c.PutMarks(ctx, changed); err != nil {
 		return err
 	}
+	copied := 0
 	c.mu.Lock()
-	defer c.mu.Unlock()
 	for _, u := range changed {
 		c.positionHashes[u.User] = hashPositions(u.Marks)
+		copied += len(u.Marks)
 	}
+	c.mu.Unlock()
+	c.countReadState(copied)
 	return nil
 }
 
@@ -154,15 +159,7 @@ const positionBatchSize = 1024
 
 // PutMarks merges read positions into the copy.
 func (w *Writer) PutMarks(ctx context.Context, users []cellapi.CopyUser) error {
-	var mu sync.Mutex
-	var all []readstate.Update
-	err := forEachUser(ctx, users, func(ctx context.Context, u cellapi.CopyUser) error {
-		newer, err := w.newerPositions(ctx, u)
-		mu.Lock()
-		defer mu.Unlock()
-		all = append(all, newer...)
-		return err
-	})
+	all, err := w.newerPositions(ctx, users)
 	if err != nil {
 		return err
 	}
@@ -174,29 +171,34 @@ func (w *Writer) PutMarks(ctx context.Context, users []cellapi.CopyUser) error {
 	return nil
 }
 
-// maxPointReads is the number of a user's positions above which reading all of them is cheaper than reading each.
-const maxPointReads = 3
+// maxUncomparedPositions is the number of a user's positions up to which merging them is cheaper than
+// reading all of that user's positions to compare them.
+const maxUncomparedPositions = 3
 
-// newerPositions returns those of a user's positions that would change the copy.
-func (w *Writer) newerPositions(ctx context.Context, u cellapi.CopyUser) (newer []readstate.Update, _ error) {
-	user, channels := readstate.User{Place: w.place, ID: u.User}, make([]topology.ChannelID, len(u.Marks))
-	for i, m := range u.Marks {
-		channels[i] = m.Channel
+// newerPositions returns the positions that may change the copy.
+func (w *Writer) newerPositions(ctx context.Context, users []cellapi.CopyUser) (newer []readstate.Update, err error) {
+	var compared []readstate.User
+	for _, u := range users {
+		if len(u.Marks) > maxUncomparedPositions {
+			compared = append(compared, readstate.User{Place: w.place, ID: u.User})
+		}
 	}
-	var have map[topology.ChannelID]readstate.Position
-	var err error
-	if len(channels) > maxPointReads {
-		have, err = w.Marks.Marks(ctx, user)
-	} else {
-		have, err = w.Marks.MarksIn(ctx, user, channels)
+	var stored []map[topology.ChannelID]readstate.Position
+	if len(compared) > 0 {
+		if stored, err = w.Marks.MarksOf(ctx, compared); err != nil {
+			return nil, err
+		}
 	}
-	if err != nil {
-		return nil, err
-	}
-	for _, m := range u.Marks {
-		mark := readstate.Position{Version: m.Version, Seq: m.Seq, Rev: m.Rev, Message: m.Message}
-		if have[m.Channel].With(mark) != have[m.Channel] {
-			newer = append(newer, readstate.Update{User: user, Channel: m.Channel, Position: mark})
+	for _, u := range users {
+		var have map[topology.ChannelID]readstate.Position
+		if len(u.Marks) > maxUncomparedPositions {
+			have, stored = stored[0], stored[1:]
+		}
+		for _, m := range u.Marks {
+			mark := readstate.Position{Version: m.Version, Seq: m.Seq, Rev: m.Rev, Message: m.Message}
+			if have[m.Channel].With(mark) != have[m.Channel] {
+				newer = append(newer, readstate.Update{User: readstate.User{Place: w.place, ID: u.User}, Channel: m.Channel, Position: mark})
+			}
 		}
 	}
 	return newer, nil

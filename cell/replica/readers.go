@@ -12,7 +12,7 @@ import (
 // Readers wraps a cell's read state store and tracks which read positions and records change in
 // workspaces that are being copied. Without it, the final pass would scan all users during the
 // write pause, which takes seconds with tens of thousands of users. It sees only the writes that go
-// through it, so it works only in single-process cells.
+// through it, so it works only in single-process cells. The others use readstate.Feeds.
 type Readers struct {
 	readstate.Store
 
@@ -21,10 +21,7 @@ type Readers struct {
 	records   [trackedReaders]*tracker[readstate.Record]
 }
 
-type positionKey struct {
-	user    topology.UserID
-	channel topology.ChannelID
-}
+type positionKey = readstate.PositionKey
 
 // NewReaders returns a Readers that wraps s.
 func NewReaders(s readstate.Store) *Readers {
@@ -41,7 +38,7 @@ func NewReaders(s readstate.Store) *Readers {
 func (r *Readers) Put(ctx context.Context, u readstate.User, ch topology.ChannelID, m readstate.Position) (readstate.Position, error) {
 	now, err := r.Store.Put(ctx, u, ch, m)
 	for _, t := range r.positions {
-		t.markDirty(u.Place, positionKey{u.ID, ch})
+		t.markDirty(u.Place, positionKey{User: u.ID, Channel: ch})
 	}
 	return now, err
 }
@@ -51,7 +48,7 @@ func (r *Readers) PutPositions(ctx context.Context, us []readstate.Update) ([]re
 	stored, err := readstate.PutPositions(ctx, r.Store, us)
 	for _, t := range r.positions {
 		for _, u := range us {
-			t.markDirty(u.User.Place, positionKey{u.User.ID, u.Channel})
+			t.markDirty(u.User.Place, positionKey{User: u.User.ID, Channel: u.Channel})
 		}
 	}
 	return stored, err
@@ -126,9 +123,14 @@ func (r *Readers) positionsSince(by readerKind, p topology.Place, token string) 
 		return nil, nil, false, ""
 	}
 	changed, known, next = changedSince(&r.positions, by, p, token)
+	return usersOf(changed), changed, known, next
+}
+
+// usersOf returns the users of read positions, sorted by ID.
+func usersOf(changed map[positionKey]struct{}) (users []topology.UserID) {
 	for key := range changed {
-		users = append(users, key.user)
+		users = append(users, key.User)
 	}
 	slices.Sort(users)
-	return slices.Compact(users), changed, known, next
+	return slices.Compact(users)
 }

@@ -13,7 +13,7 @@ func TestTracker_CoversMinutesOfReadMarks(t *testing.T) {
 	p, positions := topology.Place{Workspace: "W1", Generation: 1}, NewReaders(nil).positions[moveReader]
 	_, _, token := positions.since(p, "")
 	for i := range marks {
-		positions.markDirty(p, positionKey{user: topology.UserID(strconv.Itoa(i))})
+		positions.markDirty(p, positionKey{User: topology.UserID(strconv.Itoa(i))})
 	}
 	if changed, known, _ := positions.since(p, token); !known || len(changed) != marks {
 		t.Errorf("known = %t, with %d of %d positions", known, len(changed), marks)

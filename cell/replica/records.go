@@ -61,12 +61,15 @@ func WireRecord(r readstate.Record) cellapi.CopyRecord {
 // recordsSince is readstate.Feed.RecordsSince for one kind of reader. known is false if the store
 // has no feed for it.
 func (s *Source) recordsSince(ctx context.Context, row grant, token string) (rs []readstate.Record, known bool, next string, err error) {
+	if c, ok := s.consumer(row); ok {
+		return readFeed(ctx, s.Feeds.ChangedRecords, c, row.Place(), token)
+	}
 	feed, ok := s.Marks.(readstate.Feed)
 	switch {
 	case s.Readers != nil:
 		rs, known, next = s.Readers.recordsSince(row.tracking(), row.Place(), token)
 		return rs, known || s.readerHasReadState(ctx, row), next, nil
-	case ok && (row.reader == moveReader || row.reader == localBackup):
+	case ok && row.reader == moveReader: // earlier releases append to this feed too
 		return feed.RecordsSince(ctx, row.Place(), token)
 	default:
 		return nil, false, "", nil
@@ -153,7 +156,11 @@ func (c *copier) copyRecords(ctx context.Context, cursor *recordsCursor) (final 
 	token, err := c.remote.eachRecordsPage(ctx, cursor.token, func(page cellapi.CopyRecordsPage, size int64) error {
 		c.updateProgress(func(p *cellapi.CopyProgress) { p.Bytes += size })
 		final = final && page.Final
-		return c.PutRecords(ctx, page.Records)
+		if err := c.PutRecords(ctx, page.Records); err != nil {
+			return err
+		}
+		c.countReadState(len(page.Records))
+		return nil
 	})
 	if err != nil {
 		return false, err

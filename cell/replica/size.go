@@ -23,8 +23,17 @@ func (o *Orders) size(ctx context.Context, ws topology.WorkspaceID) (out cellapi
 	}
 	out = stateOf(row)
 	size, err := o.target.Own.size(ctx, row)
+	if err == nil {
+		err = o.target.Own.addRowsAndReadState(ctx, row.Place(), &size)
+	}
 	out.Size = &size
 	return out, err
+}
+
+// StoredBytes estimates the size of a workspace's changes and files.
+func (o *Orders) StoredBytes(ctx context.Context, row directory.Workspace) (int64, error) {
+	size, err := o.target.Own.size(ctx, row)
+	return size.Bytes, err
 }
 
 // Sample size for the estimate: the number of channels, and of changes per channel.
@@ -33,7 +42,7 @@ const (
 	sampleRows     = 32
 )
 
-// size estimates how much data a copy of the workspace transfers. It samples the change size from
+// size estimates the size of the workspace's changes and files. It samples the change size from
 // the middle of the longest channels.
 func (s *Source) size(ctx context.Context, row directory.Workspace) (out cellapi.CopySize, err error) {
 	done, err := s.Pacer.Acquire(ctx, pace.Import)

@@ -55,7 +55,8 @@ type Source struct {
 	Log       msglog.Store
 	History   history.Store
 	Marks     readstate.Store
-	Readers   *Readers // tracks changed read positions; nil if tracking is not available
+	Readers   *Readers        // tracks changed read positions; nil if tracking is not available
+	Feeds     readstate.Feeds // replaces Readers if several processes write to Marks; may be nil
 	Presence  presence.Store
 	Files     *files.Service // nil means no file storage
 	Pacer     *pace.Pacer
@@ -93,6 +94,7 @@ func (s *Source) Register(mux *http.ServeMux) {
 		"POST " + cellapi.PathCopy("{id}", cellapi.CopyDigests):    s.digests,
 		"GET " + cellapi.PathCopy("{id}", cellapi.CopyChangedRows): s.changedRows,
 		"GET " + cellapi.PathCopy("{id}", cellapi.CopyRecords):     s.records,
+		"GET " + cellapi.PathCopy("{id}", cellapi.CopyEstimate):    s.estimate,
 	} {
 		mux.HandleFunc(part, func(w http.ResponseWriter, r *http.Request) {
 			if do := streaming[part]; do != nil && r.URL.Query().Has(cellapi.CopyPieces) {
@@ -281,103 +283,4 @@ func forEachParallel(ctx context.Context, n int, do func(ctx context.Context, i 
 		})
 	}
 	return g.Wait()
-}
-
-func (s *Source) positions(ctx context.Context, row grant, r *http.Request) ([]byte, error) {
-	page, err := s.positionsPage(ctx, row, s.selectUsers(row, r), topology.UserID(r.URL.Query().Get("after")))
-	if err != nil {
-		return nil, err
-	}
-	return json.Marshal(page)
-}
-
-// selectUsers returns the users whose read positions the request needs.
-func (s *Source) selectUsers(row grant, r *http.Request) (w userSelection) {
-	w.users, w.changed, w.incremental, w.token = s.Readers.positionsSince(row.tracking(), row.Place(), r.URL.Query().Get("since"))
-	if !w.incremental && r.URL.Query().Get("after") == "" {
-		w.incremental = s.readerHasReadState(r.Context(), row)
-	}
-	return w
-}
-
-// readerHasReadState reports whether a move's target is a standby that has all read state. The caller must have
-// started to track changes.
-func (s *Source) readerHasReadState(ctx context.Context, row grant) bool {
-	toStandby := row.reader == moveReader && row.Standby.Cell == row.Reader && row.Standby.Status == cellapi.StandbyReady
-	return toStandby && row.Open() && s.Readers != nil && s.FlushReadState != nil && s.FlushReadState(ctx, row.Workspace)
-}
-
-type userSelection struct {
-	users       []topology.UserID        // sorted by ID
-	changed     map[positionKey]struct{} // the positions of those users that changed
-	incremental bool                     // select only the listed users instead of all
-	token       string                   // token for the next incremental request
-}
-
-// page returns the next page of selected users.
-func (w userSelection) page(ctx context.Context, d *directory.Cache, p topology.Place, after topology.UserID) ([]topology.UserID, error) {
-	if w.incremental {
-		from, found := slices.BinarySearch(w.users, after)
-		if found {
-			from++
-		}
-		return w.users[from:min(from+positionsPage, len(w.users))], nil
-	}
-	us, err := d.Users(ctx, p, after, positionsPage)
-	ids := make([]topology.UserID, len(us))
-	for i := range us {
-		ids[i] = us[i].ID
-	}
-	return ids, err
-}
-
-// streamPositions streams all pages of read positions.
-func (s *Source) streamPositions(out *chunkWriter, row grant, r *http.Request) error {
-	selection, after, more := s.selectUsers(row, r), topology.UserID(r.URL.Query().Get("after")), true
-	for more {
-		err := s.sendChunk(out, row, r, func() ([]byte, error) {
-			page, err := s.positionsPage(r.Context(), row, selection, after)
-			if err != nil {
-				return nil, err
-			}
-			if more = page.More; more {
-				after = page.Users[len(page.Users)-1].User
-			}
-			return json.Marshal(page)
-		})
-		if err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
-func (s *Source) positionsPage(ctx context.Context, row grant, selection userSelection, after topology.UserID) (out cellapi.CopyMarksPage, err error) {
-	us, err := selection.page(ctx, s.Directory, row.Place(), after)
-	if err != nil {
-		return out, err
-	}
-	users := make([]readstate.User, len(us))
-	for i, u := range us {
-		users[i] = readstate.User{Place: row.Place(), ID: u}
-	}
-	all, err := s.Marks.MarksOf(ctx, users)
-	if err != nil {
-		return out, err
-	}
-	out = cellapi.CopyMarksPage{More: len(us) == positionsPage, Final: row.final(), Token: selection.token, Records: true}
-	for i, u := range us {
-		if len(all[i]) == 0 && i < len(us)-1 { // always include the last user, who is the cursor for the next page
-			continue
-		}
-		user := cellapi.CopyUser{User: u}
-		for ch, m := range all[i] {
-			if _, changed := selection.changed[positionKey{u, ch}]; selection.incremental && !changed {
-				continue
-			}
-			user.Marks = append(user.Marks, cellapi.CopyMark{Channel: ch, Version: m.Version, Seq: m.Seq, Rev: m.Rev, Message: m.Message})
-		}
-		out.Users = append(out.Users, user)
-	}
-	return out, nil
 }

@@ -35,6 +35,7 @@ const (
 	CopyChangedRows = "changed-rows" // returns changed directory rows; takes ?after= (JSON) and CopySource.Writes in ?up_to=
 	CopyDigests     = "digests"      // POST CopySpans to get a CopySum for each
 	CopyBlob        = "blob"         // returns a chunk of a file; takes ?file=, ?start= and ?name=
+	CopyEstimate    = "estimate"     // returns a CopySize of only the directory and the read state
 
 	// CopySlow slows the workspace's posts in one process to ?per_s= for a few seconds. Without ?required,
 	// it affects only a workspace that the process is throttling. It takes a POST from a move's target.
@@ -144,6 +145,9 @@ type CopySize struct {
 	Channels int64 `json:"channels"`
 	Changes  int64 `json:"changes"`
 	Bytes    int64 `json:"bytes"`
+
+	Rows      int64 `json:"rows,omitempty"`       // directory rows
+	ReadState int64 `json:"read_state,omitempty"` // read positions and per-user records
 }
 
 // CopyCompared is the progress and result of StepCompare.
@@ -171,6 +175,11 @@ type CopyProgress struct {
 	FileBytes       int64 `json:"file_bytes,omitempty"`         // total size of the workspace's files
 	FileBytesBehind int64 `json:"file_bytes_behind,omitempty"`  // file content that remains to be copied
 	FileBytesInPass int64 `json:"file_bytes_in_pass,omitempty"` // the same when the latest pass began
+
+	ReadState int64 `json:"read_state,omitempty"` // read positions and per-user records copied
+	// RowsBehind and ReadStateBehind estimate what the first pass has yet to copy.
+	RowsBehind      int64 `json:"rows_behind,omitempty"`
+	ReadStateBehind int64 `json:"read_state_behind,omitempty"`
 }
 
 // CopySource is the state of a workspace in the source cell.
