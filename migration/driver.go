@@ -188,6 +188,10 @@ func (k *Known) recordTarget(m Move, state cellapi.MoveState, now time.Time) {
 			k.Passed = now
 		}
 		k.Copy = *state.Copy
+		if m.Ahead() || !k.cutoverWanted || k.Copy.Passes < k.earlierPasses { // a new copier counts from 0
+			k.earlierPasses = k.Copy.Passes
+		}
+		k.cutoverWanted = !m.Ahead()
 		if m.Ahead() {
 			k.Kept = now
 		}

@@ -61,6 +61,15 @@ type Known struct { //nolint:recvcheck // it is passed by value, and only the me
 	Supported  bool               // the target cell is known to support assignments
 	Pass       StandbyPass
 	SwapEnded  bool // the standby has responded to "drop", which leaves its state unchanged
+
+	cutoverWanted bool // the target cell has reported its progress since the precopy, if any, ended
+	earlierPasses int  // the passes that it had completed by then
+}
+
+// Waits is like the function Waits, but the passes of a precopy do not relax the thresholds.
+func (k Known) Waits(m Move) string {
+	k.Copy.Passes -= k.earlierPasses
+	return Waits(m, k.Copy)
 }
 
 // Action is a command to send to a cell or, if Phase is set, an entry to append to the Raft log.
@@ -171,7 +180,7 @@ func (p planner) copying() (do []Action, again time.Time) {
 		return []Action{p.copy(cellapi.CopyOnce)}, time.Time{}
 	case !closing && p.m.AheadUntil != 0:
 		return p.precopy()
-	case !closing && (Waits(p.m, k.Copy) != "" || k.Copy.FileBytes > 0 && p.now.Sub(k.Passed) > maxProgressAge):
+	case !closing && (k.Waits(p.m) != "" || k.Copy.FileBytes > 0 && p.now.Sub(k.Passed) > maxProgressAge):
 		a := p.copy(cellapi.CopyClosed) // not reachable while the directory is open; the cell responds after the next pass
 		a.Order.Passes = k.Copy.Passes + 1
 		return []Action{a}, time.Time{}
