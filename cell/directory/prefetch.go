@@ -14,7 +14,8 @@ import (
 // hundreds of whom resume concurrently. It is loaded while the workspace is still a copy and its
 // directory no longer changes. After the workspace opens, Cache.Invalidate evicts the users that
 // a write affects. Sessions cannot tolerate the change feed's delay, so with a shared database each
-// hit also checks the write counter, which concurrent callers read with one query.
+// hit also checks the write counter, which concurrent callers read with one query. If it has advanced,
+// they read the change feed to evict the affected users.
 type prefetchCache struct {
 	mu         sync.Mutex
 	workspaces map[topology.Place]prefetchedWorkspace
@@ -22,8 +23,10 @@ type prefetchCache struct {
 }
 
 type prefetchedWorkspace struct {
-	load     uint64 // identifies the prefetch for its expiry timer
-	writes   uint64 // the workspace's write counter at load time
+	load     uint64                        // identifies the prefetch for its expiry timer
+	writes   uint64                        // the workspace's write counter at the load or the last sync
+	cursor   uint64                        // the cell's change counter at that time
+	syncs    *workspaceCoalescer[struct{}] // calls syncPrefetched
 	users    map[topology.UserID]prefetchedUser
 	channels map[topology.ChannelID]Channel // the channels that those users are in
 }
@@ -48,6 +51,13 @@ func (c *Cache) Foresee(ctx context.Context, p topology.Place, us []topology.Use
 		return chs, nil
 	}
 	data := prefetchedWorkspace{writes: writes, users: make(map[topology.UserID]prefetchedUser, len(us)), channels: map[topology.ChannelID]Channel{}}
+	scan := func(s scanner) (n uint64, err error) { err = s.Scan(&n); return n, err }
+	if data.cursor, err = queryOne(ctx, c.Directory, scan, "the change counter is missing", `SELECT value FROM counters WHERE name = 'outbox'`); err != nil {
+		return nil, err
+	}
+	data.syncs = newWorkspaceCoalescer(func(ctx context.Context, _ topology.WorkspaceID) (struct{}, error) {
+		return struct{}{}, c.syncPrefetched(ctx, p)
+	})
 	for part := range slices.Chunk(us, maxBatchSize) {
 		if err := c.prefetchUsers(ctx, p, part, data); err != nil {
 			return nil, err
@@ -96,31 +106,72 @@ func (c *Cache) prefetchUsers(ctx context.Context, p topology.Place, us []topolo
 
 // prefetchedUser returns a user's prefetched data if it is still current.
 func (c *Cache) prefetchedUser(ctx context.Context, k userKey) (prefetchedUser, bool) {
-	data, ok := c.prefetched.workspace(k.Place)
-	if !ok {
+	if _, ok := c.prefetched.user(k); !ok || !c.evictChanged(ctx, k.Place) {
 		return prefetchedUser{}, false
 	}
-	known, ok := c.prefetched.user(k)
-	return known, ok && c.unchanged(ctx, k.Place, data)
+	return c.prefetched.user(k)
 }
 
 // prefetchedChannel returns a prefetched channel row if it is still current.
 func (c *Cache) prefetchedChannel(ctx context.Context, p topology.Place, ch topology.ChannelID) (Channel, bool) {
-	data, ok := c.prefetched.workspace(p)
-	known := data.channels[ch] // the map is immutable, so no lock is needed
-	return known, ok && c.watcher != nil && known.ID != "" && c.unchanged(ctx, p, data)
+	data, _ := c.prefetched.workspace(p)
+	if c.watcher == nil || data.channels[ch].ID == "" || !c.evictChanged(ctx, p) { // the map is immutable, so no lock is needed
+		return Channel{}, false
+	}
+	data, _ = c.prefetched.workspace(p)
+	return data.channels[ch], data.channels[ch].ID != ""
 }
 
-// unchanged reports whether the workspace has had no writes since the prefetch.
-func (c *Cache) unchanged(ctx context.Context, p topology.Place, data prefetchedWorkspace) bool {
+// evictChanged evicts the prefetched data that writes have affected, and reports whether it succeeded.
+func (c *Cache) evictChanged(ctx context.Context, p topology.Place) bool {
 	if c.watcher == nil { // all writes go through this cache
 		return true
 	}
 	now, err := c.writeCountReads.Do(ctx, p.Workspace)
-	if err == nil && now != data.writes {
-		c.prefetched.drop(p)
+	if data, ok := c.prefetched.workspace(p); ok && err == nil && now != data.writes {
+		_, err = data.syncs.Do(ctx, p.Workspace)
 	}
-	return err == nil && now == data.writes
+	return err == nil
+}
+
+// syncPrefetched applies the change feed to a workspace's prefetched data.
+func (c *Cache) syncPrefetched(ctx context.Context, p topology.Place) error {
+	data, ok := c.prefetched.workspace(p)
+	if !ok {
+		return nil
+	}
+	writes, err := c.Writes(ctx, p.Workspace) // first, so that the feed covers these writes
+	if err != nil {
+		return err
+	}
+	rows, err := queryAll(ctx, c.Directory, scanFeedRow, feedQuery, clampInt64(data.cursor), maxChangesPerPoll+1)
+	if err != nil {
+		return err
+	}
+	head, inv := parseFeed(rows)
+	inv.All = writes < data.writes || head < data.cursor || head-data.cursor > maxChangesPerPoll || len(rows) > maxChangesPerPoll+1
+	data.writes, data.cursor = writes, head
+	c.prefetched.advance(p, data, inv)
+	return nil
+}
+
+// advance stores data without the users that inv affects. It drops all channel rows, because the change
+// feed omits some of their updates.
+func (f *prefetchCache) advance(p topology.Place, data prefetchedWorkspace, inv Invalidation) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if inv.All || f.workspaces[p].load != data.load {
+		delete(f.workspaces, p)
+		return
+	}
+	data.channels = nil
+	f.workspaces[p] = data
+	for _, u := range inv.Users {
+		delete(f.workspaces[u.Place].users, u.User)
+	}
+	for _, m := range inv.Members {
+		delete(f.workspaces[m.Place].users, m.User)
+	}
 }
 
 // has reports whether all the users were prefetched at the given write count, and returns the

@@ -14,7 +14,7 @@ import (
 )
 
 // TestPostgres_PrefetchedDataIsInvalidatedByAChange checks that data prefetched for an incoming
-// workspace's users is served only until another process makes a change.
+// workspace's users is served only until another process changes them.
 func TestPostgres_PrefetchedDataIsInvalidatedByAChange(t *testing.T) {
 	s, elsewhere := peopled(t)
 	there := topology.Place{Workspace: "W2", Generation: 7}
@@ -62,6 +62,10 @@ func TestPostgres_PrefetchedDataIsInvalidatedByAChange(t *testing.T) {
 	testutil.Must(t, err)
 	if _, ms, err := now.ListOf(t.Context(), there, "U1"); err != nil || len(ms) != 2 {
 		t.Errorf("after joining another channel, U1 is in %d, %v", len(ms), err)
+	}
+	s.exec(t, `UPDATE users SET display_name = 'reloaded' WHERE id = 'U2'`) // bypasses the change feed
+	if u, err := now.User(t.Context(), there, "U2"); err != nil || u.DisplayName == "reloaded" {
+		t.Errorf("a change to another user evicted U2: %+v, %v", u, err)
 	}
 	_, err = elsewhere.PutStanding(t.Context(), there, "U2", directory.Deactivate, time.Now())
 	testutil.Must(t, err)
