@@ -485,6 +485,9 @@ export interface Migration {
   notBeforeUs?: Digits
   pauseMaxUs?: Digits
   aheadUntilUs?: Digits
+  readState?: Digits
+  rowsBehind?: Digits
+  readStateBehind?: Digits
 }
 
 export interface MoveWorkspaceRequest {
@@ -512,6 +515,8 @@ export interface MoveForecast {
   bytes?: Digits
   copyUs?: Digits
   pauseUs?: Digits
+  rows?: Digits
+  readState?: Digits
 }
 
 export interface PlanRebalanceRequest {

@@ -1659,9 +1659,14 @@ type Migration struct {
 	PauseMaxUs int64 `protobuf:"varint,23,opt,name=pause_max_us,json=pauseMaxUs,proto3" json:"pause_max_us,omitempty"`
 	// Pre-copy deadline. Until then the target cell's copy is kept up to date, and cutover happens
 	// only when TuneMigration sets this to 0. 0 = cut over as soon as possible.
-	AheadUntilUs  int64 `protobuf:"varint,24,opt,name=ahead_until_us,json=aheadUntilUs,proto3" json:"ahead_until_us,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	AheadUntilUs int64 `protobuf:"varint,24,opt,name=ahead_until_us,json=aheadUntilUs,proto3" json:"ahead_until_us,omitempty"`
+	// Read positions and per-user records copied.
+	ReadState int64 `protobuf:"varint,25,opt,name=read_state,json=readState,proto3" json:"read_state,omitempty"`
+	// Estimates of what the first pass has yet to add to rows and to read_state.
+	RowsBehind      int64 `protobuf:"varint,26,opt,name=rows_behind,json=rowsBehind,proto3" json:"rows_behind,omitempty"`
+	ReadStateBehind int64 `protobuf:"varint,27,opt,name=read_state_behind,json=readStateBehind,proto3" json:"read_state_behind,omitempty"`
+	unknownFields   protoimpl.UnknownFields
+	sizeCache       protoimpl.SizeCache
 }
 
 func (x *Migration) Reset() {
@@ -1862,6 +1867,27 @@ func (x *Migration) GetAheadUntilUs() int64 {
 	return 0
 }
 
+func (x *Migration) GetReadState() int64 {
+	if x != nil {
+		return x.ReadState
+	}
+	return 0
+}
+
+func (x *Migration) GetRowsBehind() int64 {
+	if x != nil {
+		return x.RowsBehind
+	}
+	return 0
+}
+
+func (x *Migration) GetReadStateBehind() int64 {
+	if x != nil {
+		return x.ReadStateBehind
+	}
+	return 0
+}
+
 type MoveWorkspaceRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Workspace ID or slug.
@@ -2052,8 +2078,12 @@ type MoveForecast struct {
 	Changes int64 `protobuf:"varint,2,opt,name=changes,proto3" json:"changes,omitempty"`
 	Bytes   int64 `protobuf:"varint,3,opt,name=bytes,proto3" json:"bytes,omitempty"`
 	// Estimated copy time and write pause, based on recent moves; 0 if there are none.
-	CopyUs        int64 `protobuf:"varint,4,opt,name=copy_us,json=copyUs,proto3" json:"copy_us,omitempty"`
-	PauseUs       int64 `protobuf:"varint,5,opt,name=pause_us,json=pauseUs,proto3" json:"pause_us,omitempty"`
+	CopyUs  int64 `protobuf:"varint,4,opt,name=copy_us,json=copyUs,proto3" json:"copy_us,omitempty"`
+	PauseUs int64 `protobuf:"varint,5,opt,name=pause_us,json=pauseUs,proto3" json:"pause_us,omitempty"`
+	// Directory rows, such as users and memberships.
+	Rows int64 `protobuf:"varint,6,opt,name=rows,proto3" json:"rows,omitempty"`
+	// Read positions and per-user records, extrapolated from a sample of users.
+	ReadState     int64 `protobuf:"varint,7,opt,name=read_state,json=readState,proto3" json:"read_state,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2119,6 +2149,20 @@ func (x *MoveForecast) GetCopyUs() int64 {
 func (x *MoveForecast) GetPauseUs() int64 {
 	if x != nil {
 		return x.PauseUs
+	}
+	return 0
+}
+
+func (x *MoveForecast) GetRows() int64 {
+	if x != nil {
+		return x.Rows
+	}
+	return 0
+}
+
+func (x *MoveForecast) GetReadState() int64 {
+	if x != nil {
+		return x.ReadState
 	}
 	return 0
 }
@@ -7976,7 +8020,7 @@ const file_parley_control_v1_control_proto_rawDesc = "" +
 	"\x06action\x18\x05 \x01(\tR\x06action\x12\x16\n" +
 	"\x06object\x18\x06 \x01(\tR\x06object\x12\x14\n" +
 	"\x05index\x18\a \x01(\x04R\x05index\x12%\n" +
-	"\x0eworkspace_slug\x18\b \x01(\tR\rworkspaceSlug\"\x82\x05\n" +
+	"\x0eworkspace_slug\x18\b \x01(\tR\rworkspaceSlug\"\xee\x05\n" +
 	"\tMigration\x12\x16\n" +
 	"\x06number\x18\x01 \x01(\x04R\x06number\x12\x1c\n" +
 	"\tworkspace\x18\x02 \x01(\tR\tworkspace\x12\x12\n" +
@@ -8005,7 +8049,12 @@ const file_parley_control_v1_control_proto_rawDesc = "" +
 	"\rnot_before_us\x18\x16 \x01(\x03R\vnotBeforeUs\x12 \n" +
 	"\fpause_max_us\x18\x17 \x01(\x03R\n" +
 	"pauseMaxUs\x12$\n" +
-	"\x0eahead_until_us\x18\x18 \x01(\x03R\faheadUntilUs\"\xd2\x02\n" +
+	"\x0eahead_until_us\x18\x18 \x01(\x03R\faheadUntilUs\x12\x1d\n" +
+	"\n" +
+	"read_state\x18\x19 \x01(\x03R\treadState\x12\x1f\n" +
+	"\vrows_behind\x18\x1a \x01(\x03R\n" +
+	"rowsBehind\x12*\n" +
+	"\x11read_state_behind\x18\x1b \x01(\x03R\x0freadStateBehind\"\xd2\x02\n" +
 	"\x14MoveWorkspaceRequest\x12\x1c\n" +
 	"\tworkspace\x18\x01 \x01(\tR\tworkspace\x12\x17\n" +
 	"\ato_cell\x18\x02 \x01(\tR\x06toCell\x12\x1b\n" +
@@ -8021,13 +8070,16 @@ const file_parley_control_v1_control_proto_rawDesc = "" +
 	"\tmigration\x18\x01 \x01(\v2\x1c.parley.control.v1.MigrationR\tmigration\x12+\n" +
 	"\x04done\x18\x02 \x01(\v2\x17.parley.control.v1.DoneR\x04done\x126\n" +
 	"\bverdicts\x18\x03 \x03(\v2\x1a.parley.control.v1.VerdictR\bverdicts\x12;\n" +
-	"\bforecast\x18\x04 \x01(\v2\x1f.parley.control.v1.MoveForecastR\bforecast\"\x8e\x01\n" +
+	"\bforecast\x18\x04 \x01(\v2\x1f.parley.control.v1.MoveForecastR\bforecast\"\xc1\x01\n" +
 	"\fMoveForecast\x12\x1a\n" +
 	"\bchannels\x18\x01 \x01(\x03R\bchannels\x12\x18\n" +
 	"\achanges\x18\x02 \x01(\x03R\achanges\x12\x14\n" +
 	"\x05bytes\x18\x03 \x01(\x03R\x05bytes\x12\x17\n" +
 	"\acopy_us\x18\x04 \x01(\x03R\x06copyUs\x12\x19\n" +
-	"\bpause_us\x18\x05 \x01(\x03R\apauseUs\"C\n" +
+	"\bpause_us\x18\x05 \x01(\x03R\apauseUs\x12\x12\n" +
+	"\x04rows\x18\x06 \x01(\x03R\x04rows\x12\x1d\n" +
+	"\n" +
+	"read_state\x18\a \x01(\x03R\treadState\"C\n" +
 	"\x14PlanRebalanceRequest\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x1b\n" +
 	"\tmoves_max\x18\x02 \x01(\x05R\bmovesMax\"\xe3\x01\n" +
