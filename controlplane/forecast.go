@@ -37,7 +37,7 @@ func (a *api) forecast(ctx context.Context, w state.Workspace, last moveStats) *
 		return nil
 	}
 	return &controlv1.MoveForecast{
-		Channels: res.Size.Channels, Changes: res.Size.Changes, Bytes: res.Size.Bytes,
+		Channels: res.Size.Channels, Changes: res.Size.Changes, Bytes: res.Size.Bytes, Rows: res.Size.Rows, ReadState: res.Size.ReadState,
 		CopyUs: int64(last.perByte * float64(res.Size.Bytes)), PauseUs: last.pause,
 	}
 }

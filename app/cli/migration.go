@@ -201,13 +201,14 @@ func getMigration(ctx context.Context, c controlv1connect.ControlServiceClient, 
 // ready. It keeps polling through a control plane outage, because the move resumes afterwards.
 func watchMigration(cmd *cobra.Command, c controlv1connect.ControlServiceClient, move *controlv1.Migration) error {
 	ctx, stderr := cmd.Context(), cmd.ErrOrStderr()
-	bar := newProgress(stderr, "changes copied:", 0)
+	bar := newProgress(stderr, "items copied:", 0)
 	defer bar.stop()
 	phase, abort := "", convoy.AbortWatch{}
 	t := time.NewTicker(pollInterval)
 	defer t.Stop()
 	for {
-		bar.set(move.GetChanges(), move.GetChanges()+move.GetBehind())
+		copied := max(move.GetChanges()+move.GetRows()+move.GetReadState(), bar.done()) // a completed move reports only its changes
+		bar.set(copied, copied+move.GetBehind()+move.GetRowsBehind()+move.GetReadStateBehind())
 		if move.GetPhase() != phase {
 			phase = move.GetPhase()
 			bar.setPhase(phase)
@@ -278,7 +279,7 @@ func moveStatus(m *controlv1.Migration) string {
 		return "paused"
 	case scheduleSuffix(m) != "":
 		return "copying" + scheduleSuffix(m)
-	case m.GetChanges() == 0 && m.GetRows() > 0:
+	case m.GetChanges() == 0 && m.GetReadState() == 0 && m.GetRows() > 0:
 		return fmt.Sprintf("copying users and channels: %d", m.GetRows())
 	case m.GetTrouble() != "":
 		return "copying; " + m.GetTrouble()
