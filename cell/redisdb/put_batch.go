@@ -18,7 +18,7 @@ var _ readstate.Batcher = (*readStateStore)(nil)
 // PutPositions implements readstate.Batcher.
 func (s *readStateStore) PutPositions(ctx context.Context, us []readstate.Update) (stored []readstate.Position, err error) {
 	stored = make([]readstate.Position, len(us))
-	size := min(putBatchSize, s.d.connector.PendingMax/4)
+	size := min(putBatchSize, s.d.connector.PendingMax/8)
 	for from := 0; from < len(us); from += size { // one unavailable server must not cancel the writes to the others
 		err = cmp.Or(err, s.putBatch(ctx, us[from:min(from+size, len(us))], stored[from:]))
 	}

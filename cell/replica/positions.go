@@ -154,8 +154,12 @@ func (c *copier) mergePositions(ctx context.Context, users []cellapi.CopyUser) e
 	return nil
 }
 
-// positionBatchSize limits the read positions in one write.
-const positionBatchSize = 1024
+const (
+	// positionBatchSize limits the read positions in one write.
+	positionBatchSize = 1024
+	// positionWriters limits the concurrent writes, which let Redis store one batch while another waits for the journal.
+	positionWriters = 4
+)
 
 // PutMarks merges read positions into the copy.
 func (w *Writer) PutMarks(ctx context.Context, users []cellapi.CopyUser) error {
@@ -163,12 +167,15 @@ func (w *Writer) PutMarks(ctx context.Context, users []cellapi.CopyUser) error {
 	if err != nil {
 		return err
 	}
+	g, ctx := errgroup.WithContext(ctx)
+	g.SetLimit(positionWriters)
 	for batch := range slices.Chunk(all, positionBatchSize) {
-		if _, err := readstate.PutPositions(ctx, w.Marks, batch); err != nil {
+		g.Go(func() error {
+			_, err := readstate.PutPositions(ctx, w.Marks, batch)
 			return err
-		}
+		})
 	}
-	return nil
+	return g.Wait()
 }
 
 // maxUncomparedPositions is the number of a user's positions up to which merging them is cheaper than

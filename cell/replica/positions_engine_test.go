@@ -14,7 +14,6 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
-	"time"
 
 	"github.com/redis/go-redis/v9"
 	"github.com/twmb/franz-go/pkg/kadm"
@@ -246,16 +245,16 @@ func BenchmarkCopyPositions(b *testing.B) {
 	ids, store := addUsers(b, c, users), openRedis(b, engineAddr(b, "PARLEY_TEST_REDIS"), openKafkaJournal(b))
 	seq, place := topology.Seq(1), there
 	markRead(b, store, ids, channels, seq)
-	report := func(b *testing.B, took time.Duration) {
+	report := func(b *testing.B) {
 		b.Helper()
-		b.ReportMetric(float64(b.N*users*channels)/took.Seconds(), "positions/s")
+		b.ReportMetric(float64(b.N*users*channels)/b.Elapsed().Seconds(), "positions/s")
 	}
 	b.Run("baseline", func(b *testing.B) {
 		for b.Loop() {
 			seq++
 			markRead(b, store, ids, channels, seq)
 		}
-		report(b, b.Elapsed())
+		report(b)
 	})
 	b.Run("copy", func(b *testing.B) {
 		source := &replica.Source{Directory: c.Cache, Marks: store}
@@ -265,7 +264,7 @@ func BenchmarkCopyPositions(b *testing.B) {
 			_, err := source.BackupClient("W1").Marks(b.Context(), "", func(us []cellapi.CopyUser) error { return w.PutMarks(b.Context(), us) })
 			testutil.Must(b, err)
 		}
-		report(b, b.Elapsed())
+		report(b)
 		wantRead(b, store, place, ids, channels, seq)
 	})
 }
