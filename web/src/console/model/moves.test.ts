@@ -46,3 +46,8 @@ test('the remaining time of a migration batch is extrapolated from its progress'
   expect(batchRemainingMs({ workspaces: 10, begunUs: us(now - 5000) }, now)).toBeUndefined()
   expect(batchRemainingMs({ workspaces: 10, moved: 5, begunUs: us(now), endedUs: us(now) }, now)).toBeUndefined()
 })
+
+test('progress includes directory rows and read state', () => {
+  const copied: Migration = { phase: 'copying', changes: '10', rows: '20', readState: '70' }
+  expect(progressOf({ ...copied, rowsBehind: '100', readStateBehind: '200' })).toBe(0.25)
+})

@@ -18,11 +18,16 @@ export const isUndecided = (m: Migration) => m.phase === 'copying' || m.phase ==
 /** Reports whether both the source and the target cell have applied a move's outcome. */
 export const hasEnded = (m: Migration) => ['moved', 'stayed', 'finished'].includes(m.phase ?? '')
 
+/** Counts the changes, directory rows and read state that a move has copied and has yet to copy. */
+const itemsOf = (m: Migration) => ({
+  done: Number(m.changes ?? 0) + Number(m.rows ?? 0) + Number(m.readState ?? 0),
+  behind: Number(m.behind ?? 0) + Number(m.rowsBehind ?? 0) + Number(m.readStateBehind ?? 0),
+})
+
 /** Returns the fraction copied, from 0 to 1, or undefined if it is not known yet. */
 export function progressOf(m: Migration): number | undefined {
   if (!isUndecided(m)) return 1
-  const done = Number(m.changes ?? 0)
-  const behind = Number(m.behind ?? 0)
+  const { done, behind } = itemsOf(m)
   if (done + behind === 0) return m.passes ? 1 : undefined
   return done / (done + behind)
 }
@@ -30,8 +35,7 @@ export function progressOf(m: Migration): number | undefined {
 /** Estimates the remaining copy time in ms from the rate so far. Returns undefined if there is no estimate. */
 export function remainingMs(m: Migration, now = Date.now()): number | undefined {
   if (phaseOf(m, now) !== 'copying') return undefined
-  const done = Number(m.changes ?? 0)
-  const behind = Number(m.behind ?? 0)
+  const { done, behind } = itemsOf(m)
   const took = now - Math.max(Number(m.begunUs ?? 0), Number(m.notBeforeUs ?? 0)) / 1000
   if (done === 0 || behind === 0 || took <= 0) return undefined
   return (behind * took) / done
