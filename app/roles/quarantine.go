@@ -28,7 +28,7 @@ func (w *cell) quarantine(ctx context.Context, ready func(), fault *storeFault) 
 	case fault.retired:
 		remedy = "stop it, and start it with empty stores to use the name again"
 	case fault.rollback.ID != 0:
-		remedy = "workspaces without one will be locked; see: parley workspace review --help"
+		remedy = "workspaces without one will be locked if they may have lost changes; see: parley workspace review --help"
 	}
 	message := fmt.Sprintf("cell %s cannot serve: %s; %s", w.ID, fault.reason, remedy)
 	w.log.Error("the cell cannot serve from its store", "reason", fault.reason, "remedy", remedy, "store", string(w.storeID), "dir", w.Dir)

@@ -21,10 +21,18 @@ const (
 
 // openCheckpoints begins a run of checkpoints, or reads the rollback that is pending.
 func (w *cell) openCheckpoints(ctx context.Context) (err error) {
-	log, ok := w.messages.(checkpoint.Store)
-	if !ok {
+	if _, ok := w.messages.(checkpoint.Store); !ok {
 		return problem.New(problem.Internal, "the message store %T does not support checkpoints", w.messages)
 	}
+	cfg := w.checkpointConfig()
+	if w.checkpoints, w.rollback, err = checkpoint.Open(ctx, cfg); w.checkpoints != nil && cfg.Changes != nil {
+		w.directory.CountChanges(w.checkpoints)
+	}
+	return err
+}
+
+func (w *cell) checkpointConfig() checkpoint.Config {
+	log, _ := w.messages.(checkpoint.Store) // openCheckpoints has checked the type
 	cfg := checkpoint.Config{
 		Directory: w.directory, Log: log, StoreID: string(w.storeID), Logger: w.log,
 		PreviousStart: time.UnixMilli(int64(w.previousRun)), //nolint:gosec // it is a time
@@ -35,8 +43,19 @@ func (w *cell) openCheckpoints(ctx context.Context) (err error) {
 			cfg.Engines++
 		}
 	}
-	w.checkpoints, w.rollback, err = checkpoint.Open(ctx, cfg)
-	return err
+	if counts, ok := w.messages.(checkpoint.CountLog); ok && w.Stores.postgres() && w.shared == nil {
+		cfg.Changes = &checkpoint.Changes{Directory: w.directory, Log: counts, Witnessed: w.witnessedCheckpoints}
+	}
+	return cfg
+}
+
+// witnessedCheckpoints returns the checkpoints in etcd, which has none if it denies access to them.
+func (w *cell) witnessedCheckpoints(ctx context.Context) ([]checkpoint.Checkpoint, error) {
+	seen, err := w.registry.Checkpoints(ctx, w.ID, w.storeID)
+	if problem.Is(err, problem.Denied) {
+		return nil, nil
+	}
+	return seen, err
 }
 
 // wireCheckpoints adds the rollback check. It follows the store check, so it sees only the cell's own stores.
@@ -111,11 +130,22 @@ func (w *cell) endRollback(ctx context.Context) (ended bool) {
 	defer cancel()
 	var err error
 	if slices.ContainsFunc(w.registry.Cells(), func(c regions.Cell) bool { return c.ID == w.ID && c.Rollback == w.rollback.ID }) {
-		err = w.directory.AcceptRollback(ctx, w.rollback.ID)
+		err = w.acceptRollback(ctx)
 	}
 	pending, readErr := checkpoint.Pending(ctx, w.directory)
 	if err = errors.Join(err, readErr); err != nil {
 		w.log.Warn("failed to end the rollback; retrying", "err", err)
 	}
 	return err == nil && pending != w.rollback
+}
+
+func (w *cell) acceptRollback(ctx context.Context) error {
+	loss, err := checkpoint.FindLoss(ctx, w.checkpointConfig(), w.rollback)
+	if err != nil {
+		return err
+	}
+	if loss.Proven() {
+		w.log.Warn("only the directory was rolled back; workspaces that lost no change reopen without a lock")
+	}
+	return w.directory.AcceptLoss(ctx, w.rollback.ID, loss)
 }

@@ -42,22 +42,22 @@ func (d *Directory) Assign(ctx context.Context, self topology.CellID, orders []c
 	}
 	err = d.tx(ctx, func(tx *txn) error {
 		// All rows are locked in ID order and before the change counter, which prevents deadlocks.
-		locked := rowsByID{}
-		for _, id := range slices.Sorted(maps.Keys(changed)) {
-			w, err := lockOrInsert(ctx, tx, changed[id])
-			if err != nil {
-				return err
-			}
-			locked[id], rows[id] = w, w
+		ids := slices.Sorted(maps.Keys(changed))
+		if err := insertMissing(ctx, tx, mapSlice(ids, func(id topology.WorkspaceID) Workspace { return changed[id] })...); err != nil {
+			return err
 		}
+		locked, err := lockWorkspaces(ctx, tx, ids)
+		if err != nil {
+			return err
+		}
+		maps.Copy(rows, locked)
 		var final rowsByID
 		out, final = applyOrders(rows, self, orders) // the rows that are not locked stay unchanged again
+		var steps []transition
 		for id, w := range final {
-			if err := d.replaceWorkspace(ctx, tx, locked[id], w); err != nil {
-				return err
-			}
+			steps = append(steps, transition{locked[id], w})
 		}
-		return nil
+		return replaceWorkspaces(ctx, tx, steps...)
 	})
 	if err != nil {
 		return nil, err
@@ -97,13 +97,18 @@ func applyOrders(rows rowsByID, self topology.CellID, orders []cellapi.Assignmen
 
 // lockOrInsert locks a workspace's row. If there is none, it first inserts one without data.
 func lockOrInsert(ctx context.Context, tx *txn, w Workspace) (Workspace, error) {
-	// If two processes race to insert the row, the loser uses the winner's.
-	_, err := tx.ExecContext(ctx, `INSERT INTO workspaces (id, epoch, generation, state, slug, name) VALUES ($1, $2, 0, $3, $4, $5) ON CONFLICT (id) DO NOTHING`,
-		w.ID, w.Epoch, StateMoved, w.Slug, w.Name)
-	if err != nil {
+	if err := insertMissing(ctx, tx, w); err != nil {
 		return Workspace{}, err
 	}
 	return lockWorkspace(ctx, tx, w.ID)
+}
+
+// insertMissing inserts a row without data for each workspace that has none. If two processes race to insert a row, the
+// loser uses the winner's.
+func insertMissing(ctx context.Context, tx *txn, rows ...Workspace) error {
+	const columns = `id, epoch, generation, state, slug, name`
+	return execSet(ctx, tx, columns, mapSlice(rows, func(w Workspace) []any { return []any{w.ID, w.Epoch, 0, StateMoved, w.Slug, w.Name} }),
+		`INSERT INTO workspaces (`+columns+`) SELECT * FROM input WHERE true ON CONFLICT (id) DO NOTHING`)
 }
 
 // OpenPromoted completes promotions in one transaction: it opens each row that is still being
@@ -116,23 +121,24 @@ func (d *Directory) OpenPromoted(ctx context.Context, promoted []Workspace) (out
 	if len(promoted) == 0 {
 		return nil, nil
 	}
-	err = d.txInvalidating(ctx, func(tx *txn) (err error) {
-		rows := rowsByID{}
-		for _, id := range slices.Sorted(slices.Values(idsOf(promoted))) {
-			if rows[id], err = lockWorkspace(ctx, tx, id); err != nil {
-				return err
-			}
+	err = d.txInvalidating(ctx, func(tx *txn) error {
+		rows, err := lockWorkspaces(ctx, tx, idsOf(promoted))
+		if err != nil {
+			return err
 		}
+		var opened []Workspace
 		out = make([]Workspace, len(promoted))
 		for i, w := range promoted {
 			if row := rows[w.ID]; row.Promoting && row.Epoch == w.Epoch {
-				if rows[w.ID], err = openPromoted(ctx, tx, row); err != nil {
-					return err
-				}
+				row.State, row.Promoting = StateOpen, false
+				rows[w.ID], opened = row, append(opened, row)
 			}
 			out[i] = rows[w.ID]
 		}
-		return nil
+		if err := adoptCopiedOutbox(ctx, tx, mapSlice(opened, Workspace.Place)); err != nil {
+			return err
+		}
+		return updateWorkspaces(ctx, tx, opened...)
 	})
 	if err != nil {
 		return nil, err
@@ -146,14 +152,6 @@ func idsOf(rows []Workspace) []topology.WorkspaceID {
 		ids[i] = rows[i].ID
 	}
 	return ids
-}
-
-func openPromoted(ctx context.Context, tx *txn, w Workspace) (Workspace, error) {
-	if err := adoptCopiedOutbox(ctx, tx, w.Place()); err != nil {
-		return w, err
-	}
-	w.State, w.Promoting = StateOpen, false
-	return w, updateWorkspace(ctx, tx, w)
 }
 
 // Assign applies assignment orders to the rows of cell self.

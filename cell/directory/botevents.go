@@ -117,6 +117,7 @@ func (d *Directory) SyncBot(ctx context.Context, p topology.Place, s BotSync, no
 		if err := lockForWrite(ctx, tx, p); err != nil {
 			return err
 		}
+		tx.background = true
 		if state, err = readBotSync(ctx, tx, p, s); err != nil {
 			return err
 		}

@@ -53,6 +53,7 @@ func (d *Directory) PutAppStatus(ctx context.Context, p topology.Place, bot topo
 		if err := lockForWrite(ctx, tx, p); err != nil {
 			return err
 		}
+		tx.background = true
 		_, err := tx.ExecContext(ctx, `UPDATE app_deliveries SET verified = $4, last_error = $5, failed = $6 WHERE workspace = $1 AND generation = $2 AND bot = $3`,
 			p.Workspace, p.Generation, bot, boolToInt(a.Verified), a.LastError, int64(a.LastErrorTS))
 		return err

@@ -23,31 +23,50 @@ func checkpointName(key int32) string { return checkpointPrefix + strconv.Itoa(i
 
 // Checkpoints implements checkpoint.Store.
 func (d *Directory) Checkpoints(ctx context.Context, keys ...int32) (map[int32]int64, error) {
-	var args []any
-	where := `name LIKE '` + checkpointPrefix + `%'`
-	if len(keys) > 0 {
-		names := make([]string, len(keys))
-		for i, key := range keys {
-			names[i] = checkpointName(key)
+	return d.readCounters(ctx, checkpointPrefix, keys)
+}
+
+// hasPrefix finds by index the counters whose name is $1 followed by a digit.
+const hasPrefix = `name > $1 AND name < $1 || ':'`
+
+// readCounters returns the counters that are named by a prefix and one of the keys, or any key if none is given.
+func (d *Directory) readCounters(ctx context.Context, prefix string, keys []int32) (map[int32]int64, error) {
+	const query = `SELECT name, value FROM counters WHERE `
+	if len(keys) == 0 {
+		rows, err := queryAll(ctx, d, scanCounter, query+hasPrefix, prefix)
+		return countersByKey(prefix, rows), err
+	}
+	var rows []namedCounter
+	for part := range slices.Chunk(keys, maxQueryValues) {
+		var args []any
+		names := placeholders(&args, mapSlice(part, func(key int32) string { return prefix + strconv.Itoa(int(key)) }))
+		found, err := queryAll(ctx, d, scanCounter, query+`name IN (`+names+`)`, args...)
+		if err != nil {
+			return nil, err
 		}
-		where = `name IN (` + placeholders(&args, names) + `)`
+		rows = append(rows, found...)
 	}
-	type row struct {
-		name string
-		seq  int64
-	}
-	scan := func(s scanner) (r row, err error) {
-		err = s.Scan(&r.name, &r.seq)
-		return r, err
-	}
-	rows, err := queryAll(ctx, d, scan, `SELECT name, value FROM counters WHERE `+where, args...)
+	return countersByKey(prefix, rows), nil
+}
+
+type namedCounter struct {
+	name  string
+	value int64
+}
+
+func scanCounter(s scanner) (c namedCounter, err error) {
+	err = s.Scan(&c.name, &c.value)
+	return c, err
+}
+
+func countersByKey(prefix string, rows []namedCounter) map[int32]int64 {
 	out := make(map[int32]int64, len(rows))
 	for _, r := range rows {
-		if key, err := strconv.ParseInt(strings.TrimPrefix(r.name, checkpointPrefix), 10, 32); err == nil {
-			out[int32(key)] = r.seq
+		if key, err := strconv.ParseInt(strings.TrimPrefix(r.name, prefix), 10, 32); err == nil {
+			out[int32(key)] = r.value
 		}
 	}
-	return out, err
+	return out
 }
 
 // RaiseCheckpoints implements checkpoint.Store.
@@ -72,33 +91,5 @@ func (d *Directory) DeleteCheckpoints(ctx context.Context, keys []int32) error {
 			}
 		}
 		return nil
-	})
-}
-
-// changeIDGap exceeds the change IDs that a rollback can have lost. A message log that was not rolled
-// back has seen those IDs, and would ignore outbox entries that reused them.
-const changeIDGap = 1 << 32
-
-// AcceptRollback ends a rollback that the control plane has handled. The cell stops being the primary
-// of every workspace but keeps the data, so only a later promotion opens one. Repeating it has no effect.
-func (d *Directory) AcceptRollback(ctx context.Context, id int64) error {
-	return d.tx(ctx, func(tx *txn) error {
-		if first, err := exists(ctx, tx, raiseCounter, checkpointName(checkpoint.FloorKey), id); err != nil || !first {
-			return err
-		}
-		rows, err := queryRows(ctx, tx, scanWorkspace, `SELECT `+workspaceColumns+` FROM workspaces WHERE state IN ($1, $2, $3) ORDER BY id`+tx.forUpdate,
-			StateOpen, StateClosing, StateFenced)
-		if err != nil {
-			return err
-		}
-		for _, was := range rows {
-			w := was.withoutRole()
-			w.State = StateMoved
-			if err := d.replaceWorkspace(ctx, tx, was, w); err != nil {
-				return err
-			}
-		}
-		_, err = tx.ExecContext(ctx, `UPDATE counters SET value = value + $1 WHERE name = 'outbox'`, int64(changeIDGap))
-		return err
 	})
 }

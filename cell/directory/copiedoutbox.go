@@ -32,50 +32,53 @@ func withLogKeys(p topology.Place, page TablePage) TablePage {
 	return page
 }
 
-// adoptCopiedOutbox moves a locked generation's copied entries to the outbox, in their order.
-func adoptCopiedOutbox(ctx context.Context, tx *txn, p topology.Place) error {
-	entries, err := queryRows(ctx, tx, scanEntry, `SELECT `+entryColumns+` FROM copied_outbox WHERE workspace = $1 AND generation = $2 ORDER BY id`, p.Workspace, p.Generation)
-	if err != nil || len(entries) == 0 {
+// adoptCopiedOutbox moves the copied entries of locked generations to the outbox, in their order.
+func adoptCopiedOutbox(ctx context.Context, tx *txn, places []topology.Place) error {
+	copied, err := querySet(ctx, tx, scanEntry, placeColumns, mapSlice(places, placeRow), `SELECT `+entryColumns+` FROM copied_outbox WHERE `+inPlaces+` ORDER BY id`)
+	if err != nil || len(copied) == 0 {
 		return err
 	}
-	for _, e := range entries {
-		copied := e.pendingMarker()
-		if e.ID, err = nextChangeID(ctx, tx); err != nil {
-			return err
-		}
-		if err := storeEntry(ctx, tx, e); err != nil {
-			return err
-		}
-		if err := renumberPendingJoins(ctx, tx, e, copied); err != nil {
-			return err
-		}
-		if err := touchChannel(ctx, tx, p, e.Channel); err != nil { // it may now be blocked or being deleted
-			return err
-		}
+	id, err := nextChangeIDs(ctx, tx, int64(len(copied)))
+	if err != nil {
+		return err
 	}
-	return clearCopiedOutbox(ctx, tx, p)
+	entries := slices.Clone(copied)
+	for i := range entries {
+		entries[i].ID = id
+		id++
+	}
+	if err := storeEntries(ctx, tx, entries...); err != nil {
+		return err
+	}
+	if err := renumberPendingJoins(ctx, tx, copied, entries); err != nil {
+		return err
+	}
+	// The channels join the change feed, because they may now be blocked or being deleted.
+	channels := mapSlice(entries, func(e Entry) []any { return append(placeRow(e.Place), e.Channel, e.ID) })
+	err = execSet(ctx, tx, `ws, gen, ch, changed`, channels, `UPDATE channels SET entry = input.changed FROM input WHERE workspace = ws AND generation = gen AND id = ch`)
+	if err != nil {
+		return err
+	}
+	return clearCopiedOutbox(ctx, tx, places)
 }
 
-// renumberPendingJoins points the member rows that an entry created to its new ID. A new ID may
+// renumberPendingJoins points the member rows that each copied entry created to its new ID. A new ID may
 // equal the former ID of a later entry. That is harmless, because a member row belongs to the user's
 // latest join, so no later entry that creates rows has the user as a subject.
-func renumberPendingJoins(ctx context.Context, tx *txn, e Entry, former int64) error {
-	if e.Kind != change.Created && e.Kind != change.Joined {
-		return nil
-	}
-	for part := range slices.Chunk(e.Subjects, maxQueryValues) {
-		args := []any{e.Place.Workspace, e.Place.Generation, e.Channel, e.pendingMarker(), former}
-		from, and := tx.inList("member", placeholders(&args, part))
-		_, err := tx.ExecContext(ctx, `UPDATE members SET joined_seq = $4`+from+`
-			WHERE workspace = $1 AND generation = $2 AND channel = $3 AND joined_seq = $5`+and, args...)
-		if err != nil {
-			return err
+func renumberPendingJoins(ctx context.Context, tx *txn, copied, entries []Entry) error {
+	var rows [][]any
+	for i, e := range entries {
+		if e.Kind != change.Created && e.Kind != change.Joined {
+			continue
+		}
+		for _, u := range e.Subjects {
+			rows = append(rows, append(placeRow(e.Place), e.Channel, u, copied[i].pendingMarker(), e.pendingMarker()))
 		}
 	}
-	return nil
+	return execSet(ctx, tx, `ws, gen, ch, subject, former, marker`, rows, `UPDATE members SET joined_seq = marker FROM input
+		WHERE workspace = ws AND generation = gen AND channel = ch AND member = subject AND joined_seq = former`)
 }
 
-func clearCopiedOutbox(ctx context.Context, tx *txn, p topology.Place) error {
-	_, err := tx.ExecContext(ctx, `DELETE FROM copied_outbox WHERE workspace = $1 AND generation = $2`, p.Workspace, p.Generation)
-	return err
+func clearCopiedOutbox(ctx context.Context, tx *txn, places []topology.Place) error {
+	return execSet(ctx, tx, placeColumns, mapSlice(places, placeRow), `DELETE FROM copied_outbox WHERE `+inPlaces)
 }

@@ -11,6 +11,8 @@
 //	D3 A workspace's epoch never decreases.
 //	D4 While a workspace waits for its standby, no transaction returns a result that
 //	   depends on data that the standby has not confirmed.
+//	D5 After CountChanges, a transaction that changes a workspace succeeds only once the
+//	   message log has its change count, which shows later whether the database lost it.
 package directory
 
 import (
@@ -25,6 +27,7 @@ import (
 	"time"
 
 	"parley/cell/change"
+	"parley/internal/checkpoint"
 	"parley/internal/failpoint"
 	"parley/internal/problem"
 	"parley/internal/topology"
@@ -312,6 +315,8 @@ type Directory struct {
 	caches       subscribers                   // the caches of this process, for writes that invalidate them before returning
 
 	replications replicationCache
+	writers      writeQueues
+	changeWriter atomic.Pointer[checkpoint.Writer] // nil unless changes are counted
 }
 
 // initCoalescers connects the coalescers to d and returns d.
@@ -349,6 +354,9 @@ func lockForOutbox(ctx context.Context, tx *txn, p topology.Place) error {
 }
 
 func lockInState(ctx context.Context, tx *txn, p topology.Place, states ...State) error {
+	if err := tx.begin(p.Workspace); err != nil {
+		return err
+	}
 	var row Replication
 	err := sql.ErrNoRows
 	if storable(string(p.Workspace)) {
@@ -373,10 +381,13 @@ func errNotServed() error {
 
 // nextChangeID increments the cell's change counter. The row stays locked until the transaction
 // ends, so IDs increase in commit order.
-func nextChangeID(ctx context.Context, tx *txn) (n uint64, err error) {
-	err = tx.QueryRowContext(ctx, `UPDATE counters SET value = value + 1 WHERE name = 'outbox' RETURNING value`).Scan(&n)
+func nextChangeID(ctx context.Context, tx *txn) (uint64, error) { return nextChangeIDs(ctx, tx, 1) }
+
+// nextChangeIDs takes n consecutive change IDs, and returns the first.
+func nextChangeIDs(ctx context.Context, tx *txn, n int64) (first uint64, err error) {
+	err = tx.QueryRowContext(ctx, `UPDATE counters SET value = value + $1 WHERE name = 'outbox' RETURNING value - $1 + 1`, n).Scan(&first)
 	if tx.firstChange == 0 {
-		tx.firstChange = n
+		tx.firstChange = first
 	}
-	return n, err
+	return first, err
 }

@@ -1,6 +1,7 @@
 package directory
 
 import (
+	"cmp"
 	"context"
 	"database/sql"
 	"errors"
@@ -15,6 +16,18 @@ import (
 // engine abstracts the differences between SQLite and Postgres. They share all other SQL and the
 // migrations.
 type engine interface {
+	sqlDialect
+	// classify maps a database error to an error with a problem kind.
+	classify(err error) error
+	// rolledBack reports whether a failed COMMIT definitely had no effect.
+	rolledBack(err error) bool
+	// retryable reports whether the failed operation had no effect and may succeed if retried
+	// immediately.
+	retryable(err error) bool
+}
+
+// sqlDialect builds the SQL that differs between the engines.
+type sqlDialect interface {
 	// forUpdate returns the query suffix that locks the selected rows until the transaction ends.
 	forUpdate() string
 	// inList returns SQL fragments that restrict an UPDATE to rows whose column matches one of the
@@ -30,29 +43,8 @@ type engine interface {
 	// selectByKeys returns a query that finds by index the rows of workspace $1 and generation $2 that
 	// have the given keys. Each key is a list of placeholders.
 	selectByKeys(t table, keys []string) string
-	// classify maps a database error to an error with a problem kind.
-	classify(err error) error
-	// rolledBack reports whether a failed COMMIT definitely had no effect.
-	rolledBack(err error) bool
-	// retryable reports whether the failed operation had no effect and may succeed if retried
-	// immediately.
-	retryable(err error) bool
-}
-
-// txn is a transaction with the database's SQL dialect helpers.
-type txn struct {
-	*sql.Tx
-
-	forUpdate string
-	inList    func(column, values string) (from, and string)
-	now       func() time.Time
-	keys      secretKeys
-
-	locked       Replication // the row that lockInState returned last; zero if it was not called
-	writesBefore uint64      // that workspace's write counter before the transaction
-	firstChange  uint64      // the first change ID that the transaction took; 0 if none
-	countersOnly bool        // the transaction changes no workspace row, so replicationCache stays valid
-	listsChanged []userKey   // the users whose urev the transaction has incremented
+	// selectRows returns queries that together yield the given rows, of which there is at least one.
+	selectRows(rows [][]any) ([]boundQuery, error)
 }
 
 const (
@@ -106,29 +98,52 @@ func (d *Directory) beginCall(ctx context.Context) (_ context.Context, finish fu
 func (d *Directory) tx(ctx context.Context, do func(*txn) error) error {
 	var tx txn
 	err := d.call(ctx, func(ctx context.Context) error {
-		tx = txn{forUpdate: d.engine.forUpdate(), inList: d.engine.inList, now: d.now, keys: d.keys}
+		tx = txn{forUpdate: d.engine.forUpdate(), inList: d.engine.inList, selectRows: d.engine.selectRows, now: d.now, keys: d.keys}
 		return d.txOnce(ctx, &tx, do)
 	})
-	return d.afterTx(ctx, &tx, err)
+	if err != nil {
+		return d.afterTx(ctx, &tx, err)
+	}
+	unrecorded := d.recordChanges(ctx, &tx)
+	return cmp.Or(d.afterTx(ctx, &tx, nil), unrecorded)
 }
 
 func (d *Directory) txOnce(ctx context.Context, tx *txn, do func(*txn) error) (err error) {
-	if tx.Tx, err = d.write.BeginTx(ctx, nil); err != nil {
+	release := func() {}
+	defer func() { release() }()
+	tx.connect = func(queue topology.WorkspaceID) (*sql.Tx, error) {
+		if queue != "" {
+			acquired, err := d.writers.acquire(ctx, queue)
+			if err != nil {
+				return nil, err
+			}
+			release = acquired
+		}
+		return d.write.BeginTx(ctx, nil)
+	}
+	if d.watcher == nil { // an embedded database has one write connection, so no writer holds one while it waits
+		if err := tx.begin(""); err != nil {
+			return err
+		}
+	}
+	if err = do(tx); tx.begun == nil {
 		return err
 	}
-	err = do(tx)
+	if err == nil {
+		err = d.countChanges(ctx, tx)
+	}
 	if err == nil {
 		err = ctx.Err() // after this point, cancellation would leave the outcome unknown
 	}
 	if err != nil {
-		_ = tx.Rollback() // report the original error
+		_ = tx.begun.Rollback() // report the original error
 		return err
 	}
 	if !tx.countersOnly {
 		defer d.replications.beginCommit()()
 	}
 	defer d.sessionLists.beginCommit(tx.listsChanged)()
-	if err = tx.Commit(); err != nil && !d.engine.rolledBack(err) {
+	if err = tx.begun.Commit(); err != nil && !d.engine.rolledBack(err) {
 		return &problem.Error{
 			Kind: problem.Unknown, Msg: "the commit was not confirmed and the change may have been applied; check its result or try again", RetryAfter: retryAfter,
 			Cause: errors.Join(errUnreachable, err),

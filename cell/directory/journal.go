@@ -68,7 +68,7 @@ func (d *Directory) StartJournal(ctx context.Context, p topology.Place, keep tim
 		if !was.Journal {
 			w := was
 			w.Journal = true
-			if err := d.replaceWorkspace(ctx, tx, was, w); err != nil {
+			if err := replaceWorkspaces(ctx, tx, transition{was, w}); err != nil {
 				return err
 			}
 		}
@@ -82,27 +82,35 @@ func (d *Directory) StartJournal(ctx context.Context, p topology.Place, keep tim
 	return at, nil
 }
 
-// updateJournal sets the journal's floor and deletes obsolete entries when a locked row changes.
-func updateJournal(ctx context.Context, tx *txn, was, w Workspace) error {
-	switch {
-	case w.Rewind != 0: // RowsToRewind needs the entries
-		return nil
-	case w.Journal && (w.Epoch != was.Epoch || was.State == StateCopy): // the epoch starts with an empty journal
-		if _, err := tx.ExecContext(ctx, `UPDATE workspaces SET journal_floor = 0 WHERE id = $1`, w.ID); err != nil {
-			return err
+// updateJournals sets the journals' floors and deletes obsolete entries when locked rows change.
+func updateJournals(ctx context.Context, tx *txn, steps []transition) error {
+	var floors [][]any
+	var promoted []topology.WorkspaceID
+	var obsolete []topology.Place
+	for _, s := range steps {
+		switch was, w := s.was, s.next; {
+		case w.Rewind != 0: // RowsToRewind needs the entries
+		case w.Journal && (w.Epoch != was.Epoch || was.State == StateCopy): // the epoch starts with an empty journal
+			floors, obsolete = append(floors, []any{w.ID, 1}), append(obsolete, w.Place())
+			if w.Promoting {
+				promoted = append(promoted, w.ID)
+			}
+		case w.Journal && !was.Journal:
+			floors = append(floors, []any{w.ID, 0})
+		case w.IsStandby() && !was.IsStandby(), // the source of a swap keeps its generation
+			!w.Leaving() && !w.Journal: // a move was aborted, and no later one has begun
+			obsolete = append(obsolete, w.Place())
 		}
-		if err := keepJournalForRewind(ctx, tx, w); err != nil {
-			return err
-		}
-		return deleteRowChanges(ctx, tx, w.Place())
-	case w.Journal && !was.Journal:
-		_, err := tx.ExecContext(ctx, `UPDATE workspaces SET journal_floor = writes WHERE id = $1`, w.ID)
-		return err
-	case w.IsStandby() && !was.IsStandby(): // the source of a swap keeps its generation
-		return deleteRowChanges(ctx, tx, w.Place())
-	default:
-		return clearRowChanges(ctx, tx, w)
 	}
+	err := execSet(ctx, tx, `id, new_epoch`, floors,
+		`UPDATE workspaces SET journal_floor = CASE WHEN new_epoch = 1 THEN 0 ELSE writes END FROM input WHERE workspaces.id = input.id`)
+	if err != nil {
+		return err
+	}
+	if err := keepJournalsForRewind(ctx, tx, promoted); err != nil {
+		return err
+	}
+	return deleteRowChanges(ctx, tx, obsolete...)
 }
 
 // trimJournal bounds the journal of a locked row. Every trimInterval writes it deletes old entries

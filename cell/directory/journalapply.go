@@ -154,7 +154,7 @@ func (d *Directory) MarkSeeded(ctx context.Context, p topology.Place, epoch topo
 			return problem.New(problem.Conflict, "the copy's directory is not consistent at epoch %d; seed it again", epoch)
 		}
 		w.Seeded = true
-		return updateWorkspace(ctx, tx, w)
+		return updateWorkspaces(ctx, tx, w)
 	})
 }
 

@@ -50,6 +50,13 @@ func (d *Directory) Locked(ctx context.Context, w Workspace) (bool, error) {
 	return l.Locked, err
 }
 
+// LockedWorkspaces returns the sorted IDs of the workspaces that the cell serves and that wait for an admin's review.
+func (d *Directory) LockedWorkspaces(ctx context.Context, limit int) ([]topology.WorkspaceID, error) {
+	scan := func(s scanner) (id topology.WorkspaceID, err error) { err = s.Scan(&id); return id, err }
+	return queryAll(ctx, d, scan, `SELECT w.id FROM settings s JOIN workspaces w ON w.id = s.workspace AND w.generation = s.generation
+		WHERE s.name = $1 AND s.value LIKE '%"locked":true%' AND w.state IN ($2, $3) ORDER BY w.id LIMIT $4`, settingLoss, StateOpen, StateClosing, clampLimit(limit))
+}
+
 // LockAfterLoss records a loss and locks the workspace, which must not be open yet. If an earlier
 // loss has not been reviewed, the recorded period covers both.
 func (d *Directory) LockAfterLoss(ctx context.Context, p topology.Place, t topology.Timeline, loss cellapi.Loss) error {

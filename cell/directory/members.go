@@ -188,18 +188,20 @@ func insertOutbox(ctx context.Context, tx *txn, e *Entry) (err error) {
 	if e.LogKey = ""; tx.locked.Timeline > 0 {
 		e.LogKey = e.Key() + "-t" + strconv.FormatUint(uint64(tx.locked.Timeline), 10)
 	}
-	return storeEntry(ctx, tx, *e)
+	return storeEntries(ctx, tx, *e)
 }
 
-// storeEntry inserts an entry that has an ID into the outbox.
-func storeEntry(ctx context.Context, tx *txn, e Entry) error {
-	subjects, err := json.Marshal(e.Subjects)
-	if err != nil {
-		return err
+// storeEntries inserts entries that have IDs into the outbox.
+func storeEntries(ctx context.Context, tx *txn, entries ...Entry) error {
+	rows := make([][]any, len(entries))
+	for i, e := range entries {
+		subjects, err := json.Marshal(e.Subjects)
+		if err != nil {
+			return err
+		}
+		rows[i] = []any{e.ID, e.Place.Workspace, e.Place.Generation, e.Channel, e.Kind, e.Author, string(subjects), e.At.UnixMicro(), clampInt64(e.AtRev), e.Settings, boolToInt(e.Blocks), e.LogKey}
 	}
-	_, err = tx.ExecContext(ctx, `INSERT INTO outbox (`+entryColumns+`) VALUES ($1, $2, $3, $4, $5, $6, $7, $8, $9, $10, $11, $12)`,
-		e.ID, e.Place.Workspace, e.Place.Generation, e.Channel, e.Kind, e.Author, string(subjects), e.At.UnixMicro(), clampInt64(e.AtRev), e.Settings, boolToInt(e.Blocks), e.LogKey)
-	return err
+	return execSet(ctx, tx, entryColumns, rows, `INSERT INTO outbox (`+entryColumns+`) SELECT * FROM input`)
 }
 
 // recordUserChanges increments the urev of each user that an entry affects, and records the change

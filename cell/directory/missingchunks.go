@@ -2,9 +2,33 @@ package directory
 
 import (
 	"context"
+	"slices"
 
 	"parley/internal/topology"
 )
+
+// WithMissingChunks returns the set of the given workspace generations that have a chunk without content.
+func (d *Directory) WithMissingChunks(ctx context.Context, places []topology.Place) (map[topology.Place]bool, error) {
+	scan := func(s scanner) (p topology.Place, err error) {
+		err = s.Scan(&p.Workspace, &p.Generation)
+		return p, err
+	}
+	out := map[topology.Place]bool{}
+	for part := range slices.Chunk(places, maxQueryValues) {
+		var args []any
+		ids := placeholders(&args, mapSlice(part, func(p topology.Place) topology.WorkspaceID { return p.Workspace }))
+		found, err := queryAll(ctx, d, scan, `SELECT DISTINCT workspace, generation FROM file_chunks WHERE stored = 0 AND workspace IN (`+ids+`)`, args...)
+		if err != nil {
+			return nil, err
+		}
+		for _, p := range found {
+			if slices.Contains(part, p) {
+				out[p] = true
+			}
+		}
+	}
+	return out, nil
+}
 
 // DiscardMissingChunks removes the chunks whose content never reached a standby that is being
 // promoted. An upload that has not been posted goes back to its first missing chunk, so that the

@@ -204,7 +204,7 @@ func (d *Directory) Move(ctx context.Context, o Order) (w Workspace, err error) 
 		if w = o.After(was); w == was {
 			return nil
 		}
-		return d.replaceWorkspace(ctx, tx, was, w)
+		return replaceWorkspaces(ctx, tx, transition{was, w})
 	})
 	if err != nil {
 		return Workspace{}, err
@@ -212,20 +212,29 @@ func (d *Directory) Move(ctx context.Context, o Order) (w Workspace, err error) 
 	return w, nil
 }
 
-// replaceWorkspace stores a locked row after a step, and cleans up what the step made obsolete.
-func (d *Directory) replaceWorkspace(ctx context.Context, tx *txn, was, w Workspace) error {
-	if was.Generation != 0 && w.Generation != was.Generation && was.State != StateDeleted {
-		if err := enqueuePurge(ctx, tx, Purge{Place: was.Place(), Since: d.now()}); err != nil {
-			return err
+// transition is a workspace's row before and after a step.
+type transition struct{ was, next Workspace }
+
+// replaceWorkspaces stores locked rows after a step, and cleans up what the step made obsolete.
+func replaceWorkspaces(ctx context.Context, tx *txn, steps ...transition) error {
+	var purges []Purge
+	var swapped []topology.Place
+	for _, s := range steps {
+		if s.was.Generation != 0 && s.next.Generation != s.was.Generation && s.was.State != StateDeleted {
+			purges = append(purges, Purge{Place: s.was.Place(), Since: tx.now()})
+		}
+		if s.was.IsStandby() && s.next.Open() { // the source of the swap has drained its outbox
+			swapped = append(swapped, s.next.Place())
 		}
 	}
-	if err := updateJournal(ctx, tx, was, w); err != nil {
+	if err := updateJournals(ctx, tx, steps); err != nil {
 		return err
 	}
-	if was.IsStandby() && w.Open() { // a swap, whose source has drained its outbox
-		if err := clearCopiedOutbox(ctx, tx, w.Place()); err != nil {
-			return err
-		}
+	if err := clearCopiedOutbox(ctx, tx, swapped); err != nil {
+		return err
 	}
-	return updateWorkspace(ctx, tx, w)
+	if err := enqueuePurge(ctx, tx, purges...); err != nil {
+		return err
+	}
+	return updateWorkspaces(ctx, tx, mapSlice(steps, func(s transition) Workspace { return s.next })...)
 }

@@ -58,6 +58,12 @@ func OpenPostgres(ctx context.Context, cfg Config, now func() time.Time, log *sl
 	if err := d.backfillNames(ctx); err != nil {
 		return nil, errors.Join(err, d.Close())
 	}
+	ctx, cancel := context.WithTimeout(ctx, cfg.CallMax)
+	defer cancel()
+	warnings, _ := replicationWarnings(ctx, d.read) // a provider may deny access to the views
+	for _, warning := range warnings {
+		log.Warn("the directory database can lose acknowledged changes", "reason", warning)
+	}
 	return d, nil
 }
 

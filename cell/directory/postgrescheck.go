@@ -24,20 +24,27 @@ const minPostgresVersion = 14_00_00
 // Check connects to the database and reports every problem that would prevent opening a directory
 // there. It changes nothing.
 func Check(ctx context.Context, cfg Config) error {
-	if err := cfg.Validate(); err != nil {
+	return cfg.withConnection(ctx, func(ctx context.Context, cfg Config, db *sql.DB) error {
+		_, err := cfg.inspect(ctx, db)
+		return err
+	})
+}
+
+// withConnection calls do with the configuration's defaults filled in, a connection and a deadline.
+func (c Config) withConnection(ctx context.Context, do func(context.Context, Config, *sql.DB) error) error {
+	if err := c.Validate(); err != nil {
 		return err
 	}
-	cfg = cfg.withDefaults()
-	cc, err := cfg.connector(nil)
+	c = c.withDefaults()
+	cc, err := c.connector(nil)
 	if err != nil {
 		return err
 	}
-	ctx, cancel := context.WithTimeout(ctx, cfg.ConnectTimeout+cfg.CallMax)
+	ctx, cancel := context.WithTimeout(ctx, c.ConnectTimeout+c.CallMax)
 	defer cancel()
 	db := newPool(cc, 1)
 	defer func() { _ = db.Close() }() // no queries are in flight
-	_, err = cfg.inspect(ctx, db)
-	return err
+	return do(ctx, c, db)
 }
 
 // describe identifies the database in error messages.

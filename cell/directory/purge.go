@@ -120,15 +120,23 @@ func auditDeletion(ctx context.Context, tx *txn, e Entry) error {
 	return insertAudit(ctx, tx, e.Place, entry)
 }
 
-// enqueuePurge records a pending purge, which also notifies caches of the deletion.
-func enqueuePurge(ctx context.Context, tx *txn, p Purge) (err error) {
-	if p.Entry, err = nextChangeID(ctx, tx); err != nil {
+// enqueuePurge records pending purges, which also notifies caches of the deletions.
+func enqueuePurge(ctx context.Context, tx *txn, purges ...Purge) error {
+	if len(purges) == 0 {
+		return nil
+	}
+	entry, err := nextChangeIDs(ctx, tx, int64(len(purges)))
+	if err != nil {
 		return err
 	}
-	_, err = tx.ExecContext(ctx, `INSERT INTO purges (entry, workspace, generation, channel, author, since, due) VALUES ($1, $2, $3, $4, $5, $6, $6)
-		ON CONFLICT (workspace, generation, channel) DO NOTHING`,
-		p.Entry, p.Place.Workspace, p.Place.Generation, p.Channel, p.By, p.Since.UnixMicro())
-	return err
+	rows := make([][]any, len(purges))
+	for i, p := range purges {
+		rows[i] = []any{entry, p.Place.Workspace, p.Place.Generation, p.Channel, p.By, p.Since.UnixMicro()}
+		entry++
+	}
+	const columns = `entry, workspace, generation, channel, author, since`
+	return execSet(ctx, tx, columns, rows, `INSERT INTO purges (`+columns+`, due) SELECT *, since FROM input WHERE true
+		ON CONFLICT (workspace, generation, channel) DO NOTHING`)
 }
 
 // DropMembers removes up to limit members from a deleted channel, increments their urevs and

@@ -165,7 +165,7 @@ func (c *Cache) restoreStep(ctx context.Context, ws topology.WorkspaceID, o cell
 		if w, err = step(tx, was); err != nil || w == was {
 			return err
 		}
-		return updateWorkspace(ctx, tx, w)
+		return updateWorkspaces(ctx, tx, w)
 	})
 	c.invalidateAfter(err, Invalidation{Workspaces: []topology.WorkspaceID{ws}})
 	return w, err

@@ -23,15 +23,13 @@ const (
 	MaxRewindRows = 4000
 )
 
-// keepJournalForRewind prepares the empty journal of a standby that is being promoted. It counts a write, because
-// opening the workspace changes rows.
-func keepJournalForRewind(ctx context.Context, tx *txn, w Workspace) error {
-	if !w.Promoting {
-		return nil
-	}
-	_, err := tx.ExecContext(ctx, `UPDATE workspaces SET writes = writes + 1, journal_until = CASE WHEN journal_until < $2 THEN $2 ELSE journal_until END
-		WHERE id = $1`, w.ID, tx.now().Add(rewindJournalTTL).UnixMicro())
-	return err
+// keepJournalsForRewind prepares the empty journals of standbys that are being promoted. It counts a write, because
+// opening a workspace changes rows.
+func keepJournalsForRewind(ctx context.Context, tx *txn, ids []topology.WorkspaceID) error {
+	expiry := tx.now().Add(rewindJournalTTL).UnixMicro()
+	return execSet(ctx, tx, `id, expiry`, mapSlice(ids, func(id topology.WorkspaceID) []any { return []any{id, expiry} }),
+		`UPDATE workspaces SET writes = writes + 1, journal_until = CASE WHEN journal_until < expiry THEN expiry ELSE journal_until END
+		FROM input WHERE workspaces.id = input.id`)
 }
 
 // RowsToRewind returns the keys of the rows that a former primary changed after base. See IsJournalGap for a position
@@ -85,7 +83,7 @@ func (d *Directory) FinishRewind(ctx context.Context, p topology.Place, j Journa
 			}
 		}
 		w.Rewind, w.Seeded = 0, j.To != Position{}
-		if err := updateWorkspace(ctx, tx, w); err != nil || !w.Seeded {
+		if err := updateWorkspaces(ctx, tx, w); err != nil || !w.Seeded {
 			return err
 		}
 		if j.check() != nil || j.From != (Position{Epoch: w.Epoch}) {

@@ -128,18 +128,8 @@ func (d *Directory) enqueueCopiedPurges(ctx context.Context, tx *txn, p topology
 	return nil
 }
 
-// clearRowChanges deletes the changes recorded for an aborted move, unless a later move has begun or
-// the journal needs them. After a committed move they are purged with the generation.
-func clearRowChanges(ctx context.Context, tx *txn, w Workspace) error {
-	if w.Leaving() || w.Journal {
-		return nil
-	}
-	return deleteRowChanges(ctx, tx, w.Place())
-}
-
-func deleteRowChanges(ctx context.Context, tx *txn, p topology.Place) error {
-	_, err := tx.ExecContext(ctx, `DELETE FROM row_changes WHERE workspace = $1 AND generation = $2`, p.Workspace, p.Generation)
-	return err
+func deleteRowChanges(ctx context.Context, tx *txn, places ...topology.Place) error {
+	return execSet(ctx, tx, placeColumns, mapSlice(places, placeRow), `DELETE FROM row_changes WHERE `+inPlaces)
 }
 
 // ExistingChannels returns the set of the given channels that have not been deleted.

@@ -5,6 +5,8 @@ import (
 	"database/sql"
 	"errors"
 	"math"
+	"slices"
+	"strings"
 
 	"parley/internal/problem"
 	"parley/internal/topology"
@@ -58,7 +60,7 @@ func (d *Directory) PutWorkspace(ctx context.Context, w Workspace) error {
 				}
 			}
 		}
-		return updateWorkspace(ctx, tx, afterPut(was, w))
+		return updateWorkspaces(ctx, tx, afterPut(was, w))
 	})
 }
 
@@ -78,22 +80,47 @@ func afterPut(was, w Workspace) Workspace {
 	return next
 }
 
-// updateWorkspace updates an existing, locked workspace row and notifies caches.
-func updateWorkspace(ctx context.Context, tx *txn, w Workspace) error {
+// updateWorkspaces updates existing, locked workspace rows and notifies caches.
+func updateWorkspaces(ctx context.Context, tx *txn, rows ...Workspace) error {
+	if len(rows) == 0 {
+		return nil
+	}
 	changed, err := nextChangeID(ctx, tx)
 	if err != nil {
 		return err
 	}
-	_, err = tx.ExecContext(ctx, `UPDATE workspaces SET epoch = $2, generation = $3, state = $4, slug = $5, name = $6, changed = $7,
-		move = $8, owner = $9, reader = $10, reading = $11, timeline = $12, assigned = $13, assigned_role = $14,
-		standby_id = $15, standby_cell = $16, standby_generation = $17, standby_status = $18, promoting = $19, swapping = $20,
-		journal = $21, copied_epoch = $22, copied_writes = $23, seeded = $24, restore_id = $25, rewind_epoch = $26,
-		replacement_id = $27, replacement_cell = $28, replacement_generation = $29, replacement_status = $30 WHERE id = $1`,
-		w.ID, w.Epoch, w.Generation, w.State, w.Slug, w.Name, changed, w.Move, w.Owner, w.Reader, w.Reading, w.Timeline, w.Assigned, w.Role,
-		w.Standby.ID, w.Standby.Cell, w.Standby.Generation, w.Standby.Status, boolToInt(w.Promoting), boolToInt(w.Swapping),
-		boolToInt(w.Journal), w.Copied.Epoch, w.Copied.Writes, boolToInt(w.Seeded), w.Restore, w.Rewind,
-		w.Replacement.ID, w.Replacement.Cell, w.Replacement.Generation, w.Replacement.Status)
-	return err
+	tx.rowsChanged = append(tx.rowsChanged, idsOf(rows)...)
+	const columns = `epoch, generation, state, slug, name, changed, move, owner, reader, reading, timeline, assigned, assigned_role, ` +
+		`standby_id, standby_cell, standby_generation, standby_status, promoting, swapping, ` +
+		`journal, copied_epoch, copied_writes, seeded, restore_id, rewind_epoch, ` +
+		`replacement_id, replacement_cell, replacement_generation, replacement_status`
+	values := mapSlice(rows, func(w Workspace) []any {
+		return []any{
+			w.ID, w.Epoch, w.Generation, w.State, w.Slug, w.Name, changed, w.Move, w.Owner, w.Reader, w.Reading, w.Timeline, w.Assigned, w.Role,
+			w.Standby.ID, w.Standby.Cell, w.Standby.Generation, w.Standby.Status, boolToInt(w.Promoting), boolToInt(w.Swapping),
+			boolToInt(w.Journal), w.Copied.Epoch, w.Copied.Writes, boolToInt(w.Seeded), w.Restore, w.Rewind,
+			w.Replacement.ID, w.Replacement.Cell, w.Replacement.Generation, w.Replacement.Status,
+		}
+	})
+	return execSet(ctx, tx, `id, `+columns, values,
+		`UPDATE workspaces SET (`+columns+`) = (input.`+strings.ReplaceAll(columns, ", ", ", input.")+`) FROM input WHERE workspaces.id = input.id`)
+}
+
+// lockWorkspaces is like lockWorkspace for several rows. It locks them in ID order, which prevents deadlocks.
+func lockWorkspaces(ctx context.Context, tx *txn, ids []topology.WorkspaceID) (rowsByID, error) {
+	rows, err := querySet(ctx, tx, scanWorkspace, `id`, mapSlice(ids, func(id topology.WorkspaceID) []any { return []any{id} }),
+		`SELECT `+workspaceColumns+` FROM workspaces WHERE id IN (SELECT id FROM input) ORDER BY id`+tx.forUpdate)
+	if err != nil {
+		return nil, err
+	}
+	out := make(rowsByID, len(rows))
+	for _, w := range rows {
+		out[w.ID] = w
+	}
+	if slices.ContainsFunc(ids, func(id topology.WorkspaceID) bool { return out[id].ID == "" }) {
+		return nil, problem.New(problem.NotFound, "no such workspace in this cell")
+	}
+	return out, nil
 }
 
 // lockWorkspace returns the workspace's row and locks it until the transaction ends.

@@ -67,27 +67,33 @@ func (l *logStore) waitSync(a appliedRows) error {
 	return err
 }
 
-func checkpointKey(key int32) []byte {
-	return binary.BigEndian.AppendUint32([]byte(checkpointPrefix), uint32(key)) //nolint:gosec // keys are positive
+func checkpointKey(key int32) []byte { return counterKey(checkpointPrefix, key) }
+
+func counterKey(prefix string, key int32) []byte {
+	return binary.BigEndian.AppendUint32([]byte(prefix), uint32(key)) //nolint:gosec // keys are positive
 }
 
 // Checkpoints implements checkpoint.Store.
 func (l *logStore) Checkpoints(ctx context.Context, keys ...int32) (map[int32]int64, error) {
+	return l.readCounters(ctx, checkpointPrefix, keys)
+}
+
+func (l *logStore) readCounters(ctx context.Context, prefix string, keys []int32) (map[int32]int64, error) {
 	if err := l.db.begin(ctx); err != nil {
 		return nil, err
 	}
 	defer l.db.end()
-	lower, upper := []byte(checkpointPrefix), keyEnd([]byte(checkpointPrefix))
+	lower, upper := []byte(prefix), keyEnd([]byte(prefix))
 	if len(keys) > 0 {
-		lower, upper = checkpointKey(slices.Min(keys)), keyEnd(checkpointKey(slices.Max(keys)))
+		lower, upper = counterKey(prefix, slices.Min(keys)), keyEnd(counterKey(prefix, slices.Max(keys)))
 	}
 	out := map[int32]int64{}
 	return out, l.db.scan(lower, upper, func(k, v []byte) (bool, error) {
 		seq, n := binary.Varint(v)
-		if n <= 0 || len(k) != len(checkpointPrefix)+4 {
+		if n <= 0 || len(k) != len(prefix)+4 {
 			return false, problem.New(problem.Internal, "a checkpoint in the database is corrupt")
 		}
-		if key := int32(binary.BigEndian.Uint32(k[len(checkpointPrefix):])); len(keys) == 0 || slices.Contains(keys, key) { //nolint:gosec // keys are positive
+		if key := int32(binary.BigEndian.Uint32(k[len(prefix):])); len(keys) == 0 || slices.Contains(keys, key) { //nolint:gosec // keys are positive
 			out[key] = seq
 		}
 		return true, nil
@@ -99,25 +105,29 @@ func (l *logStore) RaiseCheckpoints(ctx context.Context, values map[int32]int64)
 	if err := l.db.space.admit(len(values) * len(checkpointPrefix)); err != nil {
 		return err
 	}
+	return l.raiseCounters(ctx, checkpointPrefix, values)
+}
+
+func (l *logStore) raiseCounters(ctx context.Context, prefix string, values map[int32]int64) error {
 	if err := l.db.begin(ctx); err != nil {
 		return err
 	}
 	defer l.db.end()
 	b := l.db.pebble.NewBatch()
-	if err := l.applyCheckpoints(b, values); err != nil {
+	if err := l.applyCheckpoints(b, prefix, values); err != nil {
 		return err
 	}
 	return l.db.waitSync(b)
 }
 
 // applyCheckpoints writes a higher stored value again, because it may not be on disk yet.
-func (l *logStore) applyCheckpoints(b *pebble.Batch, values map[int32]int64) error {
+func (l *logStore) applyCheckpoints(b *pebble.Batch, prefix string, values map[int32]int64) error {
 	l.checkpointMu.Lock()
 	defer l.checkpointMu.Unlock()
 	for key, seq := range values {
-		v, err := l.db.get(checkpointKey(key))
+		v, err := l.db.get(counterKey(prefix, key))
 		if stored, _ := binary.Varint(v); err == nil {
-			err = b.Set(checkpointKey(key), binary.AppendVarint(nil, max(stored, seq)), nil)
+			err = b.Set(counterKey(prefix, key), binary.AppendVarint(nil, max(stored, seq)), nil)
 		}
 		if err != nil {
 			return problem.Wrap(err, problem.Internal, "cannot write a checkpoint")
@@ -140,3 +150,31 @@ func (l *logStore) DeleteCheckpoints(ctx context.Context, keys []int32) error {
 	}
 	return l.db.commit(b, false)
 }
+
+var _ checkpoint.CountLog = (*logStore)(nil)
+
+// ChangeCounts implements checkpoint.CountStore.
+func (l *logStore) ChangeCounts(ctx context.Context, run int32, keys ...int32) (checkpoint.Counts, error) {
+	return l.readCounters(ctx, countPrefix(run), keys)
+}
+
+// RaiseChangeCounts implements checkpoint.CountLog. It works on a nearly full disk, so that an admin can still delete data.
+func (l *logStore) RaiseChangeCounts(ctx context.Context, run int32, counts checkpoint.Counts) error {
+	return l.raiseCounters(ctx, countPrefix(run), counts)
+}
+
+// DeleteChangeCounts implements checkpoint.CountStore.
+func (l *logStore) DeleteChangeCounts(ctx context.Context, run int32) error {
+	if err := l.db.begin(ctx); err != nil {
+		return err
+	}
+	defer l.db.end()
+	b, prefix := l.db.pebble.NewBatch(), []byte(countPrefix(run))
+	if err := b.DeleteRange(prefix, keyEnd(prefix), nil); err != nil {
+		return problem.Wrap(err, problem.Internal, "cannot delete change counts")
+	}
+	return l.db.commit(b, false)
+}
+
+// countPrefix precedes the keys of a run's change counts.
+func countPrefix(run int32) string { return string(counterKey("#changes/", run)) + "/" }

@@ -43,6 +43,7 @@ const channelsPage = 200
 // AfterLoss establishes R1 to R3 for an assignment that has a Loss. The caller must have stopped all
 // writes to the copy, and must not open it until AfterLoss has succeeded. After an error or a crash it
 // can be called again. Once it has succeeded, further calls for the same loss have no effect.
+// It revokes and locks nothing after a rollback in which the workspace is known to have lost no change.
 func AfterLoss(ctx context.Context, d Deps, a cellapi.Assignment) error {
 	if a.Loss == (cellapi.Loss{}) {
 		return nil
@@ -50,6 +51,9 @@ func AfterLoss(ctx context.Context, d Deps, a cellapi.Assignment) error {
 	p := topology.Place{Workspace: a.Workspace, Generation: a.Generation}
 	last, err := d.Directory.LastLoss(ctx, p)
 	if err != nil || last.Timeline == a.Timeline && last.Until == a.Loss.Until {
+		return err
+	}
+	if dismissed, err := d.Directory.DismissLoss(ctx, a); err != nil || dismissed {
 		return err
 	}
 	heads, err := clampDirectory(ctx, d, p)

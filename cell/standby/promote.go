@@ -4,6 +4,8 @@ import (
 	"context"
 	"time"
 
+	"golang.org/x/sync/errgroup"
+
 	"parley/cell/directory"
 	"parley/internal/problem"
 	"parley/internal/topology"
@@ -39,9 +41,10 @@ func (m *Manager) promote(ctx context.Context, steps []step, deadline time.Time)
 	if len(due) == 0 {
 		return
 	}
+	m.discardMissingChunks(ctx, due)
 	recoveries := make([]*recovery, len(due))
 	for i, s := range due {
-		if s.err = m.dir.DiscardMissingChunks(ctx, s.row.Place()); s.err == nil && s.order.Loss != (cellapi.Loss{}) {
+		if s.err == nil && s.order.Loss != (cellapi.Loss{}) {
 			recoveries[i], s.err = m.startRecovery(s.order.Assignment)
 		}
 	}
@@ -59,6 +62,26 @@ func (m *Manager) promote(ctx context.Context, steps []step, deadline time.Time)
 	if len(prepared) > 0 {
 		m.open(ctx, prepared)
 	}
+}
+
+// discardMissingChunks finds the workspaces with interrupted uploads in one query, and repairs them concurrently.
+func (m *Manager) discardMissingChunks(ctx context.Context, steps []*step) {
+	places := make([]topology.Place, len(steps))
+	for i, s := range steps {
+		places[i] = s.row.Place()
+	}
+	missing, err := m.dir.WithMissingChunks(ctx, places)
+	var repairs errgroup.Group
+	repairs.SetLimit(maxRecoveries)
+	for _, s := range steps {
+		if s.err = err; missing[s.row.Place()] {
+			repairs.Go(func() error {
+				s.err = m.dir.DiscardMissingChunks(ctx, s.row.Place())
+				return nil
+			})
+		}
+	}
+	_ = repairs.Wait() // the steps have the errors
 }
 
 func (m *Manager) startRecovery(a cellapi.Assignment) (*recovery, error) {

@@ -13,6 +13,11 @@
 //	   lacks one of them lacks the checkpoint too.
 //	C3 A witness admits a checkpoint only if the sender has every one that it admitted before.
 //
+// A directory on a database server also counts changes, which limits a rollback to the workspaces concerned:
+//
+//	C4 A run counts each change of a workspace in its transaction, never reuses a count, and copies
+//	   the count to the log before it acknowledges the change.
+//
 // See docs/adr/0031-store-ids.md.
 package checkpoint
 
@@ -47,6 +52,8 @@ const (
 	// The latest Rollback. It is pending while its ID is above the floor.
 	rollbackKey int32 = 2
 	fromKey     int32 = 3
+	// The ID of the latest Rollback whose evidence concerned only the directory.
+	directoryOnlyKey int32 = 0
 )
 
 // A run is a multiple of keysPerRun. Its keys are the run plus one of these offsets, or the run itself

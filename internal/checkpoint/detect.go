@@ -28,12 +28,18 @@ func (w *Writer) CompareStores(ctx context.Context) error {
 	}
 	runs := runsOf(directory, log)
 	for _, run := range slices.Backward(runs) {
-		if err := w.require(ctx, directory, directory[run], earlierLog[run], "the directory is older than the message log"); err != nil {
-			return err
-		}
 		if err := w.require(ctx, log, log[run], directory[run+logSeenOffset], "the message log is older than the directory"); err != nil {
 			return err
 		}
+	}
+	var behind int32 // the run with the latest checkpoint that the directory lacks
+	for _, run := range runs {
+		if earlierLog[run] > max(directory[run], earlierLog[behind]) {
+			behind = run
+		}
+	}
+	if err := w.requireInDirectory(ctx, directory, directory[behind], earlierLog[behind], 0, "the directory is older than the message log"); err != nil {
+		return err
 	}
 	if old := runs[:max(0, len(runs)-maxRuns)]; len(old) > 0 {
 		if err := w.deleteRuns(ctx, old, lastOf(directory, log, old[len(old)-1])); err != nil {
@@ -65,6 +71,9 @@ func (w *Writer) deleteRuns(ctx context.Context, runs []int32, floor int64) erro
 		keys = append(keys, run, run+logOnlyOffset, run+logSeenOffset)
 	}
 	if err := w.cfg.Directory.RaiseCheckpoints(ctx, map[int32]int64{FloorKey: floor}); err != nil {
+		return err
+	}
+	if err := w.deleteCounts(ctx, runs); err != nil {
 		return err
 	}
 	if err := w.cfg.Log.DeleteCheckpoints(ctx, keys); err != nil {
@@ -110,13 +119,13 @@ func (w *Writer) verifyOwn(ctx context.Context, witness string, seq int64) error
 		w.stop()
 		return ErrReopen
 	default:
-		return w.declare(ctx, seq, from, witness+" has seen a checkpoint that this process does not remember")
+		return w.declare(ctx, finding{missing: seq, from: from, evidence: witness + " has seen a checkpoint that this process does not remember"})
 	}
 }
 
 // Declare records a rollback for which the caller has other evidence.
 func (w *Writer) Declare(ctx context.Context, evidence string) error {
-	return w.declare(ctx, w.allocate(), 0, evidence)
+	return w.declare(ctx, finding{missing: w.allocate(), evidence: evidence})
 }
 
 // require declares a rollback if a store has an older checkpoint than it must.
@@ -124,26 +133,36 @@ func (w *Writer) require(ctx context.Context, stored map[int32]int64, have, want
 	if have >= want {
 		return w.Err()
 	}
-	return w.declare(ctx, want, latestBefore(stored, want), evidence)
+	return w.declare(ctx, finding{missing: want, from: latestBefore(stored, want), evidence: evidence})
+}
+
+// finding describes a missing checkpoint.
+type finding struct {
+	missing, from int64
+	directoryOnly bool // the evidence says nothing against the log
+	evidence      string
 }
 
 // declare durably records that a checkpoint is missing and ends the run, unless it may be missing.
-func (w *Writer) declare(ctx context.Context, missing, from int64, evidence string) error {
+func (w *Writer) declare(ctx context.Context, f finding) error {
 	stored, err := w.cfg.Directory.Checkpoints(ctx, FloorKey, rollbackKey)
 	switch {
 	case err != nil:
 		return err
 	case stored[rollbackKey] != w.rollback: // it has been recorded already
-	case missing <= stored[FloorKey]:
+	case f.missing <= stored[FloorKey]:
 		return w.Err()
 	case w.cfg.Intact != nil && !w.cfg.Intact(ctx):
 		return problem.New(problem.Unavailable, "the cell's directory or message log is unavailable or was wiped")
 	default:
-		id := max(missing, time.Now().UnixMicro())
-		if err := w.cfg.Directory.RaiseCheckpoints(ctx, map[int32]int64{rollbackKey: id, fromKey: from}); err != nil {
+		values := map[int32]int64{rollbackKey: max(f.missing, time.Now().UnixMicro()), fromKey: f.from}
+		if f.directoryOnly {
+			values[directoryOnlyKey] = values[rollbackKey]
+		}
+		if err := w.cfg.Directory.RaiseCheckpoints(ctx, values); err != nil {
 			return err
 		}
-		w.cfg.Logger.Error("the cell's stores were rolled back to an earlier state", "evidence", evidence, "missing", time.UnixMicro(missing).UTC())
+		w.cfg.Logger.Error("the cell's stores were rolled back to an earlier state", "evidence", f.evidence, "missing", time.UnixMicro(f.missing).UTC())
 	}
 	w.stop()
 	return ErrReopen

@@ -28,6 +28,7 @@ type Config struct {
 	// PreviousStart is when a process last started with these stores. If they have no checkpoints, that was
 	// an earlier release, and a rollback before then was the operator's way back to that release.
 	PreviousStart time.Time
+	Changes       *Changes // nil unless changes are counted
 	Logger        *slog.Logger
 }
 
@@ -43,6 +44,7 @@ type Writer struct {
 
 	inCommits     bool // every commit to the log includes a checkpoint
 	logOnly, both lane
+	recording     lane
 	// The run's checkpoint in each store; guarded by both.
 	inDirectory, inLog int64
 
@@ -51,6 +53,8 @@ type Writer struct {
 	latest    int64 // the highest durable checkpoint
 	committed int64 // the highest checkpoint that a commit has included
 	witnesses map[string]*witnessState
+	// The run's committed changes, those that the log may lack, and those that no checkpoint is known to follow.
+	counts, unrecorded, unverified Counts
 }
 
 // Open begins a run. It returns no Writer while a rollback is pending.
@@ -83,6 +87,7 @@ func newWriter(cfg Config, run int32) *Writer {
 	return &Writer{
 		cfg: cfg, run: run, stopped: stopped, stop: sync.OnceFunc(func() { close(stopped) }),
 		logOnly: lane{busy: make(chan struct{}, 1)}, both: lane{busy: make(chan struct{}, 1)}, witnesses: map[string]*witnessState{},
+		recording: lane{busy: make(chan struct{}, 1)}, counts: Counts{}, unrecorded: Counts{countingKey: 1}, unverified: Counts{},
 	}
 }
 
@@ -136,9 +141,11 @@ func (w *Writer) Write(ctx context.Context, directory bool) error {
 	if !directory && w.coversCommits() {
 		return nil
 	}
-	return w.logOnly.do(ctx, func(ctx context.Context) error {
-		return w.writeLog(ctx, w.run+logOnlyOffset, w.allocate())
-	})
+	return w.logOnly.do(ctx, w.writeLogOnly)
+}
+
+func (w *Writer) writeLogOnly(ctx context.Context) error {
+	return w.writeLog(ctx, w.run+logOnlyOffset, w.allocate())
 }
 
 // coversCommits reports whether a durable checkpoint follows every commit to the log, also those of earlier runs.
@@ -158,7 +165,7 @@ func (w *Writer) writeBoth(ctx context.Context) error {
 	if directory[rollbackKey] != w.rollback { // another process has detected a rollback
 		w.stop()
 	}
-	if err := w.require(ctx, directory, directory[w.run], w.inDirectory, "the directory lacks a checkpoint that this process wrote"); err != nil {
+	if err := w.requireInDirectory(ctx, directory, directory[w.run], w.inDirectory, w.inLog, "the directory lacks a checkpoint that this process wrote"); err != nil {
 		return err
 	}
 	log, err := w.cfg.Log.Checkpoints(ctx, w.run)
@@ -168,11 +175,17 @@ func (w *Writer) writeBoth(ctx context.Context) error {
 	if err := w.require(ctx, log, log[w.run], w.inLog, "the message log lacks a checkpoint that this process wrote"); err != nil {
 		return err
 	}
-	seq := w.allocate()
+	if err := w.flushCounts(ctx); err != nil {
+		return err
+	}
+	seq, previous, counts := w.allocate(), w.inDirectory, w.cloneCounts(w.unverified)
 	if err := w.cfg.Directory.RaiseCheckpoints(ctx, map[int32]int64{w.run: seq, w.run + logSeenOffset: w.inLog}); err != nil {
 		return err
 	}
 	w.inDirectory = seq
+	if err := w.verifyCounts(ctx, counts, previous); err != nil {
+		return err
+	}
 	if err := w.writeLog(ctx, w.run, seq); err != nil {
 		return err
 	}
