@@ -10,6 +10,7 @@ import (
 	"parley/controlplane/failover"
 	"parley/controlplane/state"
 	controlv1 "parley/internal/gen/parley/control/v1"
+	"parley/internal/topology"
 	"parley/internal/wire/cellapi"
 	"parley/placement"
 )
@@ -35,6 +36,7 @@ func (a *api) describeWorkspace(w state.Workspace) *controlv1.Workspace {
 // addReplication sets the standby fields of w from r and the cells' latest reports.
 func (a *api) addReplication(w *controlv1.Workspace, r state.Replication, health map[string]failover.Health) {
 	w.StandbyPolicy, w.AllowQuorumLoss, w.Timeline, w.Promoting = policyName(r.Policy), r.Policy.AllowQuorumLoss, r.Timeline, r.Opening()
+	w.Locked = r.Timeline > 0 && slices.Contains(a.n.lead.loads()[topology.CellID(w.GetCell())].Locked, topology.WorkspaceID(w.GetId()))
 	w.Standby, w.RetainedCopies, w.UnplacedReason = nil, nil, ""
 	a.n.fsm.read(func(s *state.State) {
 		w.StandbyDefault = r.Policy.Default || r.Policy.Mode == state.StandbyNone && !s.Workspaces[w.GetId()].NoStandby

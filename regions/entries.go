@@ -85,6 +85,8 @@ type Load struct {
 	StoreFault string `json:"store_fault,omitempty"`
 	// Rollback is set if the fault is that the store was rolled back.
 	Rollback checkpoint.Rollback `json:"rollback,omitzero"`
+	// Locked lists the workspaces that are locked for review.
+	Locked []topology.WorkspaceID `json:"locked,omitempty"`
 	// Refusing lists the processes that have a store fault, in a cell's summed report.
 	Refusing []string `json:"-"`
 

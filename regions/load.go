@@ -35,6 +35,9 @@ func sumLoads(parts []Load) []Load {
 }
 
 func addLoad(sum, p Load) Load {
+	if len(p.Locked) > len(sum.Locked) { // every process reports those of the whole cell
+		sum.Locked = p.Locked
+	}
 	sum.Connections += p.Connections
 	sum.PostsPerS += p.PostsPerS
 	sum.DeliveriesPerS += p.DeliveriesPerS

@@ -302,7 +302,11 @@ func waitActive(ctx context.Context, c controlv1connect.ControlServiceClient, id
 func workspaceTable(rows ...*controlv1.Workspace) table {
 	t := table{head: []string{"ID", "SLUG", "NAME", "HOME", "CELL", "EPOCH", "STATE", "PIN", "CREATED", "VERSION"}}
 	for _, w := range rows {
-		t.add(w.GetId(), w.GetSlug(), w.GetName(), w.GetHomeRegion(), w.GetCell(), strconv.FormatUint(w.GetEpoch(), 10), w.GetState(),
+		state := w.GetState()
+		if w.GetLocked() && state == "active" {
+			state = "locked"
+		}
+		t.add(w.GetId(), w.GetSlug(), w.GetName(), w.GetHomeRegion(), w.GetCell(), strconv.FormatUint(w.GetEpoch(), 10), state,
 			orDash(w.GetPin()), formatTime(w.GetCreatedUs()), strconv.FormatUint(w.GetVersion(), 10))
 	}
 	addStandbyColumns(&t, rows)

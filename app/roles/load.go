@@ -46,6 +46,7 @@ func (w *cell) reportLoad(ctx context.Context, ready func()) error {
 		for _, n := range queries {
 			next.searches += float64(n) / took
 		}
+		next.locked = len(w.lockedWorkspaces(ctx))
 		if next != last || beat%loadHeartbeatTicks == 0 {
 			last = next
 			w.report(ctx, next, at, took, w.busiest(usage, posts, queries, deliveries, took))
@@ -62,7 +63,7 @@ func (w *cell) reportLoad(ctx context.Context, ready func()) error {
 type load struct {
 	posts, deliveries, searches, bytes float64 // per second
 	usage                              regions.Usage
-	connections                        int
+	connections, locked                int
 	damage                             string
 }
 
@@ -78,6 +79,9 @@ func (w *cell) report(ctx context.Context, l load, at time.Time, seconds float64
 		r.Cores = w.cores
 	} else {
 		r.Whole = true
+	}
+	if l.locked > 0 {
+		r.Locked = w.lockedWorkspaces(ctx)
 	}
 	w.publishLoad(r)
 }

@@ -10,6 +10,7 @@ import (
 	"parley/internal/failpoint"
 	"parley/internal/lifecycle"
 	"parley/internal/problem"
+	"parley/internal/topology"
 	"parley/regions"
 )
 
@@ -148,4 +149,11 @@ func (w *cell) acceptRollback(ctx context.Context) error {
 		w.log.Warn("only the directory was rolled back; workspaces that lost no change reopen without a lock")
 	}
 	return w.directory.AcceptLoss(ctx, w.rollback.ID, loss)
+}
+
+// lockedWorkspaces returns the workspaces that a load report lists as locked for review.
+func (w *cell) lockedWorkspaces(ctx context.Context) []topology.WorkspaceID {
+	const maxReported = 1000
+	ids, _ := w.directory.LockedWorkspaces(ctx, maxReported) // the directory reports its own outage
+	return ids
 }

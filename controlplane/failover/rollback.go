@@ -73,7 +73,7 @@ func (d *Driver) handleRollback(ctx context.Context, w RollbackWorld, cell strin
 		}
 	}
 	if d.propose(ctx, state.CellRolledBack, body) {
-		d.log.Warn("handled the rollback of a cell; its workspaces without a ready standby have lost changes and are locked for review", "cell", cell)
+		d.log.Warn("handled the rollback of a cell; its workspaces without a ready standby are locked for review unless the cell knows that they are intact", "cell", cell)
 	}
 }
 

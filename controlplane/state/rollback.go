@@ -95,7 +95,7 @@ func cellRolledBack(s *State, index uint64, at int64, b RollbackBody) (string, e
 	}
 	c.Rollback = b.ID
 	s.Cells[c.ID] = c
-	return c.ID + describeWorkspaces("locked for review", locked) + describeWorkspaces("has no copy of", missing), nil
+	return c.ID + describeWorkspaces("locked for review unless known to be intact", locked) + describeWorkspaces("has no copy of", missing), nil
 }
 
 func describeWorkspaces(what string, slugs []string) string {

@@ -382,6 +382,7 @@ export interface Workspace {
   maxPostsPerS?: number
   maxRequestsPerS?: number
   standbyDefault?: boolean
+  locked?: boolean
 }
 
 export interface PlacementPolicy {

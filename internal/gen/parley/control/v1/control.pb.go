@@ -626,8 +626,11 @@ type Workspace struct {
 	// Set if no operator has chosen the standby policy. It is then auto on a `parley serve` cluster
 	// with several cells, where it prefers the primary's region, and otherwise none.
 	StandbyDefault bool `protobuf:"varint,28,opt,name=standby_default,json=standbyDefault,proto3" json:"standby_default,omitempty"`
-	unknownFields  protoimpl.UnknownFields
-	sizeCache      protoimpl.SizeCache
+	// Set if the cell's latest report says that the workspace is locked until an admin has reviewed a
+	// loss of changes. A cell reports at most 1,000 such workspaces.
+	Locked        bool `protobuf:"varint,29,opt,name=locked,proto3" json:"locked,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Workspace) Reset() {
@@ -852,6 +855,13 @@ func (x *Workspace) GetMaxRequestsPerS() float64 {
 func (x *Workspace) GetStandbyDefault() bool {
 	if x != nil {
 		return x.StandbyDefault
+	}
+	return false
+}
+
+func (x *Workspace) GetLocked() bool {
+	if x != nil {
+		return x.Locked
 	}
 	return false
 }
@@ -7922,7 +7932,7 @@ const file_parley_control_v1_control_proto_rawDesc = "" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\x1b\n" +
 	"\aRegions\x12\x10\n" +
-	"\x03ids\x18\x01 \x03(\tR\x03ids\"\xaa\a\n" +
+	"\x03ids\x18\x01 \x03(\tR\x03ids\"\xc2\a\n" +
 	"\tWorkspace\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x12\n" +
 	"\x04slug\x18\x02 \x01(\tR\x04slug\x12\x12\n" +
@@ -7956,7 +7966,8 @@ const file_parley_control_v1_control_proto_rawDesc = "" +
 	"\x06weight\x18\x19 \x01(\x05R\x06weight\x12%\n" +
 	"\x0fmax_posts_per_s\x18\x1a \x01(\x01R\fmaxPostsPerS\x12+\n" +
 	"\x12max_requests_per_s\x18\x1b \x01(\x01R\x0fmaxRequestsPerS\x12'\n" +
-	"\x0fstandby_default\x18\x1c \x01(\bR\x0estandbyDefault\"\xf1\x01\n" +
+	"\x0fstandby_default\x18\x1c \x01(\bR\x0estandbyDefault\x12\x16\n" +
+	"\x06locked\x18\x1d \x01(\bR\x06locked\"\xf1\x01\n" +
 	"\x0fPlacementPolicy\x12\x1c\n" +
 	"\tautomatic\x18\x01 \x01(\bR\tautomatic\x12$\n" +
 	"\x0emoves_per_hour\x18\x02 \x01(\x05R\fmovesPerHour\x12\x1f\n" +
