@@ -14,6 +14,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"parley/cell/cassandra"
+	"parley/cell/directory"
 	"parley/cell/kafka"
 	"parley/cell/search/elastic"
 	"parley/internal/pki"
@@ -109,6 +110,8 @@ func (c Cell) checkAccess(ctx context.Context, name string) (warnings []string, 
 		return cassandra.CheckAccess(ctx, e.Cassandra)
 	case "kafka":
 		return kafka.CheckAccess(ctx, e.Kafka, c.Workers) // each worker's group has its name
+	case "postgres":
+		return directory.Warnings(ctx, e.Postgres)
 	case "elasticsearch":
 		return nil, elastic.CheckAccess(ctx, e.Elasticsearch)
 	default: // the health check covers the permissions
