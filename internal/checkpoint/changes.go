@@ -111,10 +111,12 @@ func (w *Writer) flushCounts(ctx context.Context) error {
 	})
 }
 
-// verifyCounts checks that the directory has changes that were committed before its latest checkpoint. From then on, it
-// cannot lose them without that checkpoint. from is the previous checkpoint.
-func (w *Writer) verifyCounts(ctx context.Context, counts Counts, from int64) error {
-	if len(counts) == 0 {
+// verifyCounts checks that the directory has changes that were committed before its latest checkpoint. It also checks the
+// last ones that it has verified before, because that checkpoint may have replaced a lost one. from is the previous checkpoint.
+func (w *Writer) verifyCounts(ctx context.Context, recent Counts, from int64) error {
+	counts := Counts{}
+	maps.Copy(counts, w.verified)
+	if maps.Copy(counts, recent); len(counts) == 0 {
 		return nil
 	}
 	stored, err := w.cfg.Changes.Directory.ChangeCounts(ctx, w.run, slices.Collect(maps.Keys(counts))...)
@@ -126,7 +128,9 @@ func (w *Writer) verifyCounts(ctx context.Context, counts Counts, from int64) er
 			return w.declare(ctx, finding{missing: w.allocate(), from: from, directoryOnly: true, evidence: "the directory lacks a change that this process committed"})
 		}
 	}
-	w.removeCounts(w.unverified, counts)
+	if w.removeCounts(w.unverified, recent); len(recent) > 0 {
+		w.verified = recent
+	}
 	return nil
 }
 

@@ -47,6 +47,7 @@ type Writer struct {
 	recording     lane
 	// The run's checkpoint in each store; guarded by both.
 	inDirectory, inLog int64
+	verified           Counts // of the latest changes that verifyCounts has found
 
 	mu        sync.Mutex
 	allocated int64
