@@ -203,6 +203,7 @@ func watchMigration(cmd *cobra.Command, c controlv1connect.ControlServiceClient,
 	ctx, stderr := cmd.Context(), cmd.ErrOrStderr()
 	bar := newProgress(stderr, "items copied:", 0)
 	defer bar.stop()
+	bar.before.Store(move.GetChanges() + move.GetRows() + move.GetReadState())
 	phase, abort := "", convoy.AbortWatch{}
 	t := time.NewTicker(pollInterval)
 	defer t.Stop()

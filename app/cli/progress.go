@@ -21,6 +21,7 @@ type progress struct {
 	total  atomic.Int64
 	done   func() int64
 	count  atomic.Int64
+	before atomic.Int64 // the part of the count that was done before the display began
 	began  time.Time
 	tty    bool
 	quit   chan struct{}
@@ -106,9 +107,9 @@ func (p *progress) show() {
 	defer p.shows.Unlock()
 	done, total := p.done(), p.total.Load()
 	took := time.Since(p.began)
-	rate := float64(done) / took.Seconds()
+	rate := float64(max(done-p.before.Load(), 0)) / took.Seconds()
 	eta := "-"
-	if done > 0 && done <= total {
+	if rate > 0 && done <= total {
 		eta = (time.Duration(float64(total-done)/rate*1e9) * time.Nanosecond).Round(time.Second).String()
 	}
 	text := fmt.Sprintf("%s %d of %d, %.0f/s, ETA %s", p.label, done, total, rate, eta)

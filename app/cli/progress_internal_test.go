@@ -6,6 +6,9 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"parley/internal/sleep"
+	"parley/internal/testutil"
 )
 
 // The ticker and setPhase print at the same instant. The race detector reports it if they do not take turns.
@@ -21,6 +24,21 @@ func TestProgress_PrintsPhasesAndPeriodicLinesToOneWriter(t *testing.T) {
 		p.stop()
 		if n := strings.Count(out.String(), "copied 0 of 10"); n != 6 {
 			t.Errorf("got %d lines, want 6:\n%s", n, &out)
+		}
+	})
+}
+
+func TestProgress_RateExcludesEarlierWork(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		var out testutil.Buffer
+		bar := newProgress(&out, "items", 0)
+		defer bar.stop()
+		bar.before.Store(500)
+		testutil.Must(t, sleep.For(t.Context(), time.Second))
+		bar.set(600, 1000)
+		if bar.setPhase("copying"); !strings.Contains(out.String(), "600 of 1000, 100/s, ETA 4s") {
+			t.Errorf("got %q", out.String())
 		}
 	})
 }
