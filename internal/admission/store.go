@@ -12,7 +12,7 @@ import (
 
 const (
 	// sharedStoreTarget is the acceptable wait while a lighter workspace is active, and soloStoreTarget otherwise.
-	sharedStoreTarget, soloStoreTarget = 100 * time.Millisecond, time.Second
+	sharedStoreTarget, soloStoreTarget = 50 * time.Millisecond, time.Second
 	// slowStoreSamples is the number of samples for which a wait may exceed sharedStoreTarget, so that a burst passes.
 	slowStoreSamples = 10
 	// storeDecrease is milder than decrease, because the queues take several intervals to respond.
@@ -72,7 +72,7 @@ func (c *Controller) tightenWrites(ws topology.WorkspaceID, a *account, shared b
 		l := &a.classes[class]
 		least := class.minLimit(c.cores, shared, l.meanHold)
 		if class == Post && shared { // a slow store may not reach the minimum rate of minLimit
-			least = float64(max(4*c.cores, c.queues[Post].cfg.MinShare))
+			least = minSlowStorePosts
 		}
 		if current := l.allowed(); current > least {
 			c.setLimit(ws, a, class, max(least, current*storeDecrease))
@@ -80,3 +80,7 @@ func (c *Controller) tightenWrites(ws topology.WorkspaceID, a *account, shared b
 		}
 	}
 }
+
+// minSlowStorePosts is the lowest limit on a workspace's concurrent posts. It is well below the number of requests that
+// the driver sends concurrently, so that the workspace leaves the store idle at times.
+const minSlowStorePosts = 2
