@@ -25,7 +25,7 @@ type lossMonitors struct {
 
 // wireLossMonitors sets up the monitors. They must stop after the channel servers and workers, whose last
 // writes they record.
-func (w *cell) wireLossMonitors() error { //nolint:unparam // all wiring steps have this signature
+func (w *cell) wireLossMonitors() error {
 	if events, ok := w.events.(refill.EventLog); ok {
 		w.monitors.events = refill.NewEventMonitor(w.directory, events, notify.Group, w.log, w.metrics.newRegistry("event log monitor"))
 		w.add(lifecycle.Part{Name: "event log monitor", Run: w.monitors.events.Run})

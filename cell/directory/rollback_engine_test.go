@@ -6,6 +6,7 @@ import (
 	"context"
 	"errors"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -74,12 +75,12 @@ func (c *rollbackCell) tick(p cellProcess) {
 
 // snapshot copies the tables that the tests change. The result puts them back in one transaction.
 func (c *rollbackCell) snapshot() (restore func()) {
-	statements := "SET LOCAL session_replication_role = replica;"
+	statements := []string{"SET LOCAL session_replication_role = replica"}
 	for _, table := range []string{"counters", "workspaces", "settings", "row_changes"} {
 		c.db.exec(c.t, "DROP TABLE IF EXISTS old_"+table+"; CREATE TABLE old_"+table+" AS TABLE "+table)
-		statements += "DELETE FROM " + table + "; INSERT INTO " + table + " TABLE old_" + table + ";"
+		statements = append(statements, "DELETE FROM "+table, "INSERT INTO "+table+" TABLE old_"+table)
 	}
-	return func() { c.db.exec(c.t, statements) }
+	return func() { c.db.exec(c.t, strings.Join(statements, ";")) }
 }
 
 func (p cellProcess) change(ctx context.Context, ws topology.WorkspaceID) error {

@@ -246,10 +246,10 @@ func (s *session) catchUp(state helloState) error {
 			continue // a conversation, or the user has left, which a channel list event reports
 		}
 		c, resumed := cursors[f.ref.Channel]
-		if !resumed {
-			if c = state.revs[i]; gained[f.ref.Channel] && m.JoinedRev > 0 {
-				c = min(c, m.JoinedRev-1)
-			}
+		if !resumed && gained[f.ref.Channel] && m.JoinedRev > 0 {
+			c = min(state.revs[i], m.JoinedRev-1)
+		} else if !resumed {
+			c = state.revs[i]
 		}
 		if err := s.ensureSubscribed(startPosition{f: f, member: m, checked: checked[i], cursor: c, resumed: resumed && s.open.ResumeExpected}); err != nil {
 			return err

@@ -55,10 +55,10 @@ func (s *readStateStore) putBatch(ctx context.Context, us []readstate.Update, st
 		case <-ctx.Done():
 			return errPutTimeout(ctx)
 		}
-		switch err { //nolint:errorlint // these sentinels are never wrapped
+		switch err {
 		case nil:
 			stored[i], err = decodeMark(calls[i].stored)
-		case errStaleGeneration, errSlotMigrating:
+		case errStaleGeneration, errSlotMigrating: //nolint:errorlint // these sentinels are never wrapped
 			retries, err = append(retries, i), nil
 		}
 		failure = cmp.Or(failure, err)

@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"net/url"
 	"slices"
+	"strconv"
 	"strings"
 	"testing"
 	"time"
@@ -71,9 +72,9 @@ func TestPostgresReturnsToAnOlderCopy(t *testing.T) {
 		}
 		awaitCheckpoints()
 		for _, slug := range locked {
-			eventually(t, "true true", func() string {
+			eventually(t, "revoked=true locked=true", func() string {
 				_, err := users[slug].Me(step(t))
-				return fmt.Sprint(err != nil && strings.Contains(err.Error(), "revoked"), isListedAsLocked(t, d, slug))
+				return fmt.Sprintf("revoked=%t locked=%t", err != nil && strings.Contains(err.Error(), "revoked"), isListedAsLocked(t, d, slug))
 			})
 		}
 		for slug, bob := range users {
@@ -93,7 +94,7 @@ func TestPostgresReturnsToAnOlderCopy(t *testing.T) {
 		}
 	}
 	d.retry(t, "workspace", "unlock", "running")
-	eventually(t, "false", func() string { return fmt.Sprint(isListedAsLocked(t, d, "running")) })
+	eventually(t, "false", func() string { return strconv.FormatBool(isListedAsLocked(t, d, "running")) })
 }
 
 func isListedAsLocked(t *testing.T, d *dev, slug string) bool {
