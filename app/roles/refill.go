@@ -38,33 +38,42 @@ func (w *cell) wireLossMonitors() error {
 	return nil
 }
 
-// addRefillJob sets up the recovery of a worker's results after data loss.
-func (w *cell) addRefillJob(name string, consumer *worker.Worker) {
-	job := &refill.Job{Process: w.name(), Directory: w.directory, Log: w.log, Places: w.placesWithData}
+// reportGaps makes a worker request a refill, or count a loss, when it has missed events.
+func (w *cell) reportGaps(name string, consumer *worker.Worker) {
 	events := w.monitors.events
-	onGap := func(ctx context.Context, _ int64) error { return events.Request(ctx, job.Name) }
-	switch name {
-	case workerMentions:
-		r := &worker.MentionReplay{Directory: w.directory, Servers: w.servers, Messages: w.messages, ReadState: w.marks, Bus: w.bus, Pacer: w.pacer, Log: w.log}
-		job.Name, job.Step = refill.Mentions, r.Step
-	case workerSearch:
-		r := w.rebuilder(lenientIndex{w.monitoredIndex(), w.log})
-		job.Name, job.Step = refill.Search, func(ctx context.Context, p topology.Place, cursor string) (string, error) {
-			step, err := r.Step(ctx, p, cursor)
-			return step.Cursor, err
-		}
-	case workerNotifications:
-		onGap = func(_ context.Context, missed int64) error {
+	if events == nil {
+		return
+	}
+	consumer.OnGap(func(ctx context.Context, missed int64) error {
+		switch name {
+		case workerMentions:
+			return events.Request(ctx, refill.Mentions)
+		case workerSearch:
+			return events.Request(ctx, refill.Search)
+		default:
 			events.NotificationsLost(missed)
 			return nil
 		}
+	})
+}
+
+// addRefillJobs sets up the recovery of mentions and search after data loss. The jobs read from channel servers, which
+// only a process with gateways may do.
+func (w *cell) addRefillJobs() {
+	if len(w.Gateways) == 0 || w.monitors == (lossMonitors{}) {
+		return
 	}
-	if events != nil {
-		consumer.OnGap(onGap)
+	add := func(name refill.JobName, step func(context.Context, topology.Place, string) (string, error)) {
+		job := &refill.Job{Name: name, Step: step, Process: w.name(), Directory: w.directory, Log: w.log, Places: w.placesWithData}
+		w.add(lifecycle.Part{Name: string(name) + " refill", Run: job.Run})
 	}
-	if job.Step != nil && w.monitors != (lossMonitors{}) {
-		w.add(lifecycle.Part{Name: name + " refill", Run: job.Run})
-	}
+	mentions := &worker.MentionReplay{Directory: w.directory, Servers: w.servers, Messages: w.messages, ReadState: w.marks, Bus: w.bus, Pacer: w.pacer, Log: w.log}
+	add(refill.Mentions, mentions.Step)
+	index := w.rebuilder(lenientIndex{w.monitoredIndex(), w.log})
+	add(refill.Search, func(ctx context.Context, p topology.Place, cursor string) (string, error) {
+		step, err := index.Step(ctx, p, cursor)
+		return step.Cursor, err
+	})
 }
 
 // placesWithData lists the workspace generations that are not deleted. That includes standbys and retained

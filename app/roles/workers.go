@@ -40,12 +40,13 @@ func (w *cell) wireWorkers() error {
 		if err != nil {
 			return err
 		}
-		w.addRefillJob(name, made)
+		w.reportGaps(name, made)
 		if err := w.metrics.newRegistry(name).Register(made); err != nil {
 			return err
 		}
 		w.add(lifecycle.Part{Name: name, Run: made.Run})
 	}
+	w.addRefillJobs()
 	if slices.Contains(w.Workers, workerSearch) {
 		w.add(lifecycle.Part{Name: "search expunge", Run: w.expungeIndex})
 	}

@@ -60,7 +60,7 @@ func TestCellRefillsEventLogAndSearch(t *testing.T) {
 	c.deleteTopic()
 	testutil.Must(t, c.front.Start(step(t)))
 	c.expectMetric(c.front, `parley_store_unrecoverable_losses_total{store="events"}`, "1")
-	c.expectMetric(c.front, `parley_store_complete{store="events"}`, "0")
+	c.expectMetric(c.front, `parley_store_complete{store="events"}`, "1") // the refill needs no worker
 	c.connectKafka()
 	for group, offsets := range kept {
 		eventually(t, "<nil>", func() string { return fmt.Sprint(c.kafka.CommitAllOffsets(step(t), group, offsets)) })
