@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"parley/cell/agree"
+	"parley/internal/refill"
 )
 
 // checkpointTimeout is twice the time that an idle cell needs to write all checkpoints.
@@ -38,8 +39,12 @@ func CompareStores(ctx context.Context, c Cell, log *slog.Logger, progress func(
 	if err != nil {
 		return agree.Report{}, err
 	}
+	lost, err := refill.LastEventLoss(ctx, s.directory)
+	if err != nil {
+		return agree.Report{}, err
+	}
 	return agree.Compare(ctx, agree.Stores{
-		Directory: s.directory, Log: s.messages, History: s.history, Events: s.events, Marks: s.marks, Index: s.index, Patience: checkpointTimeout,
+		Directory: s.directory, Log: s.messages, History: s.history, Events: s.events, Marks: s.marks, Index: s.index, Patience: checkpointTimeout, EventsLost: lost,
 		Keepers: []agree.Keeper{
 			{Name: agree.InLog, Each: f.Forgetting[0].EachChannel},
 			{Name: agree.InHistory, Each: f.Forgetting[1].EachChannel},

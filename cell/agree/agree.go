@@ -39,6 +39,9 @@ type Stores struct {
 	// Patience is how long to wait for history checkpoints to catch up with history rows. A shard
 	// owner writes checkpoints every ten seconds.
 	Patience time.Duration
+	// EventsLost is when the cell last detected a loss in the event log, in Unix microseconds, or 0. Earlier changes
+	// need no event, because the cell refills their mentions and documents from the message log.
+	EventsLost int64
 }
 
 // Names of the stores in a Difference.

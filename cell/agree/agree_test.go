@@ -131,6 +131,20 @@ func TestCompare_DetectsInjectedFaults(t *testing.T) {
 	}
 }
 
+func TestCompare_NeedsNoEventsFromBeforeAKnownLoss(t *testing.T) {
+	for _, c := range []struct {
+		missing topology.Rev // also the change's timestamp
+		lostAt  int64
+		differ  uint64
+	}{{3, 4, 0}, {3, 2, 1}, {4, 5, 0}, {4, 3, 1}} {
+		s := stores(t)
+		s.Events, s.EventsLost = lossyEvents{s.Events, c.missing}, c.lostAt
+		if r, err := agree.Compare(t.Context(), s, nil); err != nil || r.Differ != c.differ {
+			t.Errorf("%+v: got %+v, %v", c, r, err)
+		}
+	}
+}
+
 // A checkpoint may be written several seconds after its rows.
 func TestCompare_WaitsForCheckpoints(t *testing.T) {
 	for patience, differ := range map[time.Duration]uint64{0: 1, time.Minute: 0} {

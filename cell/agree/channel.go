@@ -33,9 +33,7 @@ func (c *checker) checkChannel(ctx context.Context, ref topology.ChannelRef, m w
 	if mark.Emitted > l.head { // lagging behind the log is allowed
 		c.report.add(InEvents, ref.Channel, "events are marked as emitted up to rev %d, but the log ends at %d", mark.Emitted, l.head)
 	}
-	if r := c.events[ref]; l.head > 0 && r.rev() != l.head && !c.mayHaveExpired(ref, l) {
-		c.report.add(InEvents, ref.Channel, "the last event has rev %d, but the log ends at %d", r.rev(), l.head)
-	}
+	c.checkEventHead(ref, l)
 	if err := c.comparePages(ctx, l); err != nil {
 		return err
 	}
@@ -123,6 +121,8 @@ func storedDigest(m *history.Message) digest {
 
 // logSummary holds the expected contents of a channel, computed from its log.
 type logSummary struct {
+	beforeLoss topology.Rev // of the last change before Stores.EventsLost
+
 	ref      topology.ChannelRef
 	report   *Report
 	first    topology.Rev // oldest retained rev; 0 if the log is empty
@@ -155,7 +155,9 @@ func (c *checker) readLog(ctx context.Context, l *logSummary) error {
 				l.head = row.Rev
 				continue
 			}
-			l.add(row.Rev, &ch)
+			if l.add(row.Rev, &ch); ch.TS < c.EventsLost {
+				l.beforeLoss = row.Rev
+			}
 		}
 	}
 }

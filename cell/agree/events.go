@@ -11,7 +11,10 @@ import (
 )
 
 // eventHead is the last rev of a channel in the event log.
-type eventHead struct{ last topology.Rev }
+type eventHead struct {
+	last    topology.Rev
+	missing topology.Rev // the end of the last gap, if the event log has lost data
+}
 
 func (r *eventHead) rev() topology.Rev {
 	if r == nil {
@@ -66,6 +69,18 @@ func (c *checker) readAfter(ctx context.Context, p topology.Shard, at, end event
 // eventRetryInterval is the delay between retries of an empty read.
 const eventRetryInterval = 100 * time.Millisecond
 
+// checkEventHead reports missing events that neither retention nor a known loss explains.
+func (c *checker) checkEventHead(ref topology.ChannelRef, l *logSummary) {
+	r := c.events[ref]
+	lost := r.rev() < l.head && l.head == l.beforeLoss
+	if l.head > 0 && r.rev() != l.head && !lost && !c.mayHaveExpired(ref, l) {
+		c.report.add(InEvents, ref.Channel, "the last event has rev %d, but the log ends at %d", r.rev(), l.head)
+	}
+	if r != nil && r.missing > l.beforeLoss {
+		c.report.add(InEvents, ref.Channel, "gap in events: rev %d is missing", r.missing)
+	}
+}
+
 // mayHaveExpired reports whether retention may have removed all of a channel's events: its
 // partition has expired events, and its last change is older than the retention period.
 func (c *checker) mayHaveExpired(ref topology.ChannelRef, l *logSummary) bool {
@@ -80,9 +95,11 @@ func (c *checker) checkEvent(p topology.Shard, e eventlog.Event) {
 	r := c.events[e.Channel]
 	switch {
 	case r == nil: // retention is one week, so the first event can have any rev
-		c.events[e.Channel] = &eventHead{e.Rev}
+		c.events[e.Channel] = &eventHead{last: e.Rev}
 	case e.Rev == r.last+1:
 		r.last = e.Rev
+	case e.Rev > r.last && c.EventsLost > 0:
+		r.last, r.missing = e.Rev, e.Rev-1
 	case e.Rev > r.last:
 		c.report.add(InEvents, e.Channel.Channel, "gap in events: rev %d follows rev %d", e.Rev, r.last)
 		r.last = e.Rev

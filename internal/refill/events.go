@@ -205,3 +205,9 @@ func (m *EventMonitor) Request(ctx context.Context, job JobName) error {
 	_, err := update(ctx, m.dir, nil, func(s state) { s.request(storeEvents, job) })
 	return err
 }
+
+// LastEventLoss returns when the cell last detected a loss in its event log, in Unix microseconds, or 0.
+func LastEventLoss(ctx context.Context, d Directory) (int64, error) {
+	s, err := load(ctx, d, checkTimeout)
+	return s.epoch(storeEvents), err
+}

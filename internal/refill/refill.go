@@ -44,7 +44,7 @@ const (
 
 // state holds the values of Directory. Its keys are:
 //
-//	STORE/epoch          changes with each reported loss
+//	STORE/epoch          the time of the last reported loss
 //	STORE/seen/...       how far the store has come in this epoch
 //	job/JOB/request      changes with each request; absent if the job has nothing to do
 //	job/JOB/for/STORE    the job is refilling what STORE lost
