@@ -61,7 +61,7 @@ func union(a, b []RowCursor) []RowCursor {
 	}
 	seen := map[RowCursor]bool{}
 	return slices.DeleteFunc(slices.Concat(a, b), func(c RowCursor) bool {
-		c.Writes = 0
+		c.Writes, c.Key = 0, compactKey(c.Key)
 		duplicate := seen[c]
 		seen[c] = true
 		return duplicate

@@ -149,3 +149,12 @@ func (d *Directory) ExistingChannels(ctx context.Context, p topology.Place, ids 
 	}
 	return out, nil
 }
+
+// compactKey removes the spaces that Postgres, unlike SQLite, puts between the parts of a RowCursor's key.
+func compactKey(key string) string {
+	compact, err := json.Marshal(json.RawMessage(key))
+	if err != nil {
+		return key // keysByTable reports it
+	}
+	return string(compact)
+}

@@ -37,13 +37,16 @@ func rewinds(t *testing.T, p pair) {
 	back := pair{t, p.standby, p.primary}
 	keys, err := back.standby.Directory().RowsToRewind(bg(), back.standby.place, back.primary.row(t).Copied)
 	testutil.Must(t, err)
+	for _, key := range []string{`["C2","U3"]`, `["C2", "U3"]`} { // a row that both have changed, as SQLite and Postgres name it
+		keys = append(keys, directory.RowCursor{Table: "members", Key: key})
+	}
 	j, err := back.primary.Directory().ReadJournalWith(bg(), back.primary.place, directory.Position{Epoch: 2}, keys)
 	testutil.Must(t, err)
 	rows := 0
 	for i, page := range j.Pages {
 		j.Pages[i], rows = throughJSON(t, page), rows+len(page.Rows)
 	}
-	if len(keys) == 0 || rows >= untouched {
+	if len(keys) <= 2 || rows >= untouched {
 		t.Errorf("the rewind asks for %d rows and copies %d", len(keys), rows)
 	}
 	testutil.Must(t, back.standby.Directory().FinishRewind(bg(), back.standby.place, j))
