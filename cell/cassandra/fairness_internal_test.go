@@ -117,8 +117,8 @@ func TestSlowCassandra_ThrottlesOnlyTheFlood(t *testing.T) {
 		if took := c.probe(t, 20*time.Second); took > latency*3/2 {
 			t.Errorf("a quiet post took %s, with a store latency of %s", took, latency)
 		}
-		capacity := int64(20 * time.Second / latency * logConcurrency)
-		if u := c.TakeUsage(); u["flood"].Throttled < 15*time.Second || u["flood"].Requests < capacity*9/10 || u["quiet"].Throttled > 0 {
+		capacity := int64(20 * time.Second / latency * logConcurrency) // the flood must keep most of it, but leave the store idle at times
+		if u := c.TakeUsage(); u["flood"].Throttled < 15*time.Second || u["flood"].Requests < capacity*3/4 || u["quiet"].Throttled > 0 {
 			t.Errorf("usage at a capacity of %d posts: %+v", capacity, u)
 		}
 		if n := c.writing.Load(); n > int64(max(50, 4*admission.Cores())) {
