@@ -45,7 +45,10 @@ func sources() map[string]source {
 		"Redis": {"redisdb/*.go", `KeyPrefix ?\+ ?":(\w+)`, map[string]way{
 			"r": marks, "t": fleeting, "p": fleeting, "check": kept,
 		}},
-		"Redis's read state": {"redisdb/*.go", `\.key\(bucket, "(\w+):"`, map[string]way{"m": marks, "n": mentions, "e": mentions, "u": marks, "c": mentions, "f": marks}},
+		"Redis's read state": {"redisdb/*.go", `\.key\(bucket, "(\w+):"`, map[string]way{
+			"m": marks, "n": mentions, "e": mentions, "u": marks, "c": mentions, "f": marks,
+			"p": {"holds ids only, and expires when no move or standby reads it", "the target starts its own feeds"},
+		}},
 		"Kafka": {"kafka/config.go", `\.Prefix \+ "\.(\w+)"`, map[string]way{
 			"changes": expires, "readstate": marks,
 		}},
