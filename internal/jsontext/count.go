@@ -1,6 +1,7 @@
 package jsontext
 
 import (
+	"bytes"
 	"cmp"
 	"strconv"
 	"strings"
@@ -11,11 +12,22 @@ import (
 const (
 	// defaultItemsMax limits an array or an object that has no limit of its own.
 	defaultItemsMax = 10_000
-	// depthMax is the limit of encoding/json.
-	depthMax = 10_000
+	// DepthMax limits the nesting of arrays and objects.
+	DepthMax = 100
 	// nameBytesMax is the length up to which the name of a member is kept.
 	nameBytesMax = 64
 )
+
+// Count returns an error of kind Invalid if text has more than valuesMax values or is nested too deeply.
+// Call it before decoding outside input, because a value of two bytes can take hundreds in memory. field
+// is as in Counter.
+func Count(field string, text []byte, valuesMax int) error {
+	if len(text) <= valuesMax && bytes.Count(text, []byte("["))+bytes.Count(text, []byte("{")) <= DepthMax {
+		return nil
+	}
+	_, err := (&Counter{Field: field, TotalMax: valuesMax, itemsMax: valuesMax + 1}).Write(text)
+	return err
+}
 
 // Limits holds the maximum length of a JSON array or object, and of those in it. A nil *Limits and a
 // zero Items select the default of 10,000.
@@ -33,6 +45,7 @@ type Counter struct {
 	Limits   *Limits
 	TotalMax int // the most items in all arrays and objects together
 
+	itemsMax          int // replaces defaultItemsMax
 	open              []container
 	total             int
 	inString, escaped bool
@@ -80,7 +93,7 @@ func (c *Counter) continueString(b byte) {
 }
 
 func (c *Counter) push(isArray bool) error {
-	if len(c.open) == depthMax {
+	if len(c.open) == DepthMax {
 		return invalid(c.Field, "is nested too deeply")
 	}
 	next := container{limits: c.Limits, isArray: isArray}
@@ -109,7 +122,7 @@ func (c *container) limitsOf(name string) *Limits {
 
 // countItem counts the item that begins in the innermost container.
 func (c *Counter) countItem() error {
-	innermost, limit := &c.open[len(c.open)-1], defaultItemsMax
+	innermost, limit := &c.open[len(c.open)-1], cmp.Or(c.itemsMax, defaultItemsMax)
 	if innermost.limits != nil {
 		limit = cmp.Or(innermost.limits.Items, limit)
 	}

@@ -34,3 +34,17 @@ func TestCounter(t *testing.T) {
 		}
 	}
 }
+
+func TestCount(t *testing.T) {
+	for text, valid := range map[string]bool{
+		"[" + strings.Repeat("0,", 19_999) + "0]": true,
+		"[" + strings.Repeat("0,", 20_000) + "0]": false,
+		strings.Repeat("[", 100):                  true,
+		strings.Repeat("[", 101):                  false,
+		`"` + strings.Repeat("[,", 30_000) + `"`:  true,
+	} {
+		if err := jsontext.Count("", []byte(text), 20_000); (err == nil) != valid {
+			t.Errorf("%.10s, %d bytes: got %v", text, len(text), err)
+		}
+	}
+}
