@@ -4,16 +4,17 @@ import (
 	"bytes"
 	"encoding/json"
 	"errors"
-	"io"
 	"regexp"
 	"strings"
 
-	"go.yaml.in/yaml/v3"
-
+	"parley/internal/jsontext"
 	"parley/internal/problem"
 	"parley/internal/textfile"
 	"parley/internal/wire/chat"
 )
+
+// valuesMax limits the values of a manifest. One that reaches all of Slack's limits has about 1,100.
+const valuesMax = 10_000
 
 // decode returns the value of a JSON or YAML document.
 func decode(text string) (any, error) {
@@ -42,6 +43,9 @@ func decode(text string) (any, error) {
 }
 
 func decodeJSON(data []byte) (v any, err error) {
+	if err := jsontext.Count("manifest", data, valuesMax); err != nil {
+		return nil, err
+	}
 	err = json.Unmarshal(data, &v)
 	if err == nil {
 		return v, nil
@@ -51,32 +55,4 @@ func decodeJSON(data []byte) (v any, err error) {
 		line += bytes.Count(bytes.TrimRight(data[:min(syntax.Offset, int64(len(data)))], "\n"), []byte("\n"))
 	}
 	return nil, problem.Field("manifest", "is not valid JSON: line %d: %.200s", line, err)
-}
-
-// decodeYAML uses a library that limits nesting and the expansion of aliases, because the cell runs it.
-func decodeYAML(data []byte) (first any, err error) {
-	for documents := yaml.NewDecoder(bytes.NewReader(data)); ; {
-		var v any
-		switch err := documents.Decode(&v); {
-		case errors.Is(err, io.EOF):
-			return first, nil
-		case err != nil:
-			return nil, yamlError(err)
-		case first == nil:
-			first = v
-		case v != nil:
-			return nil, problem.Field("manifest", "has several YAML documents; keep only the app's")
-		}
-	}
-}
-
-func yamlError(err error) error {
-	cause := strings.TrimPrefix(err.Error(), "yaml: ")
-	if list, ok := errors.AsType[*yaml.TypeError](err); ok && len(list.Errors) > 0 {
-		cause = list.Errors[0]
-	}
-	if strings.HasPrefix(cause, "invalid map key") {
-		cause = "replace the placeholders in {{ }}, or put them in quotes"
-	}
-	return problem.Field("manifest", "is not valid YAML: %.200s", cause)
 }

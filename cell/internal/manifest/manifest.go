@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"unicode"
 
 	"parley/cell/botevents"
 	"parley/cell/directory"
@@ -84,7 +85,18 @@ func (m *Manifest) readBotUser(n node) {
 	if name := n.object("display_name")("display_name"); name.isSet() {
 		m.BotDisplayName = visibleText(name, chat.NameRunesMax)
 	}
-	m.BotName = strings.ReplaceAll(strings.ToLower(m.BotDisplayName), " ", "_") // as Slack derives it
+	m.BotName = botName(m.BotDisplayName)
+}
+
+// botName joins the words of a display name with underscores. It keeps only the characters that a typed
+// mention can have, because the mention would otherwise end early and could name another user.
+func botName(displayName string) string {
+	const punctuation = "._-"
+	words := strings.FieldsFunc(strings.ToLower(displayName), func(r rune) bool {
+		inWord := unicode.In(r, unicode.L, unicode.Nd, unicode.Mn, unicode.Mc) || strings.ContainsRune(punctuation, r)
+		return !inWord || unicode.Is(unicode.Variation_Selector, r)
+	})
+	return cmp.Or(strings.Trim(strings.Join(words, "_"), punctuation), "app")
 }
 
 func (m *Manifest) readScopes(n node) {
