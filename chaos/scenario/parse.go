@@ -13,7 +13,6 @@ import (
 
 	"github.com/goccy/go-yaml"
 	"github.com/goccy/go-yaml/ast"
-	"github.com/goccy/go-yaml/lexer"
 	"github.com/goccy/go-yaml/parser"
 	"github.com/goccy/go-yaml/token"
 
@@ -22,11 +21,7 @@ import (
 	"parley/internal/textfile"
 )
 
-// Limits that keep parsing fast.
-const (
-	maxFileBytes = 256 << 10
-	maxNesting   = 16
-)
+const maxFileBytes = 256 << 10
 
 // Problem is an error at a position in a drill file.
 type Problem struct {
@@ -141,9 +136,12 @@ func toUTF8(content []byte) (string, *Problem) {
 //
 //nolint:ireturn // the YAML library's nodes are interfaces
 func parseDocument(text string) (root ast.Node, _ error) {
-	tokens := lexer.Tokenize(text)
-	if err := checkTokens(tokens); err != nil {
+	tokens, err := settings.Tokenize(text)
+	if err != nil {
 		return nil, err
+	}
+	if i := slices.IndexFunc(tokens, func(t *token.Token) bool { return t.Type == token.TagType }); i >= 0 {
+		return nil, &yaml.SyntaxError{Message: "YAML tags are not supported; put text that starts with ! in quotes", Token: tokens[i]}
 	}
 	file, err := parser.Parse(tokens, 0)
 	if err != nil {
@@ -159,29 +157,6 @@ func parseDocument(text string) (root ast.Node, _ error) {
 		root = doc.Body
 	}
 	return root, nil
-}
-
-// checkTokens rejects deep nesting, which is slow to parse, and tags, which drills do not use.
-func checkTokens(tokens token.Tokens) error {
-	depth, dashes := 0, 0
-	for _, t := range tokens {
-		if dashes++; t.Type != token.SequenceEntryType && t.Type != token.MappingKeyType {
-			dashes = 0
-		}
-		switch t.Type {
-		case token.SequenceStartType, token.MappingStartType:
-			depth++
-		case token.SequenceEndType, token.MappingEndType:
-			depth--
-		case token.TagType:
-			return &yaml.SyntaxError{Message: "YAML tags are not supported; put text that starts with ! in quotes", Token: t}
-		default:
-		}
-		if depth+dashes > maxNesting {
-			return &yaml.SyntaxError{Message: "this is nested too deeply", Token: t}
-		}
-	}
-	return nil
 }
 
 func problemAt(at *token.Token, message string) *Problem {

@@ -17,7 +17,11 @@ import (
 //
 //nolint:ireturn // the YAML library's nodes are interfaces
 func parseDocument(text []byte) (ast.Node, error) {
-	file, err := parser.ParseBytes(text, 0)
+	tokens, err := Tokenize(string(text))
+	if err != nil {
+		return nil, err
+	}
+	file, err := parser.Parse(tokens, 0)
 	if err != nil {
 		return nil, err
 	}
