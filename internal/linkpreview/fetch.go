@@ -2,12 +2,13 @@
 package linkpreview
 
 import (
+	"bufio"
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"io"
-	"mime"
 	"net/http"
 	"net/url"
 	"path"
@@ -39,28 +40,17 @@ type Page struct {
 
 // Fetcher fetches pages. It sends no cookies or credentials, and keeps no connection open.
 type Fetcher struct {
-	client *http.Client
-	hosts  []string
+	transport *http.Transport
+	hosts     []string
 }
 
 // NewFetcher returns a Fetcher that opens every connection through guard. Unless hosts is empty, it
 // looks up and contacts only those hosts and their subdomains.
 func NewFetcher(guard outbound.Guard, hosts []string) *Fetcher {
-	f := &Fetcher{hosts: hosts}
-	f.client = &http.Client{
-		Transport: &http.Transport{
-			DialContext: guard.DialContext, DisableKeepAlives: true,
-			TLSHandshakeTimeout: fetchTimeout, MaxResponseHeaderBytes: headerBytesMax,
-		},
-		CheckRedirect: func(r *http.Request, via []*http.Request) error {
-			if len(via) > redirectsMax {
-				return fmt.Errorf("more than %d redirects", redirectsMax)
-			}
-			r.Header.Del("Referer")
-			return f.check(r.URL)
-		},
-	}
-	return f
+	return &Fetcher{hosts: hosts, transport: &http.Transport{
+		DialContext: guard.DialContext, DisableKeepAlives: true,
+		TLSHandshakeTimeout: fetchTimeout, MaxResponseHeaderBytes: headerBytesMax,
+	}}
 }
 
 // Accepts reports whether Fetch would try to fetch a link. It sends no request.
@@ -83,25 +73,63 @@ func (f *Fetcher) check(u *url.URL) error {
 }
 
 // Fetch returns the metadata of a page, or of an image that is linked directly. It fails if the page has
-// no title, but not if only its image is unavailable.
+// no title or the link redirects to a sign-in page, but not if only the image is unavailable.
 func (f *Fetcher) Fetch(ctx context.Context, link string) (Page, error) {
-	r, err := f.get(ctx, link, "text/html,application/xhtml+xml,image/*;q=0.8")
+	u, err := url.Parse(link)
 	if err != nil {
 		return Page{}, err
 	}
-	if r.isImage {
-		return Page{Title: plainText(path.Base(r.url.Path), titleRunesMax), Image: r.body}, nil
-	}
-	page, imageLink, err := parse(r.body, r.contentType)
-	if err != nil || imageLink == "" {
-		return page, err
-	}
-	if u, err := r.url.Parse(imageLink); err == nil {
-		if image, err := f.get(ctx, u.String(), "image/jpeg,image/png,image/webp,image/gif"); err == nil && image.isImage {
-			page.Image = image.body
+	doc, err := f.getDocument(ctx, u)
+	switch {
+	case err != nil:
+		return Page{}, err
+	case doc.Image != nil:
+		return doc.Page, nil
+	case doc.Title == "":
+		return Page{}, errors.New("the page has no readable title")
+	case isSignInRedirect(u, doc.url, doc.Title):
+		return Page{}, errors.New("the link redirects to a sign-in page")
+	case doc.imageURL != nil:
+		ctx, cancel := context.WithTimeout(ctx, fetchTimeout)
+		defer cancel()
+		if image, err := f.get(ctx, doc.imageURL, "image/jpeg,image/png,image/webp,image/gif", new(redirectCount)); err == nil && image.isImage {
+			doc.Image = image.body
 		}
 	}
-	return page, nil
+	return doc.Page, nil
+}
+
+// getDocument follows redirects in HTTP and in HTML, which share the limit and the timeout.
+func (f *Fetcher) getDocument(ctx context.Context, u *url.URL) (document, error) {
+	ctx, cancel := context.WithTimeout(ctx, fetchTimeout)
+	defer cancel()
+	var redirects redirectCount
+	for {
+		r, err := f.get(ctx, u, "text/html,application/xhtml+xml,image/*;q=0.8", &redirects)
+		if err != nil {
+			return document{}, err
+		}
+		if r.isImage {
+			return document{Page: Page{Title: plainText(path.Base(r.url.Path), titleRunesMax), Image: r.body}, url: r.url}, nil
+		}
+		doc, err := parse(r.body, r.contentType, r.url)
+		if err != nil || doc.redirect == nil {
+			return doc, err
+		}
+		if err := redirects.add(); err != nil {
+			return document{}, err
+		}
+		u = doc.redirect
+	}
+}
+
+type redirectCount int
+
+func (n *redirectCount) add() error {
+	if *n++; *n > redirectsMax {
+		return fmt.Errorf("more than %d redirects", redirectsMax)
+	}
+	return nil
 }
 
 type response struct {
@@ -112,10 +140,8 @@ type response struct {
 }
 
 // get returns a whole image or the beginning of an HTML document.
-func (f *Fetcher) get(ctx context.Context, link, accept string) (response, error) {
-	ctx, cancel := context.WithTimeout(ctx, fetchTimeout)
-	defer cancel()
-	req, err := http.NewRequestWithContext(ctx, http.MethodGet, link, nil)
+func (f *Fetcher) get(ctx context.Context, u *url.URL, accept string, redirects *redirectCount) (response, error) {
+	req, err := http.NewRequestWithContext(ctx, http.MethodGet, u.String(), nil)
 	if err != nil {
 		return response{}, err
 	}
@@ -124,20 +150,25 @@ func (f *Fetcher) get(ctx context.Context, link, accept string) (response, error
 	}
 	req.Header.Set("User-Agent", userAgent)
 	req.Header.Set("Accept", accept)
-	res, err := f.client.Do(req)
+	client := http.Client{Transport: f.transport, CheckRedirect: func(r *http.Request, _ []*http.Request) error {
+		r.Header.Del("Referer")
+		return cmp.Or(redirects.add(), f.check(r.URL))
+	}}
+	res, err := client.Do(req)
 	if err != nil {
 		return response{}, err
 	}
 	defer func() { _ = res.Body.Close() }() // it was only read
 	r := response{url: res.Request.URL, contentType: res.Header.Get("Content-Type")}
-	switch mediaType, _, _ := mime.ParseMediaType(r.contentType); {
+	body := bufio.NewReader(res.Body)
+	switch mediaType := mediaTypeOf(r.contentType, body); {
 	case res.StatusCode != http.StatusOK:
 		err = fmt.Errorf("the site responded with status %d", res.StatusCode)
 	case strings.HasPrefix(mediaType, "image/"):
 		r.isImage = true
-		r.body, err = io.ReadAll(http.MaxBytesReader(nil, res.Body, imageBytesMax))
+		r.body, err = io.ReadAll(http.MaxBytesReader(nil, io.NopCloser(body), imageBytesMax))
 	case mediaType == "text/html" || mediaType == "application/xhtml+xml":
-		r.body, err = io.ReadAll(io.LimitReader(res.Body, pageBytesMax))
+		r.body, err = io.ReadAll(io.LimitReader(body, pageBytesMax))
 		if bytes.Contains(r.body, []byte("</head>")) { // the metadata is complete even if the page has stalled
 			err = nil
 		}
@@ -145,4 +176,14 @@ func (f *Fetcher) get(ctx context.Context, link, accept string) (response, error
 		err = fmt.Errorf("the link leads to %.40q, which is neither a page nor an image", mediaType)
 	}
 	return r, err
+}
+
+// mediaTypeOf returns the declared type, whose parameters may be malformed. If that says nothing, as is
+// the default in object stores, it detects the type.
+func mediaTypeOf(contentType string, body *bufio.Reader) string {
+	if contentType == "" || strings.Contains(contentType, "/octet-stream") {
+		head, _ := body.Peek(512) // a shorter body is returned whole
+		contentType = http.DetectContentType(head)
+	}
+	return strings.ToLower(strings.TrimSpace(contentType[:strings.IndexAny(contentType+";", ";,")]))
 }

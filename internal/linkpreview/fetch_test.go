@@ -18,6 +18,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"parley/internal/linkpreview"
+	"parley/internal/memtest"
 	"parley/internal/outbound"
 	"parley/internal/testutil"
 )
@@ -104,6 +105,14 @@ func TestFetch_ReadsMetadata(t *testing.T) {
 		"UTF-16":                {"text/html", "\xff\xfe" + strings.Join(strings.Split("<title>Hi</title>", ""), "\x00") + "\x00", page{Title: "Hi"}},
 		"undeclared UTF-8":      {"text/html", padding + "<title>Grüße</title>", page{Title: "Grüße"}},
 		"undeclared Latin-1":    {"text/html", "<title>Gr\xfc\xdfe</title>", page{Title: "Grüße"}},
+		"charset in a comment":  {"text/html", `<!-- <meta charset="iso-8859-1"> --><meta charset="utf-8"><title>Café Zürich</title>`, page{Title: "Café Zürich"}},
+		"charset in XML":        {"application/xhtml+xml", "<?xml version='1.0' encoding='windows-1251'?><title>\xcd\xee\xe2\xee\xf1\xf2\xe8 \xe4\xed\xff</title>", page{Title: "Новости дня"}},
+		"charset in http-equiv": {"text/html", "<meta http-equiv=Content-Type content='text/html; charset=cp1251'><title>\xcc\xe8\xf0</title>", page{Title: "Мир"}},
+		"repeated charset":      {"text/html; charset=utf-8; charset=UTF-8", "<title>Grüße</title>", page{Title: "Grüße"}},
+		"title in the body":     {"text/html", "<body><svg><title>Icon</title><title/></svg><svg/><title>T</title>", page{Title: "T"}},
+		"truncated og:title":    {"text/html", "<meta property=og:title content='Gr\xc3'><title>Grüße</title>", page{Title: "Grüße"}},
+		"base URL":              {"text/html", `<title>T</title><base href="/"><meta property=og:image content=cat.png>`, page{Title: "T", Image: []byte("pixels")}},
+		"image without a type":  {"text/html", `<title>T</title><meta property=og:image content=/blob>`, page{Title: "T", Image: []byte("GIF89a")}},
 		"oversized image":       {"text/html", `<title>T</title><meta property=og:image content=/huge.png>`, page{Title: "T"}},
 		"image in a file URL":   {"text/html", `<title>T</title><meta property=og:image content=file:///cat.png>`, page{Title: "T"}},
 		"image":                 {"image/png", "pixels", page{Title: "page", Image: []byte("pixels")}},
@@ -118,6 +127,8 @@ func TestFetch_ReadsMetadata(t *testing.T) {
 					switch r.URL.Path {
 					case "/cat.png":
 						send(w, "image/png", "pixels")
+					case "/blob":
+						send(w, "application/octet-stream", "GIF89a")
 					case "/huge.png":
 						send(w, "image/png", strings.Repeat("x", 6<<20))
 					default:
@@ -171,6 +182,62 @@ func TestFetch_LimitsRedirects(t *testing.T) {
 		n := newNetwork(t, func(w http.ResponseWriter, r *http.Request) { http.Redirect(w, r, "/again", http.StatusFound) })
 		if _, err := n.fetcher().Fetch(t.Context(), "http://site.test/"); err == nil || len(n.dialed) != 6 {
 			t.Errorf("got error %v after %d requests, want one after 6", err, len(n.dialed))
+		}
+	})
+}
+
+func TestFetch_FollowsRedirectsToContent(t *testing.T) {
+	refresh := func(content string) string {
+		return `<title>Redirecting...</title><meta http-equiv="Refresh" content="` + content + `">`
+	}
+	pages := map[string]string{
+		"/article": "<title>Login forms compared</title>", "/gate": "<title>Sign in</title>", "/users/sign_in": "<title>Acme</title>",
+		"/moved": refresh("0; URL='article'"), "/loop": refresh("0;url=/?to=/loop"), "/unlisted": refresh("0;url=http://other.test/article"),
+		"/protected": refresh("1;/gate"), "/news": "<title>News</title>" + refresh("600;url=/gate"),
+		"/script": "<title>App</title><noscript>" + refresh("0;url=/gate") + "</noscript>",
+	}
+	for _, c := range []struct {
+		path, title string
+		requests    int
+	}{
+		{"/moved", "Login forms compared", 2},
+		{"/loop", "", 6},
+		{"/unlisted", "", 1},
+		{"/news", "News", 1},
+		{"/script", "App", 1},
+		{"/doc?to=/gate", "", 2},
+		{"/doc?to=/users/sign_in", "", 2},
+		{"/protected", "", 2},
+		{"/gate", "Sign in", 1},
+		{"/gate/?to=/gate", "Sign in", 2},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			n := newNetwork(t, func(w http.ResponseWriter, r *http.Request) {
+				if body, ok := pages[r.URL.Path]; ok {
+					send(w, "text/html", body)
+				} else {
+					redirectOrPage(w, r)
+				}
+			})
+			page, err := n.fetcher("site.test").Fetch(t.Context(), "http://site.test"+c.path)
+			if page.Title != c.title || (err != nil) != (c.title == "") || len(n.dialed) != c.requests {
+				t.Errorf("%s: got %q and %v after %d requests, want %q after %d", c.path, page.Title, err, len(n.dialed), c.title, c.requests)
+			}
+		})
+	}
+}
+
+func TestFetch_MemoryIsBounded(t *testing.T) {
+	memtest.Run(t, 96, func() {
+		for _, c := range [][3]string{{"", "<b>", ""}, {"", "<meta>", ""}, {"<meta ", "a ", ">"}, {"<meta name=description content='", "\x80 ", "'>"}} {
+			synctest.Test(t, func(t *testing.T) {
+				n := newNetwork(t, func(w http.ResponseWriter, _ *http.Request) {
+					send(w, "text/html", memtest.Fill(1<<20, "<title>T</title>"+c[0], c[1], c[2]))
+				})
+				if page, err := n.fetcher().Fetch(t.Context(), "http://site.test/"); page.Title != "T" {
+					t.Errorf("%q: got the title %q and %v", c, page.Title, err)
+				}
+			})
 		}
 	})
 }

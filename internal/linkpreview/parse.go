@@ -3,7 +3,7 @@ package linkpreview
 import (
 	"bytes"
 	"cmp"
-	"errors"
+	"net/url"
 	"regexp"
 	"strings"
 	"unicode"
@@ -11,71 +11,90 @@ import (
 
 	"golang.org/x/net/html"
 	"golang.org/x/net/html/atom"
-	"golang.org/x/net/html/charset"
 )
 
 const (
 	siteNameRunesMax    = 60
 	titleRunesMax       = 150
 	descriptionRunesMax = 300
+	metaNamesMax        = 1000
+	attributesMax       = 32 // of one tag
 )
 
-var charsetDeclaration = regexp.MustCompile(`(?i)<meta\s[^<>]*charset\s*=`)
+// refreshTarget matches the content of a refresh tag with a delay below 10 s. A longer delay usually ends
+// a session or reloads the news.
+var refreshTarget = regexp.MustCompile(`(?i)^\d(?:\.\d*)?[\s;,]+(?:url\s*=\s*)?["']?([^"']*)`)
 
-// parse returns a document's metadata and the link to its image. It prefers Open Graph properties, then
-// Twitter's, then those of HTML itself.
-func parse(document []byte, contentType string) (page Page, imageLink string, err error) {
-	document, err = toUTF8(document, contentType)
+// document is a parsed page.
+type document struct {
+	Page
+
+	url                *url.URL
+	imageURL, redirect *url.URL // nil if there is none
+}
+
+// parse returns the metadata of the page at u. It prefers Open Graph properties, then Twitter's, then
+// those of HTML itself.
+func parse(body []byte, contentType string, u *url.URL) (document, error) {
+	body, err := toUTF8(body, contentType)
 	if err != nil {
-		return Page{}, "", err
+		return document{}, err
 	}
-	title, meta := readTags(document)
-	page = Page{
-		SiteName:    plainText(meta["og:site_name"], siteNameRunesMax),
-		Title:       plainText(cmp.Or(meta["og:title"], meta["twitter:title"], title), titleRunesMax),
-		Description: plainText(cmp.Or(meta["og:description"], meta["twitter:description"], meta["description"]), descriptionRunesMax),
+	t := readTags(body)
+	base := cmp.Or(resolve(u, t.base), u)
+	doc := document{
+		Page: Page{
+			SiteName:    plainText(t.meta["og:site_name"], siteNameRunesMax),
+			Title:       firstReadable(titleRunesMax, t.meta["og:title"], t.meta["twitter:title"], t.title),
+			Description: firstReadable(descriptionRunesMax, t.meta["og:description"], t.meta["twitter:description"], t.meta["description"]),
+		},
+		url: u, imageURL: resolve(base, cmp.Or(t.meta["og:image"], t.meta["og:image:url"], t.meta["twitter:image"])),
 	}
-	if page.Title == "" {
-		return Page{}, "", errors.New("the page has no readable title")
+	// A page with Open Graph properties was written to be previewed, even if it sends browsers elsewhere.
+	if to := resolve(base, submatch(refreshTarget, t.refresh)); to != nil && to.String() != u.String() && t.meta["og:title"] == "" {
+		doc.redirect = to
 	}
-	return page, cmp.Or(meta["og:image"], meta["og:image:url"], meta["twitter:image"]), nil
+	return doc, nil
 }
 
-// toUTF8 decodes a document. Package charset examines only its first kilobyte, so toUTF8 searches the
-// rest for a declaration, and for evidence of UTF-8.
-func toUTF8(document []byte, contentType string) ([]byte, error) {
-	encoding, _, certain := charset.DetermineEncoding(document, contentType)
-	if !certain {
-		if at := charsetDeclaration.FindIndex(document); at != nil {
-			encoding, _, _ = charset.DetermineEncoding(document[at[0]:], "")
-		} else if utf8.Valid(document[:bytes.LastIndexByte(document, '>')+1]) { // the size limit can split a character
-			return document, nil
-		}
+// resolve returns nil for an empty or invalid link.
+func resolve(base *url.URL, link string) *url.URL {
+	if link == "" || len(link) > urlBytesMax {
+		return nil
 	}
-	return encoding.NewDecoder().Bytes(document)
+	u, _ := base.Parse(link)
+	return u
 }
 
-// readTags returns a document's title, and the first content of each meta name or property.
-func readTags(document []byte) (title string, meta map[string]string) {
-	meta = map[string]string{}
-	tokens, inBody := html.NewTokenizer(bytes.NewReader(document)), false
+// tags holds the first value of each tag that affects a preview.
+type tags struct {
+	title, base, refresh, charset string
+	meta                          map[string]string // by name or property
+}
+
+// readTags builds no tree, so nesting takes no memory.
+func readTags(body []byte) tags {
+	t := tags{meta: map[string]string{}}
+	tokens, svgDepth := html.NewTokenizer(bytes.NewReader(body)), 0
 	for kind := tokens.Next(); kind != html.ErrorToken; kind = tokens.Next() {
-		if kind != html.StartTagToken && kind != html.SelfClosingTagToken {
-			continue
-		}
-		switch tag := tokens.Token(); tag.DataAtom {
-		case atom.Body, atom.Svg: // an SVG image has titles of its own
-			inBody = true
-		case atom.Title:
-			if title == "" && !inBody {
-				title = readTitle(tokens)
-			}
-		case atom.Meta:
-			addMeta(meta, tag.Attr)
-		default:
+		name, _ := tokens.TagName()
+		switch tag := atom.Lookup(name); {
+		case tag == atom.Svg && kind == html.StartTagToken:
+			svgDepth++
+		case tag == atom.Svg && kind == html.EndTagToken:
+			svgDepth = max(svgDepth-1, 0)
+		case kind == html.EndTagToken:
+		case tag == atom.Title && svgDepth > 0: // an SVG image has titles of its own
+			tokens.NextIsNotRawText()
+		case tag == atom.Title && t.title == "":
+			t.title = readTitle(tokens)
+		case tag == atom.Base && t.base == "":
+			t.base = readAttributes(tokens)["href"]
+		case tag == atom.Meta && len(t.meta) < metaNamesMax:
+			t.addMeta(readAttributes(tokens))
 		}
 	}
-	return title, meta
+	return t
 }
 
 // readTitle returns the text of the title element that has just begun, or "" if it has no end.
@@ -90,14 +109,39 @@ func readTitle(tokens *html.Tokenizer) string {
 	return text
 }
 
-func addMeta(meta map[string]string, attributes []html.Attribute) {
+func readAttributes(tokens *html.Tokenizer) map[string]string {
 	values := map[string]string{}
-	for _, a := range attributes {
-		values[a.Key] = strings.TrimSpace(a.Val)
+	for range attributesMax {
+		key, value, more := tokens.TagAttr()
+		if values[string(key)] = string(bytes.TrimSpace(value)); !more {
+			break
+		}
 	}
-	for _, name := range []string{strings.ToLower(values["property"]), strings.ToLower(values["name"])} {
-		meta[name] = cmp.Or(meta[name], values["content"])
+	return values
+}
+
+func (t *tags) addMeta(attributes map[string]string) {
+	content := attributes["content"]
+	t.charset = cmp.Or(t.charset, attributes["charset"])
+	switch strings.ToLower(attributes["http-equiv"]) {
+	case "content-type":
+		t.charset = cmp.Or(t.charset, submatch(charsetParameter, content))
+	case "refresh":
+		t.refresh = cmp.Or(t.refresh, content)
 	}
+	for _, name := range []string{strings.ToLower(attributes["property"]), strings.ToLower(attributes["name"])} {
+		t.meta[name] = cmp.Or(t.meta[name], content)
+	}
+}
+
+// firstReadable returns the first result of plainText that is not empty.
+func firstReadable(limit int, texts ...string) string {
+	for _, s := range texts {
+		if s = plainText(s, limit); s != "" {
+			return s
+		}
+	}
+	return ""
 }
 
 // plainText returns s as one line of at most limit characters, without control characters. It returns ""
