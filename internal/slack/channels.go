@@ -59,7 +59,7 @@ func (r *reader) readChannels() error {
 func (r *reader) listChannels() (all []channelEntry, err error) {
 	at := map[string]int{}
 	for _, f := range slices.Concat(r.popList("channels.json"), r.popList("groups.json"), r.popList("dms.json"), r.popList("mpims.json")) {
-		err := r.warnings.readList(f, func(raw []byte, where position) error {
+		err := r.warnings.readList(f, r.memory, func(raw []byte, where position) error {
 			var c channelJSON
 			if ok, err := r.warnings.decode(raw, where, &c); err != nil || !ok {
 				return err
@@ -69,6 +69,7 @@ func (r *reader) listChannels() (all []channelEntry, err error) {
 				return nil
 			}
 			l := r.convertChannel(c, f.base, where)
+			r.memory.add(2*listEntryCost + (len(l.Members)+len(l.pins))*sliceItemCost + len(raw) + len(l.folder)*decodedByteCost)
 			l.parents = []string{f.folder}
 			if i, known := at[l.ID]; known {
 				all[i].parents = append(all[i].parents, f.folder)
@@ -118,7 +119,7 @@ func (r *reader) convertChannel(c channelJSON, list string, at position) channel
 	} else if !l.Direct {
 		r.warnings.add("channel-created", 1, at, l.Name)
 	}
-	r.users.teamHints[cleanID(c.ContextTeam)]++
+	r.users.addTeamHint(c.ContextTeam)
 	seen := map[string]bool{"": true}
 	for _, m := range c.Members {
 		if m = cleanID(m); !seen[m] {
@@ -183,7 +184,8 @@ func (r *reader) warnSharedFolders(all []channelEntry, indexes map[string]folder
 // loadChannel reads and sorts a channel's messages, and sets its topic and creation time.
 func (r *reader) loadChannel(l *channelEntry) error {
 	slices.SortStableFunc(l.files, func(a, b file) int { return cmp.Or(cmp.Compare(a.base, b.base), cmp.Compare(a.path, b.path)) })
-	clear(r.threads)
+	r.threads = map[chat.Timestamp]string{}
+	r.growIndex(-r.indexBytes)
 	r.pins = map[chat.Timestamp]string{}
 	for _, p := range l.pins {
 		if ts, ok := parseTS(p.ID); ok {

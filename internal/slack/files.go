@@ -135,6 +135,7 @@ func (r *reader) convertFile(m *messageJSON, f fileJSON, at position) File {
 		URL: firstNonBlank(f.URLDownload, f.URLPrivate),
 	}
 	if _, seen := r.export.filePositions[f.ID]; !seen {
+		r.memory.add(mapEntryCost, f.ID)
 		r.export.filePositions[f.ID] = at
 	}
 	if entry, ok := r.uploads[f.ID]; ok && !isSignInPage(entry.File, &out) {

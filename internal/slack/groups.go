@@ -31,7 +31,7 @@ const groupHandlesMax = 10_000
 func (r *reader) readGroups() error {
 	r.groupHandles = map[string]string{}
 	for _, f := range r.popList("usergroups.json") {
-		err := r.warnings.readList(f, func(raw []byte, at position) error {
+		err := r.warnings.readList(f, r.memory, func(raw []byte, at position) error {
 			var in groupJSON
 			if ok, err := r.warnings.decode(raw, at, &in); err != nil || !ok {
 				return err
@@ -42,6 +42,7 @@ func (r *reader) readGroups() error {
 				return nil
 			}
 			g.Members = r.listedUsers(in.Users)
+			r.memory.add(listEntryCost + len(g.Members)*sliceItemCost + len(raw))
 			if r.groupHandles[g.ID] = "@" + escaper.Replace(sanitizeLabel(g.Handle)); in.Disabled == 0 {
 				r.export.Groups = append(r.export.Groups, g)
 			}
@@ -71,6 +72,7 @@ func (r *reader) labelGroup(ref slackref.Ref) slackref.Ref {
 	case ref.Label == "":
 		ref.Label = known
 	case known == "" && r.groupHandles != nil && len(r.groupHandles) < groupHandlesMax:
+		r.memory.add(mapEntryCost, ref.ID, ref.Label)
 		r.groupHandles[strings.Clone(ref.ID)] = strings.Clone(ref.Label)
 	}
 	return ref

@@ -9,7 +9,8 @@ const (
 	maxFileBytes        = 4 << 30
 	maxUnpackedBytes    = 64 << 30
 	maxMessages         = 100_000_000
-	maxElementBytes     = 64 << 20 // per message, user or channel; a channel with a million members needs 14 MB
+	maxMemoryBytes      = 8 << 30  // allows an entry of 64 MiB; a channel with a million members needs 14 MB
+	maxMessageValues    = 1 << 16  // JSON values
 	maxCompressionRatio = 200      // real exports reach about 15, a single repeated line about 1,000
 	ratioExemptBytes    = 64 << 20 // the ratio is not checked up to this uncompressed size
 	maxReactions        = 1_000    // per message, so that it fits in one import batch

@@ -45,7 +45,7 @@ func (r *reader) readMessages(files []file) ([]sortKey, error) {
 	var keys []sortKey
 	var m messageJSON // reused because it is large
 	for i, f := range files {
-		err := forEachElement(f, func(raw []byte, at position) error {
+		err := forEachElement(f, r.memory, maxMessageValues, func(raw []byte, at position) error {
 			m = messageJSON{}
 			if ok, err := r.warnings.decode(raw, at, &m); err != nil || !ok {
 				return err
@@ -59,6 +59,7 @@ func (r *reader) readMessages(files []file) ([]sortKey, error) {
 			}
 			offset, err := r.stage.add(r.convertMessage(&m, raw, ts, at).encode(i))
 			keys = append(keys, sortKey{ts, offset})
+			r.growIndex(sliceItemCost)
 			return err
 		})
 		switch {
@@ -71,6 +72,12 @@ func (r *reader) readMessages(files []file) ([]sortKey, error) {
 		}
 	}
 	return keys, r.stage.flush()
+}
+
+// growIndex counts memory that is needed until the current channel has been sorted.
+func (r *reader) growIndex(cost int) {
+	r.indexBytes += cost
+	r.memory.add(cost)
 }
 
 // messageTime returns the timestamp of a message. If the entry is not a message or has no valid
@@ -109,7 +116,7 @@ func (r *reader) convertMessage(m *messageJSON, raw []byte, ts chat.Timestamp, a
 			r.warnings.add("odd-field", 1, at, "thread_ts: "+m.ThreadTS)
 		}
 	}
-	r.users.teamHints[cleanID(m.Team)]++
+	r.users.addTeamHint(m.Team)
 	var rich *chat.Rich
 	if s.text, rich = r.convertRich(m, raw, at); rich == nil {
 		s.text = convert(m.content(), r)
@@ -135,7 +142,8 @@ func (r *reader) convertMessage(m *messageJSON, raw []byte, ts chat.Timestamp, a
 	s.author = r.users.author(m, ts, at)
 	s.amendments = r.convertAmendments(m, s.author, ts, at)
 	if s.thread != 0 && s.thread < ts {
-		if _, ok := r.threads[s.thread]; !ok || m.ParentUser != "" {
+		if known, ok := r.threads[s.thread]; !ok || m.ParentUser != "" && m.ParentUser != known {
+			r.growIndex(2*mapEntryCost + len(m.ParentUser))
 			r.threads[s.thread] = m.ParentUser
 		}
 	}

@@ -5,9 +5,9 @@ import (
 	"bytes"
 	"encoding/json"
 	"errors"
-	"fmt"
 	"io"
 
+	"parley/internal/jsontext"
 	"parley/internal/textfile"
 )
 
@@ -15,27 +15,29 @@ var (
 	errTruncated     = errors.New("unexpected end of file")
 	errEmpty         = errors.New("is empty")
 	errNotArray      = errors.New("must be a JSON array")
-	errEntryTooLarge = fmt.Errorf("an entry is larger than %d MiB", maxElementBytes>>20)
+	errEntryTooLarge = errors.New("an entry is too large")
 	errSizeMismatch  = errors.New("uncompressed data exceeds the size declared in the ZIP header")
 )
 
 // arrayScanner reads a file that contains one JSON array, one element at a time.
 type arrayScanner struct {
-	file string
-	r    *bufio.Reader
-	line int // current line number
-	buf  []byte
+	file   string
+	r      *bufio.Reader
+	line   int // current line number
+	buf    []byte
+	memory *memoryBudget
 }
 
 // forEachElement calls do with each element of the JSON array in f and its starting line. raw is
-// valid only until do returns. errEmpty and errNotArray can only occur before the first call.
-func forEachElement(f file, do func(raw []byte, at position) error) error {
+// valid only until do returns. errEmpty and errNotArray can only occur before the first call. It fails
+// at an element with more than maxValues values, and as soon as do has exceeded the budget.
+func forEachElement(f file, memory *memoryBudget, maxValues int, do func(raw []byte, at position) error) error {
 	src, err := f.Open()
 	if err != nil {
 		return fileError(f.path, 0, "cannot decompress file: %v", err)
 	}
 	defer func() { _ = src.Close() }() // read-only
-	e := arrayScanner{file: f.path, line: 1}
+	e := arrayScanner{file: f.path, line: 1, memory: memory}
 	if e.r, err = textfile.NewReader(&sizeLimitReader{src, f.UncompressedSize64}, int(min(f.UncompressedSize64+1, bufferSize))); err != nil {
 		return e.wrapError(err)
 	}
@@ -55,8 +57,13 @@ func forEachElement(f file, do func(raw []byte, at position) error) error {
 		if err != nil {
 			return e.wrapError(err)
 		}
-		at := position{f.path, e.line}
-		if err := do(raw, at); err != nil {
+		if jsontext.Count("", raw, maxValues) != nil {
+			return fileError(f.path, e.line, "an entry has more than %d JSON values or %d levels of nesting", maxValues, jsontext.DepthMax)
+		}
+		if err := do(raw, position{f.path, e.line}); err != nil {
+			return err
+		}
+		if err := memory.check(f.path); err != nil {
 			return err
 		}
 		e.line += bytes.Count(raw, []byte{'\n'})
@@ -67,7 +74,9 @@ func (e *arrayScanner) wrapError(err error) error {
 	switch {
 	case errors.Is(err, io.EOF):
 		err = errTruncated
-	case errors.Is(err, errTruncated), errors.Is(err, errSizeMismatch), errors.Is(err, errEntryTooLarge):
+	case errors.Is(err, errTruncated), errors.Is(err, errSizeMismatch):
+	case errors.Is(err, errEntryTooLarge):
+		return fileError(e.file, e.line, "an entry is larger than %d MiB%s", e.memory.maxEntryBytes()>>20, e.memory.hint())
 	default:
 		return fileError(e.file, 0, "cannot decompress file at line %d: %v", e.line, err)
 	}
@@ -129,7 +138,7 @@ func (e *arrayScanner) next() ([]byte, error) {
 		if done {
 			return e.buf, nil
 		}
-		if len(e.buf) > maxElementBytes {
+		if len(e.buf) > e.memory.maxEntryBytes() {
 			return nil, errEntryTooLarge
 		}
 	}

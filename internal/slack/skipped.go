@@ -75,7 +75,7 @@ const appLog = "integration_logs.json"
 // other files.
 func (r *reader) countFolder(kind, folder string, files []file) {
 	for _, f := range files {
-		err := forEachElement(f, func(_ []byte, at position) error {
+		err := forEachElement(f, r.memory, maxMessageValues, func(_ []byte, at position) error {
 			r.warnings.add(kind, 1, at, folder)
 			return nil
 		})

@@ -183,6 +183,9 @@ type Options struct {
 	Now       time.Time // see Open
 	// MaxUnpackedBytes lowers the limit on the total size of the JSON files, unless it is 0.
 	MaxUnpackedBytes uint64
+	// MaxMemoryBytes lowers the limit on the estimated memory use, and with it the limits on one JSON
+	// entry, unless it is 0.
+	MaxMemoryBytes int64
 }
 
 // Read reads the export in f from its start. It closes f if it fails, and Export.Close does otherwise.
@@ -197,9 +200,10 @@ func Read(f *os.File, o Options) (_ *Export, err error) {
 	if err != nil {
 		return nil, problem.Wrap(err, problem.Invalid, "cannot read %s", o.Name)
 	}
-	z, err := zip.NewReader(f, size)
+	memory := &memoryBudget{limit: cmp.Or(o.MaxMemoryBytes, maxMemoryBytes)}
+	z, err := openZIP(o.Name, f, size, memory)
 	if err != nil {
-		return nil, problem.Wrap(err, problem.Invalid, "%s is not a ZIP file or is truncated: %v", o.Name, err)
+		return nil, err
 	}
 	e := &Export{Digest: hex.EncodeToString(h.Sum(nil)), zip: f, uploads: map[string]*zip.File{}, filePositions: map[string]position{}, publicNames: map[string]string{}}
 	a, err := newArchive(o.Name, z, size, cmp.Or(o.MaxUnpackedBytes, maxUnpackedBytes))
@@ -218,8 +222,8 @@ func Read(f *os.File, o Options) (_ *Export, err error) {
 	if e.spool, err = newSpool(); err != nil {
 		return nil, err
 	}
-	e.users = newUserTable(n)
-	r := &reader{archive: a, export: e, users: e.users, publicNames: e.publicNames, warnings: n, now: o.Now, stage: stage, spool: e.spool, threads: map[chat.Timestamp]string{}}
+	e.users = newUserTable(n, memory)
+	r := &reader{archive: a, memory: memory, export: e, users: e.users, publicNames: e.publicNames, warnings: n, now: o.Now, stage: stage, spool: e.spool}
 	if err := r.readAll(o.Name); err != nil {
 		return nil, errors.Join(err, e.spool.close())
 	}
@@ -230,6 +234,7 @@ func Read(f *os.File, o Options) (_ *Export, err error) {
 type reader struct {
 	archive
 
+	memory       *memoryBudget
 	export       *Export
 	users        *userTable
 	publicNames  map[string]string
@@ -239,6 +244,7 @@ type reader struct {
 	stage        *spool // unsorted messages of the current channel
 	spool        *spool
 	total        int
+	indexBytes   int // the part of the budget that the current channel's sort keys and threads take
 	// threads maps the timestamp of each thread root referenced in the current channel to its
 	// author, if a reply names one.
 	threads map[chat.Timestamp]string

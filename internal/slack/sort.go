@@ -92,12 +92,17 @@ func (o *sequencer) load(keys []sortKey) ([]stagedMessage, error) {
 	}
 	var all []stagedMessage
 	seen := map[content]int{}
+	memory := *o.memory // a copy, because the messages are needed only until they are written
 	for _, k := range keys {
 		record, err := o.from.record(k.offset)
 		if err != nil {
 			return nil, err
 		}
 		s := decodeStaged(record, o.files)
+		memory.add(listEntryCost + len(record)*decodedByteCost)
+		if err := memory.check(s.at.file); err != nil {
+			return nil, err
+		}
 		if len(keys) > 1 {
 			c := content{s.kind, s.user, s.text, s.author}
 			if i, ok := seen[c]; ok {

@@ -17,6 +17,7 @@ import (
 // userTable holds the users from the export's user lists and any unlisted authors or members.
 type userTable struct {
 	warnings warnings
+	memory   *memoryBudget
 	all      []User
 	byID     map[string]int // user ID to index in all
 	bots     map[string]int // bot ID to index in all
@@ -29,9 +30,9 @@ type userTable struct {
 	listed    int
 }
 
-func newUserTable(n warnings) *userTable {
+func newUserTable(n warnings, memory *memoryBudget) *userTable {
 	return &userTable{
-		warnings: n, byID: map[string]int{}, bots: map[string]int{}, asOf: map[int]chat.Timestamp{}, names: map[string]bool{},
+		warnings: n, memory: memory, byID: map[string]int{}, bots: map[string]int{}, asOf: map[int]chat.Timestamp{}, names: map[string]bool{},
 		teams: map[string]int{}, teamHints: map[string]int{},
 	}
 }
@@ -39,7 +40,7 @@ func newUserTable(n warnings) *userTable {
 func (p *userTable) read(a archive) error {
 	files := append(a.popList("users.json"), a.popList("org_users.json")...)
 	for _, f := range files {
-		err := p.warnings.readList(f, func(raw []byte, at position) error {
+		err := p.warnings.readList(f, p.memory, func(raw []byte, at position) error {
 			var u userJSON
 			if ok, err := p.warnings.decode(raw, at, &u); err != nil || !ok {
 				return err
@@ -82,6 +83,7 @@ func (p *userTable) addListed(u userJSON, at position) {
 		p.warnings.add("user-name", 1, at, got)
 	}
 	if u.Profile.BotID != "" {
+		p.memory.add(mapEntryCost, u.Profile.BotID)
 		p.bots[u.Profile.BotID] = i
 	}
 	p.teams[p.all[i].Team]++
@@ -96,6 +98,7 @@ func (p *userTable) add(u User) int {
 	u.Name = firstNonBlank(cleanName(u.Name), cleanName(u.DisplayName), cleanName(u.ID), "user")
 	u.DisplayName = firstNonBlank(cleanName(u.DisplayName), u.Name)
 	u.Email = strings.TrimSpace(u.Email)
+	p.memory.add(listEntryCost, u.Name, u.DisplayName, u.RealName, u.Email, u.Title, u.Pronouns, u.Phone, u.TimeZone)
 	p.byID[u.ID] = len(p.all)
 	p.all = append(p.all, u)
 	return len(p.all) - 1
@@ -122,9 +125,11 @@ func (p *userTable) updateProfile(i int, profile profileJSON, ts chat.Timestamp)
 	if i < p.listed || shown == "" || ts < p.asOf[i] || u.ID == slackbot {
 		return
 	}
+	before := len(u.Name) + len(u.DisplayName) + len(u.RealName) + len(u.Email)
 	u.Name, u.DisplayName = firstNonBlank(cleanName(profile.Name), cleanName(shown), u.Name), cleanName(shown)
 	u.Team, u.Email = cleanID(firstNonBlank(profile.Team, u.Team)), firstNonBlank(profile.Email, u.Email)
 	u.RealName = cleanName(firstNonBlank(profile.RealName, u.RealName))
+	p.memory.add(-before, u.Name, u.DisplayName, u.RealName, u.Email)
 	p.asOf[i] = ts
 }
 
@@ -172,6 +177,14 @@ func (p *userTable) isMention(name string) bool {
 	return markup.IsEveryone(name) || p.names[markup.Fold(name)]
 }
 
+// addTeamHint counts a team ID that a message or a channel names.
+func (p *userTable) addTeamHint(id string) {
+	id = cleanID(id)
+	if p.teamHints[id]++; p.teamHints[id] == 1 {
+		p.memory.add(mapEntryCost, id)
+	}
+}
+
 // team returns the workspace's Slack team ID, which is the most common one. It is the default for
 // users without a team.
 func (p *userTable) team() string {
@@ -200,11 +213,19 @@ func (p *userTable) finish() (team string, all []User) {
 // firstNonBlank returns the first argument that is not blank, with surrounding whitespace removed.
 func firstNonBlank(all ...string) string {
 	for _, s := range all {
-		if s = strings.TrimSpace(s); s != "" && !markup.IsBlank(s) {
+		if s = trimSpace(s); s != "" && !markup.IsBlank(s) {
 			return s
 		}
 	}
 	return ""
+}
+
+// trimSpace is like strings.TrimSpace, but its result does not keep the removed bytes in memory.
+func trimSpace(s string) string {
+	if trimmed := strings.TrimSpace(s); len(trimmed) < len(s) {
+		return strings.Clone(trimmed)
+	}
+	return s
 }
 
 // cleanName converts s to a valid Parley username or display name.
@@ -212,7 +233,7 @@ func cleanName(s string) string { return chat.CleanName(cleanLine(s, chat.NameRu
 
 // cleanLine converts s to one line of at most maxRunes runes.
 func cleanLine(s string, maxRunes int) string {
-	s = strings.TrimSpace(strings.Map(func(r rune) rune {
+	s = trimSpace(strings.Map(func(r rune) rune {
 		if unicode.IsControl(r) {
 			return ' '
 		}
@@ -229,7 +250,7 @@ func cleanID(s string) string {
 			return '_'
 		}
 		return r
-	}, strings.TrimSpace(s))
+	}, trimSpace(s))
 	if len(s) > maxIDBytes {
 		sum := sha256.Sum256([]byte(s))
 		return hex.EncodeToString(sum[:16])

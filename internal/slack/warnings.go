@@ -163,8 +163,8 @@ func (n warnings) decode(raw []byte, at position, to any) (ok bool, err error) {
 
 // readList calls do for each entry of a user or channel list. Unlike in message files, content
 // other than a JSON array is a fatal error.
-func (n warnings) readList(f file, do func(raw []byte, at position) error) error {
-	err := forEachElement(f, do)
+func (n warnings) readList(f file, memory *memoryBudget, do func(raw []byte, at position) error) error {
+	err := forEachElement(f, memory, memory.maxEntryValues(), do)
 	switch {
 	case errors.Is(err, errEmpty):
 		n.add("empty-file", 1, position{file: f.path}, f.path)

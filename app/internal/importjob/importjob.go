@@ -27,6 +27,8 @@ const (
 	maxWait, maxWaiting = 10 * time.Second, 64
 	// maxUnpackedBytes limits the temporary files of an import, which share the edge's disk.
 	maxUnpackedBytes = 8 << 30
+	// maxMemoryBytes limits what an import keeps in the edge's memory.
+	maxMemoryBytes = 256 << 20
 	// progressInterval also keeps proxies from closing an idle response.
 	progressInterval = 500 * time.Millisecond
 	// retryAfter is the delay before a request that found no free slot should be repeated.
@@ -198,5 +200,5 @@ func (j *job) readExport(ctx context.Context, name string) (*slack.Export, error
 	if err != nil {
 		return nil, errors.Join(err, f.Close())
 	}
-	return slack.Read(f, slack.Options{Name: name, Workspace: j.SlackWorkspace, Now: time.Now(), MaxUnpackedBytes: maxUnpackedBytes})
+	return slack.Read(f, slack.Options{Name: name, Workspace: j.SlackWorkspace, Now: time.Now(), MaxUnpackedBytes: maxUnpackedBytes, MaxMemoryBytes: maxMemoryBytes})
 }

@@ -7,6 +7,7 @@ import (
 
 	"parley/app/importer"
 	"parley/internal/ids"
+	"parley/internal/jsontext"
 	"parley/internal/problem"
 	"parley/internal/slack"
 	"parley/internal/topology"
@@ -53,8 +54,14 @@ type Report struct {
 	Partial bool `json:"partial,omitempty"`
 }
 
+// maxRequestValues exceeds the number of users that a request has room to map.
+const maxRequestValues = 1 << 16
+
 func parseRequest(body []byte) (Request, error) {
 	var r Request
+	if err := jsontext.Count("", body, maxRequestValues); err != nil {
+		return r, err
+	}
 	d := json.NewDecoder(bytes.NewReader(body))
 	d.DisallowUnknownFields()
 	if err := d.Decode(&r); err != nil {
