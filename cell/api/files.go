@@ -64,8 +64,13 @@ func (a *API) readableFile(ctx context.Context, c route.Caller, id topology.File
 }
 
 func (a *API) getFile(ctx context.Context, in *fileIn) (*route.Body[chat.FileInfo], error) {
-	f, err := a.readableFile(ctx, route.CallerOf(ctx), in.File)
-	return route.Respond(f.Wire()), err
+	c := route.CallerOf(ctx)
+	f, err := a.readableFile(ctx, c, in.File)
+	if err != nil {
+		return nil, err
+	}
+	info, err := a.files.Describe(ctx, c.Place, &f)
+	return route.Respond(info), err
 }
 
 func (a *API) deleteFile(ctx context.Context, in *fileIn) (*struct{}, error) {

@@ -48,18 +48,18 @@ func (a *API) download(w http.ResponseWriter, r *http.Request, thumbnail bool) e
 	var content *files.Reader
 	mediaType, etag, caching := f.Type, string(f.ID), "private, no-cache" // revalidation rechecks access
 
-	if f.State == directory.FileEmoji { // a picker shows many, and they are not private
-		caching = "private, max-age=86400"
-	}
-
-	// The original of a profile picture, or of a photo that is used as an emoji, can contain a location.
-	if thumbnail || f.State == directory.FileAvatar && f.Owner != c.User || f.State == directory.FileEmoji && f.Type == media.JPEG {
-		if content, err = a.files.Thumbnail(ctx, c.Place, &f); err != nil {
-			return err
-		}
+	switch {
+	case thumbnail, f.State == directory.FileAvatar && f.Owner != c.User: // the original of a profile picture can contain a location
+		content, err = a.files.Thumbnail(ctx, c.Place, &f)
 		mediaType, etag, caching = f.Thumbnail, etag+"-thumbnail", "private, max-age=3600"
-	} else {
+	case f.State == directory.FileEmoji:
+		content, mediaType, err = a.files.EmojiContent(ctx, c.Place, &f)
+		etag, caching = etag+"-emoji", "private, max-age=86400" // a picker shows many, and they are not private
+	default:
 		content = a.files.Content(ctx, c.Place, &f)
+	}
+	if err != nil {
+		return err
 	}
 	defer content.Close()
 	setContentHeaders(out.header, f.Name, mediaType, r.URL.Query())

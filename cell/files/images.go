@@ -1,7 +1,9 @@
 package files
 
 import (
+	"bytes"
 	"context"
+	"io"
 
 	"parley/cell/directory"
 	"parley/cell/files/media"
@@ -43,6 +45,40 @@ func (s *Service) UseAsEmoji(ctx context.Context, tx *directory.FileTx, r Ref) e
 	}
 	f.State, f.Due = directory.FileEmoji, 0
 	return tx.Put(ctx, f)
+}
+
+// EmojiContent returns a custom emoji's image without its metadata, which can contain a location, and
+// the media type of the result.
+func (s *Service) EmojiContent(ctx context.Context, p topology.Place, f *directory.File) (*Reader, string, error) {
+	original := s.Content(ctx, p, f)
+	defer original.Close()
+	data := make([]byte, min(f.Size, chat.EmojiBytesMax))
+	if _, err := io.ReadFull(original, data); err != nil {
+		return nil, "", err
+	}
+	if data = media.StripMetadata(data); data == nil {
+		thumbnail, err := s.Thumbnail(ctx, p, f)
+		return thumbnail, f.Thumbnail, err
+	}
+	size := int64(len(data))
+	return &Reader{s: s, size: size, open: func(offset int64) (io.ReadCloser, int64, error) {
+		return io.NopCloser(bytes.NewReader(data[offset:])), size, nil
+	}}, f.Type, nil
+}
+
+// Describe returns a file as clients see it. An emoji has the size and the type of its EmojiContent.
+func (s *Service) Describe(ctx context.Context, p topology.Place, f *directory.File) (chat.FileInfo, error) {
+	info := f.Wire()
+	if f.State != directory.FileEmoji {
+		return info, nil
+	}
+	content, mediaType, err := s.EmojiContent(ctx, p, f)
+	if err != nil {
+		return info, err
+	}
+	defer content.Close()
+	info.Size, info.Type = content.size, mediaType
+	return info, nil
 }
 
 // DeleteImage deletes the file of a profile picture or a custom emoji, if it exists.

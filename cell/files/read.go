@@ -36,6 +36,9 @@ func (s *Service) Find(ctx context.Context, r Ref, checkChannel func(topology.Ch
 	}
 	switch f.State {
 	case directory.FileAvatar, directory.FileEmoji:
+		if f.Owner != r.User { // the owner has published only the picture
+			f.Name = string(f.State) + "." + strings.TrimPrefix(f.Type, "image/")
+		}
 		return f, nil
 	case directory.FilePosted:
 		if err = checkChannel(f.Channel); err == nil {
@@ -112,7 +115,7 @@ func (s *Service) Throttle(ctx context.Context, r io.Reader) io.Reader {
 type Reader struct {
 	open   func(offset int64) (body io.ReadCloser, end int64, err error)
 	s      *Service
-	ahead  *readAhead // nil for a thumbnail
+	ahead  *readAhead // nil for a thumbnail or an emoji
 	size   int64
 	offset int64
 	body   io.ReadCloser // the open chunk, if any

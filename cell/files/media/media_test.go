@@ -326,6 +326,9 @@ func FuzzImage(f *testing.F) {
 		if err != nil && !problem.Is(err, problem.TooLarge) || info.Type == "" || info.Width > 0 && !media.InlineImage(info.Type) {
 			t.Fatalf("Inspect = %+v, %v", info, err)
 		}
+		if stripped := media.StripMetadata(data); len(stripped) > len(data)+1 { // a GIF may lack its last byte
+			t.Fatalf("StripMetadata turned %d bytes into %d", len(data), len(stripped))
+		}
 		if err != nil || info.Width*info.Height > 1<<18 { // large images only slow the fuzzer down
 			return
 		}
