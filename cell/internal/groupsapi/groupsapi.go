@@ -2,9 +2,11 @@
 package groupsapi
 
 import (
+	"cmp"
 	"context"
 	"net/http"
 	"slices"
+	"strings"
 
 	"parley/cell/internal/route"
 	"parley/cell/router"
@@ -89,6 +91,9 @@ func (h *handlers) update(ctx context.Context, in *updateIn) (*route.Body[chat.U
 	if err := h.router.CheckAdminOrScope(ctx, chat.ScopeWriteUserGroups); err != nil {
 		return nil, err
 	}
+	if err := cmp.Or(checkVisible("handle", in.Body.Handle), checkVisible("name", in.Body.Name)); err != nil {
+		return nil, err
+	}
 	c := route.CallerOf(ctx)
 	g, err := h.router.Cache.PutUserGroup(ctx, c.Place, in.Group, in.Body)
 	if err != nil || h.bus == nil {
@@ -104,6 +109,14 @@ func (h *handlers) update(ctx context.Context, in *updateIn) (*route.Body[chat.U
 		h.bus.Publish(router.UserTopic(u), event)
 	}
 	return route.Respond(g), nil
+}
+
+// checkVisible applies the rule for user names to a field that the request sets.
+func checkVisible(field string, value *string) error {
+	if value == nil {
+		return nil
+	}
+	return chat.CheckVisible(field, strings.TrimSpace(*value))
 }
 
 func (h *handlers) remove(ctx context.Context, in *deleteIn) (*struct{}, error) {
