@@ -8,7 +8,7 @@ import (
 	"parley/cell/search/text"
 )
 
-// Phrase is one word or quoted phrase of a query. It matches a text that contains Words
+// Phrase is one word or quoted phrase of a query. It matches a text that contains Words or Chars
 // consecutively, or that has one of Any as an extra term.
 type Phrase struct {
 	Words []string // must be consecutive in text.Text.Words
@@ -18,6 +18,8 @@ type Phrase struct {
 	Forms []string
 	// Prefix makes a single word also match the words that start with it.
 	Prefix bool
+	// Chars must be consecutive in text.Text.Chars. Such a match ranks below a match of Words.
+	Chars []string
 }
 
 // Span is a half-open byte range in a text.
@@ -38,6 +40,7 @@ func PhraseOf(s string) (p Phrase, ok bool) {
 	if len(p.Words) == 1 {
 		p.Any = p.Words
 	}
+	p.Chars = text.QueryChars(s)
 	return p, len(p.Words) > 0
 }
 
@@ -47,6 +50,12 @@ func (p Phrase) In(t text.Text) (found []Span) {
 	for i := 0; n > 0 && i+n <= len(t.Words); i++ {
 		if p.matchesWords(t.Words[i : i+n]) {
 			found = append(found, Span{t.Words[i].Start, t.Words[i+n-1].End})
+		}
+	}
+	n = len(p.Chars)
+	for i := 0; n > 0 && i+n <= len(t.Chars); i++ {
+		if hasTerms(t.Chars[i:i+n], p.Chars) {
+			found = append(found, Span{t.Chars[i].Start, t.Chars[i+n-1].End})
 		}
 	}
 	for _, e := range t.Extras {
@@ -66,12 +75,11 @@ func (p Phrase) matchesWords(words []text.Token) bool {
 	if first := words[0].Term; len(words) == 1 && (p.hasForm(first) || p.Prefix && strings.HasPrefix(first, p.Words[0])) {
 		return true
 	}
-	for i, w := range words {
-		if w.Term != p.Words[i] {
-			return false
-		}
-	}
-	return true
+	return hasTerms(words, p.Words)
+}
+
+func hasTerms(tokens []text.Token, terms []string) bool {
+	return slices.EqualFunc(tokens, terms, func(t text.Token, term string) bool { return t.Term == term })
 }
 
 // mergeSpans sorts spans and merges those that overlap or touch.

@@ -165,6 +165,10 @@ func phrase(p search.Phrase) object {
 	for _, t := range p.Any {
 		either = append(either, term("extras", t))
 	}
+	if len(p.Chars) > 0 { // without a score, because it would be the sum of one score per character
+		chars := object{"match_phrase": object{"words": strings.Join(p.Chars, " ")}}
+		either = append(either, object{"bool": object{"filter": chars}})
+	}
 	if len(p.Forms) > 0 { // these have a constant score, to which the word itself adds its own
 		forms := slices.Concat(p.Words, p.Forms)
 		either = append(either, object{"terms": object{"words": forms}}, object{"terms": object{"extras": p.Forms}})

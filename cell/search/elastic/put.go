@@ -55,7 +55,7 @@ func documentOf(d *search.Doc, now time.Time) document {
 	}
 	t := text.Analyse(d.Text)
 	var b strings.Builder
-	for i, w := range t.Words {
+	for i, w := range append(t.Words, t.Chars...) {
 		if i > 0 {
 			b.WriteByte(' ')
 		}

@@ -75,6 +75,7 @@ func (b *builder) build(w *writer, docs []stampedDoc) error {
 	}
 	clear(b.text.Words[:cap(b.text.Words)]) // tokens also reference the message texts
 	clear(b.text.Extras[:cap(b.text.Extras)])
+	clear(b.text.Chars[:cap(b.text.Chars)])
 	return b.write(w)
 }
 
@@ -86,6 +87,9 @@ func (b *builder) add(n uint32, d stampedDoc) {
 		words = len(t.Words)
 		for i := range t.Words {
 			b.kinds[kindWord].add(t.Words[i].Term, n, i)
+		}
+		for i := range t.Chars {
+			b.kinds[kindWord].add(t.Chars[i].Term, n, i)
 		}
 		for i := range t.Extras {
 			b.kinds[kindExtra].add(t.Extras[i].Term, n, 0)

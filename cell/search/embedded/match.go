@@ -144,13 +144,16 @@ func matchPhrase(s *segment, p search.Phrase, weight float64) (out []match) {
 	for _, t := range p.Any {
 		out = union(out, matchTerm(s, keyExtra, t, weight))
 	}
+	if len(p.Chars) > 0 {
+		out = union(out, matchAdjacent(s, p.Chars, weight*otherTermWeight))
+	}
 	if others := otherTerms(s, p); len(others) > 0 {
 		out = union(out, matchTerms(others, weight*otherTermWeight))
 	}
 	return out
 }
 
-// otherTermWeight ranks a form or a completion of a word below the word itself.
+// otherTermWeight ranks a form, a completion or a part of a word below the word itself.
 const otherTermWeight = 0.5
 
 // otherTerms returns the segment's terms that match p as a form or by their prefix.

@@ -252,6 +252,8 @@ func (q *Query) addPhrase(t term, language string) error {
 	}
 	phrases := []search.Phrase{p}
 	switch last := len(p.Words) - 1; {
+	case t.quoted && text.IsNumeric(t.value): // "500" does not match 1500円
+		phrases[0].Chars = nil
 	case t.quoted || last < 0:
 	case isPrefix(t.value, p.Words[last]):
 		if last > 0 && t.negated {
@@ -263,7 +265,7 @@ func (q *Query) addPhrase(t term, language string) error {
 			phrases = append(phrases, search.Phrase{Words: p.Words[:last]})
 		}
 	case last == 0:
-		phrases[0].Forms = wordform.Of(p.Words[0], language)
+		phrases[0].Forms = wordform.OfTyped(t.value, p.Words[0], language)
 	}
 	if t.negated {
 		q.None = append(q.None, phrases...)

@@ -57,7 +57,7 @@ func TestParse(t *testing.T) {
 		"x --flag":                      {All: []search.Phrase{word("x"), word("flag")}},
 	} {
 		got, err := query.Parse(in)
-		if d := cmp.Diff(want, got, cmpopts.IgnoreFields(search.Phrase{}, "Forms")); err != nil || d != "" {
+		if d := cmp.Diff(want, got, cmpopts.IgnoreFields(search.Phrase{}, "Forms", "Chars")); err != nil || d != "" {
 			t.Errorf("%q: %v %s", in, err, d)
 		}
 	}

@@ -118,7 +118,7 @@ func testRandom(w *fixture) {
 
 // vocabulary contains words that are hard to tokenize or that share substrings.
 var vocabulary = []string{ //nolint:gochecknoglobals // a constant table
-	"deploy", "Deploy", "deploys", "redeployed", "failed", "failing", "testFails", "the", "the", "naïve", "NAIVE", "Straße", "strasse", "École", "日本", "日本語", "本日", "東京都", "한국어", "กขค",
+	"deploy", "Deploy", "deploys", "redeployed", "failed", "failing", "testFails", "the", "the", "naïve", "NAIVE", "Straße", "strasse", "École", "日本", "日本語", "本日", "東京都", "한국어", "กขค", "3月42日前", "2日", "エラー421",
 	"foo_bar.baz()", "fooBar", "FooBarBaz", "foo", "bar", "err-42", "42", "10.0.0.1", "10.0.0", "/usr/lib", "https://a.b/c?d=e", ":tada:", "🎉", "@ann", "<@U1>", "#ops", "don't", "don",
 }
 

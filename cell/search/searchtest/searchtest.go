@@ -38,6 +38,8 @@ func Run(t *testing.T, open func(t *testing.T) Harness) {
 		{"1 writes become searchable in time", testVisibility},
 		{"1 writes survive a crash", testDurability},
 		{"3 phrase matching", testPhrases},
+		{"3 spellings and word forms", testSpellings},
+		{"3 any part of a Chinese, Japanese or Korean text", testSubstrings},
 		{"3 filters", testFilters},
 		{"3 tags, replies and alternative words", testAttributes},
 		{"3 access control", testAccess},

@@ -6,6 +6,7 @@ import (
 	"unicode/utf8"
 
 	"golang.org/x/text/unicode/norm"
+	"golang.org/x/text/width"
 )
 
 // isWord reports whether a rune belongs to a word.
@@ -13,7 +14,7 @@ func isWord(r rune) bool {
 	if r < utf8.RuneSelf {
 		return r >= 'a' && r <= 'z' || r >= 'A' && r <= 'Z' || r >= '0' && r <= '9'
 	}
-	return (unicode.IsLetter(r) || unicode.IsNumber(r) || unicode.Is(unicode.M, r)) && !isUnspaced(r) && !isJoiner(r)
+	return (unicode.IsLetter(r) || unicode.IsNumber(r) || unicode.IsMark(r)) && !isUnspaced(r) && !isJoiner(r)
 }
 
 // isASCIIWord is a lookup table of the ASCII letters and digits.
@@ -27,13 +28,47 @@ var isASCIIWord = func() (is [256]bool) { //nolint:gochecknoglobals // a constan
 // isUnspaced reports whether r belongs to a script that is written without spaces between words.
 // Korean uses spaces, but is included because its words take many suffixes.
 func isUnspaced(r rune) bool {
-	return r >= 0x0e00 && unicode.In(r, unicode.Han, unicode.Hiragana, unicode.Katakana, unicode.Hangul,
-		unicode.Thai, unicode.Lao, unicode.Khmer, unicode.Myanmar) && !unicode.Is(unicode.M, r)
+	if r < firstUnspaced || isMark(r) {
+		return false
+	}
+	// East_Asian_Width also covers the letters that belong to no single script, such as ー and 〆.
+	if kind := width.LookupRune(r).Kind(); (kind == width.EastAsianWide || kind == width.EastAsianHalfwidth) && unicode.IsLetter(r) {
+		return true
+	}
+	return unicode.In(r, unicode.Han, unicode.Hiragana, unicode.Katakana, unicode.Hangul, unicode.Thai, unicode.Lao, unicode.Khmer, unicode.Myanmar)
 }
 
-// isJoiner reports whether r only modifies the appearance of the preceding rune.
+const (
+	firstUnspaced      = 0x0e00 // the start of the Thai block
+	zeroWidthSpace     = 0x200b
+	zeroWidthNonJoiner = 0x200c
+)
+
+// isMark reports whether r combines with the preceding letter. Unicode classifies the half-width
+// voicing marks of Japanese as letters that extend a grapheme.
+func isMark(r rune) bool { return unicode.In(r, unicode.M, unicode.Other_Grapheme_Extend) }
+
+// isInvisible reports whether r only controls the rendering of a text, as a soft hyphen does.
+func isInvisible(r rune) bool {
+	return r >= utf8.RuneSelf && unicode.In(r, unicode.Cf, unicode.Variation_Selector)
+}
+
+// continuesWord reports whether r belongs to a word that has already started. The non-joiner ends a word,
+// because Persian users also type a space in its place.
+func continuesWord(r rune) bool {
+	return isWord(r) || isInvisible(r) && r != zeroWidthSpace && r != zeroWidthNonJoiner
+}
+
+// continuesChar reports whether r is part of the preceding character. That includes the vowel and the final
+// consonant of a decomposed Korean syllable, as in file names from macOS.
+func continuesChar(r rune) bool {
+	return isMark(r) || isInvisible(r) || unicode.Is(unicode.Hangul, r) && !norm.NFC.PropertiesString(string(r)).BoundaryBefore()
+}
+
+// isJoiner reports whether r only modifies the appearance of the preceding rune: a variation selector, a skin
+// tone or a keycap.
 func isJoiner(r rune) bool {
-	return r == 0x200d || r >= 0xfe00 && r <= 0xfe0f || r >= 0x1f3fb && r <= 0x1f3ff || r == 0x20e3
+	return r >= 0x1f3fb && r <= 0x1f3ff || r == 0x20e3 || unicode.Is(unicode.Variation_Selector, r)
 }
 
 // isSymbol reports whether r is an emoji or another searchable symbol.
@@ -66,7 +101,7 @@ func Fold(s string) string {
 	var b strings.Builder
 	for _, r := range norm.NFKD.String(strings.ToValidUTF8(s, "")) {
 		switch r = unicode.ToLower(r); {
-		case unicode.Is(accents, r), unicode.IsSpace(r), unicode.IsControl(r), isJoiner(r):
+		case unicode.Is(accents, r), unicode.IsSpace(r), unicode.IsControl(r), isJoiner(r), isInvisible(r):
 		case transliterations[r] != "":
 			b.WriteString(transliterations[r])
 		default:

@@ -1,10 +1,11 @@
 // Package text tokenizes messages and queries into search terms. All text analysis happens here.
 // Indexes store the terms unchanged, so every driver returns the same results.
 //
-// A text has two kinds of terms. Words keep their order and adjacency, which allows phrase search:
+// A text has three kinds of terms. Words keep their order and adjacency, which allows phrase search:
 // "err-42" yields the words err and 42. Extras are unordered additional terms: the parts of
 // CamelCase words, single characters of scripts that are written without spaces, and entities that
-// include punctuation, such as :tada: or @ann.
+// include punctuation, such as :tada: or @ann. Chars repeat a text that has such a script character by
+// character, so that a query can start or end anywhere, as 10日 does in 3月10日前.
 package text
 
 import (
@@ -23,6 +24,9 @@ type Token struct {
 type Text struct {
 	Words  []Token
 	Extras []Token
+	// Chars is ordered like Words, and shares no term with it, so an index can store both in one field.
+	// It is empty unless the text has a script that is written without spaces.
+	Chars []Token
 }
 
 const (
@@ -43,9 +47,9 @@ func Analyse(s string) Text {
 
 // Cut tokenizes s into t, reusing t's slices.
 func (t *Text) Cut(s string) {
-	c := tokenizer{s: s, out: Text{Words: t.Words[:0], Extras: t.Extras[:0]}}
-	for c.at < len(s) {
-		c.next()
+	c := tokenizer{s: s, out: Text{Words: t.Words[:0], Extras: t.Extras[:0], Chars: t.Chars[:0]}}
+	if c.scan(); c.runs > 0 {
+		c.copyWordsToChars()
 	}
 	*t = c.out
 }
@@ -55,6 +59,15 @@ type tokenizer struct {
 	s   string
 	at  int
 	out Text
+
+	runs   int // number of runs in scripts that are written without spaces
+	copied int // number of Words that Chars covers
+}
+
+func (c *tokenizer) scan() {
+	for c.at < len(c.s) {
+		c.next()
+	}
 }
 
 func (c *tokenizer) next() {
@@ -93,7 +106,7 @@ func (c *tokenizer) addExtra(term string, start, end int) {
 // scanWord consumes a run of letters, digits and combining marks.
 func (c *tokenizer) scanWord() {
 	start := c.at
-	c.at = c.skipWhile(start, isWord)
+	c.at = c.skipWhile(start, continuesWord)
 	c.addWord(Fold(c.s[start:c.at]), start, c.at)
 	c.splitCamelCase(start, c.at)
 }
@@ -155,26 +168,29 @@ func (c *tokenizer) lowerAfter(at int, r rune, end int) bool {
 }
 
 // scanUnspaced consumes a run of a script that is written without spaces. It adds overlapping
-// bigrams as words and single characters as extras.
+// bigrams as words, and single characters as extras and as chars.
 func (c *tokenizer) scanUnspaced() {
-	end := c.skipWhile(c.at, func(r rune) bool { return isUnspaced(r) || unicode.Is(unicode.M, r) })
 	var units []Token // one per character, including its combining marks
-	for at := c.at; at < end; {
-		_, n := utf8.DecodeRuneInString(c.s[at:])
-		to := min(end, c.skipWhile(at+n, func(r rune) bool { return !isUnspaced(r) }))
-		units = append(units, Token{Fold(c.s[at:to]), at, to})
-		at = to
+	for {
+		r, n := utf8.DecodeRuneInString(c.s[c.at:])
+		if !isUnspaced(r) {
+			break
+		}
+		start := c.at
+		c.at = c.skipWhile(start+n, continuesChar)
+		units = append(units, Token{Fold(c.s[start:c.at]), start, c.at})
 	}
+	c.addRunToChars(units)
 	for i, u := range units {
 		c.addExtra(u.Term, u.Start, u.End)
 		switch {
 		case len(units) == 1:
 			c.addWord(u.Term, u.Start, u.End)
 		case i > 0:
-			c.addWord(units[i-1].Term+u.Term, units[i-1].Start, u.End)
+			c.addWord(truncate(units[i-1].Term+u.Term), units[i-1].Start, u.End)
 		}
 	}
-	c.at = end
+	c.runs, c.copied = c.runs+1, len(c.out.Words)
 }
 
 // addEntity adds an emoji shortcode, mention or channel reference as an extra: :tada:, @ann, <@U1>,

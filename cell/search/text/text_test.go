@@ -57,7 +57,7 @@ func TestAnalyse_LongTermsAreCut(t *testing.T) {
 }
 
 func FuzzAnalyse(f *testing.F) {
-	for _, s := range []string{"Hello :tada: 日本 CamelCase <@U1> #x", "a\u0301\u200d\xff", "½ ㎏ … \u00a8", "กำ", "ﷺ"} {
+	for _, s := range []string{"Hello :tada: 日本 CamelCase <@U1> #x", "a\u0301\u200d\xff", "½ ㎏ … \u00a8", "กำ", "ﷺ", "ﾃﾞｰﾀ5\u00ad0、a日"} {
 		f.Add(s)
 	}
 	f.Fuzz(func(t *testing.T, s string) {
@@ -69,7 +69,7 @@ func FuzzAnalyse(f *testing.F) {
 			}
 			last = w.Start
 		}
-		for _, tok := range slices.Concat(got.Words, got.Extras) {
+		for _, tok := range slices.Concat(got.Words, got.Extras, got.Chars) {
 			if tok.Start < 0 || tok.Start >= tok.End || tok.End > len(s) {
 				t.Fatalf("%q: token %+v is out of range", s, tok)
 			}

@@ -1,7 +1,8 @@
 // Package wordform lists the forms of a word, such as deploys and deployed for deploy.
 //
 // It appends common endings to the word's stem and keeps the results that a Snowball stemmer reduces
-// to the same stem. Queries are expanded with these forms, so indexes need not store stems.
+// to the same stem. Queries are expanded with these forms, so indexes need not store stems. A few
+// rules add the regular forms that the stemmers do not recognize.
 package wordform
 
 import (
@@ -9,11 +10,11 @@ import (
 	"strings"
 
 	"github.com/blevesearch/snowballstem"
-	"github.com/blevesearch/snowballstem/english"
-	"github.com/blevesearch/snowballstem/german"
+
+	"parley/cell/search/text"
 )
 
-// Words outside these lengths have no other forms.
+// The stemmers apply to words of these lengths.
 const (
 	lettersMin = 3
 	lettersMax = 32
@@ -33,18 +34,38 @@ const (
 // forms, because teams mix English with their own language, and adds the German ones if language is
 // "de". Some of the results are not real words.
 func Of(word, language string) []string {
-	if len(word) < lettersMin || len(word) > lettersMax || strings.ContainsFunc(word, func(r rune) bool { return r < 'a' || r > 'z' }) {
+	if len(word) > lettersMax || strings.ContainsFunc(word, func(r rune) bool { return r < 'a' || r > 'z' }) {
 		return nil
 	}
-	forms := grammar{english.Stem, englishEndings}.forms(word)
+	forms := append(grammar{englishStem, englishEndings}.forms(word), abbreviationForms(word)...)
 	if language == "de" {
-		forms = append(forms, grammar{german.Stem, germanEndings}.forms(word)...)
+		forms = append(forms, germanForms(word)...)
 	}
+	return sortedWithout(forms, word)
+}
+
+// OfTyped is like Of for a word that was folded from typed. In German, it adds the forms in which the typed
+// umlauts are spelled with e.
+func OfTyped(typed, word, language string) []string {
+	forms := Of(word, language)
+	if language != "de" || text.Plain(typed) {
+		return forms
+	}
+	for _, w := range text.Analyse(expandUmlauts(typed)).Words {
+		forms = append(append(forms, w.Term), Of(w.Term, language)...)
+	}
+	return sortedWithout(forms, word)
+}
+
+func sortedWithout(forms []string, word string) []string {
 	slices.Sort(forms)
-	return slices.Compact(forms)
+	return slices.DeleteFunc(slices.Compact(forms), func(form string) bool { return form == word })
 }
 
 func (g grammar) forms(word string) (out []string) {
+	if len(word) < lettersMin {
+		return nil
+	}
 	env := snowballstem.NewEnv("")
 	stemOf := func(s string) string {
 		env.SetCurrent(s)

@@ -19,6 +19,15 @@ func TestOf_FindsEachFormFromEveryOther(t *testing.T) {
 		"configure configured configuring configuration":   "",
 		"migrate migrated migration migrations":            "",
 		"haus hauses hauser hausern":                       "de",
+		"add adds added adding":                            "",
+		"pr prs":                                           "",
+		"id ids":                                           "",
+		"pdf pdfs":                                         "",
+		"cpu cpus":                                         "",
+		"kaufen kaufst kauft kaufte kauften gekauft":       "de",
+		"arbeiten arbeitet arbeitete gearbeitet":           "de",
+		"andern andert anderte geandert":                   "de",
+		"kollegin kolleginnen":                             "de",
 		"rechnung rechnungen":                              "de",
 		"release releases released releasing":              "de",
 		"fehlerhaft fehlerhafte fehlerhaften fehlerhafter": "de",
@@ -36,7 +45,7 @@ func TestOf_FindsEachFormFromEveryOther(t *testing.T) {
 }
 
 func TestOf_KeepsDifferentWordsApart(t *testing.T) {
-	for word, other := range map[string]string{"news": "new", "plan": "plane", "hope": "hopping", "server": "serve", "car": "care", "haus": "hauser"} {
+	for word, other := range map[string]string{"news": "new", "plan": "plane", "hope": "hopping", "server": "serve", "car": "care", "added": "ads", "hi": "his", "http": "https", "haus": "hauser"} {
 		if slices.Contains(wordform.Of(word, "en"), other) {
 			t.Errorf("%q is a form of %q", other, word)
 		}
