@@ -6,9 +6,11 @@ import (
 	"errors"
 	"log/slog"
 
+	"parley/cell/channel"
 	"parley/cell/directory"
 	"parley/cell/notify"
 	"parley/cell/search"
+	"parley/cell/search/upgrade"
 	"parley/cell/worker"
 	"parley/internal/lifecycle"
 	"parley/internal/problem"
@@ -63,15 +65,34 @@ func (w *cell) addRefillJobs() {
 	if len(w.Gateways) == 0 || w.monitors == (lossMonitors{}) {
 		return
 	}
-	add := func(name refill.JobName, step func(context.Context, topology.Place, string) (string, error)) {
-		job := &refill.Job{Name: name, Step: step, Process: w.name(), Directory: w.directory, Log: w.log, Places: w.placesWithData}
-		w.add(lifecycle.Part{Name: string(name) + " refill", Run: job.Run})
-	}
 	mentions := &worker.MentionReplay{Directory: w.directory, Servers: w.servers, Messages: w.messages, ReadState: w.marks, Bus: w.bus, Pacer: w.pacer, Log: w.log}
-	add(refill.Mentions, mentions.Step)
-	index := w.rebuilder(lenientIndex{w.monitoredIndex(), w.log})
-	add(refill.Search, func(ctx context.Context, p topology.Place, cursor string) (string, error) {
-		step, err := index.Step(ctx, p, cursor)
+	for _, job := range []*refill.Job{w.refillJob(refill.Mentions, mentions.Step), w.reindexJob(refill.Search, w.monitoredIndex())} {
+		w.add(lifecycle.Part{Name: string(job.Name) + " refill", Run: job.Run})
+	}
+}
+
+// tokenizerJob is stored in the directory. A change of the search terms needs a new name and feature level.
+const tokenizerJob refill.JobName = "tokenizer-2"
+
+// addTokenizerUpgrade sets up the reindexing of the messages that an earlier release has indexed.
+func (w *cell) addTokenizerUpgrade() {
+	if len(w.Gateways) == 0 {
+		return
+	}
+	job := w.reindexJob(tokenizerJob, upgrade.Retokenizer{Index: w.monitoredIndex()})
+	w.add(lifecycle.Part{Name: "tokenizer upgrade", Run: func(ctx context.Context, ready func()) error {
+		return job.RunOnce(ctx, ready, func() bool { return w.servers.CheckLevel(channel.LevelTokenizer) == nil })
+	}})
+}
+
+func (w *cell) refillJob(name refill.JobName, step func(context.Context, topology.Place, string) (string, error)) *refill.Job {
+	return &refill.Job{Name: name, Step: step, Process: w.name(), Directory: w.directory, Log: w.log, Places: w.placesWithData}
+}
+
+func (w *cell) reindexJob(name refill.JobName, index search.Index) *refill.Job {
+	r := w.rebuilder(lenientIndex{index, w.log})
+	return w.refillJob(name, func(ctx context.Context, p topology.Place, cursor string) (string, error) {
+		step, err := r.Step(ctx, p, cursor)
 		return step.Cursor, err
 	})
 }

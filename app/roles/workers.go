@@ -47,6 +47,7 @@ func (w *cell) wireWorkers() error {
 		w.add(lifecycle.Part{Name: name, Run: made.Run})
 	}
 	w.addRefillJobs()
+	w.addTokenizerUpgrade()
 	if slices.Contains(w.Workers, workerSearch) {
 		w.add(lifecycle.Part{Name: "search expunge", Run: w.expungeIndex})
 	}

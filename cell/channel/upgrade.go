@@ -19,8 +19,9 @@ const (
 	LevelRemovals   Level = 5 // removing a file or a link preview from a message
 	LevelRepairs    Level = 6 // waiting for a standby's replacement, and hiding a former primary's unconfirmed changes
 	LevelReadFeeds  Level = 7 // appending to readstate.Feeds
+	LevelTokenizer  Level = 8 // indexing text.Text.Chars
 
-	LevelCurrent = LevelReadFeeds
+	LevelCurrent = LevelTokenizer
 )
 
 // levelOf returns the lowest feature level that can read all of cs.

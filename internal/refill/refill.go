@@ -49,6 +49,7 @@ const (
 //	job/JOB/request      changes with each request; absent if the job has nothing to do
 //	job/JOB/for/STORE    the job is refilling what STORE lost
 //	job/JOB/done/PLACE   the job has finished this workspace generation
+//	once/JOB             Job.RunOnce has made its request, or needed none
 type state map[string]int64
 
 func (s state) epoch(store string) int64 { return s[store+"/epoch"] }

@@ -3,6 +3,8 @@
 //
 // The old index doubles as the list of remaining work: a generation is deleted from it only after its
 // rebuild is durable. A crash therefore repeats at most the interrupted generation.
+//
+// An index that is readable but has the terms of an earlier tokenizer needs only [Retokenizer].
 package upgrade
 
 import (

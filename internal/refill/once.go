@@ -1,0 +1,51 @@
+package refill
+
+import (
+	"context"
+
+	"parley/internal/sleep"
+)
+
+// RunOnce runs a job that an upgrade needs, once in the life of a cell, and then waits until ctx is done.
+// A new cell skips the job. Otherwise it starts when upgraded reports that no process of an earlier release
+// can undo its work. The stores count as complete meanwhile.
+func (j *Job) RunOnce(ctx context.Context, ready func(), upgraded func() bool) error {
+	ready()
+	for mayStart := false; ctx.Err() == nil; mayStart = upgraded() { // at first, the peers have not connected yet
+		s, err := j.requestOnce(ctx, mayStart)
+		switch {
+		case err != nil:
+		case s[j.Name.key("request")] != 0:
+			err = j.serve(ctx, s)
+		case s[j.Name.onceKey()] != 0:
+			<-ctx.Done()
+		}
+		if err != nil && ctx.Err() == nil {
+			j.Log.Warn("cannot start a refill; retrying", "job", j.Name, "err", err)
+		}
+		_ = sleep.For(ctx, checkInterval)
+	}
+	return nil
+}
+
+func (j JobName) onceKey() string { return "once/" + string(j) }
+
+// requestOnce requests the job unless a process has done so before, and returns the state.
+func (j *Job) requestOnce(ctx context.Context, mayStart bool) (state, error) {
+	ctx, cancel := context.WithTimeout(ctx, checkTimeout)
+	defer cancel()
+	loaded, err := j.Directory.RefillState(ctx)
+	if err != nil || loaded[j.Name.onceKey()] != 0 {
+		return loaded, err
+	}
+	places, err := j.Places(ctx)
+	if err != nil || len(places) > 0 && !mayStart {
+		return loaded, err
+	}
+	return update(ctx, j.Directory, loaded, func(s state) {
+		if s[j.Name.onceKey()] == 0 && len(places) > 0 {
+			s.renew(j.Name.key("request"))
+		}
+		s[j.Name.onceKey()] = 1
+	})
+}
