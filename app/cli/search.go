@@ -28,7 +28,7 @@ func searchCommand() *cobra.Command {
 			"  from:ann in:#ops    filter by author and channel\n" +
 			"  before:2026-03-01   before a day, a month (2026-03) or a year\n" +
 			"  after:2026-03       after a day, a month or a year\n" +
-			"  on:yesterday        during a day, a month or a year\n" +
+			"  on:yesterday        during a day, a month or a year; also during:january\n" +
 			"  in:@ann             in your direct conversation with a user\n" +
 			"  is:dm is:thread     direct messages, thread replies\n" +
 			"  has:link            also has:file, has:image, has:pin, has:reaction and has::tada:\n\n" + userAuthHelp,

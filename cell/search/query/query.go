@@ -7,7 +7,7 @@
 //	from:ann in:#ops         by a user, in a channel; repeat to match any of several
 //	before:2026-03-01        before a day, month (2026-03) or year
 //	after:2026-03            after it; both also accept a time, 2026-03-01T12:00:00Z
-//	on:2026-03-01            during it; all three also accept today and yesterday
+//	on:2026-03-01            during it, like during:; all also accept today, yesterday and january
 //	in:@ann                  in the direct conversation with a user
 //	has:link has::tada:      with a link, or with that reaction; also has:reaction and has:pin
 //	has:file has:image       with any file, or with an image
@@ -15,6 +15,7 @@
 package query
 
 import (
+	"slices"
 	"strings"
 	"time"
 	"unicode"
@@ -124,7 +125,7 @@ func (p *parser) next() (t term, more bool, err error) {
 	if len(p.rest) > 1 && p.rest[0] == '-' && p.rest[1] != '-' {
 		t.negated, p.rest = true, p.rest[1:]
 	}
-	for _, op := range []string{"from", "in", "before", "after", "on", "has", "is"} {
+	for _, op := range []string{"from", "in", "before", "after", "on", "during", "has", "is", "with", "to", "hasmy"} {
 		if len(p.rest) > len(op) && p.rest[len(op)] == ':' && strings.EqualFold(p.rest[:len(op)], op) {
 			t.op, p.rest = op, p.rest[len(op)+1:]
 			break
@@ -186,7 +187,7 @@ func shorten(s string) string {
 }
 
 func (q *Query) add(t term, now time.Time, language string) error {
-	if (t.op == "on" || t.op == "has" || t.op == "is") && t.value == "" { // prose, as in "the error is: timeout"
+	if t.value == "" && slices.Contains([]string{"on", "during", "has", "is", "with", "to"}, t.op) { // prose, as in "the error is: timeout"
 		t.op, t.value = "", t.op
 	}
 	if t.op != "" && t.negated {
@@ -204,10 +205,15 @@ func (q *Query) add(t term, now time.Time, language string) error {
 		} else {
 			q.In = append(q.In, strings.TrimPrefix(t.value, "#"))
 		}
-	case "before", "after", "on":
+	case "before", "after", "on", "during":
 		return q.addDate(t, now)
 	case "has", "is":
 		return q.addAttribute(t)
+	case "with", "to":
+		return problem.Field("q", "the filter %s is not supported; use in:@name for your direct conversation with a user, "+
+			"is:dm for all direct messages, @name for mentions, or quotes to search for this text", shorten(t.raw))
+	case "hasmy":
+		return problem.Field("q", "the filter %s is not supported; use has: to find the reactions of all users", shorten(t.raw))
 	default:
 		return q.addPhrase(t, language)
 	}

@@ -50,6 +50,7 @@ func TestParse(t *testing.T) {
 		"has::thumbsup: has:🎉 has:pin":  {Tags: []string{search.ReactionTag("+1"), search.ReactionTag("tada"), search.TagPin}},
 		"in:@ann":                       {With: []string{"ann"}},
 		"error is: x":                   {All: []search.Phrase{word("error"), word("is"), word("x")}},
+		`to: "to:me"`:                   {All: []search.Phrase{word("to"), word("to", "me")}},
 		"note:x":                        {All: []search.Phrase{word("note", "x")}},
 		"Deplo* -stag*":                 {All: []search.Phrase{prefix("deplo")}, None: []search.Phrase{prefix("stag")}},
 		"dry_run_stag*":                 {All: []search.Phrase{prefix("stag"), {Words: []string{"dry", "run"}}}},
@@ -68,6 +69,10 @@ func TestParse_RejectsBadQueries(t *testing.T) {
 		"":                                    "a search term",
 		"  -  ()":                             "a search term",
 		"-x":                                  "contains only exclusions",
+		"with:@bob":                           "with:@bob is not supported; use in:@name",
+		"to:me":                               "is:dm for all direct messages",
+		"hasmy::eyes:":                        "use has:",
+		"during:lunch":                        "the name of a month",
 		"has:star":                            "has:star is not supported",
 		"has::party.parrot:":                  "is not supported",
 		"x -dry_run*":                         "must be a single word",
@@ -107,6 +112,16 @@ func TestParseAt_UsesTheTimeZone(t *testing.T) {
 		q, err := query.ParseAt(c.query, day(2026, 12, 25).Add(2*time.Hour).In(zone))
 		if got := q.After.UTC().Format("01-02 15:04") + " for " + q.Before.Sub(q.After).String(); err != nil || got != c.want {
 			t.Errorf("%+v: got %s, %v", c, got, err)
+		}
+	}
+}
+
+func TestParseAt_MonthNames(t *testing.T) {
+	for in, want := range map[string]time.Time{
+		"during:january": day(2027, 1, 1), "during:März": day(2027, 3, 1), "on:Apr": day(2026, 4, 1), "during:2025-02": day(2025, 2, 1),
+	} {
+		if q, err := query.ParseAt(in, day(2027, 3, 31)); err != nil || !q.After.Equal(want) || !q.Before.Equal(want.AddDate(0, 1, 0)) {
+			t.Errorf("%q: %v to %v, %v; want the month from %v", in, q.After, q.Before, err, want)
 		}
 	}
 }
