@@ -100,6 +100,9 @@ func newUserIndex(us []chat.User) *userIndex {
 	for _, u := range us {
 		r.ids[u.ID] = true
 		name, shown := markup.Fold(u.Name), markup.Fold(u.DisplayName)
+		if full, _, ok := strings.Cut(shown, " ("); ok { // an earlier import appended a nickname
+			r.display[full] = append(r.display[full], u)
+		}
 		r.names[name] = append(r.names[name], u)
 		if shown != "" && shown != name {
 			r.display[shown] = append(r.display[shown], u)

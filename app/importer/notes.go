@@ -52,7 +52,7 @@ var (
 	warnEmailTaken        = warning{NoteEmailTaken, true, "users whose email address an existing user has without being matched; the import stops until you map them with --users"}
 	warnEmailShared       = warning{"email-shared", false, "users who get an email address that another user has too; change one with `parley user email`"}
 	warnGroupRefused      = warning{"group-refused", true, "user groups that the workspace refused, for example because the handle is taken"}
-	warnNickname          = warning{"nickname", false, "users shown by their full name instead of their display name in Slack"}
+	warnNickname          = warning{"nickname", false, "users shown by their full name, followed by their display name in Slack if it fits"}
 	warnNotDefault        = warning{"not-default", true, "general channel that could not be made a default channel"}
 	warnUserRenamed       = warning{"person-renamed", false, "users renamed because they share a name with another exported user"}
 )

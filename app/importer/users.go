@@ -5,6 +5,7 @@ import (
 	"context"
 	"slices"
 	"strings"
+	"unicode/utf8"
 
 	"parley/internal/problem"
 	"parley/internal/slack"
@@ -128,9 +129,28 @@ func (im *Importer) recordUser(u *slack.User, user chat.User, outcome string, se
 		im.warnAt(kind, 1, u.File, u.Line, u.Name+" → "+user.Name)
 	}
 	seenNames[name] = true
-	if outcome == chat.UserAdded && u.RealName != "" && !slices.Contains([]string{name, markup.Fold(u.RealName)}, markup.Fold(u.DisplayName)) {
-		im.warnAt(warnNickname, 1, u.File, u.Line, u.DisplayName+" → "+u.RealName)
+	if outcome == chat.UserAdded && hasNickname(u) {
+		im.warnAt(warnNickname, 1, u.File, u.Line, u.DisplayName+" → "+displayNameOf(u))
 	}
+}
+
+// hasNickname reports whether Slack shows u by something other than the user name, full name or first name.
+func hasNickname(u *slack.User) bool {
+	full := markup.Fold(u.RealName)
+	first, _, _ := strings.Cut(full, " ")
+	return full != "" && !slices.Contains([]string{"", markup.Fold(u.Name), full, first}, markup.Fold(u.DisplayName))
+}
+
+// displayNameOf returns the full name, followed by the nickname if it fits, so that both find the user.
+func displayNameOf(u *slack.User) string {
+	both := u.RealName + " (" + u.DisplayName + ")"
+	if strings.HasPrefix(u.DisplayName, u.RealName+" (") { // as in "Max Holm (Sales)"
+		both = u.DisplayName
+	}
+	if hasNickname(u) && utf8.RuneCountInString(both) <= chat.NameRunesMax {
+		return both
+	}
+	return cmp.Or(u.RealName, u.DisplayName)
 }
 
 // emailKey is a normalized email address within one Slack team.
@@ -152,7 +172,7 @@ func (im *Importer) countEmails() map[emailKey]int {
 }
 
 func (im *Importer) newUser(u *slack.User, emails map[emailKey]int) chat.NewUser {
-	n := chat.NewUser{Name: u.Name, DisplayName: cmp.Or(u.RealName, u.DisplayName), Title: u.Title, Pronouns: u.Pronouns, Phone: u.Phone, TimeZone: u.TimeZone, Origin: im.userOrigin(u), Email: u.Email}
+	n := chat.NewUser{Name: u.Name, DisplayName: displayNameOf(u), Title: u.Title, Pronouns: u.Pronouns, Phone: u.Phone, TimeZone: u.TimeZone, Origin: im.userOrigin(u), Email: u.Email}
 	n.Bot, n.Guest, n.Inactive = u.Bot, u.Guest && !u.Bot, u.Left              // these apply only to a new user
 	if u.Bot || !strings.Contains(u.Email, "@") || emails[emailKeyOf(u)] > 1 { // bots have their creator's address; some users have "none"
 		n.Email = ""

@@ -99,8 +99,17 @@ func TestImport_IntoANewWorkspace(t *testing.T) {
 	if same := c.adminUsers("q=ida@example.org"); len(same) != 1 {
 		t.Errorf("users with the owner's address: %+v", same)
 	}
-	if holm.DisplayName != "Max Holm" || holm.Title != "Cook" || holm.Phone != "+47 555" || holm.Pronouns != "he/him" || holm.TimeZone != "Europe/Oslo" || eva.TimeZone != "" {
+	if holm.DisplayName != "Max Holm (maxi)" || holm.Title != "Cook" || holm.Phone != "+47 555" || holm.Pronouns != "he/him" || holm.TimeZone != "Europe/Oslo" || eva.TimeZone != "" {
 		t.Errorf("profiles: %+v, %+v", holm, eva)
+	}
+
+	t.Log("The full name and the nickname both find a user.")
+	for _, name := range []string{"maxi", "Max Holm"} {
+		c.expectSearches(ida, map[string][]string{`thanks from:"` + name + `"`: {"thanks"}})
+		var people chat.UserPage
+		if c.as(ida, "GET", "/api/v1/users?q="+strings.ReplaceAll(name, " ", "+"), nil).into(200, &people); len(people.Users) != 1 || people.Users[0].ID != holm.ID {
+			t.Errorf("users named %s: %+v", name, people)
+		}
 	}
 
 	t.Log("The default channel has the history, and nothing is unread.")

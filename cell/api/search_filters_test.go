@@ -152,7 +152,7 @@ func TestSearch_AcceptsDisplayNames(t *testing.T) {
 	rename("Uann", "Zoë Lee")
 	rename("Ubob", "Bobby")
 	c.expectSearches("Uann", map[string][]string{
-		`from:"zoë lee"`: {"by ann"}, `from:@"Zoë Lee"`: {"by ann"}, "from:@bobby": {"by bob"}, `in:@"Bobby"`: nil,
+		`from:"zoë lee"`: {"by ann"}, `from:@"Zoë Lee"`: {"by ann"}, "from:Zoë": {"by ann"}, "from:@bobby": {"by bob"}, `in:@"Bobby"`: nil,
 	})
 	c.as("Uann", "GET", "/api/v1/search?q=from:Lee", nil).fails(400, problem.Invalid, "q")
 	rename("Ubob", "Zoë Lee")

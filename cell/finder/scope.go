@@ -173,7 +173,7 @@ type userSearch interface {
 const candidatesMax = 1_000
 
 // usersByDisplayName returns the visible users with a display name. It also accepts "Alex (alex.kim)",
-// as clients show a name that several users share.
+// as clients show a name that several users share. If there are none, it matches the parts of display names.
 func (f *Finder) usersByDisplayName(ctx context.Context, a Caller, name string) (out []topology.UserID, err error) {
 	dir, ok := f.Directory.(userSearch)
 	if !ok {
@@ -185,10 +185,24 @@ func (f *Finder) usersByDisplayName(ctx context.Context, a Caller, name string) 
 	}
 	users, err := dir.FindUsersAs(ctx, a.Place, guest, name, candidatesMax)
 	name = markup.Fold(strings.TrimSpace(name))
+	var byPart []topology.UserID
 	for i := range users {
-		if u := &users[i]; name == markup.Fold(u.DisplayName) || name == markup.Fold(u.DisplayName+" ("+u.Name+")") {
+		switch u := &users[i]; {
+		case name == markup.Fold(u.DisplayName), name == markup.Fold(u.DisplayName+" ("+u.Name+")"):
 			out = append(out, u.ID)
+		case isPartOfName(name, markup.Fold(u.DisplayName)):
+			byPart = append(byPart, u.ID)
 		}
 	}
+	if len(out) == 0 {
+		return byPart, err
+	}
 	return out, err
+}
+
+// isPartOfName reports whether part is the full name, the first name or the nickname in a display name such as
+// "Max Holm (maxi)", which an import creates.
+func isPartOfName(part, displayName string) bool {
+	first, _, _ := strings.Cut(displayName, " ")
+	return part != "" && (part == first || strings.HasPrefix(displayName, part+" (") || strings.HasSuffix(displayName, " ("+part+")"))
 }
