@@ -86,6 +86,9 @@ func (s *server) identify(ctx context.Context) error {
 			return err
 		}
 	}
+	if s.Advertise == "" && s.ClusterPort != defaultClusterPort {
+		s.log.Warn("cluster_port has no effect without advertise; a single machine uses free loopback ports", "cluster_port", s.ClusterPort)
+	}
 	s.id.Member = id.Member || s.Advertise != ""
 	s.latest.Store(new(s.id))
 	return nil
