@@ -31,7 +31,7 @@ func hashCommand() []string {
 // addAccounts sets up passwords, second factors and invitations. They share the mail server and its
 // limits with notifications.
 func (w *cell) addAccounts(deps *api.Deps) error {
-	deps.Accounts = accounts.New(accounts.Config{PublicURL: w.Notifications.PublicURL, HashCommand: hashCommand()}, accounts.Deps{
+	deps.Accounts = accounts.New(accounts.Config{PublicURL: w.Notifications.PublicURL, HashCommand: hashCommand(), FirstChannel: "general"}, accounts.Deps{
 		Directory: w.cached, Roster: w.roster, Mail: w.mailer, Metrics: w.metrics.newRegistry("accounts"), Now: time.Now, Log: w.log,
 	})
 	w.add(lifecycle.Part{Name: "account mail", Run: deps.Accounts.Run})

@@ -119,6 +119,7 @@ func (s *Service) Accept(ctx context.Context, c Caller, in chat.AcceptInvitation
 	if err != nil {
 		return out, err
 	}
+	s.ensureChannel(ctx, c.Place)
 	s.applyJoins(ctx, c.Place, x.invitation.Channels)
 	if x.invitation.Email == "" {
 		s.offerConfirmation(ctx, c.Place, x.account.ID, x.account.Email)

@@ -51,6 +51,8 @@ type Config struct {
 	HashCost  HashCost // the zero value selects the default; only tests should lower it
 	// HashCommand starts a process that runs ServeHashes. If it is empty, the service hashes in this process.
 	HashCommand []string
+	// FirstChannel, if set, names the default channel that a workspace gets when a user joins it before it has any channel.
+	FirstChannel string
 }
 
 // Deps holds a Service's dependencies. Only Directory is required.
@@ -75,7 +77,8 @@ type Service struct {
 	now       func() time.Time
 	log       *slog.Logger
 
-	mail mailState
+	firstChannel string
+	mail         mailState
 }
 
 // New returns a Service. Email is sent only while Run is running.
@@ -83,7 +86,7 @@ func New(cfg Config, deps Deps) *Service {
 	s := &Service{
 		publicURL: strings.TrimSuffix(cfg.PublicURL, "/"), dir: deps.Directory, roster: deps.Roster, mailer: deps.Mail,
 		metrics: newMetrics(deps.Metrics), now: deps.Now, log: deps.Log,
-		mail: newMailState(),
+		firstChannel: cfg.FirstChannel, mail: newMailState(),
 	}
 	if s.now == nil {
 		s.now = time.Now

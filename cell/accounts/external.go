@@ -52,6 +52,7 @@ func (s *Service) Admit(ctx context.Context, p topology.Place, e External) (u to
 	}
 	s.reportAddressChange(ctx, p, replaced, email)
 	if x.account.ID != "" {
+		s.ensureChannel(ctx, p)
 		s.applyJoins(ctx, p, x.invitation.Channels)
 	}
 	return u, nil
