@@ -54,7 +54,7 @@ func (a *api) faultTolerance(survey machineSurvey, health *controlv1.GetHealthRe
 	case len(survey) > 0:
 		l.addMachines(survey)
 	case a.n.cfg.Machine != nil:
-		return &controlv1.FaultTolerance{Summary: "No machine can be lost without an outage: Parley runs on one machine. For automatic failover, restart it with --advertise and " + growRemedy}
+		return &controlv1.FaultTolerance{Summary: "No machine can be lost without an outage: Parley runs on one machine. For automatic failover, restart it with `--advertise` and " + growRemedy}
 	case health == nil:
 		return nil
 	default:

@@ -29,7 +29,7 @@ const (
 	// voterGrace is how long a voter may be down before another machine takes its vote.
 	voterGrace = time.Minute
 
-	growRemedy    = "run three machines, of which one may be a witness: parley node token"
+	growRemedy    = "run three machines, of which one may be a witness: `parley node token`"
 	recoverRemedy = "start the other machines; if they are lost, run on this machine: parley node recover"
 )
 

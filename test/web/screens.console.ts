@@ -32,6 +32,15 @@ export const consoleScreens: readonly Screen[] = [
   },
   { name: 'console-overview', path: '/', control: {} },
   { name: 'console-overview-german', path: '/', control: {}, german: true },
+  {
+    name: 'console-no-backups',
+    path: '/',
+    control: { machines: 'one' },
+    steps: async (p) => {
+      await p.locator('header:has(h1) + [role=status]', { hasText: 'No backups are made.' }).waitFor()
+      await p.locator('code', { hasText: 'parley node token' }).waitFor()
+    },
+  },
   { name: 'console-machines', path: '/', control: { machines: 'mixed' }, steps: heading('Fault tolerance') },
   {
     name: 'console-two-machines-german',

@@ -350,6 +350,7 @@ function respond(scenario: Control, nodes: readonly string[], call: string, body
         warnings: ['losing region eu would lose the quorum of the control plane (2 of 3 voters)'],
       }
     case 'GetBackupStatus':
+      if (scenario.machines === 'one') return { cells: all.cells.map((c) => ({ cell: c.id, state: 'off' })) }
       return {
         cells: some(all.cells).map((c, n) => ({ ...all.backups[n], cell: c.id, destination: 's3://backups/parley' })),
         workspaces: some(all.workspaces)

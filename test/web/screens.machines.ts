@@ -23,6 +23,12 @@ export const machineLists = {
       ],
     },
   },
+  one: {
+    faultTolerance: {
+      summary:
+        'No machine can be lost without an outage: Parley runs on one machine. For automatic failover, restart it with `--advertise` and run three machines, of which one may be a witness: `parley node token`',
+    },
+  },
   two: {
     nodes: [machine('eu-1', 1, { standbys: 4 }), machine('eu-2', 2, { voter: true, leader: true, workspaces: 4 })],
     faultTolerance: {

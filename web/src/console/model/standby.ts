@@ -47,7 +47,7 @@ export function backupBadge(b: CellBackup | WorkspaceBackup, t: Strings, f: Form
     case 'failing':
       return { text: withAge(t.backup.failing), tone: 'bad' }
     case 'off':
-      return { text: t.backup.off, tone: 'plain' }
+      return { text: t.backup.off, tone: 'warn' }
     default:
       return { text: t.backup.unknown, tone: 'warn' }
   }

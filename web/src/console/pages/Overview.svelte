@@ -13,6 +13,7 @@
   import Actions from '../parts/Actions.svelte'
   import FaultTolerance from '../parts/FaultTolerance.svelte'
   import Meter from '../parts/Meter.svelte'
+  import MissingBackups from '../parts/MissingBackups.svelte'
   import Protection from '../parts/Protection.svelte'
   import Scroll from '../parts/Scroll.svelte'
 
@@ -54,6 +55,8 @@
 </header>
 
 {#if !regions.length}<Empty icon={Globe} title={t.region.none} />{/if}
+
+<MissingBackups f={all} />
 
 <FaultTolerance f={all} />
 

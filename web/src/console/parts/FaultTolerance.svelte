@@ -4,6 +4,7 @@
   import { health, machines } from '../model/protection.svelte'
   import { i18n } from '../strings/i18n.svelte'
   import Badge from './Badge.svelte'
+  import InlineCode from './InlineCode.svelte'
   import Scroll from './Scroll.svelte'
 
   /** Says which single machine or region can be lost without an outage, and lists the machines. */
@@ -40,9 +41,7 @@
       <h2 id="fault-tolerance">{t.machine.faultTolerance}</h2>
       {#if source.error}<Badge text={t.state.asOf(f.clock(source.updatedAt))} tone="warn" />{/if}
     </header>
-    <p class="summary long" lang="en">
-      {#each report.summary.split('`') as part, i (i)}{#if i % 2}<code>{part}</code>{:else}{part}{/if}{/each}
-    </p>
+    <p class="long" lang="en"><InlineCode text={report.summary} /></p>
     {#if critical.length}
       <dl>
         {#each critical as d (d.title)}
@@ -104,10 +103,6 @@
 {/if}
 
 <style>
-  .summary {
-    font-weight: 550;
-  }
-
   dl {
     display: grid;
     gap: var(--s2);

@@ -4,6 +4,7 @@
   import { standbyBadge } from '../model/standby'
   import { i18n } from '../strings/i18n.svelte'
   import Badge from './Badge.svelte'
+  import InlineCode from './InlineCode.svelte'
 
   /** Shows which workspaces would not survive the loss of their cell, and the control plane's warnings. */
   const { t, f } = $derived(i18n)
@@ -24,7 +25,7 @@
       </span>
       {#if health.error}<Badge text={t.state.asOf(f.clock(health.updatedAt))} tone="warn" />{/if}
     </header>
-    {#each warnings as warning (warning)}<Notice kind="warn">{warning}</Notice>{/each}
+    {#each warnings as warning (warning)}<Notice kind="warn"><InlineCode text={warning} /></Notice>{/each}
     {#if unprotected.length}
       <h3 id="unprotected">{t.standby.unprotected}</h3>
       <ul aria-labelledby="unprotected">

@@ -244,6 +244,11 @@ export const de: Strings = {
     late: 'verspätet',
     failing: 'gestört',
     off: 'aus',
+    allOff: 'Es werden keine Backups erstellt.',
+    someOff: (off, all) => `In ${off} von ${all} Zellen sind Backups ausgeschaltet.`,
+    singleCellRisk: 'Fällt der Speicher aus, gehen alle Nachrichten und Dateien verloren.',
+    risk: 'Verlorene oder gelöschte Daten lassen sich nicht wiederherstellen, und ein Standby ersetzt kein Backup.',
+    setUp: 'Erzeuge mit `parley backup keygen` einen Schlüssel und konfiguriere ihn zusammen mit einem Backup-Ziel.',
     unknown: 'unbekannt',
   },
 

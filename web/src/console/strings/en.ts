@@ -237,6 +237,11 @@ export const en = {
     late: 'late',
     failing: 'failing',
     off: 'off',
+    allOff: 'No backups are made.',
+    someOff: (off: number, all: number) => `Backups are off in ${off} of ${all} cells.`,
+    singleCellRisk: 'If the storage fails, all messages and files are lost.',
+    risk: 'Lost or deleted data cannot be restored, and a standby does not replace a backup.',
+    setUp: 'Create a key with `parley backup keygen`, and configure it with a backup destination.',
     unknown: 'unknown',
   },
 
