@@ -8,7 +8,6 @@ import (
 	"time"
 	"unicode/utf8"
 
-	"parley/internal/problem"
 	"parley/internal/wire/chat"
 	"parley/internal/wire/emoji"
 )
@@ -67,7 +66,7 @@ func (s standard) status(ctx context.Context, in Invocation) (chat.CommandResult
 	}
 	name, text := cutEmoji(in.Text)
 	if n := utf8.RuneCountInString(text); n > statusRunesMax {
-		return chat.CommandResult{}, problem.Field("text", "a status can have at most %d characters, and this one has %d", statusRunesMax, n)
+		return chat.CommandResult{}, Invalid("status_too_long", "a status can have at most %s characters, and this one has %s", strconv.Itoa(statusRunesMax), strconv.Itoa(n))
 	}
 	return confirmation("status_set", "Changed your status."), s.settings.SetStatus(ctx, name, text)
 }

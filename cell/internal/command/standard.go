@@ -2,7 +2,6 @@ package command
 
 import (
 	"context"
-	"fmt"
 
 	"parley/cell/channel"
 	"parley/cell/directory"
@@ -62,13 +61,4 @@ func Standard(r *route.Router, channels Channels, settings Settings) []Builtin {
 		{Name: "dnd", Description: "Pause or resume notifications", Usage: "30 minutes, 2 hours or off", Guests: true, Run: s.dnd},
 		{Name: "status", Description: "Set or clear your status", Usage: "[:emoji:] text, or clear", Guests: true, Run: s.status},
 	}
-}
-
-// confirmation returns a result whose text is format with the arguments filled in.
-func confirmation(code, format string, args ...string) chat.CommandResult {
-	values := make([]any, len(args))
-	for i, arg := range args {
-		values[i] = arg
-	}
-	return chat.CommandResult{Code: code, Text: fmt.Sprintf(format, values...), Args: args}
 }

@@ -103,13 +103,37 @@ func rewordFieldError(msg string) string {
 	return msg
 }
 
+// WithCode adds the members code and args to the problem document of err, which must not be nil, so
+// that a client can translate the message.
+func WithCode(err error, code string, args ...string) error {
+	return &codedError{error: err, code: code, args: args}
+}
+
+type codedError struct {
+	error
+	code string
+	args []string
+}
+
+func (e *codedError) Unwrap() error { return e.error }
+
+type codedDocument struct {
+	*problem.Document
+	Code string   `json:"code"`
+	Args []string `json:"args,omitempty"`
+}
+
 // humaError converts err to a problem document, with any headers, for huma to write.
 func humaError(err error) error {
 	d := problem.DocumentOf(err)
-	if h := problem.Headers(err); len(h) > 0 {
-		return huma.ErrorWithHeaders(&d, h)
+	var document error = &d
+	if coded, ok := errors.AsType[*codedError](err); ok {
+		document = &codedDocument{Document: &d, Code: coded.code, Args: coded.args}
 	}
-	return &d
+	if h := problem.Headers(err); len(h) > 0 {
+		return huma.ErrorWithHeaders(document, h)
+	}
+	return document
 }
 
 // withProblemErrors replaces the mux's 404 and 405 responses with problem documents. It also treats

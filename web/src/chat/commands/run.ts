@@ -12,6 +12,7 @@ import type { Navigation } from '../navigation.svelte'
 import { ensureTimeZone } from '../scheduled/api.svelte'
 import { t } from '../t'
 import { describe, findCommand } from './describe'
+import { errorText } from './error-strings'
 import { s } from './strings'
 
 interface Context {
@@ -72,6 +73,8 @@ function showResult({ nav, workspace, channelId, timeline }: Context, { command_
 async function explain({ nav, workspace, channelId }: Context, name: string, error: ApiError): Promise<string> {
   if (error.kind === 'offline') return commandText.offline(name)
   if (error.field === 'link_template') return (await import('../calls/start')).explainMissingTemplate(nav, workspace)
+  const translated = errorText[error.code ?? '']?.(...(error.args ?? []))
+  if (translated) return translated
   const command = await findCommand(workspace, name, error.retryable)
   if (error.field === 'command' || (error.kind === 'not_found' && !command?.builtin)) return s.unknown(name)
   if (!command?.builtin) return error.message

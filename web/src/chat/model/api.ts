@@ -254,13 +254,17 @@ async function readLines(body: ReadableStream<Uint8Array>, onLine: (value: unkno
   }
 }
 
+type ProblemDocument = Partial<Record<'kind' | 'detail' | 'field' | 'outcome' | 'code', string>> & { args?: string[] }
+
 export async function responseError(res: Response): Promise<ApiError> {
-  const d = (await res.json().catch(() => ({}))) as { kind?: string; detail?: string; field?: string; outcome?: string }
+  const d = (await res.json().catch(() => ({}))) as ProblemDocument
   const t = new ApiError(
     d.kind ?? kinds[res.status] ?? (res.status >= 500 ? 'unavailable' : 'invalid'),
     d.detail ?? describeStatus(res.status),
     d.field,
   )
+  t.code = d.code
+  t.args = d.args
   t.outcomeUnknown = d.outcome === 'unknown' || (!d.kind && res.status >= 500)
   t.retryAfterMs = Math.min((Number(res.headers.get('Retry-After')) || 0) * 1000, maxRetryAfterMs)
   return t

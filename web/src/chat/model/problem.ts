@@ -15,6 +15,10 @@ export class ApiError extends Error implements Problem {
   retryAfterMs = 0
   /** Whether the request may have been applied despite the error. */
   outcomeUnknown = false
+  /** Identifies the message of a built-in command's error, for translation. */
+  code?: string
+  /** The variable parts of that message. */
+  args?: string[]
 
   constructor(
     readonly kind: string,

@@ -1,0 +1,28 @@
+package command
+
+import (
+	"fmt"
+
+	"parley/cell/internal/route"
+	"parley/internal/problem"
+	"parley/internal/wire/chat"
+)
+
+// confirmation returns a result whose text is format with the arguments filled in.
+func confirmation(code, format string, args ...string) chat.CommandResult {
+	return chat.CommandResult{Code: code, Text: fill(format, args), Args: args}
+}
+
+// Invalid returns an error for a command's arguments. Its English message is format with args filled
+// in, and a client translates it from code and args.
+func Invalid(code, format string, args ...string) error {
+	return route.WithCode(problem.Field("text", "%s", fill(format, args)), code, args...)
+}
+
+func fill(format string, args []string) string {
+	values := make([]any, len(args))
+	for i, arg := range args {
+		values[i] = arg
+	}
+	return fmt.Sprintf(format, values...)
+}
