@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"errors"
 	"net/http"
+	"reflect"
 	"strings"
 	"sync"
 
@@ -121,6 +122,13 @@ type codedDocument struct {
 	*problem.Document
 	Code string   `json:"code"`
 	Args []string `json:"args,omitempty"`
+}
+
+// documentCodes adds the members of codedDocument to the schema of problem documents.
+func documentCodes(api *huma.OpenAPI) {
+	members := api.Components.Schemas.Schema(reflect.TypeFor[problem.Document](), false, "").Properties
+	members["code"] = &huma.Schema{Type: huma.TypeString, Description: "identifies the detail of a built-in command's error, so that a client can translate it"}
+	members["args"] = &huma.Schema{Type: huma.TypeArray, Items: &huma.Schema{Type: huma.TypeString}, Description: "the variable parts of that detail"}
 }
 
 // humaError converts err to a problem document, with any headers, for huma to write.

@@ -62,6 +62,7 @@ func New(root *http.ServeMux, d Deps) *Router {
 	cfg.Transformers = []huma.Transformer{revTransformer()}
 	authenticated := http.NewServeMux()
 	rt := &Router{Deps: d, root: root, doc: humago.New(authenticated, cfg)}
+	documentCodes(rt.OpenAPI())
 	root.Handle("/api/v1/", rt.identify(withProblemErrors(authenticated)))
 	return rt
 }
