@@ -59,6 +59,16 @@ func (o commandOperations) AddMembers(ctx context.Context, ch topology.ChannelID
 	return err
 }
 
+func (o commandOperations) RemoveMember(ctx context.Context, ch topology.ChannelID, u topology.UserID) error {
+	_, err := o.api.removeMember(ctx, &removeMemberIn{Channel: ch, User: u})
+	return err
+}
+
+func (o commandOperations) Archive(ctx context.Context, ch topology.ChannelID) error {
+	_, err := o.api.updateChannel(ctx, &updateChannelIn{Channel: ch, Body: chat.UpdateChannelRequest{Archived: new(true)}})
+	return err
+}
+
 func (o commandOperations) SetTopic(ctx context.Context, ch topology.ChannelID, topic string) error {
 	_, err := o.api.updateChannel(ctx, &updateChannelIn{Channel: ch, Body: chat.UpdateChannelRequest{Topic: &topic}})
 	return err

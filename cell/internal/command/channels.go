@@ -2,53 +2,10 @@ package command
 
 import (
 	"context"
-	"slices"
-	"strings"
+	"strconv"
 
-	"parley/cell/directory"
-	"parley/internal/problem"
-	"parley/internal/topology"
 	"parley/internal/wire/chat"
 )
-
-// inviteesMax limits the users in one /invite, because each name needs its own queries.
-const inviteesMax = 50
-
-func (s standard) invite(ctx context.Context, in Invocation) (chat.CommandResult, error) {
-	ch, users, err := s.parseInvite(ctx, in)
-	if err != nil {
-		return chat.CommandResult{}, err
-	}
-	mentions := make([]string, len(users))
-	for i, u := range users {
-		mentions[i] = mention(u)
-	}
-	return confirmation("invited", "Added %s to %s.", strings.Join(mentions, ", "), channelLink(ch)), s.channels.AddMembers(ctx, ch.ID, users)
-}
-
-func (s standard) parseInvite(ctx context.Context, in Invocation) (ch directory.Channel, users []topology.UserID, err error) {
-	ch, rest := in.Channel, in.Text
-	for ; rest != "" && !StartsWithChannel(rest); rest = strings.TrimLeft(rest, ", ") {
-		if len(users) == inviteesMax {
-			return ch, nil, problem.Field("text", "the command /invite adds at most %d users at a time", inviteesMax)
-		}
-		var u directory.User
-		if u, rest, err = CutUser(ctx, s.router, in.Caller, rest); err != nil {
-			return ch, nil, err
-		}
-		users = append(users, u.ID)
-		if word, after := cutWord(rest); word == "to" && StartsWithChannel(after) {
-			rest = after
-		}
-	}
-	if rest != "" {
-		ch, rest, err = CutChannel(ctx, s.router, in.Caller, rest)
-	}
-	if err == nil && (len(users) == 0 || rest != "") {
-		err = in.UsageError()
-	}
-	return ch, slices.Compact(slices.Sorted(slices.Values(users))), err
-}
 
 func (s standard) join(ctx context.Context, in Invocation) (chat.CommandResult, error) {
 	if word, rest := cutWord(in.Text); word == "" || rest != "" {
@@ -60,7 +17,7 @@ func (s standard) join(ctx context.Context, in Invocation) (chat.CommandResult, 
 	}
 	_, member, err := s.router.Directory.Member(ctx, in.Caller.Place, ch.ID, in.Caller.User)
 	if err == nil && !member {
-		err = s.channels.Join(ctx, ch.ID)
+		err = withChannelCode(s.channels.Join(ctx, ch.ID), ch, "join_denied")
 	}
 	return chat.CommandResult{OpenChannelID: ch.ID}, err
 }
@@ -80,5 +37,40 @@ func (s standard) topic(ctx context.Context, in Invocation) (chat.CommandResult,
 	if in.Text == "" {
 		return chat.CommandResult{}, in.UsageError()
 	}
-	return confirmation("topic_set", "Changed the topic."), s.channels.SetTopic(ctx, in.Channel.ID, in.Text)
+	return confirmation("topic_set", "Changed the topic."), withChannelCode(s.channels.SetTopic(ctx, in.Channel.ID, in.Text), in.Channel, "topic_denied")
+}
+
+func (s standard) remove(ctx context.Context, in Invocation) (chat.CommandResult, error) {
+	if in.Text == "" {
+		return chat.CommandResult{}, in.UsageError()
+	}
+	u, rest, err := CutUser(ctx, s.router, in.Caller, in.Text)
+	switch {
+	case err != nil:
+		return chat.CommandResult{}, err
+	case rest != "":
+		return chat.CommandResult{}, in.UsageError()
+	case u.ID == in.Caller.User:
+		return chat.CommandResult{}, Invalid("remove_self", "use /leave to leave this channel")
+	}
+	_, member, err := s.router.Directory.Member(ctx, in.Caller.Place, in.Channel.ID, u.ID)
+	if err != nil {
+		return chat.CommandResult{}, err
+	}
+	wasMember, err := in.Remember(ctx, strconv.FormatBool(member))
+	if err != nil {
+		return chat.CommandResult{}, err
+	}
+	if wasMember == "false" {
+		return chat.CommandResult{}, Invalid("not_member", "@%s is not in this channel", u.Name)
+	}
+	result := confirmation("removed", "Removed %s from this channel.", mention(u.ID))
+	return result, withChannelCode(s.channels.RemoveMember(ctx, in.Channel.ID, u.ID), in.Channel, "remove_denied")
+}
+
+func (s standard) archive(ctx context.Context, in Invocation) (chat.CommandResult, error) {
+	if in.Text != "" {
+		return chat.CommandResult{}, in.UsageError()
+	}
+	return confirmation("archived", "Archived this channel."), withChannelCode(s.channels.Archive(ctx, in.Channel.ID), in.Channel, "archive_denied")
 }

@@ -18,7 +18,7 @@ import (
 )
 
 // Builtin is a slash command that Parley handles itself. The web client translates its description,
-// usage and results in web/src/chat/commands/strings.ts.
+// usage and results in web/src/chat/commands/strings.ts, and its errors in error-strings.ts.
 type Builtin struct {
 	Name        string // in lower case, without the slash
 	Description string
@@ -114,9 +114,9 @@ func (s *Set) Find(ctx context.Context, c route.Caller, name string, onlyBuiltin
 func (s *Set) Run(ctx context.Context, b Builtin, in Invocation) (chat.CommandRun, error) {
 	switch {
 	case in.Caller.Guest && !b.Guests:
-		return chat.CommandRun{}, problem.New(problem.Denied, "guests cannot use /%s; ask a workspace admin", b.Name)
+		return chat.CommandRun{}, route.WithCode(problem.New(problem.Denied, "guests cannot use /%s; ask a workspace admin", b.Name), "guest_denied", b.Name)
 	case in.ThreadRoot != "" && b.ChannelOnly:
-		return chat.CommandRun{}, problem.Field("thread_root", "the command /%s affects the whole channel; run it outside the thread", b.Name)
+		return chat.CommandRun{}, route.WithCode(problem.Field("thread_root", "the command /%s affects the whole channel; run it outside the thread", b.Name), "channel_only", b.Name)
 	}
 	in.builtin, in.runs, in.Text = b, s.runs, strings.TrimSpace(in.Text)
 	in.Key = botevents.RunID(string(in.Caller.User), string(in.Channel.ID), string(in.ThreadRoot), b.Name, in.Text, in.Key)

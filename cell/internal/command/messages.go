@@ -5,6 +5,8 @@ import (
 	"strings"
 
 	"parley/cell/channel"
+	"parley/cell/internal/route"
+	"parley/internal/problem"
 	"parley/internal/topology"
 	"parley/internal/wire/chat"
 	"parley/internal/wire/markup"
@@ -22,7 +24,7 @@ func (s standard) msg(ctx context.Context, in Invocation) (chat.CommandResult, e
 		return chat.CommandResult{OpenChannelID: ch}, err
 	}
 	p := channel.Post{Channel: topology.ChannelRef{Place: in.Caller.Place, Channel: ch}, Author: in.Caller.User, Text: text, Key: in.Key}
-	return confirmation("sent", "Sent your message to %s.", label), s.channels.Post(ctx, p)
+	return confirmation("sent", "Sent your message to %s.", label), s.post(ctx, p)
 }
 
 // cutRecipient returns the channel or direct conversation that the arguments start with.
@@ -43,9 +45,17 @@ func (s standard) me(ctx context.Context, in Invocation) (chat.CommandResult, er
 	if markup.IsBlank(in.Text) {
 		return chat.CommandResult{}, in.UsageError()
 	}
-	return chat.CommandResult{}, s.channels.Post(ctx, in.NewPost(markup.Italic(in.Text)))
+	return chat.CommandResult{}, s.post(ctx, in.NewPost(markup.Italic(in.Text)))
 }
 
 func (s standard) shrug(ctx context.Context, in Invocation) (chat.CommandResult, error) {
-	return chat.CommandResult{}, s.channels.Post(ctx, in.NewPost(strings.TrimSpace(in.Text+" "+shrug)))
+	return chat.CommandResult{}, s.post(ctx, in.NewPost(strings.TrimSpace(in.Text+" "+shrug)))
+}
+
+func (s standard) post(ctx context.Context, p channel.Post) error {
+	err := s.channels.Post(ctx, p)
+	if problem.Is(err, problem.Denied) {
+		return route.WithCode(err, "post_denied")
+	}
+	return err
 }

@@ -60,7 +60,7 @@ func CutChannel(ctx context.Context, r *route.Router, c route.Caller, text strin
 		ch, err = directory.Readable(ctx, r.Directory, c.Place, c.User, false, ch.ID)
 	}
 	if problem.Is(err, problem.NotFound) || err == nil && ch.IsDirect() {
-		return directory.Channel{}, "", problem.Field("text", "there is no channel #%s that you can see", name)
+		return directory.Channel{}, "", Invalid("no_channel", "there is no channel #%s that you can see", name)
 	}
 	return ch, rest, err
 }
@@ -93,11 +93,11 @@ func CutUser(ctx context.Context, r *route.Router, c route.Caller, text string) 
 	case err != nil:
 		return directory.User{}, "", err
 	case len(matches) == 0:
-		return directory.User{}, "", problem.Field("text", "no user is named %q; type @ and choose from the list", typed)
+		return directory.User{}, "", Invalid("no_user", "no user is named %q; type @ and choose from the list", typed)
 	}
 	longest := matches[len(matches)-1]
 	if i := slices.IndexFunc(matches, func(m match) bool { return m.user.ID != longest.user.ID }); i >= 0 {
-		return directory.User{}, "", problem.Field("text", "%q could be @%s or @%s; use the username", typed, matches[i].user.Name, longest.user.Name)
+		return directory.User{}, "", Invalid("ambiguous_user", "%q could be @%s or @%s; use the username", typed, matches[i].user.Name, longest.user.Name)
 	}
 	return longest.user, longest.rest, nil
 }
@@ -116,6 +116,9 @@ func matchUsername(ctx context.Context, r *route.Router, c route.Caller, name, r
 		return nil, err
 	}
 	u, err := r.Directory.User(ctx, c.Place, visible[0])
+	if problem.Is(err, problem.NotFound) { // the name is a group's handle
+		return nil, nil
+	}
 	return []match{{u, rest}}, err
 }
 

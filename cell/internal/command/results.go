@@ -3,6 +3,7 @@ package command
 import (
 	"fmt"
 
+	"parley/cell/directory"
 	"parley/cell/internal/route"
 	"parley/internal/problem"
 	"parley/internal/wire/chat"
@@ -17,6 +18,20 @@ func confirmation(code, format string, args ...string) chat.CommandResult {
 // in, and a client translates it from code and args.
 func Invalid(code, format string, args ...string) error {
 	return route.WithCode(problem.Field("text", "%s", fill(format, args)), code, args...)
+}
+
+// withChannelCode gives a code to the error, if any, with which a change to ch was refused.
+func withChannelCode(err error, ch directory.Channel, deniedCode string) error {
+	denied, conflict := problem.Is(err, problem.Denied), problem.Is(err, problem.Conflict)
+	switch {
+	case ch.IsDirect() && (denied || conflict || problem.Is(err, problem.Invalid)):
+		return route.WithCode(err, "direct_conversation")
+	case ch.Archived && conflict:
+		return route.WithCode(err, "channel_archived", ch.Name)
+	case denied:
+		return route.WithCode(err, deniedCode)
+	}
+	return err
 }
 
 func fill(format string, args []string) string {

@@ -24,6 +24,8 @@ type Channels interface {
 	// Leave leaves a channel or closes a direct conversation.
 	Leave(ctx context.Context, ch directory.Channel) error
 	AddMembers(ctx context.Context, ch topology.ChannelID, us []topology.UserID) error
+	RemoveMember(ctx context.Context, ch topology.ChannelID, u topology.UserID) error
+	Archive(ctx context.Context, ch topology.ChannelID) error
 	SetTopic(ctx context.Context, ch topology.ChannelID, topic string) error
 }
 
@@ -51,7 +53,9 @@ func Standard(r *route.Router, channels Channels, settings Settings) []Builtin {
 		{Name: "dm", Description: "Send a direct message", Usage: "@user [message]", Guests: true, Run: s.msg},
 		{Name: "me", Description: "Post an action in italics", Usage: "text", Guests: true, Run: s.me},
 		{Name: "shrug", Description: "Append " + shrug + " to a message", Usage: "[message]", Guests: true, Run: s.shrug},
-		{Name: "invite", Description: "Add users to a channel", Usage: "@user … [#channel]", Run: s.invite},
+		{Name: "invite", Description: "Add users to a channel", Usage: "@user or @group … [#channel]", Run: s.invite},
+		{Name: "remove", Description: "Remove a user from this channel", Usage: "@user", ChannelOnly: true, Run: s.remove},
+		{Name: "archive", Description: "Archive this channel", ChannelOnly: true, Run: s.archive},
 		{Name: "join", Description: "Join and open a channel", Usage: "#channel", Run: s.join},
 		{Name: "leave", Description: "Leave this channel or close this conversation", Guests: true, ChannelOnly: true, Run: s.leave},
 		{Name: "topic", Description: "Set this channel's topic", Usage: "text", ChannelOnly: true, Run: s.topic},
