@@ -45,8 +45,8 @@ PgUp PgDn scroll; Esc goes back, then jumps to the latest messages
 
 var (
 	// commandPattern matches a command's name and the character that ends it. Other input that starts
-	// with a slash is treated as a path, code or ASCII art.
-	commandPattern = regexp.MustCompile(`^(/[\pL\pM\p{Nd}_-]+)(?:[\s\pZ,:@#]|$)`)
+	// with a slash is treated as a path, code or ASCII art. An input method types the full-width forms.
+	commandPattern = regexp.MustCompile(`^([/／][\pL\pM\p{Nd}_-]+)(?:[\s\pZ,:@#，：、＠＃]|$)`)
 	// escapedPattern matches input whose first slash only marks it as a message.
 	escapedPattern = regexp.MustCompile(`^//+\pL.*$`)
 )
@@ -54,7 +54,7 @@ var (
 // parseInput returns either a command and its argument, or the message to post.
 func parseInput(typed string) (name, arg, post string) {
 	if m := commandPattern.FindStringSubmatch(typed); m != nil {
-		return strings.ToLower(m[1]), strings.TrimSpace(strings.TrimLeft(typed[len(m[1]):], ",:")), ""
+		return strings.ToLower(strings.Replace(m[1], "／", "/", 1)), strings.TrimSpace(strings.TrimLeft(typed[len(m[1]):], ",:，：、")), ""
 	}
 	if escapedPattern.MatchString(typed) || strings.HasPrefix(typed, "/") && commandPattern.MatchString(typed[1:]) {
 		return "", "", typed[1:]

@@ -44,6 +44,8 @@ func TestScreen_ServerCommands(t *testing.T) {
 	s.sees(`@bob got "@bob first\nsecond" from C1`)
 	s.enters("/dm @bob see you later")
 	s.sees(`got "@bob see you later"`)
+	s.enters("／msg @bob secret")
+	s.sees(`got "@bob secret"`)
 	s.enters("/ping")
 	s.sees("bob (only visible to you): pong")
 	s.update(tea.PasteMsg{Content: "/mgs @bob first\nsecond"})
