@@ -269,10 +269,10 @@ test('channel settings and membership', async () => {
   await cached(bob).toContain('confidential')
   await button(ann.pane, 'Remove bob').click()
   await submit(ann, 'Remove')
-  await bob.page.getByText('You no longer have access').waitFor()
+  await bob.page.getByText('You don’t have access').waitFor()
   await cached(bob).not.toContain('confidential')
   await bob.page.reload()
-  await bob.page.getByText('You no longer have access').waitFor()
+  await bob.page.getByText('You don’t have access').waitFor()
 })
 
 test('read state, mutes and preferences on two devices', async () => {

@@ -338,7 +338,7 @@ test('the author can add a mentioned non-member, and a removed member sees no me
   await page.evaluate(
     () => void Object.assign(demo.workspaces[0]!.channel('C0001')!, { isMember: false, noAccess: true }),
   )
-  await page.getByText('You no longer have access').waitFor()
+  await page.getByText('You don’t have access').waitFor()
   expect(await page.getByRole('article').or(button('Join')).count()).toBe(0)
 })
 

@@ -112,6 +112,11 @@ export interface Workspace {
   /** Missing in the demo. */
   readonly apps?: Apps
   /** Missing in the demo. */
+  readonly lookup?: {
+    /** Returns the active users whom a text mentions but who are not in the channel. */
+    nonMembers(channelId: string, text: string): Promise<User[]>
+  }
+  /** Missing in the demo. */
   readonly groups?: {
     readonly all: readonly UserGroup[]
     /** Returns the group with an ID or a handle. */

@@ -145,6 +145,7 @@ export const chat: typeof en.chat = {
   newReplies: (n) => `${n} neu`,
   replyInThread: 'Im Thread antworten',
   forward: 'Weiterleiten',
+  linkedMessage: 'Verlinkte Nachricht',
   quoteMessage: 'Zitieren',
   copyLink: 'Link kopieren',
   linkCopied: 'Link kopiert',
@@ -196,7 +197,7 @@ export const chat: typeof en.chat = {
     `${names} ${count === 1 ? 'ist deaktiviert und kann' : 'sind deaktiviert und können'} keine Nachrichten empfangen.`,
   readOnly: 'Du kannst in dieser Unterhaltung nicht schreiben.',
   leaveChannel: 'Kanal verlassen',
-  noAccess: 'Du hast keinen Zugriff mehr auf diesen Kanal',
+  noAccess: 'Du hast keinen Zugriff auf diesen Kanal',
   noAccessHint: 'Er ist privat oder wurde gelöscht. Mitglieder eines privaten Kanals können dich hinzufügen.',
   nonMembers: (users) =>
     `${list(users)} ${users.length === 1 ? 'ist kein Mitglied und wird' : 'sind keine Mitglieder und werden'} nicht benachrichtigt.`,

@@ -144,6 +144,7 @@ export const chat = {
   newReplies: (n: number) => `${n} new`,
   replyInThread: 'Reply in thread',
   forward: 'Forward',
+  linkedMessage: 'Linked message',
   quoteMessage: 'Quote',
   copyLink: 'Copy link',
   linkCopied: 'Link copied',
@@ -194,7 +195,7 @@ export const chat = {
     `${names} ${count === 1 ? 'is' : 'are'} deactivated and can’t receive messages.`,
   readOnly: 'You can’t post in this conversation.',
   leaveChannel: 'Leave channel',
-  noAccess: 'You no longer have access to this channel',
+  noAccess: 'You don’t have access to this channel',
   noAccessHint: 'It is private or has been deleted. A member of a private channel can add you.',
   nonMembers: (users: string[]) =>
     `${list(users)} ${users.length === 1 ? 'is' : 'are'} not in this conversation and won’t be notified.`,
