@@ -1,25 +1,25 @@
 <script lang="ts">
   import { SendHorizontal } from 'lucide'
   import { onMount } from 'svelte'
+  import { on } from 'svelte/events'
   import Button from '../../ui/Button.svelte'
   import Checkbox from '../../ui/Checkbox.svelte'
   import Notice from '../../ui/Notice.svelte'
   import { toast } from '../../ui/toasts.svelte'
   import { appsUi } from '../apps/lazy.svelte'
-  import { channelLabel } from '../channels'
   import DropTarget from '../files/DropTarget.svelte'
   import Uploads from '../files/Uploads.svelte'
   import { filesPerMessage } from '../model/file-types'
+  import { quoteLine } from '../model/message-links'
   import type { Timeline, Workspace } from '../model/types'
   import { getNavigation } from '../navigation.svelte'
   import SendLater from '../scheduled/SendLater.svelte'
   import { t } from '../t'
-  import { parseCommand, type TypedCommand } from './command'
+  import { checkMembers, confirmMention, postedBy, type Outgoing } from './checks'
+  import { parseCommand, parseReaction, type TypedCommand } from './command'
   import { commandText } from './command-strings'
   import { maxLength, toMessageText } from './edit.svelte'
   import Editor from './Editor.svelte'
-  import { everyoneMention } from './mentions'
-  import NonMembers from './NonMembers.svelte'
 
   interface Props {
     workspace: Workspace
@@ -37,9 +37,6 @@
   let { workspace, channelId, timeline, label, broadcastLabel, onpost, onup }: Props = $props()
   const nav = getNavigation()
 
-  /** The member count above which a mention of everyone needs confirmation. */
-  const manyRecipients = 5
-
   let editor = $state<Editor>()
   let broadcast = $state(false)
   /** The name of the command that awaits its response. */
@@ -48,7 +45,10 @@
   let failure = $state('')
   const { attachments } = $derived(timeline)
   const apps = $derived(appsUi(workspace))
-  const command = $derived(parseCommand(timeline.draft))
+  /** The draft starts with the link to a quoted message, which is shown as a card and not in the input. */
+  const quote = $derived(quoteLine(timeline.draft, workspace))
+  const input = $derived(timeline.draft.slice(quote.length))
+  const command = $derived(parseCommand(input))
   const blocked = $derived(attachments.items.some(({ state }) => state === 'failed' || state === 'interrupted'))
   const empty = $derived(timeline.draft.trim() === '' && attachments.items.length === 0)
   const sendable = $derived(!empty && !blocked && !attachments.waiting && timeline.draft.length <= maxLength)
@@ -69,10 +69,11 @@
   function submit() {
     if (!sendable) return
     failure = ''
-    if (!command) confirmMention(post)
-    else if (attachments.items.length > 0) failure = commandText.noFiles
-    else if (/^(me|shrug)$/.test(command.name)) confirmMention(run.bind(null, command))
-    else void run(command)
+    const emoji = attachments.items.length === 0 && parseReaction(timeline.draft)
+    if (emoji) void react(emoji)
+    else if (command && quote) failure = commandText.notHere
+    else if (command && attachments.items.length > 0) failure = commandText.noFiles
+    else confirmMention(nav, outgoing(), command ? run.bind(null, command) : post)
   }
 
   /** Runs the draft as a command. If that fails for any reason, the draft returns to the input. */
@@ -89,6 +90,8 @@
     )
     running = ''
     if (!error) {
+      const posted = postedBy(typed, context.workspace, context.channelId)
+      checkMembers(posted, posted.channelId === context.channelId ? target : undefined)
       broadcast = false
       return
     }
@@ -97,14 +100,35 @@
     else toast(error, { bad: true })
   }
 
-  /** Calls `send`, after a confirmation if the draft notifies many members. */
-  function confirmMention(send: () => unknown) {
-    const channel = workspace.channel(channelId)
-    const mention = everyoneMention(timeline.draft)
-    if (!mention || !channel || channel.direct || channel.memberCount <= manyRecipients) return void send()
-    const text = t.confirmEveryone(mention, channel.memberCount - 1, channelLabel(channel))
-    nav.confirm({ title: t.notifyEveryone, text, action: t.send, run: async () => void send() })
+  async function react(emoji: string) {
+    const [target, draft] = [timeline, timeline.draft]
+    target.draft = ''
+    failure = await import('./react').then(({ reactToLatest }) => reactToLatest(nav.app, target, emoji), String)
+    if (failure) target.draft ||= draft
   }
+
+  /** Returns the message that sending the draft posts. */
+  const outgoing = () => (command ? postedBy(command, workspace, channelId) : { workspace, channelId, text: input })
+
+  /** The message that is being scheduled. */
+  let scheduled: Outgoing
+
+  function confirmSchedule(schedule: () => void) {
+    scheduled = outgoing()
+    if (command && quote) failure = commandText.notHere
+    else confirmMention(nav, scheduled, schedule)
+  }
+
+  function setQuote(link: string) {
+    timeline.draft = link ? `${link}\n${input}` : input
+    failure = ''
+    attachments.stopWaiting()
+    focus()
+  }
+
+  /** Receives the link from the Quote action of a message. */
+  const acceptQuotes = (element: HTMLElement) =>
+    on(element, 'quote', (e) => setQuote((e as CustomEvent<string>).detail))
 
   function post() {
     // Uploads can finish after this component is gone, so the callback must not read its props.
@@ -121,6 +145,7 @@
   }
 
   function onscheduled() {
+    checkMembers(scheduled, editor && timeline)
     broadcast = false
     focus()
   }
@@ -128,7 +153,7 @@
   function onInput() {
     failure = ''
     attachments.stopWaiting()
-    if (!timeline.draft.startsWith('/')) timeline.typing()
+    if (!/^[/／]/.test(input)) timeline.typing()
   }
 
   function onKeydown(event: KeyboardEvent) {
@@ -148,12 +173,22 @@
   })
 </script>
 
-<div class="composer">
-  {#if timeline.nonMembers.length > 0}<NonMembers {workspace} {channelId} {timeline} />{/if}
+<div class="composer" {@attach acceptQuotes}>
+  {#if timeline.nonMembers.length > 0}
+    {#await import('./NonMembers.svelte') then { default: NonMembers }}
+      <NonMembers {workspace} {channelId} {timeline} />
+    {/await}
+  {/if}
+  {#if quote}
+    {#await import('../previews/Quote.svelte') then { default: Quote }}
+      <Quote {workspace} href={quote.trim()} onremove={() => setQuote('')} />
+    {:catch}{t.linkedMessage}{/await}
+  {/if}
   {#if failure}<div class="failure"><Notice kind="bad">{failure}</Notice></div>{/if}
   <Editor
     bind:this={editor}
-    bind:value={timeline.draft}
+    bind:value={() => input, (text) => (timeline.draft = quote + text)}
+    limit={maxLength - quote.length}
     {workspace}
     {channelId}
     {label}
@@ -181,7 +216,7 @@
       {channelId}
       {timeline}
       broadcast={broadcast && !!broadcastLabel}
-      confirm={confirmMention}
+      confirm={confirmSchedule}
       {onscheduled}
     />
   </Editor>

@@ -11,6 +11,7 @@
 </script>
 
 <script lang="ts">
+  import { lineText } from '../model/body'
   import type { Block, Ephemeral, Message, Rich } from '../model/types'
   import Body from './Body.svelte'
 
@@ -25,9 +26,14 @@
   /** Renders a message's rich content, or `body` if it has none or the renderer has not loaded yet. */
   let { body, rich, edited = 0, message }: Props = $props()
 
+  /** Matches the line below the header of a Markdown table. */
+  const tableRule = /\n(?=.*\|)[ |:-]+$/m
+
   // Only the renderer shows a date in the reader's time zone.
   const needsRenderer = $derived(
-    !!(rich?.blocks?.length || rich?.attachments?.length || rich?.literal || rich?.text?.includes('<!date^')),
+    rich
+      ? !!(rich.blocks?.length || rich.attachments?.length || rich.literal || rich.text?.includes('<!date^'))
+      : body.some((block) => block.type === 'paragraph' && tableRule.test(lineText(block.content))),
   )
 
   $effect(() => {
@@ -35,8 +41,8 @@
   })
 </script>
 
-{#if rich && needsRenderer && Renderer}
-  <Renderer {rich} {message} />
+{#if needsRenderer && Renderer}
+  <Renderer {rich} {body} {message} />
   <Body body={[]} {edited} />
 {:else}
   <Body {body} {edited} />

@@ -48,16 +48,18 @@
     label: string
     /** Suggests slash commands at the start of the text. */
     commands?: boolean
+    /** The maximum length of `value`. */
+    limit?: number
     onsubmit: () => void
     oninput?: () => void
     /** Called with files that the user picks or pastes. Without it, the editor accepts only text. */
     onfiles?: (files: File[]) => void
     /** Called for keys that the editor does not handle. */
-    onkeydown: (event: KeyboardEvent) => void
+    onkeydown?: (event: KeyboardEvent) => void
     /** Options shown between the input and the toolbar. */
     options?: Snippet
     /** The buttons at the end of the toolbar. */
-    children: Snippet
+    children?: Snippet
   }
 
   /** The input for new and edited messages, with autocomplete, formatting and paste conversion. */
@@ -67,6 +69,7 @@
     value: draft = $bindable(),
     label,
     commands = false,
+    limit = maxLength,
     onsubmit,
     oninput,
     onfiles,
@@ -92,7 +95,7 @@
   const setValue = (text: string) => (draft = names.toDraft(text))
 
   const touch = matchMedia('(pointer: coarse)').matches
-  const tooLong = $derived(draft.length > maxLength)
+  const tooLong = $derived(draft.length > limit)
 
   export function focus() {
     field?.focus()
@@ -213,7 +216,7 @@
       acceptSuggestion(undefined)
       onsubmit()
     } else if (event.key === 'Enter' && !inCode() && format(continueList)) event.preventDefault()
-    else onkeydown(event)
+    else onkeydown?.(event)
   }
 
   function paste(event: ClipboardEvent) {
@@ -321,8 +324,8 @@
         onclick={() => (picking = !picking)}
       />
       <span class="space"></span>
-      {#if tooLong}<span class="count">{t.tooLong(draft.length - maxLength)}</span>{/if}
-      {@render children()}
+      {#if tooLong}<span class="count">{t.tooLong(draft.length - limit)}</span>{/if}
+      {@render children?.()}
     </div>
   </div>
 </div>

@@ -1,9 +1,9 @@
 <script lang="ts">
   import Emoji from '../emoji/Emoji.svelte'
-  import { linkTarget } from '../model/message-links'
+  import { linkedMessage, linkTarget } from '../model/message-links'
   import { findImported, parseSlackLink } from '../model/slack-links'
   import type { Inline } from '../model/types'
-  import { isOwnId } from '../model/body'
+  import { isOwnId, lineText } from '../model/body'
   import { isGroupId } from '../model/groups.svelte'
   import { getNavigation } from '../navigation.svelte'
   import { t } from '../t'
@@ -25,6 +25,9 @@
 
   const isOwn = (href: string) => !!nav.workspace && !!linkTarget(href, nav.workspace)
 
+  const isMessageUrl = (link: Extract<Inline, { type: 'link' }>) =>
+    !!nav.workspace && !!linkedMessage(link.href, nav.workspace) && lineText(link.content) === link.href
+
   /** Opens a link to this workspace, or the imported copy of what a link to Slack names, in place. */
   async function follow(event: MouseEvent, href: string) {
     const { workspace } = nav
@@ -45,7 +48,7 @@
 {:else if part.type === 'bold'}<strong><Line content={part.content} {inLink} /></strong>
 {:else if part.type === 'italic'}<em><Line content={part.content} {inLink} /></em>
 {:else if part.type === 'struck'}<s><Line content={part.content} {inLink} /></s>
-{:else if part.type === 'link'}<a dir="auto" class={{ own: isOwn(part.href) }} href={part.href} target="_blank" rel="noopener noreferrer" onclick={(event) => follow(event, part.href)}><Line content={part.content} inLink /></a>{#if part.address}<span class="address">&nbsp;<bdi dir="ltr">({part.address})</bdi></span>{/if}
+{:else if part.type === 'link'}<a dir="auto" class={{ own: isOwn(part.href) }} href={part.href} target="_blank" rel="noopener noreferrer" onclick={(event) => follow(event, part.href)}>{#if isMessageUrl(part)}{t.linkedMessage}{:else}<Line content={part.content} inLink />{/if}</a>{#if part.address}<span class="address">&nbsp;<bdi dir="ltr">({part.address})</bdi></span>{/if}
 {:else if part.type === 'person' && isGroupId(part.id)}{const group = $derived(nav.workspace?.groups?.get(part.id))}<button class={['called', { me: group?.is_member, hit: part.hit }]} disabled={!group || nav.workspace?.me.guest} aria-haspopup="dialog" onclick={(event) => group && (nav.overlay = { kind: 'group', group, anchor: event.currentTarget })}>@{group?.handle ?? (part.label || '…')}</button>
 {:else if part.type === 'person'}<button class={['called', { me: part.id === nav.workspace?.me.id, hit: part.hit }]} disabled={!part.id} aria-haspopup="dialog" onclick={(event) => nav.workspace && nav.showUser(nav.workspace.user(part.id), event.currentTarget)}>@{user(part.id, part.label)}</button>
 {:else if part.type === 'everyone'}<span class={['called', 'me', { hit: part.hit }]}>{part.text}</span>
@@ -87,7 +90,7 @@
     color: var(--warn);
   }
 
-  /* A link to a message ends in long IDs. */
+  /* A link to a channel ends in a long ID. */
   .own {
     display: inline-block;
     max-width: min(100%, 20rem);

@@ -21,7 +21,7 @@
   import EmojiPopover from './EmojiPopover.svelte'
   import Marks from './Marks.svelte'
   import MessageEditor from './MessageEditor.svelte'
-  import Previews from './Previews.svelte'
+  import Previews, { splitCards } from './Previews.svelte'
   import Reactions from './Reactions.svelte'
   import Replies from './Replies.svelte'
   import Toolbar from './Toolbar.svelte'
@@ -67,6 +67,9 @@
   const mayOverflow = $derived(
     !watched && (!!message.rich || message.text.length > 400 || message.text.split('\n').length > 8),
   )
+  const hasPreviews = $derived(!streaming && message.text.includes('://') && !message.rich?.no_previews)
+  const cards = $derived(hasPreviews ? splitCards(message, nav.workspace) : undefined)
+  const body = $derived(cards?.body ?? message.body)
   const session = $derived(nav.editing?.isFor(message, inThread) ? nav.editing : undefined)
 
   const onreact = (anchor: Element) => (pickerAnchor = anchor)
@@ -139,17 +142,18 @@
         </time>
       </header>
     {/if}
+    {#if cards?.quoted}<Previews {message} above />{/if}
     {#if message.deleted}
       <p class="tombstone">{t.deletedMessage}</p>
     {:else if session}
       {#key session}<MessageEditor {message} {session} />{/key}
     {:else if mayOverflow}
-      <Collapsible><Content body={message.body} rich={message.rich} edited={message.edited} {message} /></Collapsible>
+      <Collapsible><Content {body} rich={message.rich} edited={message.edited} {message} /></Collapsible>
     {:else}
-      <Content body={message.body} rich={message.rich} edited={message.edited} />
+      <Content {body} rich={message.rich} edited={message.edited} />
     {/if}
     {#if message.files.length > 0 && !session}<MessageFiles {message} />{/if}
-    {#if sent && !streaming && message.text.includes('://') && !message.rich?.no_previews}<Previews {message} />{/if}
+    {#if hasPreviews}<Previews {message} />{/if}
     {#if streaming}
       <p class="state">{t.writing}</p>
     {:else if message.state === 'sending'}

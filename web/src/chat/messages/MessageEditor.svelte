@@ -5,6 +5,8 @@
   import { getNavigation } from '../navigation.svelte'
   import { t } from '../t'
   import { confirmDelete } from './actions'
+  import { addsCommand, checkMembers, confirmMention, type Outgoing } from './checks'
+  import { commandText } from './command-strings'
   import { maxLength, type EditSession } from './edit.svelte'
   import Editor from './Editor.svelte'
 
@@ -34,14 +36,22 @@
     if (document.activeElement === document.body) (session.opener?.isConnected ? session.opener : row)?.focus()
   }
 
-  async function save() {
+  function save() {
     if (busy || session.text.length > maxLength) return
     if (session.text === session.original && session.removed.length === 0) return close()
-    if (!session.text.trim() && files.length === 0) return confirmDelete(nav, message)
+    if (!session.messageText && files.length === 0) return confirmDelete(nav, message)
+    const { workspace, text, original: previous } = session
+    const outgoing = { workspace, channelId: message.channelId, text, previous }
+    if (addsCommand(outgoing)) problem = commandText.notHere
+    else confirmMention(nav, outgoing, () => send(outgoing))
+  }
+
+  async function send(outgoing: Outgoing) {
     busy = true
     problem = ''
     try {
       await message.edit(session.messageText, session.version, session.removed)
+      checkMembers(outgoing)
       await close()
     } catch (err) {
       const { kind, message: reason } = err as Problem

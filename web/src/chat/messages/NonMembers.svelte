@@ -1,36 +1,28 @@
 <script lang="ts">
   import Button from '../../ui/Button.svelte'
   import Notice from '../../ui/Notice.svelte'
-  import { toast, toastOnError } from '../../ui/toasts.svelte'
+  import { toastOnError } from '../../ui/toasts.svelte'
   import type { Timeline, Workspace } from '../model/types'
   import { t } from '../t'
+  import { addable, addToChannel, namesOf } from './non-members'
 
   /** Tells the author that mentioned users are not in the channel, and offers to add them. */
   let { workspace, channelId, timeline }: { workspace: Workspace; channelId: string; timeline: Timeline } = $props()
 
-  const names = $derived(timeline.nonMembers.map((user) => user.label))
+  const allowed = $derived(workspace.channel(channelId)?.direct ? [] : addable(workspace, timeline.nonMembers))
 
   async function add() {
-    const confirmation = t.invited(names)
-    await workspace.invite(
-      channelId,
-      timeline.nonMembers.map((user) => user.id),
-    )
-    timeline.nonMembers = []
-    toast(confirmation)
+    const [target, added] = [timeline, allowed]
+    await addToChannel(workspace, channelId, added)
+    target.nonMembers = target.nonMembers.filter((user) => !added.includes(user))
   }
 </script>
 
 <div>
   <Notice>
-    {t.nonMembers(names)}
+    {t.nonMembers(namesOf(timeline.nonMembers))}
     {#snippet actions()}
-      {#if !workspace.channel(channelId)?.direct && !workspace.me.guest}<Button
-          small
-          onclick={() => toastOnError(add())}
-        >
-          {t.addToChannel}
-        </Button>{/if}
+      {#if allowed.length > 0}<Button small onclick={() => toastOnError(add())}>{t.addToChannel}</Button>{/if}
       <Button small kind="plain" onclick={() => (timeline.nonMembers = [])}>{t.dismiss}</Button>
     {/snippet}
   </Notice>

@@ -1,24 +1,27 @@
 <script lang="ts" module>
-  import type Previews from '../previews/Previews.svelte'
+  import type { Message, Workspace } from '../model/types'
 
-  let Loaded = $state.raw<typeof Previews>()
+  let loaded = $state.raw<typeof import('../previews')>()
 
-  /** Loads the component. If that fails, messages show only their links, and the next one with a link retries. */
+  /** Loads the previews. If that fails, messages show only their links, and the next one with a link retries. */
   async function load() {
-    const loaded = await import('../previews/Previews.svelte').catch(() => undefined)
-    if (loaded) Loaded = loaded.default
+    loaded = await import('../previews').catch(() => loaded)
+  }
+
+  /** Returns a message's body without the links that cards replace, and the quoted message if it has one. */
+  export function splitCards(message: Message, workspace: Workspace | undefined) {
+    return workspace && loaded?.splitCards(message, workspace)
   }
 </script>
 
 <script lang="ts">
-  import type { Message } from '../model/types'
   import { getNavigation } from '../navigation.svelte'
 
   /** Loads the previews of a message's links on demand. */
-  let { message }: { message: Message } = $props()
+  let { message, above = false }: { message: Message; above?: boolean } = $props()
   const nav = getNavigation()
 
   void load()
 </script>
 
-{#if Loaded && nav.workspace}<Loaded workspace={nav.workspace} {message} />{/if}
+{#if loaded && nav.workspace}<loaded.Previews workspace={nav.workspace} {message} {above} />{/if}

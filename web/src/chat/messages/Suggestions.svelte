@@ -16,10 +16,11 @@
 
   let { id, workspace, suggestions, chosen, onpick }: Props = $props()
 
-  /** Opens the list below an editor in the upper half of the window, where the message list would clip it. */
+  /** Opens the list below an editor in a dialog or in the upper half of the window, where it would be clipped. */
   function place(list: HTMLElement) {
     const editor = list.parentElement?.getBoundingClientRect()
-    if (editor && editor.top < innerHeight - editor.bottom) list.style.insetBlock = 'calc(100% + 4px) auto'
+    if (list.closest('dialog') || (editor && editor.top < innerHeight - editor.bottom))
+      list.style.insetBlock = 'calc(100% + 4px) auto'
   }
 </script>
 

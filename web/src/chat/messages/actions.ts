@@ -126,12 +126,8 @@ async function copy(text: string) {
 /** Adds a message's link to the draft of the channel or the thread. Readers see the message as its preview. */
 async function quote(link: string, inThread: boolean) {
   await tick() // the menu returns the focus to its button first
-  const input = [...document.querySelectorAll<HTMLTextAreaElement>('.composer textarea')].at(inThread ? -1 : 0)
-  if (!input) return
-  const { length } = input.value
-  input.focus()
-  input.setRangeText(`${/\S$/.test(input.value) ? '\n' : ''}${link}\n`, length, length, 'end')
-  input.dispatchEvent(new Event('input', { bubbles: true }))
+  const composer = [...document.querySelectorAll('.composer')].at(inThread ? -1 : 0)
+  composer?.dispatchEvent(new CustomEvent('quote', { detail: link }))
 }
 
 export function canReact(nav: Navigation, message: Message): boolean {

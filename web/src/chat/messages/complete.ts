@@ -23,11 +23,11 @@ export interface Suggestion {
 }
 
 export function findTrigger(text: string, caret: number, commands = false): Trigger | undefined {
-  const command = commands && /^\/([\p{L}\p{M}\p{N}_-]*)$/u.exec(text.slice(0, caret))
+  const command = commands && /^[/／]([\p{L}\p{M}\p{N}_-]*)$/u.exec(text.slice(0, caret))
   if (command) return { kind: '/', word: command[1] ?? '', start: 0, end: caret }
   const line = text.slice(text.lastIndexOf('\n', caret - 1) + 1, caret)
   const found =
-    /(?:^|[\s(["'*_~>])([@#:])([\p{L}\p{M}\p{N}._+-]*)$/u.exec(line) ??
+    /(?:^|^\+(?=:)|[\s(["'*_~>])([@#:])([\p{L}\p{M}\p{N}._+-]*)$/u.exec(line) ??
     /(?:^|[\s(["'*_~>])(@)((?:[\p{L}\p{N}][\p{L}\p{M}\p{N}.'’_-]* ){1,3}[\p{L}\p{M}\p{N}.'’_-]*)$/u.exec(line)
   if (!found || (text.slice(0, caret).split('```').length + 1) % 2) return undefined
   const [, kind, word = ''] = found

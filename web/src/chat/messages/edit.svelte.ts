@@ -1,3 +1,4 @@
+import { linkedMessage } from '../model/message-links'
 import type { Message, Workspace } from '../model/types'
 import { linkChannels } from './complete'
 import { restoreMentions, showMentions, type Mentions } from './mentions'
@@ -26,6 +27,8 @@ export class EditSession {
   removed = $state.raw<readonly string[]>([])
   readonly original: string
   readonly #mentions: Mentions
+  /** The first and the last line, if they link to messages. Their cards stay visible, so the editor omits them. */
+  readonly #links: readonly string[][]
   /** The version that saving replaces. */
   version: number
   /** True once the editor has taken focus. It must not do so again when its row scrolls back into view. */
@@ -39,7 +42,13 @@ export class EditSession {
     /** Distinguishes a thread's root in the pane from the same message in the channel. */
     readonly inThread: boolean,
   ) {
-    const { text, mentions } = showMentions(toInput(message.text, workspace), (id) => workspace.user(id).name)
+    const lines = message.text.split('\n')
+    const cutLink = (index: number) => {
+      const link = linkedMessage(/^http\S+$/.exec(lines.at(index) ?? '')?.[0] ?? '', workspace)
+      return link && !message.removedPreviews.includes(link.id) ? lines.splice(index, 1) : []
+    }
+    this.#links = [cutLink(0), cutLink(-1)]
+    const { text, mentions } = showMentions(toInput(lines.join('\n'), workspace), (id) => workspace.user(id).name)
     this.text = this.original = text
     this.#mentions = mentions
     this.version = message.version
@@ -47,7 +56,11 @@ export class EditSession {
 
   /** The text that saving sends. */
   get messageText(): string {
-    return toMessageText(restoreMentions(this.text, this.#mentions), this.workspace)
+    const text = toMessageText(restoreMentions(this.text, this.#mentions), this.workspace)
+    return this.#links
+      .toSpliced(1, 0, text ? [text] : [])
+      .flat()
+      .join('\n')
   }
 
   /** Reports whether this row shows the editor. */

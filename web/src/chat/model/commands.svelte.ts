@@ -32,7 +32,10 @@ export class CommandsModel implements Commands {
   }
 
   async #fetch(): Promise<void> {
-    this.#list = (await this.ws.api.get<{ commands: Command[] }>('/api/v1/commands', { builtin: true })).commands
+    const { commands } = await this.ws.api.get<{ commands: Command[] }>('/api/v1/commands', { builtin: true })
+    // The client runs /search itself, unless a bot has that command.
+    if (!commands.some(({ name }) => name === 'search')) commands.push({ name: 'search', builtin: true })
+    this.#list = commands.sort((a, b) => (a.name < b.name ? -1 : 1))
     this.#loadedAt = Date.now()
   }
 

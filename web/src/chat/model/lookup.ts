@@ -1,3 +1,4 @@
+import { listMembers } from '../groups/api'
 import { channelNames, linkChannels } from '../messages/complete'
 import { sleep } from './api'
 import type { Channels } from './channels.svelte'
@@ -14,8 +15,13 @@ const linkTimeoutMs = 2_000
 const linkNamesMax = 10
 /** The server's limit on IDs per request. */
 const idsMax = 200
+/** The limits on the groups and users of one message whose membership is checked. */
+const groupsMax = 20
+const mentionedMax = 1_000
+/** How long that check waits for a connection if the message is queued. */
+const reconnectTimeoutMs = 3_600_000
 
-interface Deps extends Pick<T.Workspace, 'api' | 'channels'> {
+interface Deps extends Pick<T.Workspace, 'api' | 'channels' | 'status'> {
   readonly channelList: Pick<Channels, 'find' | 'page'>
   readonly userCache: Pick<UserCache, 'find' | 'update' | 'loadNames' | 'resolveUser' | 'getOrFetch'>
 }
@@ -92,19 +98,35 @@ export class Lookup {
     return new Set((await this.ws.api.get<{ user_ids: string[] }>(`${channelPath(channelId)}/members`, query)).user_ids)
   }
 
-  /** Returns the active users whom a text mentions but who are not in the channel. */
+  /** Returns the active users whom a text mentions, by name or through a group, but who are not in the channel. */
   async nonMembers(channelId: string, text: string): Promise<T.User[]> {
     const { userCache } = this.ws
     const parts = spans(text)
+    const deadline = Date.now() + reconnectTimeoutMs
+    while (['offline', 'reconnecting'].includes(this.ws.status) && Date.now() < deadline) await sleep(2_000)
     await userCache.loadNames(parts.flatMap((s) => (s.kind === 'name' ? s.names : [])))
     const mentioned = parts.flatMap((s) => {
       if (s.kind === 'name') return s.names.map(userCache.resolveUser).find(Boolean) ?? []
       return s.kind === 'person' ? s.id : []
     })
-    const ids = [...new Set(mentioned)].filter((id) => !isGroupId(id)).slice(0, idsMax)
-    const members = await this.#membersAmong(channelId, ids)
-    const users = await Promise.all(ids.filter((id) => !members.has(id)).map((id) => userCache.getOrFetch(id)))
+    const ids = await this.#expandGroups([...new Set(mentioned)])
+    const users: T.User[] = []
+    while (ids.length > 0) {
+      const batch = ids.splice(0, idsMax)
+      const members = await this.#membersAmong(channelId, batch)
+      users.push(...(await Promise.all(batch.filter((id) => !members.has(id)).map((id) => userCache.getOrFetch(id)))))
+    }
     return users.filter((u) => u.known && !u.inactive)
+  }
+
+  /** Replaces groups with their members. It skips a group that it cannot list, as a guest cannot. */
+  async #expandGroups(ids: readonly string[]): Promise<string[]> {
+    const users = new Set(ids.filter((id) => !isGroupId(id)))
+    for (const group of ids.filter(isGroupId).slice(0, groupsMax)) {
+      const page = await listMembers(this.ws, group, undefined, mentionedMax).catch(() => undefined)
+      for (const id of page?.items ?? []) users.add(id)
+    }
+    return [...users].slice(0, mentionedMax)
   }
 
   /** Converts #names to links, including those of public channels that the user has not joined. */

@@ -15,3 +15,22 @@ export function linkTarget(href: string, workspace: Workspace): ImportedTarget |
   if (pane?.kind === 'thread') return { channelId, id: pane.replyId ?? '', threadRoot: pane.rootId }
   return { channelId, id: messageId, threadRoot: '' }
 }
+
+export interface MessageLink {
+  readonly href: string
+  readonly channelId: string
+  readonly id: string
+}
+
+/** Returns the message of this workspace that a link leads to. */
+export function linkedMessage(href: string, workspace: Workspace): MessageLink | undefined {
+  const target = linkTarget(href, workspace)
+  const id = target?.id || target?.threadRoot
+  return target && id ? { href, channelId: target.channelId, id } : undefined
+}
+
+/** Returns the first line of a text, with its line break, if it is the link to a quoted message. Otherwise ''. */
+export function quoteLine(text: string, workspace: Workspace): string {
+  const [line = ''] = /^http\S+\n/.exec(text) ?? []
+  return linkedMessage(line.trim(), workspace) ? line : ''
+}

@@ -1,14 +1,14 @@
 <script lang="ts">
   import { untrack } from 'svelte'
   import Field from '../../ui/Field.svelte'
-  import FormDialog from '../../ui/FormDialog.svelte'
   import Notice from '../../ui/Notice.svelte'
-  import TextArea from '../../ui/TextArea.svelte'
   import { toast } from '../../ui/toasts.svelte'
   import Avatar from '../Avatar.svelte'
   import ChannelIcon from '../ChannelIcon.svelte'
   import { isComposing } from '../keyboard'
   import { maxLength, toMessageText } from '../messages/edit.svelte'
+  import MessageDialog from '../messages/MessageDialog.svelte'
+  import MessageField from '../messages/MessageField.svelte'
   import type { Message, User, Workspace } from '../model/types'
   import { getNavigation } from '../navigation.svelte'
   import { plain } from '../plain'
@@ -34,6 +34,7 @@
   const options = $derived(chosen && !matches.some((r) => r.key === chosen?.key) ? [chosen, ...matches] : matches)
   const source = $derived(workspace.channel(message.channelId))
   const warning = $derived(source && chosen ? accessWarning(source, chosen) : '')
+  const channelId = $derived(chosen?.channel?.id ?? '')
   const link = $derived(nav.linkTo(message))
   const commentMax = $derived(maxLength - link.length - 1)
 
@@ -69,7 +70,8 @@
   }
 </script>
 
-<FormDialog
+<MessageDialog
+  outgoing={{ workspace, channelId, text: comment }}
   title={s.forwardMessage}
   action={t.forward}
   disabled={!chosen || comment.length > commentMax}
@@ -97,17 +99,12 @@
   </div>
   {#if matches.length === 0}<p class="none" role="status">{s.noConversation}</p>{/if}
   {#if warning}<Notice kind="warn">{warning}</Notice>{/if}
-  <TextArea
-    label={s.comment}
-    rows={2}
-    error={comment.length > commentMax ? s.commentTooLong(commentMax) : undefined}
-    bind:value={comment}
-  />
+  <MessageField {workspace} {channelId} label={s.comment} limit={commentMax} bind:value={comment} />
   <Card label={s.quotedFrom(message.author.label)}>
     <b><bdi>{message.author.label}</bdi></b>
     <p class="original" dir="auto">{message.deleted ? t.deletedMessage : plain(message, workspace)}</p>
   </Card>
-</FormDialog>
+</MessageDialog>
 
 <style>
   label {

@@ -3,17 +3,25 @@
   import { toastOnError } from '../../ui/toasts.svelte'
   import type { Message, Workspace } from '../model/types'
   import LinkedMessage from './LinkedMessage.svelte'
-  import { linksOf } from './links'
+  import { linksOf, splitCards } from './links'
   import PageCard from './PageCard.svelte'
   import { cachedPreviews, loadPreviews } from './pages'
 
+  interface Props {
+    workspace: Workspace
+    message: Message
+    /** Shows the quoted message, which belongs above the text, in place of all other previews. */
+    above: boolean
+  }
+
   /** Shows the previews of a message's links. It loads them while the message is in the viewport. */
-  let { workspace, message }: { workspace: Workspace; message: Message } = $props()
+  let { workspace, message, above }: Props = $props()
 
   const links = $derived(linksOf(message, workspace))
-  const hasWebLinks = $derived(links.web)
+  const hasWebLinks = $derived(links.web && !above && message.state === 'sent')
+  const { quoted } = $derived(splitCards(message, workspace))
   const text = $derived(message.text)
-  let pages = $derived(cachedPreviews(message))
+  let pages = $derived(above ? [] : cachedPreviews(message))
   let visible = $state(false)
   let box = $state<HTMLElement>()
 
@@ -44,8 +52,8 @@
 </script>
 
 <div bind:this={box} {@attach observe}>
-  {#each links.messages.filter(isKept) as { channelId, id } (id)}
-    <LinkedMessage {workspace} {channelId} {id} {visible} onremove={remover(id)} />
+  {#each links.messages.filter((link) => isKept(link) && (link.id === quoted) === above) as link (link.id)}
+    <LinkedMessage {workspace} {link} {visible} onremove={remover(link.id)} />
   {/each}
   {#each pages.filter(isKept) as preview (preview.url)}<PageCard {preview} onremove={remover(preview.id)} />{/each}
 </div>

@@ -1,9 +1,11 @@
 import { describe, expect, it } from 'vitest'
+import { EditSession } from '../messages/edit.svelte'
 import { applyChange } from '../model/amend'
+import { toPlainText } from '../model/body'
 import { linkTarget } from '../model/message-links'
 import { message, server, settled, useWorkspace, visit } from '../model/testing/fixture'
 import type { Amendment } from '../model/wire'
-import { linksOf } from './links'
+import { linksOf, splitCards } from './links'
 import { accessWarning, recipients } from './recipients'
 
 useWorkspace()
@@ -25,6 +27,24 @@ describe('a link to a message', () => {
     await settled(server.post('C1', 'U2', text))
     const { messages, web } = linksOf(message(room, text), ws)
     expect([messages.map(({ id }) => id), web]).toEqual([['M1', 'M3'], false])
+  })
+
+  it.each([
+    ['URL\nAgreed', 'Agreed', 'M9'],
+    ['URL\n- one', '• one', 'M9'],
+    ['URL', '', 'M9'],
+    ['Look\nURL', 'Look', undefined],
+    ['Reminder: URL', 'Reminder:', undefined],
+    ['URL is wrong', 'URL is wrong', undefined],
+    ['[this](URL)\nis wrong', 'this is wrong', undefined],
+  ])('in %j leaves the text %j beside its card, and survives an edit', async (typed, shown, above) => {
+    const { ws, room } = await visit()
+    const url = `http://edge-1/w/${ws.slug}/C2/M9`
+    const text = typed.replace('URL', url)
+    await settled(server.post('C1', 'U2', text))
+    const { body, quoted } = splitCards(message(room, text), ws)
+    expect([toPlainText(body, () => '').replace(url, 'URL'), quoted]).toEqual([shown, above])
+    expect(new EditSession(ws, message(room, text), false).messageText).toBe(text)
   })
 
   it('follows the edits and the deletion of the original', async () => {

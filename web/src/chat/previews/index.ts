@@ -1,0 +1,2 @@
+export { splitCards } from './links'
+export { default as Previews } from './Previews.svelte'
