@@ -13,6 +13,7 @@ import { ensureTimeZone } from '../scheduled/api.svelte'
 import { t } from '../t'
 import { describe, findCommand } from './describe'
 import { errorText } from './error-strings'
+import { runLocally } from './local'
 import { s } from './strings'
 
 interface Context {
@@ -37,6 +38,7 @@ const unconfirmedKeys = new WeakMap<Timeline, Record<string, string>>()
 /** Runs a command and shows its result. Returns an error message, or '' if the command ran. */
 export async function runCommand(context: Context, { name, text }: TypedCommand): Promise<string> {
   const { workspace, channelId, timeline, broadcast } = context
+  if (await runLocally(context, { name, text })) return ''
   const known = await findCommand(workspace, name, true)
   const body = {
     command: name,

@@ -18,7 +18,7 @@ const en: Strings = {
   unknown: (name) =>
     `Nothing was sent, because /${name} isn’t a command. Type / to see the commands, or start with a space to send it as a message.`,
   usage: (syntax) => `Usage: ${syntax}`,
-  commands: {},
+  commands: { search: ['[words]', 'Search messages'] },
   results: { dnd_on: (until) => `Paused your notifications until ${formatDeadline(Date.parse(until))}.` },
 }
 
@@ -28,11 +28,12 @@ const de: Strings = {
   usage: (syntax) => `Verwendung: ${syntax}`,
   commands: {
     active: ['', 'Nicht mehr als abwesend erscheinen'],
+    archive: ['', 'Diesen Kanal archivieren'],
     away: ['', 'Zwischen abwesend und aktiv wechseln'],
     call: ['', 'Link zu einem neuen Anruf senden'],
     dm: ['@Person [Nachricht]', 'Direktnachricht senden'],
     dnd: ['30 min, 2 h oder off', 'Benachrichtigungen pausieren oder fortsetzen'],
-    invite: ['@Person … [#Kanal]', 'Personen zu einem Kanal hinzufügen'],
+    invite: ['@Person oder @Gruppe … [#Kanal]', 'Personen zu einem Kanal hinzufügen'],
     join: ['#Kanal', 'Einem Kanal beitreten und ihn öffnen'],
     leave: ['', 'Diesen Kanal verlassen oder diese Unterhaltung schließen'],
     me: ['Text', 'Eine Handlung kursiv senden'],
@@ -43,16 +44,22 @@ const de: Strings = {
       'Erinnerung festlegen oder deine Erinnerungen anzeigen',
     ],
     shrug: ['[Nachricht]', String.raw`¯\_(ツ)_/¯ an eine Nachricht anhängen`],
+    remove: ['@Person', 'Eine Person aus diesem Kanal entfernen'],
+    search: ['[Wörter]', 'Nachrichten durchsuchen'],
     status: ['[:emoji:] Text oder clear', 'Deinen Status festlegen oder löschen'],
     topic: ['Text', 'Das Thema dieses Kanals festlegen'],
   },
   results: {
     active: () => 'Du erscheinst nicht mehr als abwesend.',
+    archived: () => 'Der Kanal wurde archiviert.',
     away: () => 'Du erscheinst jetzt als abwesend. Verwende `/away` erneut, wenn du zurück bist.',
     closed: () => 'Die Unterhaltung wurde geschlossen.',
     dnd_off: () => 'Die Pause deiner Benachrichtigungen ist beendet.',
     dnd_on: (until) => `Deine Benachrichtigungen sind bis ${formatDeadline(Date.parse(until))} pausiert.`,
     invited: (users, channel) => `Du hast ${users} zu ${channel} hinzugefügt.`,
+    invited_except_guests: (users, channel, guests) =>
+      `Du hast ${users} zu ${channel} hinzugefügt, außer ${guests}. Nur Admins können Gäste hinzufügen.`,
+    removed: (user) => `Du hast ${user} aus diesem Kanal entfernt.`,
     left: (channel) => `Du hast #${channel} verlassen.`,
     muted: () => 'Diese Unterhaltung ist stummgeschaltet. Verwende `/mute` erneut, um das aufzuheben.',
     no_reminders: () => 'Du hast keine Erinnerungen.',
