@@ -1,10 +1,10 @@
 <script lang="ts">
   import { untrack } from 'svelte'
   import Field from '../../ui/Field.svelte'
-  import FormDialog from '../../ui/FormDialog.svelte'
   import Select from '../../ui/Select.svelte'
-  import TextArea from '../../ui/TextArea.svelte'
   import { toInput, toMessageText } from '../messages/edit.svelte'
+  import MessageDialog from '../messages/MessageDialog.svelte'
+  import MessageField from '../messages/MessageField.svelte'
   import type { Workspace } from '../model/types'
   import { t } from '../t'
   import { repeats, update, type Item } from './api.svelte'
@@ -15,6 +15,7 @@
 
   const initial = untrack(() => ({ text: toInput(item.text, workspace), time: item.local_time, repeat: item.repeat }))
   const form = $state({ ...initial })
+  const outgoing = $derived({ workspace, channelId: item.channel_id ?? '', text: form.text, previous: initial.text })
 
   async function save() {
     // An unchanged time is not sent, because the field has no seconds. A failed item needs a new time.
@@ -28,10 +29,10 @@
   }
 </script>
 
-<FormDialog title={s.edit} action={t.save} onsubmit={save} {onclose}>
-  <TextArea label={s.text} rows={5} required={!item.link} bind:value={form.text} />
+<MessageDialog title={s.edit} action={t.save} disabled={!item.link && !form.text} {outgoing} onsubmit={save} {onclose}>
+  <MessageField {workspace} channelId={outgoing.channelId} label={s.text} bind:value={form.text} />
   <Field label={s.time} hint={s.zone(item.time_zone)} type="datetime-local" required bind:value={form.time} />
   {#if item.kind === 'reminder'}
     <Select label={s.repeat} options={repeats.map((name) => [name, s.repeats[name]])} bind:value={form.repeat} />
   {/if}
-</FormDialog>
+</MessageDialog>
