@@ -62,9 +62,9 @@ test('names the absent members of a group, and adds them', async () => {
   await ann.composer.fill('@oncall review this')
   await button(ann.messages, 'Schedule message').click()
   await ann.page.getByRole('menuitem').first().click()
-  await shows(warning)
+  await shows('are not in #incident')
   await shot(ann, 'absent-members')
-  await button(ann.messages, 'Add to channel').click()
+  await button(ann.page, 'Add to channel').click()
   await button(ann.messages, '3 members').waitFor()
 })
 

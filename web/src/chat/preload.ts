@@ -35,7 +35,6 @@ export async function preload(): Promise<void> {
     import('./people/ContactFields.svelte'),
     import('./previews/EditFiles.svelte'),
     import('./previews/Forward.svelte'),
-    import('./previews/Quote.svelte'),
     import('./previews'),
     import('./scheduled/ChooseTime.svelte'),
     import('./scheduled/schedule'),

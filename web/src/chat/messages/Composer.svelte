@@ -1,7 +1,6 @@
 <script lang="ts">
   import { SendHorizontal } from 'lucide'
   import { onMount } from 'svelte'
-  import { on } from 'svelte/events'
   import Button from '../../ui/Button.svelte'
   import Checkbox from '../../ui/Checkbox.svelte'
   import Notice from '../../ui/Notice.svelte'
@@ -128,7 +127,7 @@
 
   /** Receives the link from the Quote action of a message. */
   const acceptQuotes = (element: HTMLElement) =>
-    on(element, 'quote', (e) => setQuote((e as CustomEvent<string>).detail))
+    element.addEventListener('quote', (e) => setQuote((e as CustomEvent<string>).detail))
 
   function post() {
     // Uploads can finish after this component is gone, so the callback must not read its props.
@@ -145,7 +144,7 @@
   }
 
   function onscheduled() {
-    checkMembers(scheduled, editor && timeline)
+    checkMembers(scheduled)
     broadcast = false
     focus()
   }
@@ -180,7 +179,7 @@
     {/await}
   {/if}
   {#if quote}
-    {#await import('../previews/Quote.svelte') then { default: Quote }}
+    {#await import('../previews') then { Quote }}
       <Quote {workspace} href={quote.trim()} onremove={() => setQuote('')} />
     {:catch}{t.linkedMessage}{/await}
   {/if}

@@ -1,2 +1,3 @@
 export { splitCards } from './links'
 export { default as Previews } from './Previews.svelte'
+export { default as Quote } from './Quote.svelte'
