@@ -53,6 +53,13 @@ func (c *Client) RunCommand(ctx context.Context, ch topology.ChannelID, r chat.R
 	return out, err
 }
 
+// PreviewCommand returns the time that /remind or /dnd would set, without running the command. The result is
+// empty for other commands.
+func (c *Client) PreviewCommand(ctx context.Context, r chat.RunCommandRequest) (out chat.CommandResult, err error) {
+	err = c.do(ctx, call{method: http.MethodPost, path: "/api/v1/commands/preview", body: r, idempotent: true}, &out)
+	return out, err
+}
+
 // PostEphemeral shows a message to one member of a channel, without storing it. Only bots may call it.
 func (c *Client) PostEphemeral(ctx context.Context, ch topology.ChannelID, r chat.EphemeralRequest) (out chat.EphemeralEvent, err error) {
 	err = c.do(ctx, call{method: http.MethodPost, path: "/api/v1/channels/" + string(ch) + "/ephemeral", body: r}, &out)

@@ -2,10 +2,8 @@ package command
 
 import (
 	"context"
-	"regexp"
 	"strconv"
 	"strings"
-	"time"
 	"unicode/utf8"
 
 	"parley/internal/wire/chat"
@@ -82,43 +80,4 @@ func cutEmoji(text string) (name, rest string) {
 		return name, rest
 	}
 	return "", text
-}
-
-func (s standard) dnd(ctx context.Context, in Invocation) (chat.CommandResult, error) {
-	if strings.EqualFold(in.Text, "off") {
-		return confirmation("dnd_off", "Ended the pause of your notifications."), s.settings.Snooze(ctx, nil)
-	}
-	d, ok := parseDuration(in.Text)
-	if !ok {
-		return chat.CommandResult{}, in.UsageError()
-	}
-	stored, err := in.Remember(ctx, s.router.Now().Add(d).UTC().Format(time.RFC3339))
-	if err != nil {
-		return chat.CommandResult{}, err
-	}
-	until, err := time.Parse(time.RFC3339, stored)
-	if err != nil {
-		return chat.CommandResult{}, err
-	}
-	if zone, err := time.LoadLocation(in.User.Profile.TimeZone); err == nil {
-		until = until.In(zone)
-	}
-	result := confirmation("dnd_on", "Paused your notifications until %s.", until.Format("Mon, Jan 2, 15:04 MST"))
-	result.Args = []string{stored}
-	return result, s.settings.Snooze(ctx, new(chat.Timestamp(until.UnixMicro())))
-}
-
-var durationPattern = regexp.MustCompile(`^(?:for )?(?:(\d{1,3}) ?(?:d|days?) ?)?(?:(\d{1,4}) ?(?:h|hrs?|hours?) ?)?(?:(\d{1,5}) ?(?:m|mins?|minutes?)?)?$`)
-
-// parseDuration parses text such as "for 2 hours" or "1h30m". A number without a unit is in minutes.
-func parseDuration(text string) (d time.Duration, ok bool) {
-	m := durationPattern.FindStringSubmatch(strings.ToLower(strings.Join(strings.Fields(text), " ")))
-	if m == nil {
-		return 0, false
-	}
-	for i, unit := range []time.Duration{24 * time.Hour, time.Hour, time.Minute} {
-		n, _ := strconv.Atoi(m[i+1]) // 0 if the unit is absent
-		d += time.Duration(n) * unit
-	}
-	return d, d > 0
 }
