@@ -27,7 +27,7 @@ func guestRules() map[string]int {
 			get-notification-settings set-notification-settings list-devices send-test-notification explain-notification
 			get-sidebar change-section move-to-section remove-from-section list-drafts get-draft save-draft list-reacted
 			list-unread get-inbox list-threads list-mentions list-saved list-dms open-dm get-account begin-totp begin-sso-link get-retention get-storage
-			list-commands list-channels list-users resolve-slack-ids list-presence search get-file get-file-content get-file-thumbnail
+			list-commands preview-command list-channels list-users resolve-slack-ids list-presence search get-file get-file-content get-file-thumbnail
 			list-bookmarks list-channel-notices list-user-directory list-channel-users
 			get-channel leave-channel list-members list-files list-pins get-channel-retention get-channel-notifications set-channel-notifications
 			list-messages get-message list-replies edit-message delete-message add-reaction remove-reaction pin-message unpin-message

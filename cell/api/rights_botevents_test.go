@@ -10,6 +10,7 @@ import (
 func botEventsRights() rights {
 	return rights{
 		"GET /api/v1/commands":                                    {nil, [5]int{200, 200, 200, 200, 401}},
+		"POST /api/v1/commands/preview":                           {`{"command":"dnd","text":"1h"}`, [5]int{200, 200, 200, 403, 401}},
 		"PUT /api/v1/admin/commands/{name}":                       {`{"bot_user_id":"Uann"}`, [5]int{403, 403, 400, 400, 401}},
 		"DELETE /api/v1/admin/commands/{name}":                    {nil, [5]int{403, 403, 404, 404, 401}},
 		"POST /api/v1/channels/{channel_id}/commands":             {`{"command":"not a name"}`, [5]int{400, 404, 403, 403, 401}},

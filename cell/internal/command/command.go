@@ -28,6 +28,8 @@ type Builtin struct {
 	// Run must be idempotent for one Invocation.Key. The caller is a member of the channel, which is
 	// not archived.
 	Run func(ctx context.Context, in Invocation) (chat.CommandResult, error)
+	// DryRun is optional. It implements Preview.
+	DryRun func(ctx context.Context, in Invocation) (chat.CommandResult, error)
 }
 
 // Invocation is one use of a built-in command.

@@ -62,7 +62,7 @@ func Standard(r *route.Router, channels Channels, settings Settings) []Builtin {
 		{Name: "mute", Description: "Mute or unmute this channel", Guests: true, ChannelOnly: true, Run: s.mute},
 		{Name: "away", Description: "Switch between away and active", Guests: true, Run: s.away},
 		{Name: "active", Description: "Stop showing as away", Guests: true, Run: s.active},
-		{Name: "dnd", Description: "Pause or resume notifications", Usage: "30 minutes, 2 hours or off", Guests: true, Run: s.dnd},
+		{Name: "dnd", Description: "Pause or resume notifications", Usage: "30 minutes, until 5pm or off", Guests: true, Run: s.dnd, DryRun: s.previewDND},
 		{Name: "status", Description: "Set or clear your status", Usage: "[:emoji:] text, or clear", Guests: true, Run: s.status},
 	}
 }

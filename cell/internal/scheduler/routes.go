@@ -5,7 +5,6 @@ import (
 	"context"
 	"fmt"
 	"net/http"
-	"sync"
 
 	"parley/cell/internal/command"
 	"parley/cell/internal/route"
@@ -41,7 +40,7 @@ func Register(r *route.Router, s *Service) command.Builtin {
 	route.Add(r, route.Guests, http.MethodGet, all, "list-scheduled", "List the caller's scheduled messages and reminders", http.StatusOK, 0, asUser(s.serveList))
 	route.Add(r, route.Guests, http.MethodPatch, one, "update-scheduled", "Change a scheduled message or a reminder", http.StatusOK, chat.BodyBytesMax, asUser(s.serveUpdate))
 	route.Add(r, route.Guests, http.MethodDelete, one, "cancel-scheduled", "Cancel a scheduled message or a reminder", http.StatusNoContent, 0, asUser(s.serveCancel))
-	return remindCommand{service: s, router: r, parser: sync.OnceValue(newPhraseParser)}.builtin()
+	return remindCommand{service: s, router: r}.builtin()
 }
 
 // asUser returns a handler that refuses service tokens.

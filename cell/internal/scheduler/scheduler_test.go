@@ -258,6 +258,7 @@ func TestReminder_RecursAcrossClockChanges(t *testing.T) {
 		"skipped hour":  {chat.RepeatDaily, "2027-03-27T02:30", []string{"2027-03-27 01:30", "2027-03-28 01:00", "2027-03-29 00:30"}},
 		"repeated hour": {chat.RepeatDaily, "2027-10-30T02:30", []string{"2027-10-30 00:30", "2027-10-31 00:30", "2027-11-01 01:30"}},
 		"weekly":        {chat.RepeatWeekly, "2027-10-26T23:30", []string{"2027-10-26 21:30", "2027-11-02 22:30"}},
+		"two weekdays":  {"weekly;interval=2;days=mon,thu", "2027-03-18T09:00", []string{"2027-03-18 08:00", "2027-03-29 07:00", "2027-04-01 07:00"}},
 		"monthly":       {chat.RepeatMonthly, "2027-01-31T09:00", []string{"2027-01-31 08:00", "2027-02-28 08:00", "2027-03-31 07:00"}},
 	} {
 		t.Run(name, func(t *testing.T) {

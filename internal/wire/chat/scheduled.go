@@ -22,7 +22,7 @@ const (
 	ScheduledFailed  = "failed"
 )
 
-// The values of Scheduled.Repeat.
+// The simple values of Scheduled.Repeat. It can also be a rule such as "weekly;interval=2;days=mon,thu".
 const (
 	RepeatNever    = "never"
 	RepeatDaily    = "daily"
@@ -46,7 +46,7 @@ type Scheduled struct {
 	At         Timestamp          `json:"at" format:"date-time" doc:"when it is due next"`
 	LocalTime  string             `json:"local_time" doc:"at, in time_zone"`
 	TimeZone   string             `json:"time_zone" doc:"the time zone in the author's profile, or UTC"`
-	Repeat     string             `json:"repeat" enum:"never,daily,weekdays,weekly,monthly"`
+	Repeat     string             `json:"repeat" doc:"never, daily, weekdays, weekly, monthly or a rule such as weekly;interval=2;days=mon,thu"`
 	State      string             `json:"state" enum:"pending,sending,failed"`
 	Reason     string             `json:"reason,omitempty" doc:"why it failed"`
 	CreatedTS  Timestamp          `json:"created_ts,omitempty" format:"date-time"`
@@ -63,7 +63,7 @@ type ScheduleRequest struct {
 	About       *ReminderSubject   `json:"about,omitempty" doc:"the message that a personal reminder links to"`
 	At          *Timestamp         `json:"at,omitempty" format:"date-time"`
 	LocalTime   string             `json:"local_time,omitempty" doc:"a time in the time zone of the caller's profile, such as 2027-03-01T09:00"`
-	Repeat      string             `json:"repeat,omitempty" enum:"never,daily,weekdays,weekly,monthly" doc:"only for a reminder"`
+	Repeat      string             `json:"repeat,omitempty" maxLength:"80" doc:"only for a reminder: never, daily, weekdays, weekly, monthly or a rule such as weekly;interval=2;days=mon,thu"`
 	ClientMsgID string             `json:"client_msg_id,omitempty" doc:"idempotency key; it counts until the item is sent or canceled"`
 }
 
@@ -79,7 +79,7 @@ type UpdateScheduledRequest struct {
 	Text      *string    `json:"text,omitempty"`
 	At        *Timestamp `json:"at,omitempty" format:"date-time"`
 	LocalTime string     `json:"local_time,omitempty" doc:"a time in the time zone of the caller's profile, such as 2027-03-01T09:00"`
-	Repeat    string     `json:"repeat,omitempty" enum:"never,daily,weekdays,weekly,monthly" doc:"only for a reminder"`
+	Repeat    string     `json:"repeat,omitempty" maxLength:"80" doc:"only for a reminder: never, daily, weekdays, weekly, monthly or a rule such as weekly;interval=2;days=mon,thu"`
 }
 
 // ScheduledPage is a page of a user's scheduled messages and reminders, earliest first.
