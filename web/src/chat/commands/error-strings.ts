@@ -1,4 +1,5 @@
 import { bundledStrings } from '../../ui/language.svelte'
+import { germanTimeErrors } from './time-strings'
 
 /** The message for each code of a built-in command's error. Without an entry, the server's English text is shown. */
 type Errors = Record<string, ((...args: string[]) => string) | undefined>
@@ -22,6 +23,7 @@ const de: Errors = {
   too_many_invitees: (max) => `/invite fügt höchstens ${max} Personen auf einmal hinzu.`,
   topic_denied: () => 'Nur wer in diesem Kanal schreiben darf, kann sein Thema ändern.',
   status_too_long: (max, length) => `Ein Status darf höchstens ${max} Zeichen haben. Dieser hat ${length}.`,
+  ...germanTimeErrors,
 }
 
 export const errorText = bundledStrings<Errors>({}, de)

@@ -51,7 +51,7 @@ export async function runCommand(context: Context, { name, text }: TypedCommand)
   const headers = unconfirmedKeys.get(timeline) ?? idempotencyKey()
   unconfirmedKeys.delete(timeline)
   try {
-    if (name === 'remind') await ensureTimeZone(workspace)
+    if (name === 'remind' || name === 'dnd') await ensureTimeZone(workspace)
     showResult(context, await workspace.api.post<CommandRun>(`${channelPath(channelId)}/commands`, body, { headers }))
     return ''
   } catch (err) {

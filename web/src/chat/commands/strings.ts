@@ -1,5 +1,7 @@
 import { bundledStrings } from '../../ui/language.svelte'
-import { formatDeadline } from '../time'
+import { formatDue } from '../scheduled/times'
+import { formatList, formatSchedule } from './reminders'
+import { timeText } from './time-strings'
 
 /** The usage and description of each built-in command. */
 type Descriptions = Record<string, readonly [usage: string, description: string] | undefined>
@@ -19,7 +21,13 @@ const en: Strings = {
     `Nothing was sent, because /${name} isn’t a command. Type / to see the commands, or start with a space to send it as a message.`,
   usage: (syntax) => `Usage: ${syntax}`,
   commands: { search: ['[words]', 'Search messages'] },
-  results: { dnd_on: (until) => `Paused your notifications until ${formatDeadline(Date.parse(until))}.` },
+  results: {
+    dnd_on: (until, zone) => timeText.paused(formatDue(until, zone)),
+    reminder_set: (text, at, zone, repeat, channel) =>
+      `Set a reminder${channel && ` in ${channel}`} for ${formatSchedule(at, zone, repeat)}: ${text}`,
+    reminders: (...list) =>
+      `Your reminders:\n${formatList(...list)}To change or delete one, open Scheduled in the sidebar.`,
+  },
 }
 
 const de: Strings = {
@@ -32,17 +40,14 @@ const de: Strings = {
     away: ['', 'Zwischen abwesend und aktiv wechseln'],
     call: ['', 'Link zu einem neuen Anruf senden'],
     dm: ['@Person [Nachricht]', 'Direktnachricht senden'],
-    dnd: ['30 min, 2 h oder off', 'Benachrichtigungen pausieren oder fortsetzen'],
     invite: ['@Person oder @Gruppe … [#Kanal]', 'Personen zu einem Kanal hinzufügen'],
+    dnd: ['30 Minuten, bis 17 Uhr oder aus', 'Benachrichtigungen pausieren oder fortsetzen'],
     join: ['#Kanal', 'Einem Kanal beitreten und ihn öffnen'],
     leave: ['', 'Diesen Kanal verlassen oder diese Unterhaltung schließen'],
     me: ['Text', 'Eine Handlung kursiv senden'],
     msg: ['@Person oder #Kanal [Nachricht]', 'Nachricht an eine Person oder einen anderen Kanal senden'],
     mute: ['', 'Stummschaltung dieses Kanals ein- oder ausschalten'],
-    remind: [
-      'me oder #Kanal, was und wann (auf Englisch); oder list',
-      'Erinnerung festlegen oder deine Erinnerungen anzeigen',
-    ],
+    remind: ['mich oder #Kanal, wann und was; oder Liste', 'Erinnerung festlegen oder deine Erinnerungen anzeigen'],
     shrug: ['[Nachricht]', String.raw`¯\_(ツ)_/¯ an eine Nachricht anhängen`],
     remove: ['@Person', 'Eine Person aus diesem Kanal entfernen'],
     search: ['[Wörter]', 'Nachrichten durchsuchen'],
@@ -55,7 +60,7 @@ const de: Strings = {
     away: () => 'Du erscheinst jetzt als abwesend. Verwende `/away` erneut, wenn du zurück bist.',
     closed: () => 'Die Unterhaltung wurde geschlossen.',
     dnd_off: () => 'Die Pause deiner Benachrichtigungen ist beendet.',
-    dnd_on: (until) => `Deine Benachrichtigungen sind bis ${formatDeadline(Date.parse(until))} pausiert.`,
+    dnd_on: (until, zone) => timeText.paused(formatDue(until, zone)),
     invited: (users, channel) => `Du hast ${users} zu ${channel} hinzugefügt.`,
     invited_except_guests: (users, channel, guests) =>
       `Du hast ${users} zu ${channel} hinzugefügt, außer ${guests}. Nur Admins können Gäste hinzufügen.`,
@@ -63,10 +68,10 @@ const de: Strings = {
     left: (channel) => `Du hast #${channel} verlassen.`,
     muted: () => 'Diese Unterhaltung ist stummgeschaltet. Verwende `/mute` erneut, um das aufzuheben.',
     no_reminders: () => 'Du hast keine Erinnerungen.',
-    reminder_set: (text, at, _zone, repeat, channel) =>
-      `${repeat === 'never' ? 'Erinnerung für' : 'Wiederkehrende Erinnerung ab'} ${formatDeadline(Date.parse(at))}${channel && ` in ${channel}`}: ${text}`,
-    reminders: (list) =>
-      `Deine Erinnerungen:\n${list}Unter „Geplant“ in der Seitenleiste kannst du sie ändern oder löschen.`,
+    reminder_set: (text, at, zone, repeat, channel) =>
+      `Erinnerung für ${formatSchedule(at, zone, repeat)}${channel && ` in ${channel}`}: ${text}`,
+    reminders: (...list) =>
+      `Deine Erinnerungen:\n${formatList(...list)}Unter „Geplant“ in der Seitenleiste kannst du sie ändern oder löschen.`,
     sent: (recipient) => `Deine Nachricht wurde an ${recipient} gesendet.`,
     status_cleared: () => 'Dein Status wurde gelöscht.',
     status_set: () => 'Dein Status wurde geändert.',
