@@ -45,6 +45,7 @@ export default {
       await gone(dialog(ann))
       for (const args of ['#later every weekday at 9am to post an update', 'me in 2 seconds to stretch']) {
         await ann.composer.fill(`/remind ${args}`)
+        await ann.messages.getByText(args.split(' to ')[1]!, { exact: true }).waitFor() // the preview
         await ann.composer.press('Enter')
         await ann.messages
           .getByText(new RegExp(`Set a reminder.*${args.split(' to ')[1]}`))

@@ -14,6 +14,7 @@ export async function preload(): Promise<void> {
     import('./channel/EditBookmark.svelte'),
     import('./channel/Notices.svelte'),
     import('./channel/make-private'),
+    import('./commands/TimePreview.svelte'),
     import('./commands/Usage.svelte'),
     import('./commands/describe'),
     import('./commands/run'),

@@ -3,6 +3,8 @@ import App from '../App.svelte'
 import type { App as Model, Channel, Status, Timeline, Workspace } from '../model/types'
 import { EmojiModel } from '../model/emoji.svelte'
 import { openFakeApp } from '../model/fake.svelte'
+import { ApiError } from '../model/problem'
+import { browserTimeZone } from '../time'
 
 /**
  * Runs the chat client on fake data, for previews and screen tests. It is not part of the production build. Query
@@ -18,7 +20,10 @@ const app = openFakeApp({
 })
 
 // Screen tests change the model to simulate other users and server errors.
-Object.assign(window, { demo: app })
+const demoError = (message: string, code: string) => Object.assign(new ApiError('invalid', message), { code })
+Object.assign(window, { demo: app, demoError })
+
+for (const { me } of app.workspaces) Object.assign(me, { timeZone: browserTimeZone() })
 
 // The fake's table lacks the emoji of the quick reactions and suggested statuses.
 const { symbol } = app.emoji

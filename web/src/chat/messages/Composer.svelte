@@ -145,6 +145,7 @@
 
   function onscheduled() {
     checkMembers(scheduled)
+    failure = ''
     broadcast = false
     focus()
   }
@@ -184,6 +185,11 @@
     {:catch}{t.linkedMessage}{/await}
   {/if}
   {#if failure}<div class="failure"><Notice kind="bad">{failure}</Notice></div>{/if}
+  {#if command?.text && /^(remind|dnd)$/.test(command.name)}
+    {#await import('../commands/TimePreview.svelte') then { default: TimePreview }}
+      <TimePreview {workspace} {timeline} {command} {failure} ondone={onscheduled} />
+    {:catch}<!-- The command works without its preview. -->{/await}
+  {/if}
   <Editor
     bind:this={editor}
     bind:value={() => input, (text) => (timeline.draft = quote + text)}

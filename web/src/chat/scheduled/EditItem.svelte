@@ -8,6 +8,7 @@
   import type { Workspace } from '../model/types'
   import { t } from '../t'
   import { repeats, update, type Item } from './api.svelte'
+  import { describeRepeat } from './recurrence'
   import { s } from './strings'
   import { localTime } from './times'
 
@@ -16,6 +17,7 @@
   const initial = untrack(() => ({ text: toInput(item.text, workspace), time: item.local_time, repeat: item.repeat }))
   const form = $state({ ...initial })
   const outgoing = $derived({ workspace, channelId: item.channel_id ?? '', text: form.text, previous: initial.text })
+  const choices = [...new Set([...repeats, initial.repeat])]
 
   async function save() {
     // An unchanged time is not sent, because the field has no seconds. A failed item needs a new time.
@@ -33,6 +35,6 @@
   <MessageField {workspace} channelId={outgoing.channelId} label={s.text} bind:value={form.text} />
   <Field label={s.time} hint={s.zone(item.time_zone)} type="datetime-local" required bind:value={form.time} />
   {#if item.kind === 'reminder'}
-    <Select label={s.repeat} options={repeats.map((name) => [name, s.repeats[name]])} bind:value={form.repeat} />
+    <Select label={s.repeat} options={choices.map((name) => [name, describeRepeat(name)])} bind:value={form.repeat} />
   {/if}
 </MessageDialog>

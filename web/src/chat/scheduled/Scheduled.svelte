@@ -14,6 +14,7 @@
   import { t } from '../t'
   import { cancel, changes, list, type Item } from './api.svelte'
   import EditItem from './EditItem.svelte'
+  import { describeRepeat } from './recurrence'
   import { s } from './strings'
   import { formatDue } from './times'
 
@@ -82,7 +83,7 @@
         <div>
           <b>{title(item)}</b>
           <time datetime={item.at}>{formatDue(item.at, item.time_zone)}</time>
-          {#if item.repeat !== 'never'}<Tag text={s.repeats[item.repeat]} />{/if}
+          {#if item.repeat !== 'never'}<Tag text={describeRepeat(item.repeat)} />{/if}
           {#if item.state === 'sending'}<Tag text={s.sending} />{/if}
         </div>
         {#if item.state !== 'sending'}

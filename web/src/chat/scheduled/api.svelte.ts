@@ -5,7 +5,8 @@ import { browserTimeZone } from '../time'
 import type { When } from './times'
 
 export const repeats = ['never', 'daily', 'weekdays', 'weekly', 'monthly'] as const
-export type Repeat = (typeof repeats)[number]
+/** One of `repeats`, or a rule such as `weekly;interval=2`. */
+export type Repeat = string
 
 /** A scheduled message or a reminder, as the server lists it. */
 export interface Item {
@@ -26,6 +27,7 @@ export interface Item {
 
 interface NewItem extends Pick<Item, 'kind' | 'channel_id' | 'thread_root'> {
   readonly text?: string
+  readonly repeat?: Repeat
   readonly broadcast?: boolean
   readonly about?: { channel_id: string; message_id: string; origin: string }
 }

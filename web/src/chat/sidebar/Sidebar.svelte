@@ -114,6 +114,9 @@
         {list}
         channelId={unreadDirect.id}
       />{/key}{/if}
+  {#await import('../people/TimeZoneNotice.svelte') then { default: TimeZoneNotice }}
+    <TimeZoneNotice {workspace} />
+  {:catch}<!-- The notice appears after the next reload. -->{/await}
   <AccountMenu {workspace} />
   {#each anchor ? [anchor] : [] as opened (opened)}
     {#await import('./ItemMenu.svelte') then { default: ItemMenu }}
