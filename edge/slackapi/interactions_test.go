@@ -336,4 +336,10 @@ func TestInteractions_HomeTab(t *testing.T) {
 	p.want(t, "container.view_id", v.ID, "view.type", "home", "view.private_metadata", "classified", "response_url", "")
 	a.method("views.update", "view_id", v.ID, "hash", v.Hash, "view", home).want(t, "view.id", v.ID)
 	a.method("views.publish", "user_id", string(w.annID), "hash", v.Hash, "view", home).want(t, "error", "hash_conflict")
+
+	must(w.admin.UpdateApp(ctx, a.ID, chat.UpdateAppRequest{Manifest: strings.Replace(formsManifest, "home_tab_enabled: true", "home_tab_enabled: false", 1)}))
+	if v := must(w.ann.AppHome(ctx, a.ID)).View; v != nil {
+		t.Errorf("the disabled Home tab is %+v", v)
+	}
+	a.wantRefusal(w.ann, click, problem.NotFound, "was closed or has expired")
 }

@@ -73,8 +73,8 @@ func (h *handlers) home(ctx context.Context, in *homeIn) (*route.Body[chat.AppHo
 	if err != nil {
 		return nil, err
 	}
-	if _, err := h.settings(ctx, c, in.App); err != nil {
-		return nil, err
+	if settings, err := h.settings(ctx, c, in.App); err != nil || !settings.HomeTab {
+		return route.Respond(chat.AppHome{}), err
 	}
 	v, err := h.service.HomeTab(ctx, c.Place, in.App, c.User)
 	if problem.Is(err, problem.NotFound) {

@@ -21,6 +21,7 @@ type request struct {
 	caller route.Caller
 	app    topology.UserID
 
+	hasHome  bool // the app's manifest enables the Home tab
 	out      botevents.Interaction
 	rejected map[string]string // the messages for a submission's invalid inputs, by block_id
 }
@@ -34,6 +35,7 @@ func (r *request) prepare(ctx context.Context) (botevents.Interaction, error) {
 	if err != nil {
 		return r.out, err
 	}
+	r.hasHome = settings.HomeTab
 	if !settings.Interactive && r.Type != chat.InteractionOpenHome {
 		return r.out, problem.New(problem.Conflict, "this app does not handle clicks or forms, because its manifest does not enable interactivity")
 	}

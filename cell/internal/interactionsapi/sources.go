@@ -119,7 +119,7 @@ func (r *request) loadView(ctx context.Context) (blockkit.View, error) {
 		return blockkit.ReadView([]byte(stack[i].Content)), nil
 	}
 	home, err := r.loadHome(ctx)
-	if problem.Is(err, problem.NotFound) || err == nil && (home.ID != r.ViewID || r.caller.Guest) {
+	if problem.Is(err, problem.NotFound) || err == nil && (home.ID != r.ViewID || r.caller.Guest || !r.hasHome) {
 		err = problem.New(problem.NotFound, "this form was closed or has expired; close it and start again")
 	}
 	return blockkit.ReadView([]byte(home.Content)), err
