@@ -8,7 +8,7 @@ func eventScopes() map[string][]string {
 	return map[string][]string{
 		"message.channels": {"channels:history"}, "message.groups": {"groups:history"},
 		"message.im": {"im:history"}, "message.mpim": {"mpim:history"},
-		"app_mention": {"app_mentions:read"}, "app_home_opened": nil,
+		"app_mention": {"app_mentions:read"}, "app_home_opened": nil, "assistant_thread_started": nil,
 		"reaction_added": reactions, "reaction_removed": reactions, "pin_added": pins, "pin_removed": pins,
 		"member_joined_channel": members, "member_left_channel": members,
 		"channel_created": channels, "channel_rename": channels, "channel_archive": channels, "channel_unarchive": channels,
