@@ -25,6 +25,10 @@ const bodyBytesMax = 2 * chat.BodyBytesMax
 // number, boolean, array or object is its JSON text.
 type args map[string]string
 
+// markdownLiteral is the key in args of markdown_text as it was written in a JSON body. It is set only if decoding
+// may have lost half of a surrogate pair.
+const markdownLiteral = "markdown_text.json"
+
 // readArgs returns the arguments in the query and the body. Those in the body take precedence.
 func readArgs(r *http.Request) (args, error) {
 	body, err := readBody(r)
@@ -158,7 +162,9 @@ func (a args) addJSON(body []byte) error {
 		switch {
 		case string(raw) == "null":
 		case json.Unmarshal(raw, &s) == nil:
-			a[name] = s
+			if a[name] = s; name == "markdown_text" && strings.Contains(s, "\uFFFD") {
+				a[markdownLiteral] = strings.ToValidUTF8(string(raw), "\uFFFD")
+			}
 		case name == "text" && (raw[0] == '{' || raw[0] == '['):
 			return fail("invalid_arguments", "text must be a string")
 		default:

@@ -7,6 +7,38 @@ import (
 	"parley/internal/wire/chat"
 )
 
+// isAssistant reports whether the bot is an app whose manifest has an assistant_view.
+func (b *bot) isAssistant() bool { return b.App != nil && b.App.Assistant }
+
+// inAssistantThread reports whether m is a user's message to an assistant. Slack shows an assistant in a pane in which
+// every message belongs to a thread. In Parley, each top-level direct message is the root of such a thread.
+func (b *bot) inAssistantThread(ch chat.Channel, m chat.Message) bool {
+	return b.isAssistant() && ch.Kind == chat.KindDM && m.UserID != b.User
+}
+
+// markAssistantThread gives message, which is m in Slack's form, the members by which Bolt recognizes a message
+// in an assistant thread.
+func (b *bot) markAssistantThread(message object, ch chat.Channel, m chat.Message) {
+	switch {
+	case !b.inAssistantThread(ch, m):
+	case m.ThreadRoot == nil:
+		message["thread_ts"] = formatTS(m.TS)
+	case m.Broadcast:
+		delete(message, "subtype")
+	}
+}
+
+// assistantThreadStarted returns the event for the assistant thread that m starts, if any. Its context is empty,
+// because the user views no channel next to the conversation.
+func (b *bot) assistantThreadStarted(ch chat.Channel, m chat.Message) []object {
+	const name = "assistant_thread_started"
+	if !b.inAssistantThread(ch, m) || m.ThreadRoot != nil || !b.subscribes(name) {
+		return nil
+	}
+	thread := object{"user_id": m.UserID, "channel_id": conversationID(ch), "thread_ts": formatTS(m.TS), "context": object{}}
+	return []object{{"type": name, "assistant_thread": thread}}
+}
+
 func assistantSetStatus(ctx context.Context, r *request) (object, error) {
 	ch, err := r.assistantChannel(ctx)
 	if err != nil {

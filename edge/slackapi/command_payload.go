@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"parley/internal/ids"
 	"parley/internal/mrkdwn"
 	"parley/internal/problem"
 	"parley/internal/topology"
@@ -68,11 +69,15 @@ func (b *bot) escapeCommand(ctx context.Context, text string) (string, error) {
 			return typedChannel.ReplaceAllStringFunc(mrkdwn.Escape(s.Raw), linkChannel)
 		}
 		for _, name := range s.Names {
-			if id := refs.userID(name); id != "" {
+			id := refs.userID(name)
+			if ids.Valid(ids.UserGroup, id) {
+				break
+			}
+			if id != "" {
 				return "<@" + id + "|" + mrkdwn.Escape(name) + ">" + s.Raw[1+len(name):]
 			}
 		}
 		return mrkdwn.ForBot(s.Raw, refs.userID)
 	})
-	return text, err
+	return withGroupIDs(text), err
 }

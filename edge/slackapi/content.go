@@ -53,7 +53,7 @@ func (a args) compose(in chat.Rich) (c content, err error) {
 		if a["text"] != "" || a["blocks"] != "" {
 			return c, fail("markdown_text_conflict", "markdown_text cannot be combined with text or blocks")
 		}
-		in.Text = mrkdwn.Escape(markdown)
+		in.Text = mrkdwn.EscapeMarkdown(markdown)
 		if in.Blocks, err = json.Marshal([]object{{"type": "markdown", "text": markdown}}); err != nil {
 			return c, err
 		}

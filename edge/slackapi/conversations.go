@@ -33,8 +33,8 @@ func (b *bot) slackConversation(ch chat.Channel) object {
 		name = "mpdm-" + string(ch.ID)
 	}
 	out["name"], out["name_normalized"], out["creator"], out["is_general"] = name, name, ch.CreatedBy, ch.Default && name == "general"
-	out["topic"] = object{"value": mrkdwn.ForBot(ch.Topic, nil), "creator": "", "last_set": 0}
-	out["purpose"] = object{"value": mrkdwn.ForBot(ch.Purpose, nil), "creator": "", "last_set": 0}
+	out["topic"] = object{"value": withGroupIDs(mrkdwn.ForBot(ch.Topic, nil)), "creator": "", "last_set": 0}
+	out["purpose"] = object{"value": withGroupIDs(mrkdwn.ForBot(ch.Purpose, nil)), "creator": "", "last_set": 0}
 	return out
 }
 

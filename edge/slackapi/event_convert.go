@@ -141,10 +141,11 @@ func (c *converter) posted(ctx context.Context, m chat.Message) (events []object
 		return nil, err
 	}
 	c.remember(m)
+	started := c.bot.assistantThreadStarted(ch, m)
 	wantsMessage := c.bot.receivesMessages(ch)
 	wantsMention := c.bot.receives("app_mention", "app_mentions:read") && ch.Kind != chat.KindDM && m.UserID != c.bot.User && strings.Contains(m.Text, "@")
 	if !wantsMessage && !wantsMention {
-		return nil, nil
+		return started, nil
 	}
 	message, err := c.message(ctx, m)
 	if err != nil {
@@ -163,7 +164,7 @@ func (c *converter) posted(ctx context.Context, m chat.Message) (events []object
 	if len(m.Files) > 0 && message["subtype"] == nil {
 		message["subtype"] = "file_share"
 	}
-	return slices.Insert(events, 0, message), nil
+	return slices.Concat(started, []object{message}, events), nil
 }
 
 func (c *converter) amended(ctx context.Context, a chat.AmendmentEvent) ([]object, error) {
@@ -222,7 +223,8 @@ func (c *converter) remember(m chat.Message) {
 	c.refs.roots[m.MessageID] = chat.Message{MessageID: m.MessageID, TS: m.TS, UserID: m.UserID}
 }
 
-// message returns m in Slack's form, and looks up the references that are not cached.
+// message returns m in Slack's form, and looks up the references that are not cached. channelOf must have been
+// called for its channel.
 func (c *converter) message(ctx context.Context, m chat.Message) (object, error) {
 	one := []chat.Message{m}
 	if _, ok := c.refs.authors[m.UserID]; !ok {
@@ -246,7 +248,9 @@ func (c *converter) message(ctx context.Context, m chat.Message) (object, error)
 		}
 		c.remember(roots[rootOf(m)])
 	}
-	return c.bot.slackMessage(m, c.refs), nil
+	out := c.bot.slackMessage(m, c.refs)
+	c.bot.markAssistantThread(out, c.channels[m.ChannelID], m)
+	return out, c.bot.addShares(ctx, one, []object{out}, c.refs)
 }
 
 // hasNewName reports whether m has a typed @name that is not cached. Names without a user are not

@@ -1,6 +1,7 @@
 package slackapi
 
 import (
+	"regexp"
 	"strconv"
 	"strings"
 
@@ -20,6 +21,19 @@ func botID(u topology.UserID) string { return "B" + strings.TrimPrefix(string(u)
 
 // appID returns the app ID of a bot's user. Each bot is its own app.
 func appID(u topology.UserID) string { return "A" + strings.TrimPrefix(string(u), "U") }
+
+// groupID returns a user group's ID in Slack's form, where G is a private channel.
+func groupID(id string) string { return "S" + strings.TrimPrefix(id, "G") }
+
+var groupReference = regexp.MustCompile(`(!subteam\^|"usergroup_id":")G([0-9A-Z]{26})`)
+
+// withGroupIDs applies groupID to the mentions of user groups in mrkdwn or in compact JSON.
+func withGroupIDs(s string) string {
+	if !strings.Contains(s, "subteam^G") && !strings.Contains(s, "usergroup_id") { // much faster than the pattern
+		return s
+	}
+	return groupReference.ReplaceAllString(s, "${1}S$2")
+}
 
 // conversationID returns a channel's ID in Slack's form, where a direct message starts with D.
 func conversationID(ch chat.Channel) string {

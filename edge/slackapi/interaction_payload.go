@@ -61,13 +61,13 @@ func kindFields(e *cellapi.InteractionEvent, message object, responseURL string)
 	p := object{"trigger_id": e.RunID}
 	switch e.Kind {
 	case chat.InteractionAction:
-		p["container"], p["actions"] = containerOf(e), []json.RawMessage{e.Action}
+		p["container"], p["actions"] = containerOf(e), []json.RawMessage{slackBlocks(e.Action)}
 		if e.View == nil {
-			maps.Copy(p, object{"message": message, "state": object{"values": e.Values}, "response_url": responseURL})
+			maps.Copy(p, object{"message": message, "state": object{"values": slackBlocks(e.Values)}, "response_url": responseURL})
 		}
 	case cellapi.InteractionLegacyAction:
 		maps.Copy(p, object{
-			"callback_id": e.CallbackID, "actions": []json.RawMessage{e.Action}, "action_ts": formatTS(e.TS), "message_ts": formatTS(e.MessageTS),
+			"callback_id": e.CallbackID, "actions": []json.RawMessage{slackBlocks(e.Action)}, "action_ts": formatTS(e.TS), "message_ts": formatTS(e.MessageTS),
 			"attachment_id": strconv.Itoa(e.AttachmentID), "is_app_unfurl": false, "original_message": message, "response_url": responseURL,
 		})
 	case chat.InteractionSuggestion:
@@ -102,24 +102,23 @@ func containerOf(e *cellapi.InteractionEvent) object {
 	return out
 }
 
-// interactionMessage returns the message of an interaction, or nil. It reads nothing from the channel, to which the
-// app may have no access.
-func (b *bot) interactionMessage(ctx context.Context, e *cellapi.InteractionEvent) (_ object, err error) {
+// interactionMessage returns the message of an interaction, or nil. The app needs no access to its channel.
+func (b *bot) interactionMessage(ctx context.Context, e *cellapi.InteractionEvent) (object, error) {
 	if e.Message == nil {
 		return nil, nil
 	}
-	var refs references
-	if refs.authors, err = b.authorsOf(ctx, []chat.Message{*e.Message}); err != nil {
-		return nil, err
-	}
-	if refs.names, err = b.typedNamesIn(ctx, []chat.Message{*e.Message}); err != nil {
+	refs, err := b.usersIn(ctx, *e.Message)
+	if err != nil {
 		return nil, err
 	}
 	out := b.slackMessage(*e.Message, refs)
 	if e.ThreadTS != 0 {
 		out["thread_ts"] = formatTS(e.ThreadTS)
 	}
-	return out, nil
+	if e.Kind == chat.InteractionAction {
+		ensureBlocks(out)
+	}
+	return out, b.addShares(ctx, []chat.Message{*e.Message}, []object{out}, refs)
 }
 
 func (b *bot) homeOpenedEnvelope(ctx context.Context, e *cellapi.InteractionEvent) (envelope, error) {

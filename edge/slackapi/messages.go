@@ -10,6 +10,7 @@ import (
 	"strconv"
 	"strings"
 
+	"parley/internal/blockkit"
 	"parley/internal/mrkdwn"
 	"parley/internal/problem"
 	"parley/internal/topology"
@@ -27,7 +28,7 @@ const webhookKeyPrefix = "webhook:"
 // references holds what Slack's form of some messages needs in addition to the messages.
 type references struct {
 	authors map[topology.UserID]chat.User
-	names   map[string]topology.UserID // users by name and by folded name
+	names   map[string]topology.UserID // users by name and by folded name, and user groups by handle
 	roots   map[topology.MessageID]chat.Message
 	// repliers has the users who last replied in each thread. It may be nil.
 	repliers map[topology.MessageID][]topology.UserID
@@ -36,12 +37,8 @@ type references struct {
 // slackMessages converts messages of one channel to Slack's form, without the channel member. It
 // looks up their authors, typed @names and thread roots, except for the roots among the messages.
 func (b *bot) slackMessages(ctx context.Context, messages ...chat.Message) ([]object, error) {
-	var refs references
-	var err error
-	if refs.authors, err = b.authorsOf(ctx, messages); err != nil {
-		return nil, err
-	}
-	if refs.names, err = b.typedNamesIn(ctx, messages); err != nil {
+	refs, err := b.usersIn(ctx, messages...)
+	if err != nil {
 		return nil, err
 	}
 	if refs.roots, err = b.rootsOf(ctx, messages); err != nil {
@@ -54,7 +51,15 @@ func (b *bot) slackMessages(ctx context.Context, messages ...chat.Message) ([]ob
 	for i, m := range messages {
 		out[i] = b.slackMessage(m, refs)
 	}
-	return out, nil
+	return out, b.addShares(ctx, messages, out, refs)
+}
+
+// usersIn looks up the authors and typed @names of messages.
+func (b *bot) usersIn(ctx context.Context, messages ...chat.Message) (refs references, err error) {
+	if refs.authors, err = b.authorsOf(ctx, messages); err == nil {
+		refs.names, err = b.typedNamesIn(ctx, messages)
+	}
+	return refs, err
 }
 
 func (b *bot) self() chat.User { return chat.User{ID: b.User, Name: b.Name, Bot: true} }
@@ -91,8 +96,9 @@ func (b *bot) typedNamesIn(ctx context.Context, messages []chat.Message) (map[st
 		}
 	}
 	slices.Sort(wanted)
+	wanted = slices.Compact(wanted)
 	out := map[string]topology.UserID{}
-	for part := range slices.Chunk(slices.Compact(wanted), namesPerRequest) {
+	for part := range slices.Chunk(wanted, namesPerRequest) {
 		users, err := b.client.UsersByName(ctx, part...)
 		if err != nil {
 			return nil, err
@@ -104,7 +110,7 @@ func (b *bot) typedNamesIn(ctx context.Context, messages []chat.Message) (map[st
 			out[u.Name] = u.ID
 		}
 	}
-	return out, nil
+	return out, b.addGroupHandles(ctx, out, wanted)
 }
 
 func (b *bot) rootsOf(ctx context.Context, messages []chat.Message) (map[topology.MessageID]chat.Message, error) {
@@ -162,6 +168,9 @@ func (b *bot) slackMessage(m chat.Message, refs references) object {
 		}
 	}
 	addContent(out, m, refs)
+	if b.isAssistant() && m.UserID == b.User { // Bolt saves a thread's context by updating a reply with its own blocks
+		ensureBlocks(out)
+	}
 	addThread(out, m, refs.roots[rootOf(m)])
 	if users := refs.repliers[m.MessageID]; len(users) > 0 {
 		out["reply_users"], out["reply_users_count"] = users, len(users)
@@ -190,18 +199,18 @@ func addContent(out object, m chat.Message, refs references) {
 		if !refs.authors[m.UserID].Bot { // a bot reads its text as it sent it
 			text = mrkdwn.WithoutMarkdown(text)
 		}
-		out["text"] = mrkdwn.ForBot(text, refs.userID)
+		out["text"] = withGroupIDs(mrkdwn.ForBot(text, refs.userID))
 		return
 	}
-	out["text"] = slackText(rich)
+	out["text"] = withGroupIDs(slackText(rich))
 	if len(rich.Metadata) > 0 {
 		out["metadata"] = rich.Metadata
 	}
 	if len(rich.Blocks) > 0 {
-		out["blocks"] = rich.Blocks
+		out["blocks"] = slackBlocks(rich.Blocks)
 	}
 	if len(rich.Attachments) > 0 {
-		out["attachments"] = numberAttachments(rich.Attachments)
+		out["attachments"] = numberAttachments(slackBlocks(rich.Attachments))
 	}
 	if rich.Username != "" {
 		out["username"] = rich.Username
@@ -210,6 +219,22 @@ func addContent(out object, m chat.Message, refs references) {
 		out["icons"] = object{"emoji": ":" + strings.Trim(rich.IconEmoji, ":") + ":"}
 	} else if rich.IconURL != "" {
 		out["icons"] = object{"image_48": rich.IconURL}
+	}
+}
+
+// slackBlocks converts a message's blocks, or other JSON that holds their parts, from the stored form to Slack's.
+func slackBlocks(raw json.RawMessage) json.RawMessage {
+	if len(raw) == 0 {
+		return nil
+	}
+	return json.RawMessage(withGroupIDs(string(blockkit.WithDefaults(raw))))
+}
+
+// ensureBlocks gives a message without blocks an empty list. Slack derives blocks from the text, so some frameworks
+// require the member.
+func ensureBlocks(message object) {
+	if message["blocks"] == nil {
+		message["blocks"] = []object{}
 	}
 }
 
@@ -231,7 +256,7 @@ func numberAttachments(raw json.RawMessage) any {
 // in its blocks.
 func slackText(rich *chat.Rich) string {
 	if rich.Stream != "" {
-		return mrkdwn.Escape(mrkdwn.StreamedText(rich))
+		return mrkdwn.EscapeMarkdown(mrkdwn.StreamedText(rich))
 	}
 	return rich.Text
 }

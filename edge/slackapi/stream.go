@@ -130,9 +130,7 @@ func isStreaming(m chat.Message) bool {
 
 // appendRequest converts the arguments markdown_text, chunks and blocks, in this order.
 func (r *request) appendRequest() (out chat.AppendRequest, err error) {
-	if text := r.args["markdown_text"]; text != "" {
-		out.Parts = append(out.Parts, chat.StreamPart{Markdown: text})
-	}
+	out.Parts = mrkdwn.MarkdownParts(r.args["markdown_text"], r.args[markdownLiteral])
 	raw, err := r.args.array("chunks", nil)
 	if err != nil {
 		return out, err
@@ -167,7 +165,7 @@ func (r *request) appendRequest() (out chat.AppendRequest, err error) {
 // chunk is an element of the argument chunks.
 type chunk struct {
 	Type    string          `json:"type"`
-	Text    string          `json:"text"`
+	Text    json.RawMessage `json:"text"`
 	Blocks  json.RawMessage `json:"blocks"`
 	ID      string          `json:"id"`
 	Title   string          `json:"title"`
@@ -180,7 +178,11 @@ type chunk struct {
 func (c *chunk) parts() (parts []chat.StreamPart, err error) {
 	switch c.Type {
 	case "markdown_text":
-		return []chat.StreamPart{{Markdown: c.Text}}, nil
+		var text string
+		if c.Text != nil && json.Unmarshal(c.Text, &text) != nil {
+			return nil, errors.New("text must be a string")
+		}
+		return mrkdwn.MarkdownParts(text, string(c.Text)), nil
 	case "plan_update":
 		return []chat.StreamPart{{Block: chat.Encode(object{"type": "plan", "block_id": "plan", "title": c.Title}), Update: true}}, nil
 	case "task_update":
@@ -202,7 +204,7 @@ func (c *chunk) parts() (parts []chat.StreamPart, err error) {
 	}
 }
 
-// taskCard returns the fields of a task_card block that a task_update sets.
+// taskCard returns the fields of a task_card block that a task_update sets or appends to.
 func (c *chunk) taskCard() object {
 	card := object{"type": "task_card", "block_id": "task:" + c.ID, "task_id": c.ID}
 	for name, text := range map[string]string{"title": c.Title, "status": c.Status} {

@@ -38,6 +38,8 @@ func (a args) isSupported(name string, supported []string) bool {
 	switch name {
 	case "token", "pretty", "team_id", "as_user": // with the bot token of one workspace, they change nothing in Slack's result
 		return true
+	case markdownLiteral:
+		return true
 	case "unfurl_media": // unfurl_links applies to all previews, and a message with blocks or attachments has none
 		previews := normalizeValue(a["unfurl_links"]) != "false" && normalizeValue(a["blocks"])+normalizeValue(a["attachments"])+a["markdown_text"] == ""
 		return value != "false" || !previews

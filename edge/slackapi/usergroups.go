@@ -34,7 +34,7 @@ func usergroupsList(ctx context.Context, r *request) (object, error) {
 func (b *bot) slackGroup(g chat.UserGroup) object {
 	created := createdAt(ids.UserGroup, g.ID)
 	return object{
-		"id": g.ID, "team_id": teamID(b.Workspace.ID), "handle": g.Handle, "name": g.Name, "description": g.Description, "user_count": g.MemberCount,
+		"id": groupID(g.ID), "team_id": teamID(b.Workspace.ID), "handle": g.Handle, "name": g.Name, "description": g.Description, "user_count": g.MemberCount,
 		"is_usergroup": true, "is_subteam": true, "is_external": false, "auto_type": nil, "auto_provision": false, "enterprise_subteam_id": "",
 		"date_create": created, "date_update": created, "date_delete": 0, "created_by": "", "updated_by": "", "deleted_by": nil,
 		"prefs": object{"channels": []string{}, "groups": []string{}},
@@ -73,7 +73,9 @@ func (b *bot) groupMembers(ctx context.Context, id string) ([]topology.UserID, e
 // findGroup returns the group with a reference's ID, in Parley or in Slack, or else with its label as
 // the handle. Slack's exports normally lack user groups, so most have no Slack ID.
 func findGroup(groups []chat.UserGroup, ref slackref.Ref) (chat.UserGroup, bool) {
-	i := slices.IndexFunc(groups, func(g chat.UserGroup) bool { return ref.ID != "" && (g.ID == ref.ID || g.SlackID == ref.ID) })
+	i := slices.IndexFunc(groups, func(g chat.UserGroup) bool {
+		return ref.ID != "" && (g.ID == ref.ID || groupID(g.ID) == ref.ID || g.SlackID == ref.ID)
+	})
 	if handle := markup.Fold(strings.TrimPrefix(ref.Label, "@")); i < 0 {
 		i = slices.IndexFunc(groups, func(g chat.UserGroup) bool { return g.Handle == handle })
 	}
@@ -81,6 +83,30 @@ func findGroup(groups []chat.UserGroup, ref slackref.Ref) (chat.UserGroup, bool)
 		return chat.UserGroup{}, false
 	}
 	return groups[i], true
+}
+
+// addGroupHandles adds to found the user groups that have one of the typed names as their handle. As in a mention,
+// a user with that name takes precedence.
+func (b *bot) addGroupHandles(ctx context.Context, found map[string]topology.UserID, names []string) error {
+	wanted := map[string]bool{}
+	for _, name := range names {
+		if handle := markup.Fold(name); found[handle] == "" && !markup.IsEveryone(name) {
+			wanted[handle] = true
+		}
+	}
+	if len(wanted) == 0 {
+		return nil
+	}
+	groups, err := b.client.UserGroups(ctx)
+	if problem.Is(err, problem.NotFound) { // the cell runs an earlier release
+		return nil
+	}
+	for _, g := range groups {
+		if wanted[g.Handle] {
+			found[g.Handle] = topology.UserID(g.ID)
+		}
+	}
+	return err
 }
 
 // resolveGroups gives each mention of a known user group its ID and handle in Parley.

@@ -67,14 +67,17 @@ func (b *bot) slackView(v cellapi.AppView, values json.RawMessage) object {
 	}
 	out := object{
 		"id": v.ID, "hash": v.Hash, "root_view_id": v.RootID, "previous_view_id": nil, "private_metadata": v.Metadata, "external_id": v.ExternalID,
-		"team_id": team, "app_installed_team_id": team, "app_id": appID(b.User), "bot_id": botID(b.User), "state": object{"values": values},
+		"team_id": team, "app_installed_team_id": team, "app_id": appID(b.User), "bot_id": botID(b.User), "state": object{"values": blockkit.WithDefaults(values)},
 		"callback_id": "", "title": nil, "submit": nil, "close": nil, "clear_on_close": false, "notify_on_close": false,
+	}
+	if v.Home {
+		out["title"] = object{"type": "plain_text", "text": "View Title", "emoji": true} // Slack's placeholder
 	}
 	if v.PreviousID != "" {
 		out["previous_view_id"] = v.PreviousID
 	}
 	var members map[string]json.RawMessage
-	_ = json.Unmarshal(v.Content, &members) // the adapter has encoded it
+	_ = json.Unmarshal(blockkit.WithDefaults(v.Content), &members) // the adapter has encoded it
 	for name, value := range members {
 		out[name] = value
 	}

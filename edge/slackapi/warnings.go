@@ -9,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	"parley/internal/blockkit"
 	"parley/internal/ids"
 	"parley/internal/mrkdwn"
 	"parley/internal/topology"
@@ -37,6 +38,9 @@ func (r *request) warnings(ctx context.Context) []warning {
 	if r.sent.truncated {
 		out = append(out, warning{"message_truncated", fmt.Sprintf(
 			"the text was shortened to fit the limit of %d characters; split the message or upload a file", chat.TextRunesMax)})
+	}
+	if blockkit.HasUnusableControls(r.sent.rich) {
+		out = append(out, warning{"unsupported_block", "users cannot use a control in a block that Parley does not support; put it in an actions block"})
 	}
 	if unresolved := r.unresolvedMentions(ctx); len(unresolved) > 0 {
 		detail := strings.Join(unresolved, ", ") + ": no such user, channel or user group; use an ID from users.list, usergroups.list or conversations.list"

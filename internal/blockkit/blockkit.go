@@ -87,6 +87,36 @@ func nodes(path string, list []any) (out []node) {
 
 func (n node) children(key string) []node { return nodes(n.at(key), n.list(key)) }
 
+// withNested returns blocks together with the blocks in their containers and the cards in their carousels.
+func withNested(blocks []node) []node {
+	return expand(expand(blocks, "container", "child_blocks"), "carousel", "elements")
+}
+
+// expand inserts, after each block of a type, the blocks in its member key.
+func expand(blocks []node, blockType, key string) (out []node) {
+	for _, b := range blocks {
+		if out = append(out, b); b.str("type") == blockType {
+			out = append(out, b.children(key)...)
+		}
+	}
+	return out
+}
+
+// walk calls visit for each object in decoded JSON.
+func walk(v any, visit func(object)) {
+	switch v := v.(type) {
+	case map[string]any:
+		visit(v)
+		for _, child := range v {
+			walk(child, visit)
+		}
+	case []any:
+		for _, child := range v {
+			walk(child, visit)
+		}
+	}
+}
+
 // controls returns the interactive elements of a block.
 func (n node) controls() []node {
 	all := slices.Concat(n.children("elements"), n.children("actions"))

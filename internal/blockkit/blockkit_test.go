@@ -65,6 +65,7 @@ func TestControl_Check(t *testing.T) {
 		{`"datepicker"`, "2030-02-28", `"selected_date":"2030-02-28"`},
 		{`"datepicker"`, "2030-02-30", "Enter a date"},
 		{`"timepicker"`, "09:05", `"selected_time":"09:05"`},
+		{`"timepicker","timezone":"Asia/Tokyo"`, "09:05", `"selected_time":"09:05","timezone":"Asia/Tokyo"`},
 		{`"timepicker"`, "9:05", "Enter a time"},
 		{`"datetimepicker","initial_date_time":1900000000`, initial, `"selected_date_time":1900000000`},
 		{`"datetimepicker"`, "soon", "Enter a date and a time"},

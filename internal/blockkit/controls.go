@@ -41,8 +41,26 @@ func MessageControls(r *chat.Rich) []Control {
 	return out
 }
 
+// HasUnusableControls reports whether a message's blocks have controls that MessageControls omits, because they
+// are nested in a block of an unsupported type. r may be nil.
+func HasUnusableControls(r *chat.Rich) bool {
+	if r == nil {
+		return false
+	}
+	blocks, total := decodeList(r.Blocks), 0
+	for _, a := range decodeList(r.Attachments) {
+		blocks = append(blocks, asObject(a).list("blocks")...)
+	}
+	walk(blocks, func(o object) {
+		if kindOf(o.str("type")).source != unsupported {
+			total++
+		}
+	})
+	return total > len(blockControls(nodes("", blocks), 0))
+}
+
 func blockControls(blocks []node, attachment int) (out []Control) {
-	for _, b := range blocks {
+	for _, b := range withNested(blocks) {
 		for _, e := range b.controls() {
 			out = append(out, Control{
 				Attachment: attachment, BlockID: b.str("block_id"), ActionID: e.str("action_id"), kind: kindOf(e.str("type")), block: b.object, element: e.object,
@@ -103,7 +121,8 @@ func (v Value) first() any {
 
 // state returns the value as a member of Slack's state.values.
 func (v Value) state() object {
-	out := object{"type": v.element["type"], v.kind.field: v.first()}
+	out := v.element.pick("type", "timezone")
+	out[v.kind.field] = v.first()
 	if v.kind.multiple {
 		out[v.kind.field] = append([]any{}, v.items...)
 	}

@@ -44,7 +44,7 @@ func AddIDs(r *chat.Rich) (*chat.Rich, error) {
 // depends on the content, so an unchanged block keeps its ID in an update, and a changed one does not.
 func identify(blocks []node) (changed bool, err error) {
 	blockIDs := map[string]bool{}
-	for _, b := range blocks {
+	for _, b := range withNested(blocks) {
 		changed = addID(b, "block_id", blockIDs) || changed
 		if err := claimID(b, "block_id", blockIDs); err != nil {
 			return false, err

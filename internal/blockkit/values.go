@@ -85,7 +85,7 @@ func (c Control) Check(in *chat.Input, l Lookup) (Value, error) {
 func (v Value) CheckComplete() error {
 	text, isText := v.first().(string)
 	if v.element.str("type") == "rich_text_input" {
-		text, isText = plainText(v.first()), true
+		text, isText = richTextSource(v.first()), true
 	}
 	least, _ := v.element.number("min_length")
 	switch {
@@ -106,7 +106,7 @@ func (c Control) initial() *chat.Input {
 		case o == nil:
 			in.Values = append(in.Values, asString(v))
 		case c.kind.source == typed:
-			in.Values = append(in.Values, plainText(v))
+			in.Values = append(in.Values, richTextSource(v))
 		default:
 			in.Values, in.Labels = append(in.Values, o.str("value")), append(in.Labels, o.text("text"))
 		}
@@ -119,17 +119,6 @@ func (c Control) initialItems() []any {
 		return []any{v}
 	}
 	return c.element.list(c.kind.initial)
-}
-
-// plainText returns the text in a rich_text block.
-func plainText(v any) string {
-	o := asObject(v)
-	var b strings.Builder
-	b.WriteString(o.str("text"))
-	for _, e := range o.list("elements") {
-		b.WriteString(plainText(e))
-	}
-	return b.String()
 }
 
 // item returns one value in the form that Slack's payloads use.
@@ -203,6 +192,9 @@ func (c Control) accepts(found Choice) bool {
 
 // entered checks a text, a number or a time.
 func (c Control) entered(s string) (any, error) {
+	if initial := c.element["initial_value"]; c.element.str("type") == "rich_text_input" && s == richTextSource(initial) {
+		return initial, nil
+	}
 	limit := float64(textRunesMax)
 	if n, ok := c.element.number("max_length"); ok && n >= 1 {
 		limit = min(n, limit)
@@ -228,8 +220,7 @@ func (c Control) entered(s string) (any, error) {
 		u, err := url.Parse(s)
 		return s, refuseUnless(err == nil && u.Host != "" && (u.Scheme == "http" || u.Scheme == "https"), "Enter a URL that starts with https:// or http://.")
 	case "rich_text_input":
-		section := map[string]any{"type": "rich_text_section", "elements": []any{map[string]any{"type": "text", "text": s}}}
-		return map[string]any{"type": "rich_text", "elements": []any{section}}, nil
+		return parseRichText(s, c.element["initial_value"]), nil
 	default:
 		return s, nil
 	}

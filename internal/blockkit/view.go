@@ -67,7 +67,7 @@ func checkView(v node) error {
 		checkPlainText(v, "title", modal, titleRunesMax), checkPlainText(v, "submit", false, titleRunesMax), checkPlainText(v, "close", false, titleRunesMax),
 		checkString(v, "private_metadata", metadataRunesMax), checkString(v, "callback_id", idRunesMax), checkString(v, "external_id", idRunesMax),
 		mrkdwn.ValidateBlocks("view.blocks", encode(blocks)))
-	for _, b := range v.children("blocks") {
+	for _, b := range withNested(v.children("blocks")) {
 		if err == nil && b.str("type") == "input" {
 			err = checkInput(b, modal && v.object["submit"] == nil)
 		}

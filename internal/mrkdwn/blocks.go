@@ -27,8 +27,8 @@ func (b Block) links() (out []string) {
 		return []string{Link(b.ImageURL, Escape(b.AltText))}
 	case b.Accessory != nil:
 		return b.Accessory.links()
-	case b.Type == "actions", b.Type == "card":
-		for _, e := range slices.Concat(b.Elements, b.Actions) {
+	case b.Type == "actions", b.Type == "card", b.Type == "carousel", b.Type == "container":
+		for _, e := range slices.Concat(b.Elements, b.Actions, b.ChildBlocks) {
 			out = append(out, e.links()...)
 		}
 	}
@@ -43,9 +43,32 @@ var (
 // fromMarkdown converts the links, bold text and struck text of Markdown to mrkdwn. Code is literal in
 // Markdown, so it is escaped.
 func fromMarkdown(s string) string {
+	return rewriteProse(s, func(prose string) string {
+		return markdownEmphasis.ReplaceAllString(markdownLink.ReplaceAllStringFunc(prose, fromMarkdownLink), "$1$2")
+	})
+}
+
+// EscapeMarkdown is like Escape, but keeps the references outside code, such as <@U1>.
+func EscapeMarkdown(s string) string {
+	return rewriteProse(s, func(prose string) string {
+		var out strings.Builder
+		for prose != "" {
+			before, inner, after := cutReference(prose)
+			out.WriteString(Escape(before))
+			if inner != "" {
+				out.WriteString("<" + Escape(inner) + ">")
+			}
+			prose = after
+		}
+		return out.String()
+	})
+}
+
+// rewriteProse escapes the code in Markdown, and applies rewrite to the text around it.
+func rewriteProse(s string, rewrite func(string) string) string {
 	var out, prose strings.Builder
 	flush := func() {
-		out.WriteString(markdownEmphasis.ReplaceAllString(markdownLink.ReplaceAllStringFunc(prose.String(), fromMarkdownLink), "$1$2"))
+		out.WriteString(rewrite(prose.String()))
 		prose.Reset()
 	}
 	for span := range markup.Spans(s) {
@@ -120,7 +143,7 @@ func (b Block) paragraphs() (out []string) {
 			out = append(out, part.richText())
 		}
 	}
-	return slices.Concat(out, Paragraphs(b.Elements), Paragraphs(b.Tasks))
+	return slices.Concat(out, Paragraphs(b.Elements), Paragraphs(b.Tasks), Paragraphs(b.ChildBlocks))
 }
 
 // richText converts a rich text block to mrkdwn.

@@ -7,7 +7,7 @@ import (
 	"parley/internal/wire/markup"
 )
 
-// FromText converts Parley's text to mrkdwn. userID returns the ID of the user with a typed @name,
+// FromText converts Parley's text to mrkdwn. userID returns the ID of the user or group with a typed @name,
 // or "". If userID is nil, typed names stay as they are, and Convert restores any text that it
 // produced itself.
 func FromText(text string, userID func(name string) string) string {
@@ -58,14 +58,17 @@ func fromText(text string, userID func(name string) string, bracketURLs bool) st
 	})
 }
 
-// linkName converts a typed name to a reference if it names a user or the whole channel.
+// linkName converts a typed name to a reference if it names a user, a user group or the whole channel.
 func linkName(s markup.Span, userID func(name string) string) string {
 	for _, name := range s.Names {
 		rest := s.Raw[1+len(name):]
 		if markup.IsEveryone(name) {
 			return "<!" + strings.ToLower(name) + ">" + rest
 		}
-		if id := userID(name); id != "" {
+		switch id := userID(name); {
+		case ids.Valid(ids.UserGroup, id):
+			return "<!" + groupPrefix + id + "|@" + Escape(markup.Fold(name)) + ">" + rest
+		case id != "":
 			return "<@" + id + ">" + rest
 		}
 	}

@@ -19,7 +19,7 @@ type SlackFile struct {
 }
 
 // Images returns the images of r from top to bottom, without icons. r may be nil.
-func Images(r *chat.Rich) (images []Image) {
+func Images(r *chat.Rich) []Image {
 	if r == nil {
 		return nil
 	}
@@ -30,9 +30,19 @@ func Images(r *chat.Rich) (images []Image) {
 	for i := range attachments {
 		blocks = append(append(blocks, attachments[i].Blocks...), Block{Type: "image", ImageURL: attachments[i].ImageURL})
 	}
+	return appendImages(nil, blocks)
+}
+
+func appendImages(images []Image, blocks []Block) []Image {
 	for i := range blocks {
 		if image := blocks[i].image(); image != (Image{}) {
 			images = append(images, image)
+		}
+		switch blocks[i].Type {
+		case "carousel":
+			images = appendImages(images, blocks[i].Elements)
+		case "container":
+			images = appendImages(images, blocks[i].ChildBlocks)
 		}
 	}
 	return images

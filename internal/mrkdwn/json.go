@@ -21,6 +21,8 @@ type Block struct {
 	Elements    []Block      `json:"elements"`
 	Rows        [][]Block    `json:"rows"` // table blocks only
 
+	ChildBlocks []Block `json:"child_blocks"` // containers only
+
 	SlackFile    SlackFile `json:"slack_file"`
 	ThumbnailURL string    `json:"thumbnail_url"`
 

@@ -111,7 +111,7 @@ func source(r *chat.Rich) string {
 // isMarkdownOf reports whether b is a markdown block that text repeats, as it does for markdown_text.
 // Builder would not detect that duplicate, because only the block's Markdown is converted.
 func (b Block) isMarkdownOf(text string) bool {
-	return b.Type == "markdown" && (text == b.Text.Text || text == Escape(b.Text.Text))
+	return b.Type == "markdown" && (text == b.Text.Text || text == Escape(b.Text.Text) || text == EscapeMarkdown(b.Text.Text))
 }
 
 func (w *Builder) addBlocks(blocks []Block) {

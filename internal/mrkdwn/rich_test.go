@@ -198,3 +198,11 @@ func FuzzCompose(f *testing.F) {
 		}
 	})
 }
+
+func TestNestedBlocks_HaveTextAndImages(t *testing.T) {
+	rich := &chat.Rich{Blocks: []byte(`[{"type":"container","title":"Hosts","child_blocks":[{"type":"carousel","elements":[{"type":"card","title":"db-1",` +
+		`"hero_image":{"type":"image","image_url":"https://example.com/a.png"},"actions":[{"type":"button","text":"Open","url":"https://example.com"}]}]}]}]`)}
+	if text, images := mrkdwn.Fallback(rich), mrkdwn.Images(rich); text != "Hosts\ndb-1\n<https://example.com|Open>" || len(images) != 1 {
+		t.Errorf("the text is %q, and the images are %v", text, images)
+	}
+}

@@ -33,6 +33,11 @@ func Append(r *chat.Rich, request chat.AppendRequest) error {
 			return err
 		}
 	}
+	if request.Stop {
+		for _, b := range blocks {
+			delete(b, surrogateKey)
+		}
+	}
 	if len(blocks) > 0 {
 		r.Blocks = chat.Encode(blocks)
 	}
@@ -64,6 +69,7 @@ func appendMarkdown(blocks []map[string]any, text string) []map[string]any {
 	if n := len(blocks); n > 0 && blocks[n-1]["type"] == "markdown" {
 		if before, ok := blocks[n-1]["text"].(string); ok {
 			blocks[n-1]["text"] = before + text
+			delete(blocks[n-1], surrogateKey)
 			return blocks
 		}
 	}
@@ -81,12 +87,47 @@ func appendBlock(blocks []map[string]any, part chat.StreamPart) ([]map[string]an
 	if decodeExact(part.Block, &block) != nil || block == nil {
 		return nil, problem.Field("blocks", "each block must be an object")
 	}
+	if surrogateOf(block) != 0 {
+		return appendSurrogate(blocks, block), nil
+	}
 	id, _ := block["block_id"].(string)
 	if i := slices.IndexFunc(blocks, func(b map[string]any) bool { return b["block_id"] == id }); i >= 0 && part.Update {
+		if block["type"] == "task_card" {
+			continueTask(blocks[i], block)
+		}
 		maps.Copy(blocks[i], block)
 		return blocks, nil
 	}
 	return append(blocks, block), nil
+}
+
+// continueTask puts the details, output and sources of a task before those in its update, because Slack appends
+// them. It does not repeat a source.
+func continueTask(task, update map[string]any) {
+	for _, key := range []string{"details", "output"} {
+		before, ok := soleElement(task[key])["text"].(string)
+		added := soleElement(update[key])
+		if text, isText := added["text"].(string); ok && isText {
+			added["text"] = before + text
+		}
+	}
+	sources, _ := task["sources"].([]any)
+	if added, ok := update["sources"].([]any); ok {
+		known := map[string]bool{}
+		for _, s := range sources {
+			known[string(chat.Encode(s))] = true
+		}
+		update["sources"] = slices.Concat(sources, slices.DeleteFunc(added, func(s any) bool { return known[string(chat.Encode(s))] }))
+	}
+}
+
+// soleElement returns the innermost object of a rich_text block that holds all of its content, or nil.
+func soleElement(v any) map[string]any {
+	o, _ := v.(map[string]any)
+	if elements, _ := o["elements"].([]any); len(elements) == 1 {
+		return soleElement(elements[0])
+	}
+	return o
 }
 
 // StreamedText returns the text of the markdown blocks in r, which is what a bot has streamed.

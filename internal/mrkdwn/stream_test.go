@@ -9,6 +9,29 @@ import (
 	"parley/internal/wire/chat"
 )
 
+func TestAppend_JoinsSurrogatePairs(t *testing.T) {
+	for want, literals := range map[string][]string{
+		"ok 😀 done": {`"ok \ud83d"`, `"\ude00 done"`},
+		"😀😀😀":       {`"\uD83D"`, `""`, `"\uDE00\ud83d"`, `"\ude00"`, `"\ud83d\ude00"`},
+		"abc":       {`"\ude00a\ud83d"`, `"b"`, `"\ude00c\ud83d"`},
+		`\ud83d`:    {`"\\ud83d"`},
+	} {
+		rich := chat.Rich{Stream: chat.StreamOpen}
+		for i, literal := range literals {
+			var text string
+			if err := json.Unmarshal([]byte(literal), &text); err != nil {
+				t.Fatal(err)
+			}
+			if err := mrkdwn.Append(&rich, chat.AppendRequest{Parts: mrkdwn.MarkdownParts(text, literal), Stop: i == len(literals)-1}); err != nil {
+				t.Fatal(err)
+			}
+		}
+		if mrkdwn.StreamedText(&rich) != want || strings.Contains(string(rich.Blocks), "surrogate") {
+			t.Errorf("%s became %s, want %q", literals, rich.Blocks, want)
+		}
+	}
+}
+
 // Whatever a stream has accepted, the cell can stop it and store its text.
 func FuzzAppend(f *testing.F) {
 	f.Add("**a", `{"type":"task_card","block_id":"1","status":"complete"}`)

@@ -38,6 +38,7 @@ async function main() {
   await client.chat.update({ channel, ts, text: "node", blocks });
   await client.reactions.add({ channel, timestamp: ts, name: "tada" });
   const [message] = (await client.conversations.history({ channel, latest: ts, inclusive: true, limit: 1 })).messages;
+  blocks[0].text.verbatim = false; // the default
   assert.deepEqual([message.text, message.blocks, message.reactions[0].name], ["node", blocks, "tada"]);
   await client.reactions.remove({ channel, timestamp: ts, name: "tada" });
   await client.chat.delete({ channel, ts: (await client.chat.postMessage({ channel, thread_ts: ts, text: "deleted" })).ts });

@@ -37,6 +37,7 @@ ts = client.chat_postMessage(channel="#general", text="draft", blocks=blocks)["t
 client.chat_update(channel=channel, ts=ts, text="python", blocks=blocks)
 client.reactions_add(channel=channel, timestamp=ts, name="tada")
 message = client.conversations_history(channel=channel, latest=ts, inclusive=True, limit=1)["messages"][0]
+blocks[0]["text"]["verbatim"] = False  # the default
 assert (message["text"], message["blocks"], message["reactions"][0]["name"]) == ("python", blocks, "tada"), message
 client.reactions_remove(channel=channel, timestamp=ts, name="tada")
 client.chat_delete(channel=channel, ts=client.chat_postMessage(channel=channel, thread_ts=ts, text="deleted")["ts"])
