@@ -171,7 +171,7 @@ func (b *bot) slackScheduled(ctx context.Context, s chat.Scheduled, channels map
 	}
 	out := object{
 		"id": scheduledID(s), "channel_id": channels[s.ChannelID], "post_at": s.At.Time().Unix(), "date_created": s.CreatedTS.Time().Unix(),
-		"text": mrkdwn.ForBot(s.Text, nil),
+		"text": withGroupIDs(mrkdwn.ForBot(s.Text, nil)),
 	}
 	if s.State == chat.ScheduledFailed {
 		out["failure"] = s.Reason
