@@ -89,7 +89,7 @@ func (c *converter) convert(ctx context.Context, e client.Event) ([]*queuedEvent
 		if out[i], err = c.bot.wrap(position{e.ChannelID, e.Rev}, at, event); err != nil {
 			return nil, err
 		}
-		out[i].message = content
+		out[i].message, out[i].shares = content, sharesIn(event)
 	}
 	return out, nil
 }

@@ -67,6 +67,7 @@ type unacked struct {
 type queuedEvent struct {
 	unacked
 	payload json.RawMessage
+	shares  []linkedMessage    // the forwarded messages in the payload
 	message topology.MessageID // the message whose content is in the payload, if any
 	expires time.Time          // for an app's event, when it is too old for a first attempt
 	// The last attempt. socket is nil if the event is due.
@@ -296,6 +297,7 @@ func (q *eventQueue) fail(envelopeID string, f *requestFailure, now time.Time) {
 func (q *eventQueue) erase(ch topology.ChannelID, m topology.MessageID) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
+	q.removeShares(ch, func(e *queuedEvent) bool { return e.message == m })
 	for i, e := range slices.Backward(q.events) {
 		if e.Channel == ch && e.message == m {
 			q.removeAt(i, "deleted")
