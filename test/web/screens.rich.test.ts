@@ -34,6 +34,7 @@ async function open(width: keyof typeof widths) {
   page = await browser.newPage({
     locale: 'en-GB',
     viewport: { ...widths[width], height: 1500 },
+    hasTouch: width === 'phone',
     reducedMotion: 'reduce',
   })
   page.on('pageerror', (err) => errors.push(String(err)))
@@ -73,6 +74,24 @@ test.for(['laptop', 'phone'] as const)('alerts and blocks, %s', async (width) =>
   const attachment = row('Grafana').locator('.attachment')
   expect(await attachment.evaluate((e) => getComputedStyle(e).borderLeftColor)).toBe('rgb(214, 50, 50)')
   expect(await defects(page, `rich-${width}`)).toEqual([])
+})
+
+test.for(['laptop', 'phone'] as const)('carousels and containers, %s', async (width) => {
+  await open(width)
+  const card = (title: string) => ({
+    type: 'card',
+    title,
+    body: 'The disk is almost full.',
+    actions: [{ type: 'button', text: `Open ${title}`, url: `https://example.com/${title}` }],
+  })
+  const blocks = [
+    { type: 'carousel', elements: [card('db-1'), card('db-2')] },
+    { type: 'container', title: 'Next steps', child_blocks: [{ type: 'section', text: 'Delete old logs' }] },
+  ]
+  await postRich(JSON.stringify({ blocks }))
+  expect(await href('Open db-2')).toBe('https://example.com/db-2')
+  await page.getByText('Delete old logs').waitFor()
+  expect(await defects(page, `carousel-${width}`)).toEqual([])
 })
 
 test('text with a date, a formatted link and unresolved mentions', async () => {

@@ -246,13 +246,29 @@ function initialValue(e: Json): Option[] {
   return values.map(string).filter(Boolean).map(bare)
 }
 
-/** Returns the text of a rich text block without its formatting. */
+/**
+ * Returns the text of a rich text block, with its references and URLs but without its formatting. The server derives
+ * the same text in internal/blockkit, to detect an unchanged value and to restore the references of an edited one.
+ */
 function richTextSource(e: Json): string {
-  if (e.type === 'emoji') return `:${string(e.name)}:`
-  if (!e.elements) return string(e.text) || string(e.url) || string(e.user_id) || string(e.channel_id)
-  return objects(e.elements)
-    .map(richTextSource)
-    .join(e.type === 'rich_text' || e.type === 'rich_text_list' ? '\n' : '')
+  switch (e.type) {
+    case 'user':
+      return `<@${string(e.user_id)}>`
+    case 'channel':
+      return `<#${string(e.channel_id)}>`
+    case 'usergroup':
+      return `<!subteam^${string(e.usergroup_id)}>`
+    case 'broadcast':
+      return `<!${string(e.range)}>`
+    case 'date':
+      return `<!date^${string(e.timestamp)}>`
+    case 'emoji':
+      return `:${string(e.name)}:`
+    case 'link':
+      return string(e.text) ? `[${string(e.text)}](${string(e.url)})` : `<${string(e.url)}>`
+  }
+  const separator = e.type === 'rich_text' || e.type === 'rich_text_list' ? '\n' : ''
+  return objects(e.elements).map(richTextSource).join(separator) || string(e.text) || string(e.url) || string(e.value)
 }
 
 function confirmation(c: Json): Confirmation {

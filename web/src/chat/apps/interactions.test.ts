@@ -1,3 +1,5 @@
+import { readFileSync } from 'node:fs'
+import { join } from 'node:path'
 import { describe, expect, it, vi } from 'vitest'
 import { ApiError } from '../model/problem'
 import { parseRich } from '../model/rich'
@@ -41,6 +43,9 @@ function show(form: Form, rich: Rich) {
 const values = (form: Form, control: Control) => form.value(control).map(({ value }) => value)
 
 describe('controls', () => {
+  const file = join(import.meta.dirname, '../../../../internal/blockkit/testdata/rich_text.json')
+  const richText = JSON.parse(readFileSync(file, 'utf8')) as { source: string; value: object }
+
   it.each([
     [{ type: 'static_select', options: [option('x')], initial_option: option('x') }, ['x']],
     [{ type: 'checkboxes', options: [option('x')], initial_options: [option('x'), option('gone')] }, ['x']],
@@ -51,9 +56,19 @@ describe('controls', () => {
       { type: 'rich_text_input', initial_value: { type: 'rich_text', elements: [{ text: 'a' }, { text: 'b' }] } },
       ['a\nb'],
     ],
+    [{ type: 'rich_text_input', initial_value: richText.value }, [richText.source]],
   ])('has the initial value of %j', (element, expected) => {
     const { form } = open()
     expect(values(form, show(form, { blocks: [input('b', element)] })[0])).toEqual(expected)
+  })
+
+  it('finds the controls in carousels and containers', () => {
+    const card = { type: 'card', block_id: 'c', actions: [{ type: 'button', action_id: 'a' }] }
+    const blocks = [
+      { type: 'carousel', elements: [card] },
+      { type: 'container', child_blocks: [actions({ type: 'button' })] },
+    ]
+    expect(show(open().form, { blocks }).map((c) => c.blockId)).toEqual(['c', 'b'])
   })
 
   it('marks unknown elements, and drops addresses with other schemes', () => {

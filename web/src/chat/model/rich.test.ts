@@ -91,8 +91,8 @@ describe('rich content', () => {
   })
 
   it('shows the text of an unknown block and a notice', () => {
-    const nodes = parseRich({ blocks: [{ type: 'carousel', body: { items: [{ type: 'mrkdwn', text: 'inside' }] } }] })
-    expect([text(nodes), nodes.at(-1)]).toEqual(['inside', { type: 'unsupported', name: 'carousel' }])
+    const nodes = parseRich({ blocks: [{ type: 'gallery', body: { items: [{ type: 'mrkdwn', text: 'inside' }] } }] })
+    expect([text(nodes), nodes.at(-1)]).toEqual(['inside', { type: 'unsupported', name: 'gallery' }])
   })
 
   it('shows alerts, cards, videos and plans without a notice', () => {

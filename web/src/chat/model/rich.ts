@@ -58,6 +58,10 @@ function block(b: Json): RichNode[] {
       return panel(textNode(textObject(b.text)), true, b.level)
     case 'card':
       return card(b)
+    case 'carousel':
+      return objects(b.elements).flatMap(block)
+    case 'container':
+      return panel([...heading(b), ...objects(b.child_blocks).flatMap(block)], true)
     case 'video':
       return video(b)
     case 'plan':
@@ -111,9 +115,11 @@ function note(...items: Block[][]): RichNode[] {
   return shown.length ? [{ type: 'context', items: shown }] : []
 }
 
+const heading = (b: Json) => [...strong(textObject(b.title)), ...note(textObject(b.subtitle))]
+
 function card(b: Json): RichNode[] {
   const hero = b.hero_image ? block({ ...object(b.hero_image), type: 'image' }) : []
-  const text = [...strong(textObject(b.title)), ...note(textObject(b.subtitle)), ...textNode(textObject(b.body))]
+  const text = [...heading(b), ...textNode(textObject(b.body))]
   return panel([...hero, ...text, ...controls(objects(b.actions), b)], true)
 }
 
