@@ -219,6 +219,7 @@ func (s *session) handleError(e chat.ErrorEvent) error {
 		return e.Err()
 	}
 	s.queue.caughtUp(e.ChannelID, 0) // the bot is no longer a member
+	s.queue.dropChannel(e.ChannelID)
 	return nil
 }
 
@@ -240,10 +241,7 @@ func (s *session) handleCaughtUp(e client.Event) error {
 }
 
 func (s *session) handleChange(ctx context.Context, e client.Event) error {
-	var deleted chat.AmendmentEvent
-	if e.Type == chat.TypeMessageDeleted && json.Unmarshal(e.Raw, &deleted) == nil {
-		s.queue.erase(e.ChannelID, deleted.MessageID)
-	}
+	lost := s.queue.retract(s.app.bot.User, e)
 	p := position{e.ChannelID, e.Rev}
 	if !s.queue.wants(p) {
 		return nil
@@ -260,6 +258,9 @@ func (s *session) handleChange(ctx context.Context, e client.Event) error {
 		s.app.log.Warn("skipped a bot's event that cannot be converted", "channel", string(e.ChannelID), "rev", uint64(e.Rev), "err", err)
 	case err != nil:
 		return err
+	}
+	for _, event := range events {
+		event.removal = lost
 	}
 	s.queue.add(p, events)
 	signal(s.app.changed)

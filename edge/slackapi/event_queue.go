@@ -11,8 +11,10 @@ import (
 	"sync"
 	"time"
 
+	"github.com/oklog/ulid/v2"
 	"github.com/prometheus/client_golang/prometheus"
 
+	"parley/client"
 	"parley/internal/topology"
 	"parley/internal/wire/chat"
 )
@@ -70,6 +72,7 @@ type queuedEvent struct {
 	shares  []linkedMessage    // the forwarded messages in the payload
 	message topology.MessageID // the message whose content is in the payload, if any
 	expires time.Time          // for an app's event, when it is too old for a first attempt
+	removal bool               // its change removed the bot from the channel
 	// The last attempt. socket is nil if the event is due.
 	socket *botSocket
 	number int       // position among all attempts
@@ -184,6 +187,10 @@ func (q *eventQueue) hello(h chat.Hello, now time.Time) {
 func (q *eventQueue) listChanged(e chat.ChannelEvent, now time.Time) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
+	// A bot can still read a closed conversation, and may have rejoined since a loss that is replayed.
+	if e.Event == chat.ChannelLost && !e.Closed && topology.Rev(e.URev) > q.cursors[chat.UserCursor] {
+		q.drop(e.ChannelID, func(queued *queuedEvent) bool { return !queued.removal })
+	}
 	q.cursors[chat.UserCursor] = topology.Rev(e.URev)
 	delete(q.former, e.ChannelID)
 	_, hasCursor := q.cursors[e.ChannelID]
@@ -293,13 +300,52 @@ func (q *eventQueue) fail(envelopeID string, f *requestFailure, now time.Time) {
 	}
 }
 
-// erase removes the events that hold the content of a deleted message.
-func (q *eventQueue) erase(ch topology.ChannelID, m topology.MessageID) {
+// retract removes the events that the bot may no longer see after a change: those with the content of a
+// deleted or expired message, and all of a channel that it has lost. It reports whether it has lost the channel.
+func (q *eventQueue) retract(bot topology.UserID, change client.Event) (lost bool) {
+	var matches func(*queuedEvent) bool
+	switch change.Type {
+	case chat.TypeMessageDeleted:
+		var a chat.AmendmentEvent
+		if json.Unmarshal(change.Raw, &a) == nil {
+			matches = func(e *queuedEvent) bool { return e.message == a.MessageID }
+		}
+	case chat.TypeMessagesExpired:
+		var x chat.MessagesExpiredEvent
+		if json.Unmarshal(change.Raw, &x) == nil {
+			matches = func(e *queuedEvent) bool { return postedBefore(e.message, x.BeforeTS) }
+		}
+	case chat.TypeChannel:
+		var c chat.ChannelEvent
+		if json.Unmarshal(change.Raw, &c) == nil && (c.Event == chat.ChannelDeleted || c.Event == chat.MemberLeft && slices.Contains(c.UserIDs, bot)) {
+			lost, matches = true, func(e *queuedEvent) bool { return e.Rev < change.Rev }
+		}
+	}
+	if matches != nil {
+		q.mu.Lock()
+		defer q.mu.Unlock()
+		q.drop(change.ChannelID, matches)
+	}
+	return lost
+}
+
+func postedBefore(m topology.MessageID, limit chat.Timestamp) bool {
+	id, err := ulid.Parse(string(m))
+	return err == nil && ulid.Time(id.Time()).Before(limit.Time())
+}
+
+// dropChannel removes the events of a channel that the bot lost while it had no session.
+func (q *eventQueue) dropChannel(ch topology.ChannelID) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	q.removeShares(ch, func(e *queuedEvent) bool { return e.message == m })
+	q.drop(ch, func(e *queuedEvent) bool { return !e.removal })
+}
+
+// drop removes the matching events of a channel. The caller must hold q.mu.
+func (q *eventQueue) drop(ch topology.ChannelID, matches func(*queuedEvent) bool) {
+	q.removeShares(ch, matches)
 	for i, e := range slices.Backward(q.events) {
-		if e.Channel == ch && e.message == m {
+		if e.Channel == ch && matches(e) {
 			q.removeAt(i, "deleted")
 		}
 	}

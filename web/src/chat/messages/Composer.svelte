@@ -145,6 +145,10 @@
 
   function onscheduled() {
     checkMembers(scheduled)
+    reset()
+  }
+
+  function reset() {
     failure = ''
     broadcast = false
     focus()
@@ -187,7 +191,7 @@
   {#if failure}<div class="failure"><Notice kind="bad">{failure}</Notice></div>{/if}
   {#if command?.text && /^(remind|dnd)$/.test(command.name)}
     {#await import('../commands/TimePreview.svelte') then { default: TimePreview }}
-      <TimePreview {workspace} {timeline} {command} {failure} ondone={onscheduled} />
+      <TimePreview {workspace} {timeline} {command} {failure} ondone={reset} />
     {:catch}<!-- The command works without its preview. -->{/await}
   {/if}
   <Editor
