@@ -216,7 +216,7 @@ func newSocketMetrics(r prometheus.Registerer) *socketMetrics {
 	m := &socketMetrics{
 		sockets: prometheus.NewGauge(prometheus.GaugeOpts{Name: "parley_edge_slack_sockets", Help: "Open Socket Mode connections."}),
 		events: prometheus.NewCounterVec(prometheus.CounterOpts{
-			Name: "parley_edge_slack_events_total", Help: "Events for bots and apps by result: sent, retried, acknowledged, abandoned (never acknowledged), expired (too old to send) or deleted (with their message).",
+			Name: "parley_edge_slack_events_total", Help: "Events for bots and apps by result: sent, retried, acknowledged, abandoned (never acknowledged), expired (too old to send) or deleted (with their message, or with the access to their channel).",
 		}, []string{"result"}),
 		commands: prometheus.NewCounterVec(prometheus.CounterOpts{
 			Name: "parley_edge_slack_commands_total", Help: "Slash commands and interactions by result: sent or acknowledged.",
