@@ -28,7 +28,7 @@ const (
 	maxWALRotations = 16
 )
 
-// eraser removes overwritten message text from disk. Pebble keeps an old value in its WAL files
+// eraser removes overwritten messages and drafts from disk. Pebble keeps an old value in its WAL files
 // until they are reused, and in an sstable until a compaction merges it with the new value. In a
 // quiet database neither may ever happen.
 //
@@ -76,6 +76,28 @@ func newEraser(d *DB, fs vfs.FS, dir string) *eraser {
 func (e *eraser) stage(b *pebble.Batch, prefix []byte) error {
 	e.schedule(eraseDelay)
 	return b.Set(append([]byte{prefixErasure}, prefix...), nil, nil)
+}
+
+// draftsChangedKey returns the key of the erasure row for all drafts. They change so often that one compaction
+// of the users' records costs less than one for each draft. No record has the prefix that the row names.
+func draftsChangedKey() []byte { return []byte{prefixErasure, prefixUserRecord, 0} }
+
+// stageDrafts records in b that the old values of drafts must be erased.
+func (e *eraser) stageDrafts(b *pebble.Batch) error { return e.stage(b, draftsChangedKey()[1:]) }
+
+// claimDrafts replaces the row of stageDrafts with one for all user records, in the database and in keys. A
+// draft that changes during the pass thus leaves a row that the pass does not delete.
+func (e *eraser) claimDrafts(keys [][]byte) error {
+	i := slices.IndexFunc(keys, func(k []byte) bool { return bytes.Equal(k, draftsChangedKey()) })
+	if i < 0 {
+		return nil
+	}
+	keys[i] = []byte{prefixErasure, prefixUserRecord}
+	b := e.db.pebble.NewBatch()
+	if err := errors.Join(b.Delete(draftsChangedKey(), nil), b.Set(keys[i], nil, nil)); err != nil {
+		return errors.Join(err, b.Close())
+	}
+	return e.db.commit(b, false)
 }
 
 // resume schedules a pass if erasures were pending when the database was last closed.
@@ -136,6 +158,9 @@ func (e *eraser) erase() (int, error) {
 	defer e.db.end()
 	keys, err := e.pending()
 	if err != nil || len(keys) == 0 {
+		return 0, err
+	}
+	if err := e.claimDrafts(keys); err != nil {
 		return 0, err
 	}
 	if err := e.replaceWALs(); err != nil {

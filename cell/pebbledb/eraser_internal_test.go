@@ -12,6 +12,7 @@ import (
 	"parley/cell/change"
 	"parley/cell/history"
 	"parley/cell/msglog"
+	"parley/cell/readstate"
 	"parley/internal/testutil"
 	"parley/internal/topology"
 )
@@ -31,19 +32,7 @@ func testErasure(t *testing.T, dir, name string) {
 	t.Helper()
 	// The texts repeat no four bytes, so compression leaves them intact.
 	const posted, edited, kept = "q7Zp2Lx9Vw4Rt8Yb", "H3mK6dJ1sF5gN0cU", "eA9iO2uT7yW4hB6n"
-	filesWith := func(text string) (names []string) {
-		synctest.Wait()
-		files, err := os.ReadDir(dir)
-		testutil.Must(t, err)
-		for _, f := range files {
-			b, err := os.ReadFile(filepath.Join(dir, f.Name()))
-			testutil.Must(t, err)
-			if bytes.Contains(b, []byte(text)) {
-				names = append(names, f.Name())
-			}
-		}
-		return names
-	}
+	filesWith := func(text string) []string { return filesContaining(t, dir, text) }
 	ctx, ch := t.Context(), topology.ChannelRef{Place: topology.Place{Workspace: "W", Generation: 1}, Channel: "C"}
 	db, err := Open(Config{Dir: dir})
 	testutil.Must(t, err)
@@ -94,4 +83,61 @@ func testErasure(t *testing.T, dir, name string) {
 	if names := filesWith(kept); names != nil {
 		t.Errorf("the text of the purged channel is still in %v", names)
 	}
+}
+
+func TestEraser_RemovesEarlierVersionsOfADraft(t *testing.T) {
+	const text = "q7Zp2Lx9Vw4Rt8Yb"
+	for _, name := range []string{"cleared", "restarted", "purged"} {
+		t.Run(name, func(t *testing.T) {
+			dir := t.TempDir()
+			synctest.Test(t, func(t *testing.T) {
+				ctx, u := t.Context(), readstate.User{Place: topology.Place{Workspace: "W", Generation: 1}, ID: "U"}
+				db, err := Open(Config{Dir: dir})
+				testutil.Must(t, err)
+				defer func() { testutil.Must(t, db.Close()) }()
+				save := func(version uint64, value string) {
+					testutil.Must(t, db.ReadState().PutRecords(ctx, []readstate.Record{{User: u, Channel: "C", Kind: readstate.KindDraft, Item: "C/", Version: version, Value: value}}))
+				}
+				save(1, text)
+				testutil.Must(t, db.pebble.Compact(ctx, []byte{0}, []byte{255}, false))
+				if filesContaining(t, dir, text) == nil {
+					t.Fatal("the test cannot find the text before its erasure")
+				}
+				if name == "purged" {
+					testutil.Must(t, db.readState.ForgetReading(ctx, u.Place, []topology.UserID{u.ID}, []topology.ChannelID{"C"}))
+				} else {
+					save(2, "")
+				}
+				delay := eraseDelay
+				if name == "restarted" {
+					testutil.Must(t, db.Close())
+					db, err = Open(Config{Dir: dir})
+					testutil.Must(t, err)
+					delay = eraseDelayOnOpen
+				}
+				<-time.After(delay + time.Second)
+				if names := filesContaining(t, dir, text); names != nil {
+					t.Errorf("the draft is still in %v", names)
+				}
+				if pending, err := db.eraser.pending(); err != nil || len(pending) > 0 {
+					t.Errorf("the erasures %q are pending, %v", pending, err)
+				}
+			})
+		})
+	}
+}
+
+func filesContaining(t *testing.T, dir, text string) (names []string) {
+	t.Helper()
+	synctest.Wait()
+	files, err := os.ReadDir(dir)
+	testutil.Must(t, err)
+	for _, f := range files {
+		b, err := os.ReadFile(filepath.Join(dir, f.Name()))
+		testutil.Must(t, err)
+		if bytes.Contains(b, []byte(text)) {
+			names = append(names, f.Name())
+		}
+	}
+	return names
 }

@@ -141,6 +141,9 @@ func (s *readStateStore) ForgetReading(ctx context.Context, p topology.Place, us
 	if err = errors.Join(err, s.db.readError(it.Close())); err != nil || b.Empty() {
 		return errors.Join(err, b.Close())
 	}
+	if err := s.db.eraser.stageDrafts(b); err != nil {
+		return errors.Join(err, b.Close())
+	}
 	return s.commitDeletion(b)
 }
 

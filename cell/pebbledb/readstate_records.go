@@ -70,7 +70,11 @@ func (s *readStateStore) applyRecords(b *pebble.Batch, rs map[string]readstate.R
 		if v != nil {
 			stored, err = decodeRecord(v)
 		}
-		if err = errors.Join(err, b.Set([]byte(key), encodeRecord(r.With(stored)), nil)); err != nil {
+		merged := r.With(stored)
+		if r.Kind == readstate.KindDraft && v != nil && merged.Value != stored.Value {
+			err = errors.Join(err, s.db.eraser.stageDrafts(b))
+		}
+		if err = errors.Join(err, b.Set([]byte(key), encodeRecord(merged), nil)); err != nil {
 			return errors.Join(err, b.Close())
 		}
 	}
