@@ -2,6 +2,7 @@ package api_test
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -219,6 +220,36 @@ func TestDrafts_ThreadsAccessAndLimits(t *testing.T) {
 
 	r.do("Uann", "DELETE", r.path+"/members/Ubob", nil)
 	r.wantDrafts()
+
+	wantStored := func(want int) {
+		t.Helper()
+		rs, err := readstate.AllRecords(t.Context(), r.inbox.Store, readstate.Query{User: inboxBob(), Kind: readstate.KindDraft})
+		rs = slices.DeleteFunc(rs, func(d readstate.Record) bool { return strings.HasSuffix(d.Value, "\n") })
+		if err != nil || len(rs) != want {
+			t.Errorf("%d drafts are stored, want %d; %v", len(rs), want, err)
+		}
+	}
+	r.do("Ubob", "PUT", "/api/v1/drafts/"+string(r.channel("open", false).ID), chat.SaveDraftRequest{Text: "elsewhere"})
+	r.wantDrafts("elsewhere")
+	wantStored(chat.DraftsMax)
+	r.as("Ubob", "PUT", path, chat.SaveDraftRequest{Text: "y"}).fails(404, problem.NotFound, "")
+	r.do("Ubob", "PUT", path, chat.SaveDraftRequest{})
+	wantStored(chat.DraftsMax - 1)
+	r.as("Ubob", "PUT", "/api/v1/drafts/"+string(r.channel("hidden", true).ID), chat.SaveDraftRequest{}).fails(404, problem.NotFound, "")
+}
+
+func TestSidebar_LimitsTheRecordsOfDeletedSections(t *testing.T) {
+	t.Parallel()
+	r := newInboxRoom(t)
+	deleted := make([]readstate.Record, 499)
+	for i := range deleted {
+		deleted[i] = readstate.Record{User: inboxBob(), Kind: readstate.KindSidebar, Item: fmt.Sprint("name/s", i), Version: 2}
+	}
+	r.check(r.inbox.Store.PutRecords(t.Context(), deleted))
+	r.do("Ubob", "PUT", sectionsPath+"last", `{"name":"x"}`)
+	r.do("Ubob", "DELETE", sectionsPath+"last", nil)
+	r.as("Ubob", "PUT", sectionsPath+"extra", `{"name":"x"}`).fails(409, problem.Conflict, "")
+	r.do("Ubob", "PUT", sectionsPath+"last", `{"name":"x"}`)
 }
 
 func TestReacted_ListsMessagesWhileTheyHaveReactionsFromOthers(t *testing.T) {

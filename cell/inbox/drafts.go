@@ -64,7 +64,10 @@ func draftItem(ch topology.ChannelID, root topology.MessageID) string {
 
 // Drafts returns a page of a user's drafts in the channels that they can read.
 func (s *Service) Drafts(ctx context.Context, u readstate.User, after string) (out chat.DraftPage, err error) {
-	rs, err := s.visibleDrafts(ctx, u)
+	rs, err := s.storedDrafts(ctx, u)
+	if err == nil {
+		rs, err = s.visibleFlags(ctx, rs)
+	}
 	drafts := make([]chat.Draft, len(rs))
 	for i, r := range rs {
 		drafts[i] = decodeDraft(r).wire()
@@ -80,7 +83,7 @@ func (s *Service) Draft(ctx context.Context, u readstate.User, ch topology.Chann
 }
 
 // SaveDraft saves a draft, or deletes it if the text is empty, and returns the current one. The caller
-// must check that the user can read the channel.
+// must check that the user can read the channel, unless the request deletes an existing draft.
 func (s *Service) SaveDraft(ctx context.Context, u readstate.User, ch topology.ChannelID, q chat.SaveDraftRequest) (chat.SavedDraft, error) {
 	if len(q.Text) > chat.DraftBytesMax {
 		return chat.SavedDraft{}, problem.Field("text", "a draft can have at most %d bytes", chat.DraftBytesMax)
@@ -122,11 +125,29 @@ func (s *Service) checkNewDraft(ctx context.Context, d draft, q chat.SaveDraftRe
 	if d.text != "" || q.Text == "" {
 		return nil
 	}
-	rs, err := s.visibleDrafts(ctx, u)
-	if err == nil && len(rs) >= chat.DraftsMax {
-		err = problem.New(problem.Conflict, "you have reached the limit of %d drafts; send or delete one first", chat.DraftsMax)
+	return s.makeRoomForDraft(ctx, u)
+}
+
+// makeRoomForDraft returns Conflict if the user has reached the limit. Drafts in channels that the user has
+// lost count too, but are deleted as needed, because the user cannot list them.
+func (s *Service) makeRoomForDraft(ctx context.Context, u readstate.User) error {
+	rs, err := s.storedDrafts(ctx, u)
+	if err != nil || len(rs) < chat.DraftsMax {
+		return err
 	}
-	return err
+	visible, err := s.visibleFlags(ctx, slices.Clone(rs))
+	if err != nil {
+		return err
+	}
+	if len(visible) >= chat.DraftsMax {
+		return problem.New(problem.Conflict, "you have reached the limit of %d drafts; send or delete one first", chat.DraftsMax)
+	}
+	excess := len(rs) - chat.DraftsMax + 1
+	evicted := slices.DeleteFunc(rs, func(r readstate.Record) bool { return slices.Contains(visible, r) })[:excess]
+	for i, r := range evicted {
+		evicted[i] = decodeDraft(r).with(chat.SaveDraftRequest{}).record
+	}
+	return s.Store.PutRecords(ctx, evicted)
 }
 
 func (s *Service) loadDraft(ctx context.Context, u readstate.User, ch topology.ChannelID, root topology.MessageID) (draft, error) {
@@ -139,10 +160,8 @@ func (s *Service) loadDraft(ctx context.Context, u readstate.User, ch topology.C
 	return decodeDraft(r), err
 }
 
-func (s *Service) visibleDrafts(ctx context.Context, u readstate.User) ([]readstate.Record, error) {
+// storedDrafts returns the records of a user's drafts that have text.
+func (s *Service) storedDrafts(ctx context.Context, u readstate.User) ([]readstate.Record, error) {
 	rs, err := readstate.AllRecords(ctx, s.Store, readstate.Query{User: u, Kind: readstate.KindDraft})
-	if err != nil {
-		return nil, err
-	}
-	return s.visibleFlags(ctx, slices.DeleteFunc(rs, func(r readstate.Record) bool { return decodeDraft(r).text == "" }))
+	return slices.DeleteFunc(rs, func(r readstate.Record) bool { return decodeDraft(r).text == "" }), err
 }

@@ -24,6 +24,10 @@ const (
 	itemOrder     = "order"      // the value lists section IDs, separated by spaces
 )
 
+// sectionIDsMax limits the IDs that a user's sections have ever had. The records of a deleted section must
+// stay, because they supersede the versions that a move or a standby has copied.
+const sectionIDsMax = 10 * chat.SectionsMax
+
 var sectionID = regexp.MustCompile(`^[A-Za-z0-9_-]{1,32}$`)
 
 func builtInSections() []string {
@@ -73,6 +77,9 @@ func (s *Service) CreateSection(ctx context.Context, u readstate.User, id, name 
 	return s.changeLayout(ctx, u, func(l *layout) error {
 		if custom := l.customSections(); len(custom) >= chat.SectionsMax && !slices.Contains(custom, id) {
 			return problem.New(problem.Conflict, "you have reached the limit of %d sections; delete one first", chat.SectionsMax)
+		}
+		if _, used := l.records[itemName+id]; !used && l.usedIDs() >= sectionIDsMax {
+			return problem.New(problem.Conflict, "you have reached the limit of %d sections including deleted ones; rename a section, or reuse the ID of a deleted one", sectionIDsMax)
 		}
 		return l.rename(id, name)
 	})
@@ -206,6 +213,16 @@ func (l *layout) placements() (rs []readstate.Record) {
 		}
 	}
 	return rs
+}
+
+// usedIDs counts the custom sections, including deleted ones.
+func (l *layout) usedIDs() (n int) {
+	for item := range l.records {
+		if strings.HasPrefix(item, itemName) {
+			n++
+		}
+	}
+	return n
 }
 
 // customSections returns the sorted IDs of the custom sections.

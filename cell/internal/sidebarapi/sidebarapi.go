@@ -8,6 +8,7 @@ import (
 	"parley/cell/inbox"
 	"parley/cell/internal/route"
 	"parley/cell/readstate"
+	"parley/internal/problem"
 	"parley/internal/topology"
 	"parley/internal/wire/chat"
 )
@@ -135,7 +136,24 @@ func (h *handlers) getDraft(ctx context.Context, in *draftIn) (*route.Body[chat.
 }
 
 func (h *handlers) saveDraft(ctx context.Context, in *saveDraftIn) (*route.Body[chat.SavedDraft], error) {
-	return respond(ctx, h, func(u readstate.User) (chat.SavedDraft, error) { return h.inbox.SaveDraft(ctx, u, in.Channel, in.Body) }, in.Channel)
+	return respond(ctx, h, func(u readstate.User) (chat.SavedDraft, error) {
+		if err := h.checkMaySave(ctx, u, in); err != nil {
+			return chat.SavedDraft{}, err
+		}
+		return h.inbox.SaveDraft(ctx, u, in.Channel, in.Body)
+	})
+}
+
+// checkMaySave requires access to the channel, except to delete a draft from before the user lost it.
+func (h *handlers) checkMaySave(ctx context.Context, u readstate.User, in *saveDraftIn) error {
+	_, refusal := h.user(ctx, in.Channel)
+	if !problem.Is(refusal, problem.NotFound) || in.Body.Text != "" {
+		return refusal
+	}
+	if d, err := h.inbox.Draft(ctx, u, in.Channel, in.Body.ThreadRoot); err != nil || d.Version > 0 {
+		return err
+	}
+	return refusal
 }
 
 func (h *handlers) listReacted(ctx context.Context, in *reactedIn) (*route.Body[chat.ReactedPage], error) {
