@@ -41,6 +41,9 @@ func newTally() tally {
 // add counts the mentions in the message at seq or in a reply to it.
 func (n *channelMentions) add(ch *change.Change, seq topology.Seq) {
 	n.set(ch.Rev, seq, ch.Author, ch.Mentions)
+	if mention.RemindsAuthor(ch) { // optional, because an earlier release did not count it
+		n.older.direct[ch.Author]++
+	}
 }
 
 // amend applies an edit or deletion to the counts, and ignores other changes.

@@ -9,6 +9,7 @@ import (
 	"unicode/utf8"
 
 	"parley/cell/change"
+	"parley/cell/internal/mention"
 	"parley/internal/problem"
 	"parley/internal/topology"
 	"parley/internal/wire/chat"
@@ -69,6 +70,9 @@ func (s *Server) preparePost(ctx context.Context, p Post) (*postOp, error) {
 	}
 	if op.mentions, err = sh.resolveMentions(ctx, p, op.info.Direct); err != nil {
 		return nil, err
+	}
+	if op.info.NotesToSelf && mention.IsScheduled(p.Key) {
+		op.mentions = []topology.UserID{p.Author} // see mention.RemindsAuthor
 	}
 	if op.channel, err = sh.acquire(ctx, p.Channel); err != nil {
 		return nil, err

@@ -24,6 +24,7 @@ type Rules struct {
 	Posters      string // space-separated IDs of the users who may post announcements, besides admins
 	Direct       bool
 	Pair         [2]topology.UserID // the members of a one-to-one conversation; otherwise empty
+	NotesToSelf  bool               // the conversation has one member
 	Closed       bool               // the conversation may be closed or closing for a member
 }
 

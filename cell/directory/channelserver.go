@@ -89,7 +89,10 @@ func (c *Cache) Known(ctx context.Context, p topology.Place) (bool, error) {
 func (f channelAdapter) ChannelInfo(ctx context.Context, ch topology.ChannelRef) (channel.Info, error) {
 	c, err := f.Channel(ctx, ch.Place, ch.Channel)
 	rules := channel.Rules{Blocked: c.Blocked, Archived: c.Archived, Announcement: c.Announcement, Posters: string(c.Posters), Direct: c.IsDirect()}
-	if us := c.Participants.IDs(); len(us) == len(rules.Pair) {
+	switch us := c.Participants.IDs(); len(us) {
+	case 1:
+		rules.NotesToSelf = true
+	case len(rules.Pair):
 		copy(rules.Pair[:], us)
 	}
 	if err == nil && rules.Direct { // never served stale: a member would miss the next post

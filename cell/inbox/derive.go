@@ -16,6 +16,9 @@ import (
 // idLen is the length of a message ID.
 const idLen = 26
 
+// schedulerAuthor replaces the author of a mention that must count for that author.
+const schedulerAuthor topology.UserID = "scheduler"
+
 // mentionRef describes a mentioning message well enough to decide whether it is unread.
 type mentionRef struct {
 	id      topology.MessageID
@@ -93,8 +96,12 @@ func (d *Update) addPost(c *change.Change) {
 		d.records = append(d.records, readstate.AmendedMentions(d.channel, c))
 	}
 	for _, u := range slices.Sorted(maps.Keys(owners)) {
-		value := encodeMention(t, owners[u])
-		d.setMention(u, t, c.Rev, value)
+		post := *t
+		if u == c.Author && mention.RemindsAuthor(c) {
+			post.Author = schedulerAuthor
+		}
+		value := encodeMention(&post, owners[u])
+		d.setMention(u, &post, c.Rev, value)
 		if tracked {
 			d.setThreadMention(u, t, c.Rev, value)
 		}
@@ -104,7 +111,11 @@ func (d *Update) addPost(c *change.Change) {
 	}
 	root, seq := string(c.Root), uint64(c.Seq)
 	d.add(change.MentionAll, readstate.KindLastReply, root, seq, string(c.ID))
-	d.add(c.Author, readstate.KindReplied, root, seq, "")
+	if mention.IsScheduled(c.ClientMsgID) { // with version 0, an earlier release marks nothing as read either
+		d.add(c.Author, readstate.KindReplied, replyItem(c.Root, c.Seq), 0, strconv.FormatUint(seq, 10))
+	} else {
+		d.add(c.Author, readstate.KindReplied, root, seq, "")
+	}
 	d.add(c.Subjects[0], readstate.KindStarted, root, ^seq, "") // inverted, so that the first reply wins
 	d.involve(c.Author, c.Root)
 	d.involve(c.Subjects[0], c.Root)

@@ -16,6 +16,7 @@
 //	Reacted        user           message     rev               time
 //	Started        user           root        inverted seq      none
 //	Replied        user           root        seq               none
+//	Replied        user           root, seq   0                 seq of a scheduled reply
 //	Backfilled     user           constant    0                 none
 //	Mention        user, channel  message     rev               mentionRef
 //	ThreadMention  user, channel  root, seq   rev               mentionRef

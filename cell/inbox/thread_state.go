@@ -1,6 +1,7 @@
 package inbox
 
 import (
+	"slices"
 	"strconv"
 	"strings"
 
@@ -33,14 +34,15 @@ type thread struct {
 	resets  uint64
 	resetAt topology.Seq // reply count when the user last marked the thread as unread
 
-	started  topology.Seq                  // first tracked reply, if the user wrote the root
-	replied  topology.Seq                  // the user's latest reply
-	named    []topology.Seq                // replies that mention the user by name
-	mentions map[topology.Seq]topology.Rev // replies that mention the user in any way
-	last     topology.Seq
-	lastID   topology.MessageID
-	deleted  []topology.Seq
-	expired  topology.Seq // the replies up to this one have expired, and count as read
+	started   topology.Seq                  // first tracked reply, if the user wrote the root
+	replied   topology.Seq                  // the user's latest reply that was not scheduled
+	scheduled []topology.Seq                // the user's scheduled replies, which mark nothing as read
+	named     []topology.Seq                // replies that mention the user by name
+	mentions  map[topology.Seq]topology.Rev // replies that mention the user in any way
+	last      topology.Seq
+	lastID    topology.MessageID
+	deleted   []topology.Seq
+	expired   topology.Seq // the replies up to this one have expired, and count as read
 }
 
 // add merges one of the thread's records.
@@ -54,7 +56,10 @@ func (t *thread) add(r readstate.Record) {
 	case readstate.KindStarted:
 		t.started = topology.Seq(^r.Version)
 	case readstate.KindReplied:
-		t.replied = topology.Seq(r.Version)
+		t.replied = max(t.replied, topology.Seq(r.Version))
+		if r.Value != "" {
+			t.scheduled = append(t.scheduled, number[topology.Seq](r.Value))
+		}
 	case readstate.KindLastReply:
 		t.addReply(topology.Seq(r.Version), topology.MessageID(r.Value))
 	case readstate.KindDeletedReply:
@@ -122,6 +127,11 @@ func (t *thread) subscription() (after topology.Seq, following bool) {
 		return t.started - 1, true
 	}
 	after, following = t.replied, t.replied > t.choice.after
+	for _, seq := range t.scheduled {
+		if seq > t.choice.after && (!following || seq < after) {
+			after, following = seq, true
+		}
+	}
 	for _, seq := range t.named {
 		if seq > t.choice.after && (!following || seq <= after) {
 			after, following = seq-1, true
@@ -135,6 +145,18 @@ func (t *thread) subscription() (after topology.Seq, following bool) {
 func (t *thread) predatesMembership() bool {
 	id, err := change.ParseID(t.lastID)
 	return err == nil && id.ReplyRev <= t.joinedRev && t.resetAt < t.last
+}
+
+// uncounted returns the replies that are never unread: the deleted ones, and the user's scheduled ones,
+// unless they mention the user or the user has since marked the thread as unread.
+func (t *thread) uncounted() []topology.Seq {
+	seqs := slices.Clip(t.deleted)
+	for _, seq := range t.scheduled {
+		if seq > t.resetAt && t.mentions[seq] == 0 && !slices.Contains(seqs, seq) {
+			seqs = append(seqs, seq)
+		}
+	}
+	return seqs
 }
 
 func (t *thread) state() chat.ThreadState {
@@ -152,7 +174,7 @@ func (t *thread) state() chat.ThreadState {
 	}
 	if following && head > out.LastReadSeq {
 		out.UnreadCount = uint64(head - out.LastReadSeq)
-		for _, seq := range t.deleted {
+		for _, seq := range t.uncounted() {
 			if seq > out.LastReadSeq && seq <= head {
 				out.UnreadCount--
 			}

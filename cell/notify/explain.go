@@ -190,7 +190,7 @@ func (x *explanation) wire() chat.NotificationExplanation {
 // withoutDeliveries returns the explanation that applies if no result is recorded.
 func (x *explanation) withoutDeliveries() (why reason, detail string) {
 	switch {
-	case x.post.Author == x.recipient.id:
+	case x.post.Author == x.recipient.id && !x.post.reminder:
 		why = reasonOwn
 	case !channel.Posted(&x.message.Change):
 		why = reasonImported

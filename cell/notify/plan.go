@@ -73,7 +73,7 @@ func newJob(ws *workspace, ch *channelState, c *change.Change) *job {
 }
 
 func (j *job) addNamed(us []topology.UserID) {
-	j.named = slices.DeleteFunc(append(j.named, us...), func(u topology.UserID) bool { return u == j.Author })
+	j.named = slices.DeleteFunc(append(j.named, us...), func(u topology.UserID) bool { return u == j.Author && !j.reminder })
 	slices.Sort(j.named)
 	j.named = slices.Compact(j.named)
 }

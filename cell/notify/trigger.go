@@ -41,6 +41,7 @@ type post struct {
 
 	channel  topology.ChannelRef
 	direct   bool
+	reminder bool                     // see mention.RemindsAuthor
 	mentions []topology.UserID        // only users
 	groups   []topology.UserID        // the audiences of large user groups
 	everyone trigger                  // triggerChannel, triggerHere or triggerNone
@@ -48,7 +49,7 @@ type post struct {
 }
 
 func newPost(ch topology.ChannelRef, direct bool, c *change.Change, index *keywords.Index) post {
-	p := post{Target: *c.AsTarget(), channel: ch, direct: direct}
+	p := post{Target: *c.AsTarget(), channel: ch, direct: direct, reminder: mention.RemindsAuthor(c)}
 	p.setMentions(c.Mentions, c.Text)
 	if !direct {
 		p.keywords = index.Users(c.Text)

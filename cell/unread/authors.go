@@ -7,6 +7,7 @@ import (
 
 	"parley/cell/channel"
 	"parley/cell/history"
+	"parley/cell/internal/mention"
 	"parley/internal/cache"
 	"parley/internal/topology"
 )
@@ -151,7 +152,11 @@ func fetchAuthors(ctx context.Context, c Channels, ch topology.ChannelRef, from,
 	}
 	by := make([]unique.Handle[topology.UserID], n)
 	for i := range ms {
-		by[i] = unique.Make(ms[i].Author)
+		author := ms[i].Author
+		if mention.RemindsAuthor(&ms[i].Change) {
+			author = ""
+		}
+		by[i] = unique.Make(author)
 	}
 	return by, true
 }

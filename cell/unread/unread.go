@@ -10,6 +10,7 @@
 //	U3 Counts are exact up to exactCountLimit. Higher counts may include the user's
 //	   own messages.
 //	U4 Deleted and expired messages do not count, and mentions are those of the current text.
+//	U5 A scheduled post that mentions its author, or is a note to self, counts as another user's.
 package unread
 
 import (

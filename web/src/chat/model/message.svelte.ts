@@ -9,6 +9,7 @@ import { Optimistic } from './optimistic.svelte'
 import type { ParticipantLoader } from './participants'
 import { messagePath } from './paths'
 import { toApiError } from './problem'
+import { spans } from './spans'
 import type { Threads } from './threads.svelte'
 import type { UserModel } from './user.svelte'
 import type { Block, Message, MessageState, Reaction, Workspace } from './types'
@@ -169,8 +170,24 @@ export class MessageModel implements Message {
     return mentionsUser(this.text, me.id, userCache.resolveUser, userCache.groups.own)
   }
 
+  /** True if the message can be unread: it is another user's, or the user has scheduled it to remind themselves. */
+  get incoming(): boolean {
+    if (!this.mine) return true
+    if (!this.wire.client_msg_id?.startsWith('scheduled:')) return false
+    const { me, userCache } = this.#ws
+    return (
+      this.#ws.channel(this.channelId)?.users[0]?.id === me.id ||
+      spans(this.text).some((s) =>
+        s.kind === 'name'
+          ? s.names.map((name) => userCache.resolveUser(name)).find(Boolean) === me.id
+          : s.kind === 'person' && s.id === me.id,
+      )
+    )
+  }
+
   get mentionsMe(): boolean {
-    if (this.mine || this.imported) return false
+    if (this.imported) return false
+    if (this.mine) return this.incoming
     const keywords = this.#ws.notifications.settings?.keywords ?? []
     return this.namesMe || (hasKeyword(this.text, keywords) && !this.#ws.channel(this.channelId)?.direct)
   }

@@ -321,7 +321,7 @@ export class ReadState {
 
 /** Sets a channel's counts from messages that include all of its unread ones. */
 function setCounts(c: ChannelModel, messages: readonly MessageModel[]): void {
-  const unread = messages.filter((m) => !m.mine && !m.deleted && m.id > c.lastRead)
+  const unread = messages.filter((m) => m.incoming && !m.deleted && m.id > c.lastRead)
   c.unread = unread.length
   c.topLevelMentions = unread.filter((m) => m.mentionsMe && !m.broadcastOf).length
 }
