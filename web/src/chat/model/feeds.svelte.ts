@@ -95,7 +95,7 @@ export class Feeds {
         }),
         (items) =>
           items
-            .filter((e) => !e.message.mine && !e.message.deleted)
+            .filter((e) => e.message.incoming && !e.message.deleted)
             .sort((a, b) => b.message.seq - a.message.seq)
             .filter((e, i) => i < Math.min(e.channel.unread, unreadShownMax))
             .reverse(),

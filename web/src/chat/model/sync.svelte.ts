@@ -257,7 +257,7 @@ export class Sync implements Listener {
     ws.timelines.onMessage(m)
     if (!m.threadRoot) c.lastActivity = Math.max(c.lastActivity, m.time)
     ws.channelList.markDirty(c)
-    if (m.mine || m.imported || m.deleted) return
+    if (!m.incoming || m.imported || m.deleted) return
     void ws.notices.onMessage(m)
     // The server counts replies, and it sends totals after catch-up.
     if (m.threadRoot || replayed) return

@@ -221,11 +221,11 @@ export class TimelineModel implements ChannelTimeline, Thread {
     this.firstUnread = ''
     if (this.rootId) {
       const read = this.source.lastReadReply(this) ?? Infinity
-      this.firstUnread = this.#sent.find((m) => m.seq > read && !m.mine && !m.deleted)?.id ?? ''
+      this.firstUnread = this.#sent.find((m) => m.seq > read && m.incoming && !m.deleted)?.id ?? ''
       return true
     }
     if (unread === 0) return true
-    const others = this.#sent.filter((m) => !m.mine && !m.deleted && m.id > lastRead)
+    const others = this.#sent.filter((m) => m.incoming && !m.deleted && m.id > lastRead)
     if (!lastRead) {
       // The user has read nothing since joining, so count back from the end.
       this.firstUnread = (others.at(-unread) ?? others[0])?.id ?? ''
@@ -467,5 +467,5 @@ function isVisible(m: MessageModel): boolean {
 
 /** Returns the messages that can count as unread. */
 function countable(range: MessageRange): MessageModel[] {
-  return range.messages.filter((m) => !m.deleted && !m.mine)
+  return range.messages.filter((m) => !m.deleted && m.incoming)
 }
