@@ -173,6 +173,7 @@ type (
 	SavedDraft                  = chat.SavedDraft
 	ScheduleRequest             = chat.ScheduleRequest
 	Scheduled                   = chat.Scheduled
+	ScheduledPage               = chat.ScheduledPage
 	SearchPage                  = chat.SearchPage
 	Section                     = chat.Section
 	SectionChange               = chat.SectionChange

@@ -53,6 +53,7 @@ func guestRules() map[string]int {
 	}
 	rules["send-interaction"], rules["get-modals"], rules["get-app-home"] = 200, 200, 403
 	rules["create-scheduled"], rules["list-scheduled"], rules["update-scheduled"], rules["cancel-scheduled"] = 201, 200, 404, 404
+	rules["send-scheduled"] = 404
 	return rules
 }
 

@@ -84,6 +84,9 @@ func (d *Directory) changeStatus(ctx context.Context, p topology.Place, u topolo
 				return err
 			}
 		}
+		if err := holdScheduled(ctx, tx, p, u, "you were signed out everywhere after it was scheduled; check that you wrote it"); err != nil {
+			return err
+		}
 		return deleteSignIns(ctx, tx, p, u)
 	})
 	return user, err

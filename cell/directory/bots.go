@@ -238,9 +238,9 @@ func (d *Directory) SetBotScopes(ctx context.Context, p topology.Place, id topol
 	})
 }
 
-// RotateBot replaces a bot's tokens and revokes its current claims.
+// RotateBot replaces a bot's tokens, revokes its current claims and holds its scheduled messages.
 func (d *Directory) RotateBot(ctx context.Context, p topology.Place, id topology.UserID, h BotHashes) (Bot, error) {
-	return d.updateBot(ctx, p, id, rotateTokens(h))
+	return d.updateBot(ctx, p, id, rotateTokens(ctx, p, h))
 }
 
 // BotRotators returns who last rotated each bot's tokens, as far as the audit log reaches. The user is
@@ -260,14 +260,14 @@ func (d *Directory) BotRotators(ctx context.Context, p topology.Place) (map[topo
 // botEdit changes a bot, and returns the audit entry.
 type botEdit func(*txn, *Bot) (AuditEntry, error)
 
-func rotateTokens(h BotHashes) botEdit {
-	return func(_ *txn, b *Bot) (AuditEntry, error) {
+func rotateTokens(ctx context.Context, p topology.Place, h BotHashes) botEdit {
+	return func(tx *txn, b *Bot) (AuditEntry, error) {
 		b.Hashes = h
-		return AuditEntry{Action: "bot.rotate", Detail: b.Name}, nil
+		return AuditEntry{Action: "bot.rotate", Detail: b.Name}, holdScheduled(ctx, tx, p, b.ID, "the bot's tokens were rotated after it was scheduled")
 	}
 }
 
-// RevokeBot revokes a bot's tokens and claims, deletes its webhooks and slash commands, and
+// RevokeBot revokes a bot's tokens and claims, deletes its webhooks, slash commands and scheduled messages, and
 // deactivates its user. It does nothing if the bot is already revoked.
 func (d *Directory) RevokeBot(ctx context.Context, p topology.Place, id topology.UserID) error {
 	bot, err := d.updateBot(ctx, p, id, revokeTokens(ctx, p))
@@ -281,7 +281,7 @@ func revokeTokens(ctx context.Context, p topology.Place) botEdit {
 	return func(tx *txn, b *Bot) (AuditEntry, error) {
 		b.Revoked, b.Inactive = tx.now().UnixMicro(), true
 		for _, t := range tablesDeleted(withBot) {
-			if _, err := tx.ExecContext(ctx, `DELETE FROM `+t.name+` WHERE workspace = $1 AND generation = $2 AND bot = $3`, p.Workspace, p.Generation, b.ID); err != nil {
+			if _, err := tx.ExecContext(ctx, `DELETE FROM `+t.name+` WHERE workspace = $1 AND generation = $2 AND `+t.botColumn()+` = $3`, p.Workspace, p.Generation, b.ID); err != nil {
 				return AuditEntry{}, err
 			}
 		}

@@ -160,7 +160,7 @@ func rotateSecrets(ctx context.Context, p topology.Place, h BotHashes, signingSe
 		if err != nil {
 			return AuditEntry{}, err
 		}
-		return rotateTokens(h)(tx, b)
+		return rotateTokens(ctx, p, h)(tx, b)
 	}
 }
 

@@ -104,10 +104,16 @@ func findWebhookUser(ctx context.Context, tx *txn, p topology.Place, name string
 	}
 }
 
-// checkWebhookUser returns Conflict if the user is deactivated, or is a bot without valid tokens.
+// checkWebhookUser returns Conflict if the user is deactivated, sends the reminders, or is a bot without valid tokens.
 func checkWebhookUser(ctx context.Context, tx *txn, p topology.Place, id topology.UserID, name string, inactive bool) error {
+	sender, err := loadSetting(ctx, tx, p, SettingKey{Name: settingReminderSender})
+	if err != nil {
+		return err
+	}
 	bot, err := loadBot(ctx, tx, p, id)
 	switch {
+	case id == topology.UserID(sender):
+		return problem.New(problem.Conflict, "the name %q belongs to the bot that sends reminders; choose another name", name)
 	case err != nil && !problem.Is(err, problem.NotFound):
 		return err
 	case bot.reserved():

@@ -100,6 +100,9 @@ func finishDeletion(ctx context.Context, tx *txn, e Entry, now time.Time) error 
 			return err
 		}
 	}
+	if err := failScheduledIn(ctx, tx, e.Place, e.Channel, now); err != nil {
+		return err
+	}
 	return enqueuePurge(ctx, tx, Purge{Place: e.Place, Channel: e.Channel, By: e.Author, Since: now})
 }
 

@@ -60,11 +60,15 @@ func dropRows(ctx context.Context, tx *txn, p Purge, limit int) (more bool, err 
 	if limit <= 0 {
 		return false, problem.New(problem.Internal, "cannot purge rows: the batch limit must be at least 1")
 	}
-	event, where, args := withWorkspace, `workspace = $1 AND generation = $2`, []any{p.Place.Workspace, p.Place.Generation, limit}
+	event, args := withWorkspace, []any{p.Place.Workspace, p.Place.Generation, limit}
 	if p.Channel != "" {
-		event, where, args = withChannel, where+` AND channel = $4`, append(args, p.Channel)
+		event, args = withChannel, append(args, p.Channel)
 	}
 	for _, t := range tablesDeleted(event) {
+		where := `workspace = $1 AND generation = $2`
+		if event == withChannel {
+			where += ` AND ` + t.channelColumn() + ` = $4`
+		}
 		args[2] = limit
 		done, err := tx.ExecContext(ctx, `DELETE FROM `+t.name+` WHERE `+where+` AND (`+t.key+`) IN (SELECT `+t.key+` FROM `+t.name+` WHERE `+where+` LIMIT $3)`, args...)
 		if err != nil {

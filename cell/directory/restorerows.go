@@ -76,7 +76,7 @@ func (c *Cache) RevokeRestoredBot(ctx context.Context, p topology.Place, id topo
 // RotateRestoredBot is like RotateBot for a generation that is being restored. It does nothing if the
 // bot already has the tokens.
 func (c *Cache) RotateRestoredBot(ctx context.Context, p topology.Place, id topology.UserID, h BotHashes) error {
-	return c.editRestoredBot(ctx, p, id, func(b Bot) bool { return b.Hashes == h }, rotateTokens(h))
+	return c.editRestoredBot(ctx, p, id, func(b Bot) bool { return b.Hashes == h }, rotateTokens(ctx, p, h))
 }
 
 // editRestoredBot edits a bot, unless it is revoked or done reports that an earlier attempt has.

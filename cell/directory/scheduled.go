@@ -29,16 +29,18 @@ type Scheduled struct {
 	Repeat  string
 	Wall    int64 // the first occurrence on the author's clock, written as UTC
 	Due     int64
-	Failure string // why it was not sent; a failed item is never claimed
+	Failure string // why it was not sent, or must not be
 
 	Claimed  int64 // the time of the first claim of this occurrence, or 0
 	Attempts int
 }
 
 const (
-	scheduledColumns = `id, person, kind, target, thread_root, broadcast, link, link_channel, created, body, recurrence, wall, due, failure, claimed, attempts, rich`
-	inScheduled      = ` FROM scheduled_items WHERE workspace = $1 AND generation = $2`
-	// neverWake is the wake time of a failed item.
+	scheduledTable       = "scheduled_items"
+	scheduledColumns     = scheduledListColumns + `, rich`
+	scheduledListColumns = `id, person, kind, target, thread_root, broadcast, link, link_channel, created, body, recurrence, wall, due, failure, claimed, attempts`
+	inScheduled          = ` FROM scheduled_items WHERE workspace = $1 AND generation = $2`
+	// neverWake is the wake time of an item whose failure has been reported.
 	neverWake = int64(math.MaxInt64)
 )
 
@@ -154,14 +156,42 @@ func (d *Directory) scheduledTx(ctx context.Context, p topology.Place, do func(*
 		if err := do(tx); err != nil {
 			return err
 		}
-		var wake int64
-		if err := tx.QueryRowContext(ctx, `SELECT COALESCE(MIN(wake), $3)`+inScheduled, p.Workspace, p.Generation, neverWake).Scan(&wake); err != nil {
-			return err
-		}
-		_, err := tx.ExecContext(ctx, `INSERT INTO scheduled_queues (workspace, generation, name, wake) VALUES ($1, $2, 'items', $3)
-			ON CONFLICT (workspace, generation, name) DO UPDATE SET wake = excluded.wake WHERE scheduled_queues.wake <> excluded.wake`, p.Workspace, p.Generation, wake)
-		return err
+		return recordEarliestWake(ctx, tx, p)
 	})
+}
+
+func recordEarliestWake(ctx context.Context, tx *txn, p topology.Place) error {
+	var wake int64
+	if err := tx.QueryRowContext(ctx, `SELECT COALESCE(MIN(wake), $3)`+inScheduled, p.Workspace, p.Generation, neverWake).Scan(&wake); err != nil {
+		return err
+	}
+	_, err := tx.ExecContext(ctx, `INSERT INTO scheduled_queues (workspace, generation, name, wake) VALUES ($1, $2, 'items', $3)
+		ON CONFLICT (workspace, generation, name) DO UPDATE SET wake = excluded.wake WHERE scheduled_queues.wake <> excluded.wake`, p.Workspace, p.Generation, wake)
+	return err
+}
+
+// holdScheduled marks a user's items as failed, because the holder of a leaked token may have written them.
+// They keep their wake time, at which the scheduler reports the failure. An earlier one would make a process
+// of an older release post them early.
+func holdScheduled(ctx context.Context, tx *txn, p topology.Place, u topology.UserID, reason string) error {
+	_, err := tx.ExecContext(ctx, `UPDATE scheduled_items SET failure = $4 WHERE workspace = $1 AND generation = $2 AND person = $3 AND failure = ''`,
+		p.Workspace, p.Generation, u, reason)
+	return err
+}
+
+// failScheduledIn marks the items of a deleted channel as failed and wakes them, so that the scheduler tells
+// their authors before the purge deletes them.
+func failScheduledIn(ctx context.Context, tx *txn, p topology.Place, ch topology.ChannelID, now time.Time) error {
+	const reason = "its channel was deleted, so its text is erased after about 20 minutes"
+	done, err := tx.ExecContext(ctx, `UPDATE scheduled_items SET failure = $4, wake = $5 WHERE workspace = $1 AND generation = $2 AND target = $3`,
+		p.Workspace, p.Generation, ch, reason, now.UnixMicro())
+	if err != nil {
+		return err
+	}
+	if n, err := done.RowsAffected(); err != nil || n == 0 {
+		return err
+	}
+	return recordEarliestWake(ctx, tx, p)
 }
 
 // PlacesWithDueItems returns the open workspaces in which ClaimScheduled finds an item, longest waiting
@@ -185,7 +215,8 @@ type ScheduledClaim struct {
 }
 
 // ClaimScheduled counts an attempt for the items that have been due longest, and returns them in that
-// order. Their author cannot change them until FinishScheduled. more reports whether a limit was reached.
+// order. The caller must not send one that has a Failure.
+// Their author cannot change them until FinishScheduled. more reports whether a limit was reached.
 func (d *Directory) ClaimScheduled(ctx context.Context, p topology.Place, c ScheduledClaim) (items []Scheduled, more bool, err error) {
 	err = d.scheduledTx(ctx, p, func(tx *txn) (err error) {
 		var byAttempt map[int][]string
@@ -252,7 +283,8 @@ func (d *Directory) FinishScheduled(ctx context.Context, p topology.Place, resul
 			case r.Failure != "":
 				_, err = tx.ExecContext(ctx, release+`failure = $5, wake = $6`+where+` AND attempts = $7`, append(args, r.Failure, neverWake, r.Item.Attempts)...)
 			case r.Next != 0:
-				_, err = tx.ExecContext(ctx, release+`failure = '', due = $5, wake = $5`+where, append(args, r.Next)...)
+				// The failure of an item that is still claimed is from holdScheduled, and applies to the next occurrence.
+				_, err = tx.ExecContext(ctx, release+`failure = CASE WHEN claimed = 0 THEN '' ELSE failure END, due = $5, wake = $5`+where, append(args, r.Next)...)
 			default:
 				_, err = tx.ExecContext(ctx, `DELETE FROM scheduled_items`+where, args...)
 			}
@@ -275,7 +307,7 @@ func (d *Directory) ReminderSender(ctx context.Context, p topology.Place) (topol
 }
 
 // EnsureReminderSender is like ReminderSender, but creates the user if necessary. The user has no
-// credentials, and may start a conversation with a guest.
+// credentials, and may start a conversation with a guest. The audit log attributes its creation to the system.
 func (c *Cache) EnsureReminderSender(ctx context.Context, p topology.Place) (id topology.UserID, err error) {
 	if id, err = c.ReminderSender(ctx, p); err != nil || id != "" {
 		return id, err
@@ -289,7 +321,7 @@ func (c *Cache) EnsureReminderSender(ctx context.Context, p topology.Place) (id 
 		if id = topology.UserID(stored); err != nil || id != "" {
 			return err
 		}
-		u, err := c.createUser(ctx, tx, p, newUser{User: User{Name: "parleybot", DisplayName: "Parleybot", Bot: true}, Rename: true})
+		u, err := c.createUser(WithActor(ctx, "", ""), tx, p, newUser{User: User{Name: "parleybot", DisplayName: "Parleybot", Bot: true}, Rename: true})
 		if err != nil {
 			return err
 		}

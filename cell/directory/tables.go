@@ -50,8 +50,8 @@ type deletion uint8
 
 const (
 	withWorkspace deletion = 1 << iota // the purge of the workspace generation
-	withChannel                        // the purge of the channel in the column channel
-	withBot                            // the revocation of the bot in the column bot
+	withChannel                        // the purge of the channel in channelColumn
+	withBot                            // the revocation of the bot in botColumn
 	onExpiry                           // ForgetOver, after the time in the column until
 	notPurged                          // the rows outlive any workspace generation
 )
@@ -113,7 +113,7 @@ func tables() []table {
 		{"offered_options", "bot, person", "", replicated, noCredentials, withWorkspace | withBot | onExpiry},
 
 		{mailTable, "id", "", replicated, revokeByDelete, withWorkspace | onExpiry}, // messages contain links
-		{"scheduled_items", "id", "", replicated, noCredentials, withWorkspace},
+		{scheduledTable, "id", "", replicated, noCredentials, withWorkspace | withChannel | withBot},
 		{"scheduled_queues", "name", "", replicated, noCredentials, withWorkspace},
 
 		{copiedOutbox, "id", "", local, noCredentials, withWorkspace},
@@ -125,6 +125,20 @@ func tables() []table {
 func (t table) keys() []string { return strings.Split(t.key, ", ") }
 
 func (t table) uniqueColumns() []string { return strings.Fields(strings.ReplaceAll(t.unique, ",", "")) }
+
+func (t table) channelColumn() string {
+	if t.name == scheduledTable {
+		return "target"
+	}
+	return "channel"
+}
+
+func (t table) botColumn() string {
+	if t.name == scheduledTable {
+		return "person"
+	}
+	return "bot"
+}
 
 func tablesWhere(keep func(table) bool) []table {
 	return slices.DeleteFunc(tables(), func(t table) bool { return !keep(t) })

@@ -78,7 +78,7 @@ func checkProperties(t *testing.T, tab table, columns []string) {
 	if want := slices.Contains(columns, "workspace") && tab.name != "purges"; want != (tab.deletion&withWorkspace != 0) || want == (tab.deletion&notPurged != 0) {
 		t.Error("a table with a workspace column must be declared withWorkspace, and any other as notPurged")
 	}
-	for event, column := range map[deletion]string{withWorkspace: "generation", withChannel: "channel", withBot: "bot", onExpiry: "until"} {
+	for event, column := range map[deletion]string{withWorkspace: "generation", withChannel: tab.channelColumn(), withBot: tab.botColumn(), onExpiry: "until"} {
 		if tab.deletion&event != 0 && !slices.Contains(columns, column) {
 			t.Errorf("the declared deletion needs the column %s", column)
 		}

@@ -98,7 +98,7 @@ func (d *Directory) ComparePage(ctx context.Context, p topology.Place, theirs Ta
 
 // isPurged reports whether a row belongs to a channel that no longer exists.
 func (d *Directory) isPurged(ctx context.Context, p topology.Place, t table, columns []string, row []any) (bool, error) {
-	i := slices.Index(columns, "channel")
+	i := slices.Index(columns, t.channelColumn())
 	if t.deletion&withChannel == 0 || i < 0 || row[i] == "" {
 		return false, nil
 	}

@@ -5,9 +5,11 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
+	"parley/client"
 	"parley/internal/mrkdwn"
 	"parley/internal/problem"
 	"parley/internal/topology"
@@ -84,17 +86,33 @@ func chatDeleteScheduledMessage(ctx context.Context, r *request) (object, error)
 	if err != nil && !hasName(err, "channel_not_found") { // a message outlives the bot's access to its channel
 		return nil, err
 	}
-	all, err := r.client.Scheduled(ctx)
+	s, err := r.findScheduled(ctx, r.args["scheduled_message_id"])
 	if err != nil {
 		return nil, err
 	}
-	for _, s := range all {
-		if scheduledID(s) == r.args["scheduled_message_id"] && (s.ChannelID == ch.ID || string(s.ChannelID) == r.args["channel"]) {
-			err := r.client.CancelScheduled(ctx, s.ID)
-			return nil, rename(rename(err, problem.NotFound, "invalid_scheduled_message_id"), problem.Conflict, "invalid_scheduled_message_id")
-		}
+	if s.ID == "" || s.ChannelID != ch.ID && string(s.ChannelID) != r.args["channel"] {
+		return nil, fail("invalid_scheduled_message_id", "the bot has no such scheduled message in this channel; it may have been sent or deleted")
 	}
-	return nil, fail("invalid_scheduled_message_id", "the bot has no such scheduled message in this channel; it may have been sent or deleted")
+	err = r.client.CancelScheduled(ctx, s.ID)
+	return nil, rename(rename(err, problem.NotFound, "invalid_scheduled_message_id"), problem.Conflict, "invalid_scheduled_message_id")
+}
+
+// findScheduled returns the message with an ID in Slack's form, or the zero value. Only a cell of an earlier
+// release, which ignores the filter, returns more than one page.
+func (b *bot) findScheduled(ctx context.Context, id string) (chat.Scheduled, error) {
+	const idBytesMax = 64
+	q := client.ScheduledQuery{ID: strings.ToLower(strings.TrimPrefix(id, "Q"))}
+	for more := q.ID != "" && len(id) <= idBytesMax; more; {
+		page, err := b.client.ScheduledPage(ctx, q)
+		if err != nil {
+			return chat.Scheduled{}, err
+		}
+		if i := slices.IndexFunc(page.Items, func(s chat.Scheduled) bool { return scheduledID(s) == id }); i >= 0 {
+			return page.Items[i], nil
+		}
+		q.After, more = page.Next, page.HasMore
+	}
+	return chat.Scheduled{}, nil
 }
 
 // scheduledFilter selects the messages that chat.scheduledMessages.list returns.
@@ -104,11 +122,11 @@ type scheduledFilter struct {
 	after          string
 }
 
+// scheduledPosition returns the chat API's cursor after a message.
 func scheduledPosition(s chat.Scheduled) string { return fmt.Sprintf("%017d-%s", int64(s.At), s.ID) }
 
 func (f scheduledFilter) matches(s chat.Scheduled) bool {
-	return s.Kind == chat.ScheduledMessage && s.ChannelID == cmp.Or(f.channel, s.ChannelID) &&
-		s.At >= f.oldest && s.At <= cmp.Or(f.latest, s.At) && scheduledPosition(s) > f.after
+	return s.Kind == chat.ScheduledMessage && s.ChannelID == cmp.Or(f.channel, s.ChannelID)
 }
 
 func (r *request) scheduledFilter(ctx context.Context) (f scheduledFilter, err error) {
@@ -136,14 +154,19 @@ func chatScheduledMessagesList(ctx context.Context, r *request) (object, error) 
 	if err != nil {
 		return nil, err
 	}
-	all, err := r.client.Scheduled(ctx)
+	after := max(filter.after, scheduledPosition(chat.Scheduled{At: filter.oldest}))
+	page, err := r.client.ScheduledPage(ctx, client.ScheduledQuery{After: after, Limit: limit, Kind: chat.ScheduledMessage, Channel: filter.channel})
 	if err != nil {
-		return nil, err
+		return nil, rename(err, problem.Invalid, "invalid_cursor")
 	}
-	var last, next string
+	last, next := "", page.Next
 	list, channels := []object{}, map[topology.ChannelID]string{}
-	for _, s := range all {
-		if !filter.matches(s) {
+	for _, s := range page.Items {
+		if s.At > cmp.Or(filter.latest, s.At) {
+			next = ""
+			break
+		}
+		if !filter.matches(s) { // a cell of an earlier release ignores the filter and the limit
 			continue
 		}
 		if len(list) == limit {

@@ -78,3 +78,17 @@ func TestScheduled_ListAndDelete(t *testing.T) {
 	b.wantResult("invalid_scheduled_message_id", "chat.deleteScheduledMessage", "channel", general, "scheduled_message_id", first)
 	wantListed(slack.GetScheduledMessagesParameters{Channel: general}, "C:third")
 }
+
+func TestScheduled_APageEndsAtAboutOneMiB(t *testing.T) {
+	w := newWorkspace(t)
+	b := w.newBot("standup")
+	for range 10 { // 120 KB each
+		b.wantResult("", "chat.scheduleMessage", "channel", string(w.general), "post_at", unixIn(time.Hour), "text", strings.Repeat("語", chat.TextRunesMax))
+	}
+	first, next, err := b.api.GetScheduledMessages(&slack.GetScheduledMessagesParameters{Limit: 200})
+	testutil.Must(t, err)
+	second, end, err := b.api.GetScheduledMessages(&slack.GetScheduledMessagesParameters{Limit: 200, Cursor: next})
+	if err != nil || len(first) != 8 || len(second) != 2 || end != "" {
+		t.Errorf("the pages have %d and %d messages, and end with %q, %v", len(first), len(second), end, err)
+	}
+}

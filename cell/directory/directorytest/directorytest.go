@@ -124,6 +124,8 @@ func Run(t *testing.T, h Harness) {
 		{"AppViews", appViews},
 		{"AppControls", appControls},
 		{"ScheduledItems", scheduledItems},
+		{"ScheduledPages", scheduledPages},
+		{"ScheduledItemsFollowRevocationsAndDeletions", scheduledItemsFollowRevocationsAndDeletions},
 		{"C19_LongRowsAreCopiedInPages", longRowsAreCopiedInPages},
 		{"C22_Files", files},
 		{"CustomEmoji", customEmoji},

@@ -10,6 +10,7 @@ import (
 	"parley/cell/directory"
 	"parley/internal/problem"
 	"parley/internal/testutil"
+	"parley/internal/topology"
 )
 
 func scheduledItems(t *testing.T, w *fixture) {
@@ -71,6 +72,79 @@ func scheduledItems(t *testing.T, w *fixture) {
 	if all, err := w.Directory().ScheduledOf(bg(), w.place, "U1"); err != nil || len(all) != 2 {
 		t.Errorf("the user has %+v, %v", all, err)
 	}
+}
+
+func scheduledPages(t *testing.T, w *fixture) {
+	for i := range 10 {
+		s := directory.Scheduled{ID: fmt.Sprint("i", i), Author: "U1", Kind: "message", Channel: "C1", Due: int64(9-i) / 2, Text: strings.Repeat("🙂", 40_000)}
+		if i == 3 {
+			s.Kind, s.Channel = "reminder", "C2"
+		}
+		_, err := w.Directory().CreateScheduled(bg(), w.place, s)
+		testutil.Must(t, err)
+	}
+	for want, q := range map[string]directory.ScheduledQuery{
+		"i8i9i6i7i4i5|i2i3i0i1|": {},
+		"i8i9i6|i7i4i5|i2i0i1|":  {Limit: 3, Kinds: []string{"message", "other"}},
+		"i3|":                    {Channel: "C2"},
+		"i5|":                    {ID: "i5"},
+		"|":                      {ID: "\x00"},
+	} {
+		var got strings.Builder
+		for {
+			items, next, err := w.Directory().ScheduledPage(bg(), w.place, "U1", q)
+			testutil.Must(t, err)
+			for _, s := range items {
+				got.WriteString(s.ID)
+			}
+			if got.WriteString("|"); next == nil {
+				break
+			}
+			q.After = *next
+		}
+		if got.String() != want {
+			t.Errorf("the pages are %s, want %s", &got, want)
+		}
+	}
+	if items, _, err := w.Directory().ScheduledPage(bg(), w.place, "U2", directory.ScheduledQuery{ID: "i5"}); err != nil || len(items) > 0 {
+		t.Errorf("another user got %d items, %v", len(items), err)
+	}
+}
+
+func scheduledItemsFollowRevocationsAndDeletions(t *testing.T, w *fixture) {
+	d, bot, due := w.Directory(), w.addBot(t, "standup"), start.Add(time.Hour)
+	w.addUsers(t, w.place, "U1", "U2")
+	w.channel(t, w.place, "C1", "U1")
+	for u, ch := range map[topology.UserID]topology.ChannelID{bot: "C2", "U1": "C1", "U2": "C2"} {
+		_, err := d.CreateScheduled(bg(), w.place, directory.Scheduled{ID: string(u), Author: u, Channel: ch, Due: due.UnixMicro()})
+		testutil.Must(t, err)
+	}
+	want := func(u topology.UserID, n int, failure string) {
+		t.Helper()
+		items, err := d.ScheduledOf(bg(), w.place, u)
+		if err != nil || len(items) != n || n > 0 && !strings.Contains(items[0].Failure, failure) {
+			t.Errorf("%s has %+v, %v; want %d with the failure %q", u, items, err, n, failure)
+		}
+	}
+	_, err := d.RotateBot(bg(), w.place, bot, directory.BotHashes{Token: "t2", AppToken: "a2"})
+	testutil.Must(t, err)
+	want(bot, 1, "rotated")
+	testutil.Must(t, d.RevokeBot(bg(), w.place, bot))
+	want(bot, 0, "")
+
+	testutil.Must(t, d.OutboxDone(bg(), w.delete(t), 5, 0))
+	want("U1", 1, "channel was deleted")
+	_, err = d.ForgetRows(bg(), w.purges(t)[0], allRows)
+	testutil.Must(t, err)
+	want("U1", 0, "")
+
+	// A sign-out during an attempt applies to the next occurrence.
+	claimed, _, err := d.ClaimScheduled(bg(), w.place, directory.ScheduledClaim{Now: due, Items: 1, Delay: func(int) time.Duration { return time.Minute }})
+	testutil.Must(t, err)
+	_, err = d.PutStanding(bg(), w.place, "U2", directory.SignOut, due)
+	testutil.Must(t, err)
+	testutil.Must(t, d.FinishScheduled(bg(), w.place, []directory.ScheduledResult{{Item: claimed[0], Next: due.Add(time.Hour).UnixMicro()}}))
+	want("U2", 1, "signed out")
 }
 
 func longRowsAreCopiedInPages(t *testing.T, w *fixture) {

@@ -1,5 +1,5 @@
--- Scheduled messages and reminders. Times are in µs. target is the channel of the post; an item outlives it, so that the author
--- keeps the text. wall is the first occurrence on the author's clock, written as UTC. wake is the time of the next attempt, and
+-- Scheduled messages and reminders. Times are in µs. target is the channel of the post, whose purge deletes the
+-- item. wall is the first occurrence on the author's clock, written as UTC. wake is the time of the next attempt, and
 -- claimed that of the first one, or 0.
 --
 -- scheduled_queues has the earliest wake of each workspace, so that a poll reads one row per workspace that has work.

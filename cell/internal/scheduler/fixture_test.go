@@ -130,9 +130,9 @@ func (f *fixture) post(root topology.MessageID, text string) topology.MessageID 
 
 func (f *fixture) list(u topology.UserID) []chat.Scheduled {
 	f.t.Helper()
-	items, err := f.List(f.t.Context(), place, u)
+	page, err := f.Page(f.t.Context(), place, u, scheduler.Query{})
 	f.Must(err)
-	return items
+	return page.Items
 }
 
 // texts returns a channel's newest messages, oldest first.

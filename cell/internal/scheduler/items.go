@@ -198,21 +198,6 @@ func (s *Service) conversationWith(ctx context.Context, p topology.Place, u topo
 	return sender, row.ID, err
 }
 
-// List returns a user's items, earliest first.
-func (s *Service) List(ctx context.Context, p topology.Place, u topology.UserID) ([]chat.Scheduled, error) {
-	author, err := s.deps.Directory.User(ctx, p, u)
-	if err != nil {
-		return nil, err
-	}
-	items, err := s.deps.Directory.ScheduledOf(ctx, p, u)
-	out := make([]chat.Scheduled, len(items))
-	for i, item := range items {
-		out[i] = describe(item, s.zoneOf(author))
-	}
-	slices.SortFunc(out, func(a, b chat.Scheduled) int { return strings.Compare(cursorOf(&a), cursorOf(&b)) })
-	return out, err
-}
-
 // Update changes one of a user's items, unless it is being sent.
 func (s *Service) Update(ctx context.Context, p topology.Place, u topology.UserID, id string, r chat.UpdateScheduledRequest) (chat.Scheduled, error) {
 	author, err := s.deps.Directory.User(ctx, p, u)
@@ -245,6 +230,29 @@ func (s *Service) Update(ctx context.Context, p topology.Place, u topology.UserI
 		return setTime(item, at, r.LocalTime, zone, s.deps.Now())
 	})
 	return describe(item, zone), err
+}
+
+// SendNow makes one of a user's messages due, unless it is being sent. It also retries a failed one.
+func (s *Service) SendNow(ctx context.Context, p topology.Place, u topology.UserID, id string) (chat.Scheduled, error) {
+	author, err := s.deps.Directory.User(ctx, p, u)
+	if err != nil {
+		return chat.Scheduled{}, err
+	}
+	item, err := s.deps.Directory.ScheduledItem(ctx, p, u, id)
+	if err != nil {
+		return chat.Scheduled{}, err
+	}
+	if item.Kind != kindMessage {
+		return chat.Scheduled{}, problem.New(problem.Invalid, "cannot send a reminder early; change its time instead")
+	}
+	if err := s.checkMayPost(ctx, p, author, item); err != nil {
+		return chat.Scheduled{}, err
+	}
+	item, err = s.deps.Directory.UpdateScheduled(ctx, p, u, id, func(item *directory.Scheduled) error {
+		item.Due, item.Failure = s.deps.Now().UnixMicro(), ""
+		return nil
+	})
+	return describe(item, s.zoneOf(author)), err
 }
 
 // Cancel deletes one of a user's items, unless it is being sent.

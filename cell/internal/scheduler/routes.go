@@ -3,12 +3,10 @@ package scheduler
 import (
 	"cmp"
 	"context"
-	"fmt"
 	"net/http"
 
 	"parley/cell/internal/command"
 	"parley/cell/internal/route"
-	"parley/internal/paging"
 	"parley/internal/problem"
 	"parley/internal/wire/chat"
 )
@@ -20,16 +18,12 @@ type createIn struct {
 	Body      chat.ScheduleRequest
 }
 
-type listIn struct {
-	After string `query:"after" doc:"pagination cursor: the next field of the previous page"`
-}
-
 type updateIn struct {
 	ID   string `path:"scheduled_id"`
 	Body chat.UpdateScheduledRequest
 }
 
-type cancelIn struct {
+type itemIn struct {
 	ID string `path:"scheduled_id"`
 }
 
@@ -38,6 +32,7 @@ func Register(r *route.Router, s *Service) command.Builtin {
 	const all, one = "/api/v1/scheduled", "/api/v1/scheduled/{scheduled_id}"
 	route.Add(r, route.Guests, http.MethodPost, all, "create-scheduled", "Schedule a message or a reminder", http.StatusCreated, chat.BodyBytesMax, asUser(s.serveCreate))
 	route.Add(r, route.Guests, http.MethodGet, all, "list-scheduled", "List the caller's scheduled messages and reminders", http.StatusOK, 0, asUser(s.serveList))
+	route.Add(r, route.Guests, http.MethodPost, one+"/send", "send-scheduled", "Send a scheduled message now", http.StatusOK, 0, asUser(s.serveSendNow))
 	route.Add(r, route.Guests, http.MethodPatch, one, "update-scheduled", "Change a scheduled message or a reminder", http.StatusOK, chat.BodyBytesMax, asUser(s.serveUpdate))
 	route.Add(r, route.Guests, http.MethodDelete, one, "cancel-scheduled", "Cancel a scheduled message or a reminder", http.StatusNoContent, 0, asUser(s.serveCancel))
 	return remindCommand{service: s, router: r}.builtin()
@@ -60,20 +55,21 @@ func (s *Service) serveCreate(ctx context.Context, c route.Caller, in *createIn)
 	return route.Respond(out), err
 }
 
-func (s *Service) serveList(ctx context.Context, c route.Caller, in *listIn) (*route.Body[chat.ScheduledPage], error) {
-	items, err := s.List(ctx, c.Place, c.User)
-	var page chat.ScheduledPage
-	page.Items, page.Next, page.HasMore = paging.After(items, in.After, cursorOf)
+func (s *Service) serveList(ctx context.Context, c route.Caller, in *Query) (*route.Body[chat.ScheduledPage], error) {
+	page, err := s.Page(ctx, c.Place, c.User, *in)
 	return route.Respond(page), err
 }
 
-func cursorOf(item *chat.Scheduled) string { return fmt.Sprintf("%017d-%s", int64(item.At), item.ID) }
+func (s *Service) serveSendNow(ctx context.Context, c route.Caller, in *itemIn) (*route.Body[chat.Scheduled], error) {
+	out, err := s.SendNow(ctx, c.Place, c.User, in.ID)
+	return route.Respond(out), err
+}
 
 func (s *Service) serveUpdate(ctx context.Context, c route.Caller, in *updateIn) (*route.Body[chat.Scheduled], error) {
 	out, err := s.Update(ctx, c.Place, c.User, in.ID, in.Body)
 	return route.Respond(out), err
 }
 
-func (s *Service) serveCancel(ctx context.Context, c route.Caller, in *cancelIn) (*struct{}, error) {
+func (s *Service) serveCancel(ctx context.Context, c route.Caller, in *itemIn) (*struct{}, error) {
 	return &struct{}{}, s.Cancel(ctx, c.Place, c.User, in.ID)
 }

@@ -11,6 +11,7 @@ import (
 	"parley/cell/channel"
 	"parley/cell/directory"
 	"parley/cell/history"
+	"parley/cell/internal/mention"
 	"parley/internal/problem"
 	"parley/internal/topology"
 	"parley/internal/wire/chat"
@@ -26,6 +27,7 @@ const (
 // The refusals of the scheduler itself. The channel server has the others.
 var (
 	errDeactivated = problem.New(problem.Denied, "your account was deactivated")
+	errNoScope     = problem.New(problem.Denied, "the bot no longer has the scope chat:write")
 	errLocked      = problem.New(problem.Denied, "the workspace was locked after a failover or a restore from backup; check whether it was sent before that")
 	errUnconfirmed = problem.New(problem.Conflict, "an outage interrupted the delivery; check whether it was sent")
 )
@@ -125,12 +127,30 @@ func (b *batch) checkAccess(ctx context.Context, author directory.User, item dir
 		return errUnconfirmed
 	case author.Inactive:
 		return errDeactivated
+	case item.Failure != "":
+		return problem.New(problem.Denied, "%s", item.Failure)
 	case b.locked:
 		return errLocked
 	case item.LinkChannel != "":
 		_, err = directory.Readable(ctx, b.deps.Directory, b.place, author.ID, false, item.LinkChannel)
 	}
+	if err == nil && author.Bot {
+		err = b.checkScope(ctx, author.ID)
+	}
 	return err
+}
+
+// checkScope repeats the check that the edge made when a bot scheduled its message.
+func (b *batch) checkScope(ctx context.Context, u topology.UserID) error {
+	bot, err := b.deps.Directory.Bot(ctx, b.place, u)
+	switch {
+	case problem.Is(err, problem.NotFound): // a bot user with an ordinary token has no scopes
+		return nil
+	case err == nil && !slices.Contains(bot.Scopes, "chat:write"):
+		return errNoScope
+	default:
+		return err
+	}
 }
 
 // postOf returns the same post for every attempt of an occurrence.
@@ -149,7 +169,7 @@ func (b *batch) postOf(item directory.Scheduled) channel.Post {
 }
 
 func keyOf(item directory.Scheduled) string {
-	return "scheduled:" + item.ID + ":" + strconv.FormatInt(item.Due, 10)
+	return mention.ScheduledKeyPrefix + item.ID + ":" + strconv.FormatInt(item.Due, 10)
 }
 
 // wasPosted reports whether the channel has a post that was first attempted at the given time. It returns
