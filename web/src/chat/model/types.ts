@@ -542,6 +542,8 @@ export interface Timeline {
   readonly loading: boolean
   /** The error message if the first page failed to load. `reload()` retries. */
   readonly problem?: string
+  /** True while `items` are cached messages that stand in for a slow or failed load. They are not marked as read. */
+  readonly provisional?: boolean
   readonly atStart: boolean
   readonly atEnd: boolean
   /** Loads another page and resolves once `items` is updated. Messages at the opposite end may be evicted. */

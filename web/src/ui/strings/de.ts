@@ -58,7 +58,8 @@ export const chat: typeof en.chat = {
   you: 'du',
   found: 'Ergebnisse',
   offline:
-    'Du bist offline. Du kannst weiter lesen und schreiben. Deine Nachrichten werden gesendet, sobald du wieder online bist.',
+    'Du bist offline. Du kannst weiter lesen und schreiben. Deine Nachrichten werden gesendet, sobald du online bist und Parley geöffnet ist.',
+  olderNotLoaded: 'Für frühere Nachrichten brauchst du eine Verbindung.',
   reconnecting: 'Verbindung unterbrochen. Sie wird wiederhergestellt …',
   lock: {
     forced_failover: 'Dieser Workspace ist nach einem erzwungenen Failover gesperrt.',

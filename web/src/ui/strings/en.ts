@@ -57,7 +57,9 @@ export const chat = {
   name: 'Name',
   you: 'you',
   found: 'Results',
-  offline: 'You are offline. You can keep reading and writing, and your messages will be sent when you reconnect.',
+  offline:
+    'You are offline. You can keep reading and writing. Your messages will be sent when you are online with Parley open.',
+  olderNotLoaded: 'Earlier messages need a connection.',
   reconnecting: 'Connection lost. Reconnecting…',
   lock: {
     forced_failover: 'This workspace is locked after a forced failover.',
