@@ -62,7 +62,8 @@
     return last < 0 ? items.length : last + 1
   })
   const rows = $derived(items.slice(from, to))
-  const complete = $derived(to === items.length && timeline.atEnd)
+  const complete = $derived(to === items.length && (timeline.atEnd || !!timeline.provisional))
+  const disconnected = $derived(nav.workspace?.status === 'offline' || nav.workspace?.status === 'reconnecting')
 
   let box = $state<HTMLElement>()
   let list = $state<HTMLElement>()
@@ -75,6 +76,7 @@
   let marked = ''
   let busy = false
   let placed = false
+  let wasProvisional = false
   let visited: number | undefined
 
   /** Returns the index of a range boundary, or of its successor if it was deleted, or -1 if it is outside the window. */
@@ -114,11 +116,14 @@
   }
 
   // When the first messages arrive, scroll to the target, the first unread message or the end, in that order of
-  // preference. After that, scroll only for a new target.
+  // preference. After that, scroll only for a new target, or when the server's messages replace provisional ones.
   $effect(() => {
     if (items.length === 0 || !box) return
+    const replaced = wasProvisional && !timeline.provisional
+    wasProvisional = !!timeline.provisional
+    if (replaced) visited = undefined
     const wanted = target && target.visit !== visited && indexOf(target.messageId) >= 0 ? target : undefined
-    if (placed && !wanted) return
+    if (placed && !wanted && !(replaced && firstUnread)) return
     untrack(() => {
       placed = true
       visited = wanted?.visit
@@ -131,6 +136,7 @@
   $effect(() => {
     void rows
     void timeline.atEnd
+    void disconnected
     untrack(() => {
       if (!placed || !anchor) return
       anchor.restore(complete)
@@ -183,7 +189,7 @@
   }
 
   function load(more: () => Promise<void>) {
-    if (busy) return
+    if (busy || disconnected || timeline.provisional) return
     busy = true
     toastOnError(
       more().finally(() => {
@@ -201,7 +207,7 @@
     if (document.visibilityState !== 'visible' || !document.hasFocus()) return
     const seen = firstBelow(list.children, box.getBoundingClientRect().bottom + 4)
     const id = rows.slice(0, seen).findLast((m) => m.id)?.id
-    if (!id || id === marked) return
+    if (!id || id === marked || timeline.provisional) return
     marked = id
     timeline.markRead(id)
   }
@@ -343,9 +349,15 @@
     onkeydown={onKeydown}
   >
     <div class={['top', { inThread }]}>
-      {#if timeline.atStart && from === 0 && !timeline.loading}
+      {#if timeline.atStart && from === 0 && (!timeline.loading || timeline.provisional)}
         {@render start?.()}
         {@render ephemeralRows(ephemeralsBetween(undefined, items[0]))}
+      {:else if items.length > 0 && from === 0 && (disconnected || timeline.problem)}
+        {#if inThread}{@render start?.()}{/if}
+        <p class="missing">
+          {t.olderNotLoaded}
+          {#if !disconnected}<Button small onclick={() => toastOnError(timeline.reload())}>{t.tryAgain}</Button>{/if}
+        </p>
       {:else if items.length > 0}
         <div class="loading"><Progress label={t.loadingOlder} /></div>
       {/if}
@@ -429,6 +441,13 @@
   .end {
     flex: none;
     height: var(--s3);
+  }
+
+  .missing {
+    padding: var(--s4);
+    color: var(--quiet);
+    font-size: var(--small);
+    text-align: center;
   }
 
   .loading {
