@@ -79,6 +79,7 @@
 
 {#if !room}
   <h1 class="unseen">{workspace.name}</h1>
+  <Status {workspace} />
   <Empty icon={Hash} title={workspace.channels.length > 0 ? t.chooseChannel : t.noChannels}>
     {#if workspace.me.guest}
       {t.guestNoChannels}
@@ -88,6 +89,7 @@
     {/if}
   </Empty>
 {:else if channel?.noAccess}
+  <Status {workspace} />
   <h1 class="unseen">{workspace.name}</h1>
   <Empty icon={Lock} title={t.noAccess}>
     <p class="explanation">{t.noAccessHint}</p>
