@@ -21,6 +21,8 @@ const (
 	index = "index.html"
 	// assets is the directory of files that have a content hash in their names.
 	assets = "assets/"
+	// shareTarget is where browsers post what a user shares with the installed chat.
+	shareTarget = "share"
 
 	cacheImmutable  = "public, max-age=31536000, immutable"
 	cacheRevalidate = "no-cache" // revalidated on each use; an unchanged file gets a 304
@@ -146,6 +148,9 @@ func (s *site) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		f, ok = s.files[index], true
 	}
 	switch {
+	case name == shareTarget && r.Method == http.MethodPost:
+		// No service worker has taken the content. The page asks the user to share it again.
+		http.Redirect(w, r, "/?share", http.StatusSeeOther)
 	case !ok:
 		problem.Write(w, problem.New(problem.NotFound, "no such path: %s", r.URL.Path))
 	case r.Method != http.MethodGet && r.Method != http.MethodHead:

@@ -43,6 +43,14 @@ func read(t *testing.T, r io.Reader) string {
 	return string(b)
 }
 
+func TestHandler_ShareWithoutServiceWorker(t *testing.T) {
+	w := httptest.NewRecorder()
+	web.Handler(built()).ServeHTTP(w, httptest.NewRequestWithContext(t.Context(), http.MethodPost, "/share", nil))
+	if to := w.Header().Get("Location"); w.Code != http.StatusSeeOther || to != "/?share" {
+		t.Errorf("got status %d and location %q, want a redirect to /?share", w.Code, to)
+	}
+}
+
 func TestHandler_Paths(t *testing.T) {
 	h := web.Handler(built())
 	for name, c := range map[string]struct {

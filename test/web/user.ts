@@ -1,6 +1,13 @@
 import { existsSync } from 'node:fs'
 import { join } from 'node:path'
-import { chromium, type Browser, type BrowserContext, type Locator, type Page } from 'playwright-core'
+import {
+  chromium,
+  type Browser,
+  type BrowserContext,
+  type BrowserContextOptions,
+  type Locator,
+  type Page,
+} from 'playwright-core'
 
 const programs = [
   process.env.CHROMIUM ?? '',
@@ -44,10 +51,11 @@ export class User {
   }
 
   /** Creates a user with a blank page. */
-  static async create(browser: Browser): Promise<User> {
+  static async create(browser: Browser, options: BrowserContextOptions = {}): Promise<User> {
     const context = await browser.newContext({
       locale: 'en-GB',
       viewport: { width: 1280, height: 800 },
+      ...options,
     })
     const page = await context.newPage()
     const p = new User(context, page)

@@ -1,6 +1,7 @@
 import { svelte } from '@sveltejs/vite-plugin-svelte'
 import { fileURLToPath } from 'node:url'
 import { defineConfig, type UserConfig } from 'vite'
+import { precache } from './precache.ts'
 import { workerLicenses } from './worker-licenses.ts'
 
 const path = (relative: string) => fileURLToPath(new URL(relative, import.meta.url))
@@ -14,7 +15,7 @@ export function app(name: 'chat' | 'console', port: number, extra: UserConfig = 
     publicDir: path(`../src/${name}/public`),
     // Edges and control nodes serve the clients at the root path.
     base: '/',
-    plugins: [svelte({ configFile: path('../svelte.config.js') }), licenses.append],
+    plugins: [svelte({ configFile: path('../svelte.config.js') }), licenses.append, name === 'chat' && precache()],
     worker: { format: 'es', plugins: () => [licenses.collect] },
     build: {
       outDir: path(`../dist/${name}`),

@@ -8,11 +8,15 @@
   import { Navigation, setNavigation } from './navigation.svelte'
   import type { App } from './model/types'
   import { maintainPush } from './notifications'
+  import { hasShare } from './share/storage'
   import Shell from './Shell.svelte'
   import SignIn from './SignIn.svelte'
   import { t } from './t'
 
   let { app }: { app: App } = $props()
+
+  let sharing = $state(false)
+  void hasShare().then((found) => (sharing = found))
 
   // The model never changes during the lifetime of the page.
   // svelte-ignore state_referenced_locally
@@ -67,6 +71,11 @@
   {:catch err}{@render unavailable(err)}{/await}
 {:else}
   <Shell />
+  {#if sharing}
+    {#await import('./share/Share.svelte') then { default: Share }}
+      <Share current={workspace} onclose={() => (sharing = false)} />
+    {/await}
+  {/if}
 {/if}
 <Toasts />
 

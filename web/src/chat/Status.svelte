@@ -11,7 +11,8 @@
   /** Banners for the connection status, a locked workspace, the notification prompt and channel notices. */
   let { workspace }: { workspace: Workspace } = $props()
   const nav = getNavigation()
-  const waiting = $derived(workspace.unsent.length)
+  const waiting = $derived(workspace.unsent.filter((m) => m.state === 'sending').length)
+  const failed = $derived(workspace.unsent.filter((m) => m.state === 'failed').length)
   const recovery = $derived(workspace.recovery)
 
   $effect(() => void recovery?.load().catch(() => undefined))
@@ -23,6 +24,11 @@
   }
 </script>
 
+{#if failed > 0 && nav.route.view !== 'drafts'}
+  {#await import('./feeds/FailedNotice.svelte') then { default: FailedNotice }}
+    <div><FailedNotice count={failed} /></div>
+  {/await}
+{/if}
 {#if workspace.status === 'reconnecting' || workspace.status === 'offline'}
   <div>
     <Notice kind="warn">

@@ -1,25 +1,84 @@
-import { beforeAll, expect, test, vi } from 'vitest'
+import { beforeAll, beforeEach, expect, test, vi } from 'vitest'
 import app from './index.html?raw'
 
 const html = (body: string, status = 200) => new Response(body, { status, headers: { 'Content-Type': 'text/html' } })
 
+const stored = new Map<string, Response>()
+/** The files that the server has, besides the page. */
+let files: Record<string, string>
+
 beforeAll(async () => {
-  const stored = new Map<unknown, Response>()
-  const cache = { put: stored.set.bind(stored), match: (key: unknown) => stored.get(key)?.clone() }
+  const cache = {
+    put: stored.set.bind(stored),
+    delete: stored.delete.bind(stored),
+    keys: () => [...stored.keys()],
+    match: (key: string) => stored.get(key)?.clone(),
+  }
   vi.stubGlobal('caches', { open: () => cache })
   await import('./worker')
 })
 
-/** Navigates while the network returns `network`, or is down. Returns undefined if the worker does not intervene. */
-function navigate(path: string, network?: Response): Promise<Response> | undefined {
-  vi.stubGlobal('fetch', () => (network ? Promise.resolve(network) : Promise.reject(new TypeError('offline'))))
-  let response: Promise<Response> | undefined
-  const request = { url: location.origin + path, method: 'GET', mode: 'navigate' }
-  self.dispatchEvent(
-    Object.assign(new Event('fetch'), { request, respondWith: (r: Promise<Response>) => (response = r) }),
-  )
-  return response
+beforeEach(() => {
+  stored.clear()
+  files = { '/precache.json': '["/theme.js"]', '/theme.js': 'theme' }
+})
+
+/** Sends a request while the network returns `network`, or is down. `done` waits for the worker's background work. */
+function send(path: string, network?: Response | Promise<Response>, mode = 'navigate') {
+  vi.stubGlobal('fetch', async (what: Request | string) => {
+    if (typeof what === 'string') return new Response(files[what], { status: what in files ? 200 : 404 })
+    return network ?? Promise.reject(new TypeError('offline'))
+  })
+  const work: Promise<unknown>[] = []
+  const responses: Promise<Response>[] = []
+  const request = { url: location.origin + path, method: 'GET', mode }
+  const methods = { respondWith: responses.push.bind(responses), waitUntil: work.push.bind(work) }
+  self.dispatchEvent(Object.assign(new Event('fetch'), { request, ...methods }))
+  const done = async () => {
+    while (work.length > 0) await Promise.allSettled(work.splice(0))
+  }
+  return { response: responses[0], done }
 }
+
+/** Returns undefined if the worker does not intervene. */
+function navigate(path: string, network?: Response | Promise<Response>): Promise<Response> | undefined {
+  const { response, done } = send(path, network)
+  return response?.finally(done)
+}
+
+/** Navigates to the chat while the server responds only after the worker has. Returns the page that the browser got. */
+async function navigateSlowly(late: Response): Promise<string | undefined> {
+  let respond: (response: Response) => void = () => undefined
+  const { response, done } = send('/w/acme', new Promise((resolve) => (respond = resolve)))
+  const text = await (await response)?.text()
+  respond(late)
+  await done()
+  return text
+}
+
+test('theme.js loads while the server does not respond', async () => {
+  await navigate('/', html(app))
+  expect(await (await send('/theme.js', new Promise(() => undefined), 'no-cors').response)?.text()).toBe('theme')
+})
+
+test.each<[string, Record<string, string>, boolean]>([
+  ['replaces the cached one', { '/precache.json': '["/assets/new.js"]', '/assets/new.js': 'new' }, true],
+  ['is ignored if one of its files is missing', { '/precache.json': '["/assets/new.js"]' }, false],
+  ['is ignored if the list of files is from another version', {}, false],
+])('a new version that arrives late %s', async (_, added, replaces) => {
+  const next = app.replace('./main.ts', '/assets/new.js')
+  await navigate('/', html(app))
+  Object.assign(files, added)
+  expect(await navigateSlowly(html(next))).toBe(app)
+  expect(await (await navigate('/'))?.text()).toBe(replaces ? next : app)
+})
+
+test("a slow proxy's login page reaches the browser on the next navigation", async () => {
+  await navigate('/', html(app))
+  expect(await navigateSlowly(html('Sign in', 401))).toBe(app)
+  const slow = new Promise<Response>((resolve) => setTimeout(() => resolve(html('Sign in', 401)), 600))
+  expect((await navigate('/', slow))?.status).toBe(401)
+})
 
 test.each([
   ['a redirect', html('', 302)],

@@ -1,8 +1,8 @@
 /**
  * The service worker, which lets the client start offline. Assets have content hashes in their names and are served
- * cache-first. The HTML page is served network-first. Messages are cached by the page, not here. The worker also shows
- * push messages as notifications and opens the message when one is clicked. For push messages, each account registers
- * this script again under its own scope (see push.ts).
+ * cache-first. The HTML page is served network-first, with a short timeout. Messages are cached by the page, not here.
+ * The worker also receives what other apps share, shows push messages as notifications and opens the message when one
+ * is clicked. For push messages, each account registers this script again under its own scope (see push.ts).
  */
 import type { NotificationTarget } from './notifications'
 
@@ -48,7 +48,16 @@ interface Page {
 
 const cacheName = 'parley-1'
 const page = '/'
-const networkTimeoutMs = 2_000
+/** This cache entry exists while a proxy answers in place of the chat, for example with its login page. */
+const interceptedKey = '/intercepted'
+/** How long a navigation waits for the server before it gets the cached page: for the chat, and for other pages. */
+const chatTimeoutMs = 400
+const otherTimeoutMs = 2_000
+const downloadTimeoutMs = 120_000
+/** share/storage.ts repeats these names, because a classic worker cannot import a module. */
+const shareCache = 'parley-share'
+const sharePath = '/share'
+const shareMaxBytes = 200 * 2 ** 20
 const registerTimeoutMs = 20_000
 /** Enough for the assets of several client versions. */
 const filesMax = 500
@@ -72,9 +81,12 @@ scope.addEventListener('install', (e: Extended) => e.waitUntil(session ? scope.s
 scope.addEventListener('activate', (e: Extended) => e.waitUntil(scope.clients.claim()))
 scope.addEventListener('fetch', (e: Fetched) => {
   const url = new URL(e.request.url)
-  if (e.request.method !== 'GET' || url.origin !== location.origin) return
-  if (e.request.mode === 'navigate' && !url.pathname.startsWith('/api/')) e.respondWith(open(e.request))
-  else if (url.pathname.startsWith('/assets/')) e.respondWith(file(e.request))
+  const { method, mode } = e.request
+  if (url.origin !== location.origin) return
+  if (method === 'POST' && url.pathname === sharePath) e.respondWith(receiveShare(e.request))
+  if (method !== 'GET') return
+  if (mode === 'navigate' && !url.pathname.startsWith('/api/')) e.respondWith(open(e, url.pathname))
+  else if (/^\/(assets\/|icon[.-]|theme\.js$)/.test(url.pathname)) e.respondWith(file(e, url.pathname))
 })
 scope.addEventListener('notificationclick', (e: Clicked) => e.waitUntil(openNotification(e.notification)))
 scope.addEventListener('push', (e: Pushed) => e.waitUntil(showPush(payloadOf(e))))
@@ -130,16 +142,49 @@ async function openNotification(notification: Notification): Promise<void> {
   await client.focus()
 }
 
+/** Stores the form that another app has shared, and opens the page, which also reports a missing form. */
+async function receiveShare(request: Request): Promise<Response> {
+  try {
+    await caches.delete(shareCache)
+    const body = await request.blob()
+    const headers = { 'Content-Type': request.headers.get('Content-Type') ?? '' }
+    if (body.size <= shareMaxBytes)
+      await (await caches.open(shareCache)).put(sharePath, new Response(body, { headers }))
+  } catch {
+    // Storage is full or blocked.
+  }
+  return Response.redirect(`${location.origin}/?share`, 303)
+}
+
 async function install(): Promise<void> {
-  const cache = await caches.open(cacheName)
-  const response = await fetch(page, { cache: 'no-cache' })
+  const response = await download(page)
   if (!(await isApp(response))) throw new Error('the server did not return the app')
-  const files = [...(await response.clone().text()).matchAll(/(?:src|href)="(\/[^"]+)"/g)].map((m) => m[1] ?? page)
-  await cache.addAll(files)
-  await cache.put(page, response)
+  await saveApp(await caches.open(cacheName), response)
   await scope.skipWaiting()
 }
 
+const download = (what: Request | string) => fetch(what, { signal: AbortSignal.timeout(downloadTimeoutMs) })
+
+/** Caches a version of the client. The page comes last, so an interrupted download leaves the previous version usable. */
+async function saveApp(cache: Cache, response: Response): Promise<void> {
+  const files = (await (await download('/precache.json')).json()) as string[]
+  const linked = (await response.clone().text()).match(/\/assets\/[^"]+/g) ?? []
+  // During an upgrade, the page and the list can come from different releases.
+  if (!linked.every((path) => files.includes(path))) throw new Error('precache.json belongs to another version')
+  await Promise.all(
+    files.map(async (path) => {
+      if (path.startsWith('/assets/') && (await cache.match(path))) return
+      const downloaded = await download(path)
+      if (!isFile(downloaded)) throw new Error(`the server did not return ${path}`)
+      await cache.put(path, downloaded)
+    }),
+  )
+  await cache.put(page, response)
+  for (const old of (await cache.keys()).slice(0, -filesMax))
+    if (![page, ...files].includes(new URL(old.url).pathname)) await cache.delete(old)
+}
+
+const isFile = (response: Response) => response.ok && !response.redirected && !isHtml(response)
 const isHtml = (response: Response) => !!response.headers.get('Content-Type')?.startsWith('text/html')
 
 /** Distinguishes the app's page from other files and from a proxy's login page. */
@@ -149,32 +194,37 @@ async function isApp(response: Response): Promise<boolean> {
 }
 
 /**
- * Fetches the HTML page, falling back to the cache if the server is unavailable. Redirects and authentication
- * challenges reach the browser. All routes share one cached page.
+ * Fetches the HTML page, falling back to the cache if the server is slow or unavailable. A late response still updates
+ * the cache. Redirects and authentication challenges reach the browser, late ones on the next navigation. All routes
+ * share one cached page.
  */
-async function open(request: Request): Promise<Response> {
+async function open(e: Fetched, path: string): Promise<Response> {
   const cache = await caches.open(cacheName)
-  try {
-    const response = await fetch(request, { signal: AbortSignal.timeout(networkTimeoutMs) })
-    if (response.status >= 500) throw new Error(response.statusText)
-    if (await isApp(response)) await cache.put(page, response.clone())
+  const isChat = path === page || path.startsWith('/w/')
+  const [cached, intercepted] = await Promise.all([cache.match(page), cache.match(interceptedKey)])
+  const cachedHtml = await cached?.clone().text()
+  const network = download(e.request).then(async (response) => {
+    if (response.status >= 500) return cached ?? response
+    if (await isApp(response)) {
+      e.waitUntil(cache.delete(interceptedKey))
+      // If the update fails, the next navigation repeats it.
+      if ((await response.clone().text()) !== cachedHtml) e.waitUntil(saveApp(cache, response.clone()))
+    } else if (isChat) e.waitUntil(cache.put(interceptedKey, new Response()))
     return response
-  } catch {
-    return (await cache.match(page)) ?? fetch(request)
-  }
+  })
+  if (!cached) return network
+  const settled = network.catch(() => cached)
+  e.waitUntil(settled)
+  const timeoutMs = isChat && !intercepted ? chatTimeoutMs : otherTimeoutMs
+  return Promise.race([settled, new Promise<Response>((resolve) => setTimeout(() => resolve(cached), timeoutMs))])
 }
 
-async function file(request: Request): Promise<Response> {
+async function file(e: Fetched, path: string): Promise<Response> {
   const cache = await caches.open(cacheName)
-  const cached = await cache.match(request)
+  const cached = await cache.match(path)
   if (cached) return cached
-  const response = await fetch(request)
-  if (response.ok && !response.redirected && !isHtml(response)) {
-    await cache.put(request, response.clone())
-    const all = await cache.keys()
-    for (const old of all.slice(0, Math.max(0, all.length - filesMax)))
-      if (new URL(old.url).pathname !== page) await cache.delete(old)
-  }
+  const response = await fetch(e.request)
+  if (isFile(response)) e.waitUntil(cache.put(path, response.clone()))
   return response
 }
 

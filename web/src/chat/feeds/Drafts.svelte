@@ -7,11 +7,13 @@
   import { getNavigation } from '../navigation.svelte'
   import { s } from '../sidebar/strings'
   import { t } from '../t'
+  import FailedMessage from './FailedMessage.svelte'
   import ScrollArea from './ScrollArea.svelte'
 
   let { workspace }: { workspace: Workspace } = $props()
   const nav = getNavigation()
 
+  const failed = $derived(workspace.unsent.filter((m) => m.state === 'failed'))
   const entries = $derived(
     workspace.draftList
       .flatMap((draft) => {
@@ -35,10 +37,11 @@
 </script>
 
 <ScrollArea>
-  {#if entries.length === 0}
+  {#if entries.length + failed.length === 0}
     <Empty icon={Pencil} title={s.noDrafts}><p>{s.noDraftsHint}</p></Empty>
   {:else}
     <ul>
+      {#each failed as message (message.key)}<FailedMessage {workspace} {message} />{/each}
       {#each entries as { draft, place } (`${draft.channelId}/${draft.rootId}`)}
         <li>
           <button class="bare" onclick={() => open(draft)}>

@@ -1,3 +1,4 @@
+import { deleteShare } from '../share/storage'
 import { Activity } from './activity'
 import { Api, browser, PublicApi, Edges, idempotencyKey, sleep, type Transport } from './api'
 import { deviceName, pushDeviceKey } from './device'
@@ -183,7 +184,7 @@ export class AppModel implements T.App {
     w.drafts.clear()
     w.draftSync.clear()
     w.uploads.clear()
-    await this.env.deleteStore(nameOf(w.sessionInfo))
+    await Promise.all([this.env.deleteStore(nameOf(w.sessionInfo)), deleteShare()])
   }
 
   #onNetworkChange = ({ type }: Event): void => {
@@ -207,6 +208,7 @@ export class AppModel implements T.App {
     const hidden = globalThis.document?.visibilityState === 'hidden'
     for (const w of this.workspaces) {
       if (hidden || !this.#activity.active) w.readState.flush() // timers may not run again
+      if (hidden) void Promise.all([w.cache.flush(), w.channelList.save()])
       w.stream.setActive(this.#activity.active && !(hidden && localStorage.getItem(pushDeviceKey(w.id))))
     }
   }

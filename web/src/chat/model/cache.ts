@@ -9,12 +9,20 @@ export interface Tail extends Row {
   whole: boolean
 }
 
-/** The cursor of each cached channel. Its tails reflect every change up to this `rev`. */
-interface Cursors extends Row {
+/** The lists of single messages, which stay cached after they have left their channel's tail. */
+const lists = ['mentions', 'roots'] as const
+type List = (typeof lists)[number]
+
+/**
+ * The cursor of each cached channel. Its tails and single messages reflect every change up to this `rev`. The lists are
+ * in this row so that an earlier client, which would not update them, deletes them when it writes a cursor.
+ */
+interface Cursors extends Row, Partial<Record<List, WireMessage[]>> {
   revs: Record<string, number>
 }
 
 const tailMax = 100
+const listMax = 100
 const flushMs = 400
 const retryMs = 5_000
 /** The number of most recently opened channels that stay cached at startup. */
@@ -25,7 +33,7 @@ export function tailId(channelId: string, rootId = ''): string {
 }
 
 type Operation = { channel: string; root?: string } & (
-  | { kind: 'page'; rev: number; messages: readonly WireMessage[] }
+  | { kind: 'page'; rev: number; messages: readonly WireMessage[]; list?: List }
   | { kind: 'change'; rev: number; change?: MessageChange }
   | { kind: 'erase'; messageId: string }
   | { kind: 'drop' }
@@ -62,6 +70,28 @@ export class MessageCache {
     return this.flush()
   }
 
+  /** Deletes all messages, including those that other tabs cached, because the session has ended. */
+  async clear(): Promise<void> {
+    await this.close()
+    await this.open()
+    for (const id of [...this.revs.keys()]) this.drop(id)
+  }
+
+  /** Returns the messages of a list that reflect every change that this tab has received so far. */
+  async list(name: List): Promise<WireMessage[]> {
+    const revs = new Map(this.revs)
+    await this.flush()
+    const row = await this.store.get<Cursors>('about', 'cursors')
+    const isCurrent = (id: string) => this.revs.has(id) && (row?.revs[id] ?? -1) >= (revs.get(id) ?? Infinity)
+    return row?.[name]?.filter((m) => isCurrent(m.channel_id)) ?? []
+  }
+
+  /** Returns a message from its channel's tail or from one of the lists. */
+  async find(channel: string, id: string): Promise<WireMessage | undefined> {
+    const [tail, ...listed] = await Promise.all([this.tail(channel), ...lists.map((name) => this.list(name))])
+    return [...(tail?.messages ?? []), ...listed.flat()].find((m) => m.message_id === id && m.channel_id === channel)
+  }
+
   /** Returns a tail if it reflects every change that this tab has received so far. */
   async tail(channel: string, root = ''): Promise<Tail | undefined> {
     const rev = this.revs.get(channel)
@@ -76,8 +106,26 @@ export class MessageCache {
 
   /** Caches the newest messages. They must reflect every change up to `rev`, the stream's current cursor. */
   putPage(channel: string, root: string, messages: readonly WireMessage[], rev: number): void {
+    if (this.#closed) return
     this.revs.set(channel, rev)
     this.#add({ kind: 'page', channel, root, messages, rev })
+  }
+
+  /** Adds a message to a list. It must reflect every change up to `rev`, the stream's cursor if it has one. */
+  putSingle(list: List, m: WireMessage, rev: number | undefined): void {
+    if (this.#closed || rev === undefined) return
+    this.revs.set(m.channel_id, rev)
+    this.#add({ kind: 'page', channel: m.channel_id, messages: [m], rev, list })
+  }
+
+  /** Records a change from the stream. A new message starts a tail if its channel or thread has none. */
+  keep(change: MessageChange): void {
+    const { channel_id: channel, rev } = change
+    if (change.type !== 'message') return this.recordChange(channel, rev, change)
+    const { root } = targetOf(change)
+    // Another tab may have cached the channel. The page alone would replace its messages.
+    this.#add({ kind: 'change', channel, root, rev, change })
+    this.putPage(channel, root, [change.message], rev)
   }
 
   /** Marks a channel as recently used, so that it is evicted last. */
@@ -146,6 +194,7 @@ export class MessageCache {
 class Batch {
   readonly #revs: Map<string, number>
   readonly #tails: Map<string, Tail>
+  readonly #lists: Record<List, WireMessage[]>
   readonly #dropped = new Set<string>()
 
   constructor(
@@ -154,6 +203,7 @@ class Batch {
     tails: readonly (Tail | undefined)[],
   ) {
     this.#revs = new Map(Object.entries(cursors?.revs ?? {}))
+    this.#lists = { mentions: cursors?.mentions ?? [], roots: cursors?.roots ?? [] }
     this.#tails = new Map(tails.filter((t) => t !== undefined).map((t) => [t.id, t]))
   }
 
@@ -164,21 +214,21 @@ class Batch {
       case 'drop':
         return this.#drop(op.channel)
       case 'erase':
-        return this.#map(id, (m) => (m.message_id === op.messageId ? tombstone(m) : m))
+        return this.#map(op, (m) => (m.message_id === op.messageId ? tombstone(m) : m))
       case 'page':
         if (at !== undefined && op.rev < at) return // another tab has stored changes that the page may lack
         if (at !== undefined && op.rev > at) this.#drop(op.channel)
         this.#revs.set(op.channel, op.rev)
-        return this.#merge(id, op.messages)
+        return op.list ? this.#addToList(op.list, op.messages) : this.#merge(id, op.messages)
       case 'change': {
         if (at === undefined || op.rev <= at) return
         if (op.rev > at + 1) return this.#drop(op.channel)
         this.#revs.set(op.channel, op.rev)
         const { change } = op
         if (!change) return
-        // Cache a thread only after the user has opened it.
+        // Only a page starts a thread's tail.
         if (change.type === 'message' && (!op.root || this.#tails.has(id))) this.#merge(id, [change.message])
-        for (const tail of new Set([id, op.channel])) this.#map(tail, (m) => applyChange(m, change, this.me))
+        this.#map(op, (m) => applyChange(m, change, this.me))
       }
     }
   }
@@ -190,7 +240,7 @@ class Batch {
   }
 
   writes(): Writes {
-    const cursors: Cursors = { id: 'cursors', revs: Object.fromEntries(this.#revs) }
+    const cursors: Cursors = { id: 'cursors', revs: Object.fromEntries(this.#revs), ...this.#lists }
     return {
       drop: [...this.#dropped].map((id) => ['tails', id]),
       dropPrefix: [...this.#dropped].map((id) => ['tails', `${id}/`]),
@@ -201,12 +251,26 @@ class Batch {
   #drop(channel: string): void {
     this.#revs.delete(channel)
     this.#dropped.add(channel)
+    for (const name of lists) this.#lists[name] = this.#lists[name].filter((m) => m.channel_id !== channel)
     for (const id of this.#tails.keys()) if (id.split('/')[0] === channel) this.#tails.delete(id)
   }
 
-  #map(id: string, change: (m: WireMessage) => WireMessage): void {
-    const tail = this.#tails.get(id)
-    if (tail) tail.messages = tail.messages.map(change)
+  /** Changes every copy of the messages that an operation can affect. */
+  #map({ channel, root }: Operation, change: (m: WireMessage) => WireMessage): void {
+    for (const id of new Set([channel, tailId(channel, root)])) {
+      const tail = this.#tails.get(id)
+      if (tail) tail.messages = tail.messages.map(change)
+    }
+    for (const name of lists)
+      this.#lists[name] = this.#lists[name].map((m) => (m.channel_id === channel ? change(m) : m))
+  }
+
+  /** Adds messages to a list, and evicts the ones that were added least recently. */
+  #addToList(name: List, received: readonly WireMessage[]): void {
+    for (const m of received) {
+      const known = this.#lists[name].find((k) => k.message_id === m.message_id && k.channel_id === m.channel_id)
+      this.#lists[name] = [...this.#lists[name].filter((k) => k !== known), mergeCopies(known ?? m, m)].slice(-listMax)
+    }
   }
 
   /** Merges messages into a tail and keeps the contiguous range that ends with the newest message. */

@@ -15,6 +15,13 @@ interface State<E> {
   problem?: string
 }
 
+/** The entries to show until the server's first page arrives. */
+interface Fallback<E> {
+  load(): Promise<readonly E[]>
+  /** Reports whether a banner already tells the user that the server is unreachable. */
+  isDisconnected(): boolean
+}
+
 /** A paginated list that is loaded and refreshed only while a component displays it. */
 export class FeedModel<E> implements Feed<E> {
   #state = $state.raw<State<E>>({ entries: [], pages: 0 })
@@ -26,6 +33,10 @@ export class FeedModel<E> implements Feed<E> {
   readonly #subscribe = createSubscriber((notify) => {
     this.#notify = notify
     void this.reload()
+    void this.fallback?.load().then(
+      (entries) => this.#notify && this.#state.pages === 0 && this.#set({ ...this.#state, entries }),
+      () => undefined,
+    )
     return () => {
       this.#notify = undefined
       this.#state = { entries: [], pages: 0 }
@@ -37,6 +48,7 @@ export class FeedModel<E> implements Feed<E> {
     readonly fetchPage: (cursor?: string) => Promise<Page<E>>,
     readonly select: (entries: readonly E[]) => readonly E[],
     readonly keyOf: (entry: E) => string,
+    readonly fallback?: Fallback<E>,
   ) {}
 
   get #displayed(): State<E> {
@@ -44,14 +56,18 @@ export class FeedModel<E> implements Feed<E> {
     return this.#state
   }
 
+  get #readableOffline(): boolean {
+    return !!this.fallback?.isDisconnected() && this.items.length > 0
+  }
+
   get items() {
     return this.select(this.#displayed.entries)
   }
   get loading() {
-    return this.#displayed.pages === 0 && !this.problem
+    return this.#displayed.pages === 0 && !this.problem && !this.#readableOffline
   }
   get problem() {
-    return this.#displayed.problem
+    return this.#readableOffline ? undefined : this.#displayed.problem
   }
   get hasMore() {
     return !!this.#displayed.next && this.#state.entries.length < entriesMax

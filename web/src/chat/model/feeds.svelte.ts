@@ -1,9 +1,11 @@
+import type { MessageCache } from './cache'
 import type { ChannelModel } from './channel.svelte'
 import type { Channels } from './channels.svelte'
 import { FeedModel } from './feed.svelte'
 import type { MessageModel } from './message.svelte'
 import type { Messages } from './messages'
 import { channelPath } from './paths'
+import type { Stream } from './stream'
 import type { Threads } from './threads.svelte'
 import type { Page, Workspace } from './types'
 import type { Change, WireMessage, WireThreadState } from './wire'
@@ -31,9 +33,11 @@ const indexDelayMs = 2_000
 
 const messageId = (item: Item) => item.message.id
 
-interface Deps extends Pick<Workspace, 'api' | 'me'> {
-  readonly channelList: Pick<Channels, 'attach'>
+interface Deps extends Pick<Workspace, 'api' | 'me' | 'status'> {
+  readonly cache: Pick<MessageCache, 'list' | 'putSingle'>
+  readonly channelList: Pick<Channels, 'attach' | 'get'>
   readonly messages: Pick<Messages, 'get' | 'load'>
+  readonly stream: Pick<Stream, 'rev'>
   readonly threads: Pick<Threads, 'get' | 'apply'>
 }
 
@@ -46,9 +50,10 @@ export class Feeds {
     messageId,
   )
   readonly mentions = new FeedModel<Item>(
-    (after) => this.#page('/api/v1/mentions', after),
+    (after) => this.#mentionsPage(after),
     (items) => this.#withRecent(items).filter((e) => e.channel.isMember && !e.message.deleted),
     messageId,
+    { load: () => this.#cachedMentions(), isDisconnected: () => this.ws.status !== 'online' },
   )
   readonly saved = new FeedModel<Item>(
     (after) => this.#savedPage(after),
@@ -147,6 +152,31 @@ export class Feeds {
       .filter((e) => e.message.mentionsMe && !items.some((i) => i.message === e.message))
       .map((e) => ({ ...e, unread: e.message.id > e.channel.lastRead, latest: [] }))
     return [...missing, ...items].sort((a, b) => b.message.time - a.message.time)
+  }
+
+  async #mentionsPage(after?: string): Promise<Page<Item>> {
+    const { cache, stream } = this.ws
+    const page = await this.#page('/api/v1/mentions', after)
+    for (const { message, channel } of after ? [] : page.items.toReversed())
+      if (channel.live && !message.stale) cache.putSingle('mentions', message.wire, stream.rev(channel.id))
+    return page
+  }
+
+  async #cachedMentions(): Promise<Item[]> {
+    const { cache, channelList, messages, threads } = this.ws
+    const cached = await messages.load(
+      undefined,
+      () => cache.list('mentions'),
+      (list, model) => list.map(model),
+    )
+    return cached.flatMap((message) => {
+      const [channel, thread] = [channelList.get(message.channelId), threads.get(message.threadRoot)]
+      if (!channel) return []
+      const unread = message.threadRoot
+        ? message.seq > (thread?.last_read_seq ?? Infinity)
+        : message.id > channel.lastRead
+      return { message, channel, unread, latest: [] }
+    })
   }
 
   async #savedPage(after?: string): Promise<Page<Item>> {

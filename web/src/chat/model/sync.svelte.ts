@@ -34,12 +34,13 @@ const maxReplayTotal = 5_000
 const keyCheckIntervalMs = 5 * 60_000
 /** A new retention period causes a burst of events, which share one reload per this interval. */
 const expiryBatchMs = 500
+const earlyChangesMax = 100
 
 interface Deps extends Pick<Workspace, 'me' | 'notifications' | 'retention'> {
   readonly api: Pick<Api, 'renewKey'>
   readonly account: Pick<AccountModel, 'apply'>
   readonly apps: Pick<AppsModel, 'invalidate' | 'of' | 'onEvent'>
-  readonly cache: Pick<MessageCache, 'revs' | 'drop' | 'erase' | 'recordChange'>
+  readonly cache: Pick<MessageCache, 'revs' | 'clear' | 'drop' | 'erase' | 'keep' | 'putSingle' | 'recordChange'>
   readonly channelList: Pick<Channels, 'getOrPlaceholder' | 'load' | 'markDirty' | 'onEvent' | 'setMemberships'>
   readonly channelNotices: Pick<ChannelNoticesModel, 'invalidate' | 'onConnected'>
   readonly commands: Pick<CommandsModel, 'onEphemeral'>
@@ -83,6 +84,8 @@ export class Sync implements Listener {
   #keyTimer?: ReturnType<typeof setInterval>
   /** The latest retention cutoff of each channel that waits for its reload. */
   readonly #expiring = new Map<string, number>()
+  /** The changes that arrived before their conversation's `gained` event, which caches them. */
+  #earlyChanges: MessageChange[] = []
 
   constructor(readonly ws: Deps) {}
 
@@ -110,6 +113,7 @@ export class Sync implements Listener {
   onSessionEnded(): void {
     this.stop()
     this.#status = 'signedout'
+    void this.ws.cache.clear().catch(() => undefined) // the next start repeats this
   }
 
   hello(hello: Hello): Map<string, number> {
@@ -250,10 +254,13 @@ export class Sync implements Listener {
     const c = ws.channelList.getOrPlaceholder(e.channel_id)
     if (c.noAccess) return
     ws.cache.recordChange(c.id, e.rev, e)
+    if (!c.live) this.#earlyChanges = [...this.#earlyChanges.slice(1 - earlyChangesMax), e]
     ws.messages.apply(e)
     if (e.type === 'message_deleted') void ws.cache.erase(c.id, e.thread_root ?? '', e.message_id)
     if (e.type !== 'message') return
     const m = ws.messages.intern(e.message)
+    const mention = m.mentionsMe && !m.broadcastOf
+    if (c.live && (c.direct || mention)) this.#keep(e)
     ws.timelines.onMessage(m)
     if (!m.threadRoot) c.lastActivity = Math.max(c.lastActivity, m.time)
     ws.channelList.markDirty(c)
@@ -261,9 +268,16 @@ export class Sync implements Listener {
     void ws.notices.onMessage(m)
     // The server counts replies, and it sends totals after catch-up.
     if (m.threadRoot || replayed) return
-    const mention = m.mentionsMe && !m.broadcastOf
     ws.readState.onMessage(m, c, mention)
     if (mention) ws.feeds.onMention(m, c)
+  }
+
+  /** Caches a change for offline reading, also if the user has never opened its conversation. */
+  #keep(e: MessageChange): void {
+    const { cache, messages } = this.ws
+    cache.keep(e)
+    if (e.type === 'message' && !e.message.broadcast_of && messages.intern(e.message).mentionsMe)
+      cache.putSingle('mentions', e.message, e.rev)
   }
 
   #channel(e: ChannelChange): void {
@@ -277,6 +291,9 @@ export class Sync implements Listener {
     if (e.user_ids) ws.lookup.onMembersChanged(e.channel_id)
     if (e.event === 'lost' || e.event === 'gained') ws.cache.drop(e.channel_id)
     if (e.event !== 'gained') return
+    const early = this.#earlyChanges.filter((change) => change.channel_id === c.id)
+    this.#earlyChanges = this.#earlyChanges.filter((change) => change.channel_id !== c.id)
+    if (direct && early.at(-1)?.rev === ws.stream.rev(c.id)) for (const change of early) this.#keep(change)
     this.#reload(e.channel_id)
     ws.feeds.invalidate()
     // The stream delivers every message of a conversation from when it opens, so the client counts them itself.

@@ -1,3 +1,4 @@
+import { sleep } from './api'
 import type { ChannelModel } from './channel.svelte'
 import type { Attachments } from './file-types'
 import type { MessageModel } from './message.svelte'
@@ -50,6 +51,8 @@ const pageMax = 200
 const pagesBack = 10
 const refreshPagesMax = 20
 const recentMax = 100
+/** How long an empty timeline waits for the server before it shows cached messages. */
+const fallbackDelayMs = 400
 
 /**
  * A sliding window over the messages of a channel or thread. Sequence numbers are consecutive, so the timeline can
@@ -57,6 +60,8 @@ const recentMax = 100
  */
 export class TimelineModel implements ChannelTimeline, Thread {
   #sent = $state.raw<readonly MessageModel[]>([])
+  /** The cached messages that are shown until the window has loaded. Unread messages may precede them. */
+  #fallback = $state.raw<readonly MessageModel[]>([])
   atStart = $state(false)
   atEnd = $state(false)
   loading = $state(true)
@@ -95,7 +100,11 @@ export class TimelineModel implements ChannelTimeline, Thread {
   get items(): readonly Message[] {
     if (this.channel.noAccess) return []
     const pending = this.atEnd || this.#sent.length === 0 ? this.source.pending(this) : []
-    return [...this.#sent.filter(isVisible), ...pending]
+    return [...(this.provisional ? this.#fallback : this.#sent).filter(isVisible), ...pending]
+  }
+
+  get provisional(): boolean {
+    return this.#fallback.length > 0
   }
 
   /** The acknowledged messages, including the tombstones that `items` omits. */
@@ -140,6 +149,8 @@ export class TimelineModel implements ChannelTimeline, Thread {
     this.#loaded = false
     this.stale = false
     this.loading = true
+    this.problem = undefined
+    void this.#fallBackToCache()
     const generation = ++this.#generation
     await countsReady
     if (generation !== this.#generation) return
@@ -147,14 +158,29 @@ export class TimelineModel implements ChannelTimeline, Thread {
     if (!this.channel.isMember) return this.reload().then(() => this.#fill())
     const tail = await this.source.tail(this).catch(() => undefined)
     if (generation !== this.#generation) return
-    const end = tail && (tail.messages.length > 0 || !tail.before) ? tail : undefined
+    // A shorter tail starts at a message from the stream. Loading the newest page completes it.
+    const end = tail && (tail.messages.length >= pageSize || !tail.before) ? tail : undefined
     if (end && this.#reaches(end)) this.#show(end, false)
     else if (!(await this.#toUnread())) {
       if (this.channel.noAccess) return
-      if (end) this.#show(end, false)
-      else await this.reload()
+      await this.reload()
     }
     this.#fill()
+  }
+
+  /** Shows the cached messages unless the window loads in time. */
+  async #fallBackToCache(): Promise<void> {
+    await sleep(fallbackDelayMs)
+    const tail = this.#loaded ? undefined : await this.source.tail(this).catch(() => undefined)
+    if (!tail || this.#loaded) return
+    this.#fallback = tail.messages
+    this.atStart = !tail.before
+    for (const m of this.#recent) this.#extendFallback(m)
+  }
+
+  #extendFallback(m: MessageModel): void {
+    if (this.#fallback.at(-1)?.seq === m.seq - 1 && this.#fallback.length < windowMax)
+      this.#fallback = [...this.#fallback, m]
   }
 
   /** Reports whether a range starts before the first unread message. */
@@ -164,14 +190,17 @@ export class TimelineModel implements ChannelTimeline, Thread {
     return lastRead ? (s.messages[0]?.id ?? '') <= lastRead : countable(s).length > unread
   }
 
-  /** Moves the window to the read position if there are unread messages. Reports whether it did. */
+  /** Moves the window to the read position if there are unread messages. Returns false to open at the end instead. */
   async #toUnread(): Promise<boolean> {
     const { unread, lastRead } = this.channel
     if (this.rootId || unread === 0) return false
     const expired = (err: unknown) => (isNotFound(err) ? this.#countBack(unread) : Promise.reject(err))
     return (lastRead ? this.#toReadPosition(lastRead, unread).catch(expired) : this.#countBack(unread)).then(
       () => true,
-      () => false,
+      (err) => {
+        if (this.provisional) this.#fail(err)
+        return this.provisional
+      },
     )
   }
 
@@ -208,10 +237,13 @@ export class TimelineModel implements ChannelTimeline, Thread {
       const newest = await this.source.load(this, {}, pageSize)
       if (generation === this.#generation) this.#show(newest, true)
     } catch (err) {
-      if (generation !== this.#generation) return
-      this.loading = false
-      if (!this.#loaded) this.problem = toApiError(err).message
+      if (generation === this.#generation) this.#fail(err)
     }
+  }
+
+  #fail(err: unknown): void {
+    this.loading = false
+    if (!this.#loaded) this.problem = toApiError(err).message
   }
 
   /** Sets `firstUnread`. Returns false if the first unread message is outside the window. */
@@ -235,6 +267,21 @@ export class TimelineModel implements ChannelTimeline, Thread {
     return this.firstUnread !== '' && (this.atStart || (this.#sent[0]?.id ?? '') <= lastRead)
   }
 
+  /** Resolves when `items` includes a message, from the server or else from the cache. */
+  async reveal(messageId: string): Promise<void> {
+    const isWanted = (m: MessageModel) => m.id === messageId
+    if (this.#sent.some(isWanted)) return
+    const loading = this.around(messageId)
+    const generation = this.#generation
+    void loading.catch((err) => {
+      if (generation !== this.#generation || this.#loaded) return
+      // The jump has canceled the load that `open` started.
+      return toApiError(err).retryable ? this.#fail(err) : this.open()
+    })
+    await Promise.race([loading, this.#fallBackToCache()])
+    if (!this.#fallback.some(isWanted)) await loading
+  }
+
   /** Moves the window to a message. */
   async around(messageId: string): Promise<void> {
     const generation = ++this.#generation
@@ -244,7 +291,7 @@ export class TimelineModel implements ChannelTimeline, Thread {
 
   async toEnd(): Promise<void> {
     this.atBottom = true
-    if (this.atEnd) return
+    if (this.atEnd || this.provisional) return
     const generation = ++this.#generation
     const tail = await this.source.tail(this).catch(() => undefined)
     const end = tail && tail.messages.length > 0 ? tail : await this.source.load(this, {}, pageSize)
@@ -310,6 +357,7 @@ export class TimelineModel implements ChannelTimeline, Thread {
     this.#sent = all.slice(-capacity(all))
     this.atStart = all.length <= capacity(all) && (before.length > 0 ? this.atStart : !s.before)
     const first = !this.#loaded
+    this.#fallback = []
     this.loading = false
     this.#loaded = true
     this.problem = undefined
@@ -329,7 +377,8 @@ export class TimelineModel implements ChannelTimeline, Thread {
   onMessage(m: MessageModel): void {
     this.#recent = [...this.#recent.slice(1 - recentMax), m]
     if (this.#loaded) this.#append(m)
-    if (this.stale) this.retry()
+    else this.#extendFallback(m)
+    if (this.stale || this.provisional) this.retry()
   }
 
   #append(m: MessageModel): void {
@@ -356,6 +405,7 @@ export class TimelineModel implements ChannelTimeline, Thread {
   /** Reloads the window, because the stream has skipped changes that may affect any message in it. */
   invalidate(): void {
     this.#recent = []
+    this.#fallback = []
     this.stale = this.#loaded
     this.retry()
   }
@@ -364,7 +414,7 @@ export class TimelineModel implements ChannelTimeline, Thread {
   retry(): void {
     if (this.channel.noAccess) return
     this.source.loadRoot(this)
-    if (!this.#loaded && !this.loading) void this.reload()
+    if (!this.#loaded && !this.loading) void (this.problem && this.channel.live ? this.open() : this.reload())
     if (!this.stale || this.#refreshing) return
     this.#refreshing = true
     void this.#refresh()
@@ -399,6 +449,7 @@ export class TimelineModel implements ChannelTimeline, Thread {
 
   /** Handles the removal of all messages from before a time. */
   expire(before: number): void {
+    this.#fallback = []
     if (this.#sent.some((m) => m.time >= before) && !(this.root && this.root.time < before)) {
       // The history can now start with the tombstones of threads that have newer replies.
       if (this.#sent.some((m) => m.time < before)) this.atStart = false
@@ -426,6 +477,7 @@ export class TimelineModel implements ChannelTimeline, Thread {
     this.#generation++
     this.#sent = []
     this.#recent = []
+    this.#fallback = []
     this.nonMembers = []
     this.root = this.problem = undefined
     this.#loaded = this.loading = this.stale = false
@@ -449,7 +501,7 @@ export class TimelineModel implements ChannelTimeline, Thread {
   }
 
   markRead(messageId: string): void {
-    if (messageId && !this.keepUnread) this.source.mark(this, messageId)
+    if (messageId && !this.keepUnread && !this.provisional) this.source.mark(this, messageId)
   }
 }
 

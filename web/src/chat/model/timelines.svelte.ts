@@ -25,7 +25,7 @@ const statusTimeoutMs = 120_000
 
 interface Deps extends Pick<Workspace, 'me' | 'openDirect'> {
   readonly api: Api
-  readonly cache: Pick<MessageCache, 'putPage' | 'tail' | 'touch'>
+  readonly cache: Pick<MessageCache, 'find' | 'putPage' | 'putSingle' | 'tail' | 'touch'>
   readonly channelList: Pick<Channels, 'fetch'>
   readonly drafts: Pick<Drafts, 'get' | 'set'>
   readonly draftSync: Pick<DraftSync, 'onEdit'>
@@ -67,13 +67,23 @@ export class Timelines implements Source {
 
   loadRoot(t: TimelineModel): void {
     if (!t.rootId) return
-    const { messages } = this.ws
-    t.root = messages.get(t.channel.id, t.rootId)
-    if (t.root && !t.root.stale && t.channel.live) return
-    void messages.fetch(t.channel.id, t.rootId).then(
-      (m) => (t.root = m),
-      () => undefined,
-    )
+    const { cache, messages, stream } = this.ws
+    const { channel, rootId } = t
+    const keep = (m: MessageModel) => {
+      t.root = m
+      if (channel.live) cache.putSingle('roots', m.wire, stream.rev(channel.id))
+    }
+    t.root = messages.get(channel.id, rootId)
+    if (t.root && !t.root.stale && channel.live) return keep(t.root)
+    void this.cachedMessage(channel.id, rootId)
+      .then((m) => m ?? messages.fetch(channel.id, rootId))
+      .then(keep, () => undefined)
+  }
+
+  /** Returns a message if it is cached and the local database works. */
+  cachedMessage(channelId: string, id: string): Promise<MessageModel | undefined> {
+    const read = () => this.ws.cache.find(channelId, id)
+    return this.ws.messages.load(channelId, read, (m, model) => m && model(m)).catch(() => undefined)
   }
 
   lastReadReply(t: TimelineModel): number | undefined {

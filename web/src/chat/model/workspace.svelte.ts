@@ -265,13 +265,17 @@ export class WorkspaceModel implements T.Workspace {
     }
     const rootId =
       place.threadRoot ||
-      (this.messages.get(channelId, place.messageId) ?? (await this.messages.fetch(channelId, place.messageId)))
-        .threadRoot
+      (
+        this.messages.get(channelId, place.messageId) ??
+        (await this.timelines.cachedMessage(channelId, place.messageId)) ??
+        (await this.messages.fetch(channelId, place.messageId))
+      ).threadRoot
     const messageId = rootId || place.messageId
-    if (!room.sent.some((m) => m.id === messageId)) await room.around(messageId)
+    // A cached thread must open even if the messages around its root cannot be loaded.
+    if (place.threadRoot) void room.reveal(messageId).catch(() => undefined)
+    else await room.reveal(messageId)
     if (!rootId) return { room, messageId }
-    const thread = this.timelines.getOrCreate(channel, rootId)
-    if (!thread.sent.some((m) => m.id === place.messageId)) await thread.around(place.messageId)
+    await this.timelines.getOrCreate(channel, rootId).reveal(place.messageId)
     return { room, messageId, thread: { rootId, replyId: place.messageId } }
   }
 
