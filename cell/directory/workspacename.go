@@ -12,6 +12,11 @@ import (
 // the control plane, which writes it again in a move, a failover and a reconciliation.
 const settingName = "workspace_name"
 
+const settingIcon = "workspace_icon"
+
+// SettingCallTemplate holds the link template for calls. Calls are off while it is not set.
+const SettingCallTemplate = "calls.link_template"
+
 // WorkspaceName returns the name that users see.
 func (d *Directory) WorkspaceName(ctx context.Context, w Workspace) (string, error) {
 	name, err := d.Setting(ctx, w.Place(), SettingKey{Name: settingName})
@@ -21,8 +26,13 @@ func (d *Directory) WorkspaceName(ctx context.Context, w Workspace) (string, err
 // DescribeWorkspace returns a workspace as users see it. While the database is unavailable, the result has
 // the name in the row.
 func (d *Directory) DescribeWorkspace(ctx context.Context, w Workspace) chat.SessionWorkspace {
-	name, _ := d.WorkspaceName(ctx, w) // a name is not worth failing a sign-in or an email
-	return chat.SessionWorkspace{ID: w.ID, Slug: w.Slug, Name: name}
+	// These settings are not worth failing a sign-in or an email.
+	values, err := d.Settings(ctx, w.Place(), "", []string{settingName, settingIcon, SettingCallTemplate})
+	return chat.SessionWorkspace{
+		ID: w.ID, Slug: w.Slug, Name: cmp.Or(values[SettingKey{Name: settingName}], w.Name),
+		Icon:     values[SettingKey{Name: settingIcon}],
+		CallsOff: err == nil && values[SettingKey{Name: SettingCallTemplate}] == "",
+	}
 }
 
 // SetWorkspaceName sets and audits the name that users see. An empty name selects the one in the
@@ -31,18 +41,30 @@ func (d *Directory) SetWorkspaceName(ctx context.Context, p topology.Place, name
 	if err := validateText("name", name); err != nil {
 		return err
 	}
+	return d.putAuditedSetting(ctx, p, SettingKey{Name: settingName}, name, AuditEntry{Action: "workspace.rename", Detail: cmp.Or(name, "default name")})
+}
+
+// SetWorkspaceIcon sets and audits the text that stands for the workspace. An empty icon removes it.
+func (d *Directory) SetWorkspaceIcon(ctx context.Context, p topology.Place, icon string) error {
+	if err := validateText("icon", icon); err != nil {
+		return err
+	}
+	return d.putAuditedSetting(ctx, p, SettingKey{Name: settingIcon}, icon, AuditEntry{Action: "workspace.set_icon", Detail: icon})
+}
+
+// putAuditedSetting stores a setting together with an audit entry, unless it already has the value.
+func (d *Directory) putAuditedSetting(ctx context.Context, p topology.Place, key SettingKey, value string, entry AuditEntry) error {
 	return d.tx(ctx, func(tx *txn) error {
 		if err := lockForWrite(ctx, tx, p); err != nil {
 			return err
 		}
-		key := SettingKey{Name: settingName}
 		stored, err := queryRows(ctx, tx, scanSetting, `SELECT name, channel, value FROM settings`+whereSetting, p.Workspace, p.Generation, key.Name, key.Channel)
-		if err != nil || settingsOf(stored)[key] == name {
+		if err != nil || settingsOf(stored)[key] == value {
 			return err
 		}
-		if err := replaceSetting(ctx, tx, p, key, name); err != nil {
+		if err := replaceSetting(ctx, tx, p, key, value); err != nil {
 			return err
 		}
-		return insertAudit(ctx, tx, p, AuditEntry{Action: "workspace.rename", Detail: cmp.Or(name, "default name")})
+		return insertAudit(ctx, tx, p, entry)
 	})
 }

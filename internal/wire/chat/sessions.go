@@ -62,6 +62,9 @@ type SessionWorkspace struct {
 	ID   topology.WorkspaceID `json:"id"`
 	Slug string               `json:"slug"`
 	Name string               `json:"name"`
+
+	Icon     string `json:"icon,omitempty" doc:"the emoji or letters that an admin has chosen for the workspace"`
+	CallsOff bool   `json:"calls_off,omitempty" doc:"true if the workspace has no link template for calls"`
 }
 
 // SessionUser is the user of a sign-in link or session.
