@@ -24,6 +24,12 @@ func (c *Client) SetWorkspaceName(ctx context.Context, name string) (chat.Worksp
 	return out, err
 }
 
+// SetWorkspaceIcon sets the emoji or letters that stand for the workspace. An empty icon selects the
+// initials of its name. It requires an admin token.
+func (c *Client) SetWorkspaceIcon(ctx context.Context, icon string) error {
+	return c.do(ctx, call{method: http.MethodPut, path: adminPath + "/workspace/icon", body: chat.WorkspaceIconRequest{Icon: icon}, idempotent: true}, nil)
+}
+
 // MakeChannelPrivate converts a public channel, which cannot be undone. It requires an admin token.
 func (c *Client) MakeChannelPrivate(ctx context.Context, ch topology.ChannelID) error {
 	return c.do(ctx, call{method: http.MethodPost, path: adminPath + "/channels/" + url.PathEscape(string(ch)) + "/make_private", idempotent: true}, nil)

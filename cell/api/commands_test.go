@@ -271,12 +271,15 @@ func TestCalls(t *testing.T) {
 		set("https://meet.example.com/{room}").into(200, &chat.CallSettings{})
 		c.slash("Uann", general, "/call", withCommandKey).commandResult()
 	}
-	c.slash("Uann", general, "/call").commandResult()
+	link := c.slash("Uann", general, "/call").commandResult().OpenURL
 	var page chat.MessagePage
 	c.as("Ubob", "GET", "/api/v1/channels/"+string(general)+"/messages", nil).into(200, &page)
 	call := regexp.MustCompile(`^Started a call\s+<https://meet\.example\.com/[a-z2-7]{26}\|Join call>$`)
 	if m := page.Messages; len(m) != 2 || m[0].Text == m[1].Text || !call.MatchString(m[0].Text) || m[0].Rich == nil || m[0].UserID != "Uann" {
 		t.Errorf("calls %+v", m)
+	}
+	if !slices.ContainsFunc(page.Messages, func(m chat.Message) bool { return strings.Contains(m.Text, "<"+link+"|") }) {
+		t.Errorf("the caller got the link %q, which was not posted", link)
 	}
 	set("").into(200, &chat.CallSettings{})
 	c.slash("Uann", general, "/call").fails(409, problem.Conflict, "link_template")

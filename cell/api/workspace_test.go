@@ -14,6 +14,7 @@ func workspaceRights() rights {
 	return rights{
 		"GET /api/v1/admin/workspace/name":        {nil, [5]int{403, 403, 200, 200, 401}},
 		"PUT /api/v1/admin/workspace/name":        {`{"name":"Acme {n}"}`, [5]int{403, 403, 200, 200, 401}},
+		"PUT /api/v1/admin/workspace/icon":        {`{"icon":"AL"}`, [5]int{403, 403, 204, 204, 401}},
 		"GET /api/v1/admin/user_emails":           {nil, [5]int{403, 403, 200, 200, 401}},
 		"GET /api/v1/users/directory":             {nil, [5]int{200, 200, 200, 200, 401}},
 		"GET /api/v1/users/{user_id}/email":       {nil, [5]int{200, 200, 200, 200, 401}},
@@ -34,6 +35,28 @@ func TestWorkspaceName_OutlastsTheControlPlanesWrites(t *testing.T) {
 	}
 	if c.as("Uroot", "PUT", path, `{"name":""}`).into(200, &got); got.Name != "Acme" {
 		t.Errorf("after clearing the name: %+v", got)
+	}
+}
+
+func TestWorkspace_DescribesItsIconAndCalls(t *testing.T) {
+	t.Parallel()
+	c := newCell(t)
+	const path = "/api/v1/admin/workspace/icon"
+	describe := func() chat.SessionWorkspace {
+		return c.cached.DescribeWorkspace(t.Context(), directory.Workspace{ID: "W1", Generation: 1})
+	}
+	for _, icon := range []string{"a\nb", strings.Repeat("a", 17)} {
+		c.as("Uroot", "PUT", path, chat.WorkspaceIconRequest{Icon: icon}).fails(400, problem.Invalid, "icon")
+	}
+	for _, icon := range []string{"AL", "👩\u200d🔬", "❤\ufe0f", ""} {
+		status := c.as("Uroot", "PUT", path, chat.WorkspaceIconRequest{Icon: icon}).status
+		if got := describe(); status != 204 || got.Icon != icon || !got.CallsOff {
+			t.Errorf("after setting the icon %q: status %d, %+v", icon, status, got)
+		}
+	}
+	c.as("Uroot", "PUT", "/api/v1/admin/calls", chat.CallSettings{LinkTemplate: "https://meet.example.com/{room}"}).into(200, &chat.CallSettings{})
+	if describe().CallsOff {
+		t.Error("calls are off although there is a link template")
 	}
 }
 

@@ -19,7 +19,7 @@ import (
 )
 
 const (
-	templateSetting = "calls.link_template"
+	templateSetting = directory.SettingCallTemplate
 	templateField   = "link_template"
 	placeholder     = "{room}"
 	// blockID marks the block of a call, so that a client can show it in the user's language.
@@ -103,7 +103,7 @@ func (h *handlers) call(ctx context.Context, in command.Invocation) (chat.Comman
 	rich := callContent(link)
 	p := in.NewPost(mrkdwn.Fallback(rich))
 	p.Rich = string(chat.Encode(rich))
-	return chat.CommandResult{}, h.poster.Post(ctx, p)
+	return chat.CommandResult{OpenURL: link}, h.poster.Post(ctx, p)
 }
 
 func errNoTemplate(c route.Caller) error {

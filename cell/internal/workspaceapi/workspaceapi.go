@@ -1,4 +1,4 @@
-// Package workspaceapi has the routes for the workspace's name and for its directory of users.
+// Package workspaceapi has the routes for the workspace's name and icon, and for its directory of users.
 package workspaceapi
 
 import (
@@ -18,6 +18,7 @@ func Register(r *route.Router) {
 	const name = "/api/v1/admin/workspace/name"
 	route.Add(r, route.Admins, http.MethodGet, name, "get-workspace-name", "Get the workspace's name", http.StatusOK, 0, h.getName)
 	route.Add(r, route.Admins, http.MethodPut, name, "set-workspace-name", "Rename the workspace", http.StatusOK, chat.BodyBytesMax, h.setName)
+	route.Add(r, route.Admins, http.MethodPut, "/api/v1/admin/workspace/icon", "set-workspace-icon", "Set the workspace's icon", http.StatusNoContent, chat.BodyBytesMax, h.setIcon)
 	route.Add(r, route.Guests, http.MethodGet, "/api/v1/users/directory", "list-user-directory", "List the active users by display name", http.StatusOK, 0, h.listUsers)
 	route.Add(r, route.Guests, http.MethodGet, "/api/v1/channels/{channel_id}/users", "list-channel-users", "List a channel's members by display name", http.StatusOK, 0, h.listMembers)
 	route.Add(r, route.Guests, http.MethodGet, "/api/v1/users/{user_id}/email", "get-profile-email", "Get the email address of a user's profile", http.StatusOK, 0, h.getEmail)
@@ -42,4 +43,12 @@ func (h *handlers) setName(ctx context.Context, in *route.Body[chat.WorkspaceNam
 		return nil, err
 	}
 	return h.getName(ctx, nil)
+}
+
+func (h *handlers) setIcon(ctx context.Context, in *route.Body[chat.WorkspaceIconRequest]) (*struct{}, error) {
+	icon := strings.TrimSpace(in.Body.Icon)
+	if err := chat.CheckVisible("icon", icon); err != nil {
+		return nil, err
+	}
+	return nil, h.router.Cache.SetWorkspaceIcon(ctx, route.CallerOf(ctx).Place, icon)
 }

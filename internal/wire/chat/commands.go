@@ -61,6 +61,7 @@ type CommandResult struct {
 	Code          string             `json:"code,omitempty" doc:"identifies the confirmation, so that a client can translate it"`
 	Args          []string           `json:"args,omitempty" doc:"the variable parts of the confirmation; a time has the RFC 3339 format"`
 	OpenChannelID topology.ChannelID `json:"open_channel_id,omitempty" doc:"a channel or conversation that the client should open"`
+	OpenURL       string             `json:"open_url,omitempty" doc:"the link of the call that the command has started"`
 }
 
 // CommandEvent tells a bot's sessions that a user has run one of its commands.
