@@ -91,7 +91,7 @@ export class AppModel implements T.App {
     for (const w of this.workspaces) {
       const current = sessions.find((s) => s.id === w.session)
       if (!current) w.sync.onSessionEnded()
-      else if (!current.away) w.name = w.sessionInfo.workspace.name = current.workspace.name
+      else if (!current.away) w.applySettings(current.workspace)
     }
     if (this.workspaces.length > 0) this.#saveSessions()
     const known = new Set(this.workspaces.map((w) => w.sessionInfo.session))

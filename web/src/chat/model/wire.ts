@@ -152,7 +152,7 @@ export interface WireDraft {
 
 export interface WireSession {
   id: string
-  workspace: { id: string; slug: string; name: string }
+  workspace: { id: string; slug: string; name: string; icon?: string; calls_off?: boolean }
   user: { id: string; name: string; display_name: string }
   device: string
   created_ts: string

@@ -42,7 +42,7 @@ import type { WireChannel, WirePage, WireSession } from './wire'
 
 export interface SessionInfo {
   session: string
-  workspace: { id: string; slug: string; name: string }
+  workspace: WireSession['workspace']
   user: { id: string; name: string; display_name: string }
 }
 
@@ -76,7 +76,9 @@ export class WorkspaceModel implements T.Workspace {
   readonly cache: MessageCache
   readonly outbox: Outbox
   readonly drafts: Drafts
-  name: string
+  name = $state('')
+  icon = $state<string>()
+  callsOff = $state<boolean>()
   readonly draftSync: DraftSync
 
   readonly threadList: T.Feed<T.ThreadEntry> = this.feeds.threads
@@ -98,7 +100,7 @@ export class WorkspaceModel implements T.Workspace {
     readonly store: Store,
     readonly tabs: Tabs,
   ) {
-    this.name = $state(sessionInfo.workspace.name)
+    this.applySettings(sessionInfo.workspace)
     this.userCache = new UserCache(api, store, this.presence.watch)
     this.me = this.userCache.update([sessionInfo.user], false)[0] as UserModel
     this.cache = new MessageCache(store, this.me.id)
@@ -185,6 +187,13 @@ export class WorkspaceModel implements T.Workspace {
     await Promise.all([this.channelList.save(), this.inbox.flush(), this.cache.close()])
     this.tabs.close()
     this.store.close()
+  }
+
+  /** Applies the workspace settings that the server sends with a session. */
+  applySettings(workspace: SessionInfo['workspace']): void {
+    const { name, icon, calls_off } = workspace
+    Object.assign(this.sessionInfo.workspace, { name, icon, calls_off })
+    Object.assign(this, { name, icon, callsOff: calls_off })
   }
 
   /** Handles another tab's notification that shared state has changed. */
