@@ -8,7 +8,7 @@
   import { declineNotifications, enableNotifications } from './notifications'
   import { t } from './t'
 
-  /** Banners for the connection status, a locked workspace, the notification prompt and channel notices. */
+  /** Banners for the connection status, a locked workspace and the notification prompt. */
   let { workspace }: { workspace: Workspace } = $props()
   const nav = getNavigation()
   const waiting = $derived(workspace.unsent.filter((m) => m.state === 'sending').length)
@@ -50,11 +50,6 @@
       {/snippet}
     </Notice>
   </div>
-{/if}
-{#if workspace.channelNotices?.items.length}
-  {#await import('./channel/Notices.svelte') then { default: Notices }}
-    <Notices {workspace} notices={workspace.channelNotices} />
-  {/await}
 {/if}
 
 <style>
