@@ -10,7 +10,12 @@ const result = (user: User, text: string) => user.messages.getByRole('note').fil
 const calls = (user: User) => user.messages.getByRole('link', { name: 'Join call' })
 
 async function startCall(user: User, count: number) {
+  await user.context.route('https://meet.example.com/*', (route) => route.fulfill({ body: 'A call' }))
   await button(user.messages, 'Start a call').click()
+  const [tab] = await Promise.all([user.context.waitForEvent('page'), button(user.page, 'Start call').click()])
+  await tab.waitForURL('https://meet.example.com/*')
+  await tab.close()
+  await user.context.unroute('https://meet.example.com/*')
   await calls(user)
     .nth(count - 1)
     .waitFor()
@@ -86,6 +91,7 @@ export default {
 
     async 'posts a call link once an admin has set the template'({ ann, bob }) {
       await expectRefused(bob, '/call', 'Ask an admin to set them up')
+      expect(await button(bob.messages, 'Start a call').count()).toBe(0)
       await button(ann.messages, 'Start a call').click()
       await button(ann.page, 'Open settings').click()
       const field = ann.page.getByLabel('Link template')

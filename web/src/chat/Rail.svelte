@@ -4,23 +4,25 @@
   import { goTo, signInPath } from './auth/location'
   import { getNavigation } from './navigation.svelte'
   import { t } from './t'
+  import { iconHue, iconText } from './workspace-icon'
 
   /** The workspace switcher. Ctrl+1 to Ctrl+9 also switch workspaces. */
   const nav = getNavigation()
   const workspaces = $derived(nav.app.workspaces)
   const twice = (slug: string) => workspaces.filter((w) => w.slug === slug).length > 1
-  const letters = (name: string) => [...name.trim()].slice(0, 2).join('')
 </script>
 
 <nav aria-label={t.workspaces}>
-  {#each workspaces as ws (ws.id)}
+  {#each workspaces as ws, i (ws.id)}
     {const name = $derived(twice(ws.slug) ? `${ws.name} (${ws.me.label})` : ws.name)}
     <button
       aria-current={ws.id === nav.workspace?.id ? 'true' : undefined}
       title={name}
       onclick={() => nav.openWorkspace(ws)}
     >
-      <span class="sign" aria-hidden="true">{letters(ws.name)}</span>
+      <span class={['sign tinted', { custom: ws.icon }]} style:--hue={iconHue(i)} aria-hidden="true">
+        {iconText(ws)}
+      </span>
       <span class="unseen">{name}</span>
       {#if ws.mentions > 0}
         <span class="badge" aria-hidden="true">{ws.mentions > 99 ? '99+' : ws.mentions}</span>
@@ -71,18 +73,29 @@
     width: 2.25rem;
     height: 2.25rem;
     border-radius: var(--round);
-    background: var(--selected);
+    color: var(--quiet);
     font-size: var(--small);
     font-weight: var(--strong);
+    white-space: nowrap;
+    overflow: hidden;
+  }
+
+  .tinted {
+    background: light-dark(oklch(0.87 0.07 var(--hue)), oklch(0.38 0.07 var(--hue)));
+    color: var(--text);
+  }
+
+  .custom {
+    font-size: var(--large);
   }
 
   button:hover .sign {
     outline: 2px solid var(--edge);
   }
 
-  [aria-current] .sign {
-    background: var(--accent);
-    color: var(--on-accent);
+  button[aria-current] .sign {
+    outline: 2px solid var(--text);
+    outline-offset: 2px;
   }
 
   .badge,

@@ -32,6 +32,8 @@
     nav.pane?.kind !== 'search' && (!paneChannelId || ws?.channel(paneChannelId)?.noAccess) ? undefined : nav.pane,
   )
 
+  /** An object, so that screen readers also announce a repeated text. */
+  let announcement = $state.raw({ text: '' })
   let adminTitle = $state('')
   const pageTitle = $derived(admin ? adminTitle : view ? t.views[view] : channelLabel(nav.channel))
   const title = $derived([pageTitle, ws?.name, 'Parley'].filter(Boolean).join(' · '))
@@ -39,7 +41,7 @@
   const unread = $derived(nav.app.workspaces.some((w) => w.unread > 0 || w.unreadThreads > 0))
 
   $effect(() => showBadge(mentions, unread))
-  $effect(() => watchNotifications(nav))
+  $effect(() => watchNotifications(nav, (text) => (announcement = { text })))
   $effect(() => nav.app.workspaces.forEach(maintainPush))
   $effect(() => {
     if (ws) toastOnError(applyPreferences(ws.account.preferences))
@@ -57,9 +59,14 @@
   const shown = $derived(nav.phone ? (pane ? 'pane' : nav.channelId || view ? 'channel' : 'list') : 'all')
 </script>
 
+<!-- The user may have dismissed a notice on another device. -->
+<svelte:window onfocus={() => ws?.channelNotices?.items.length && ws.channelNotices.invalidate()} />
 <svelte:document ondragover={guardFileDrop} ondrop={guardFileDrop} />
 <svelte:head><title>{mentions > 0 ? `(${mentions}) ` : unread ? '• ' : ''}{title}</title></svelte:head>
 
+<div class="unseen" aria-live="polite">
+  {#key announcement}<p>{announcement.text}</p>{/key}
+</div>
 {#if ws && admin}
   {#await import('./admin/Admin.svelte')}
     <Progress label={t.loading} />
@@ -72,7 +79,7 @@
   {#if shown === 'all'}<a class="skip" href="#messages">{t.toMessages}</a>{/if}
   <div class={['shell', { beside: pane && shown === 'all' }]}>
     {#if shown === 'all' || shown === 'list'}
-      <svelte:element this={shown === 'list' ? 'main' : 'div'} class="nav">
+      <svelte:element this={shown === 'list' ? 'main' : 'div'} class="nav" data-region>
         {#if nav.app.workspaces.length > 1}<Rail />{/if}
         {#key ws.id}<Sidebar workspace={ws} />{/key}
       </svelte:element>

@@ -69,13 +69,15 @@ export function maintainPush(workspace: Workspace): void {
 
 /**
  * Shows browser notifications while the page is hidden or unfocused, because the server sends no push message while the
- * user counts as active. Mobile browsers require the service worker to show them, and it reports clicks back. Returns a
- * function that unsubscribes.
+ * user counts as active. Mobile browsers require the service worker to show them, and it reports clicks back. It passes
+ * `announce` a sentence for screen readers about each message outside the open conversation. Returns a function that
+ * unsubscribes.
  */
-export function watchNotifications(nav: Navigation): () => void {
+export function watchNotifications(nav: Navigation, announce?: (text: string) => void): () => void {
   const stops = nav.app.workspaces.map((ws) =>
     ws.onNotice((notice) => {
       void notify(nav, ws, notice)
+      if (announce && !isOpen(nav, ws, notice.message)) announce(titleOf(notice))
       if (ws.account.preferences.sound) sound(nav, ws, notice).catch(() => undefined)
     }),
   )
@@ -101,13 +103,17 @@ export function watchNotifications(nav: Navigation): () => void {
   }
 }
 
+/** Reports whether the page shows the channel or thread of a message. */
+function isOpen(nav: Navigation, workspace: Workspace, { threadRoot, channelId }: Message): boolean {
+  const { pane } = nav
+  if (nav.workspace !== workspace) return false
+  if (threadRoot) return pane?.kind === 'thread' && pane.rootId === threadRoot
+  return nav.channelId === channelId && !(nav.phone && pane)
+}
+
 /** Plays the sound for a message, unless the user is reading its channel or thread. */
 async function sound(nav: Navigation, workspace: Workspace, { message }: Notice) {
-  const { pane } = nav
-  const shown = message.threadRoot
-    ? pane?.kind === 'thread' && pane.rootId === message.threadRoot
-    : nav.channelId === message.channelId
-  const seen = shown && nav.workspace === workspace && document.visibilityState === 'visible' && document.hasFocus()
+  const seen = isOpen(nav, workspace, message) && document.visibilityState === 'visible' && document.hasFocus()
   await (await import('./sound')).announce(message.id, seen)
 }
 

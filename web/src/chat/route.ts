@@ -10,6 +10,7 @@ export const views = [
   'threads',
   'mentions',
   'reactions',
+  'updates',
   'drafts',
   'saved',
   'scheduled',

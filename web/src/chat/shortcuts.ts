@@ -1,5 +1,6 @@
 import { toastOnError } from '../ui/toasts.svelte'
 import { isUnread, markAllRead } from './channels'
+import { focusRegion } from './focus'
 import { isComposing, shortcutKey } from './keyboard'
 import type { Navigation } from './navigation.svelte'
 import type { Channel } from './model/types'
@@ -25,6 +26,10 @@ const withShift: Record<string, (nav: Navigation) => void> = {
 
 function run(event: KeyboardEvent, command: boolean, nav: Navigation): boolean {
   const key = shortcutKey(event)
+  if (key === 'f6' && !event.altKey && !document.querySelector('dialog[open]')) {
+    focusRegion(event.shiftKey ? -1 : 1)
+    return true
+  }
   // Many layouts need Shift for punctuation.
   if (command && !event.altKey && key === '/') return open(nav, 'keys')
   if (command && !event.altKey && key === ',') return open(nav, 'preferences')

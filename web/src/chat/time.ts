@@ -66,8 +66,8 @@ export function clock(time: number): string {
 export function dayName(time: number, now = nowByDay()): string {
   for (const ago of [0, 1]) {
     if (dayOf(time) !== dayOf(addDays(now, -ago))) continue
-    const word = new Intl.RelativeTimeFormat(language.tag, { numeric: 'auto' }).format(-ago, 'day')
-    return word.charAt(0).toLocaleUpperCase(language.tag) + word.slice(1)
+    const word = new Intl.RelativeTimeFormat(language.current, { numeric: 'auto' }).format(-ago, 'day')
+    return word.charAt(0).toUpperCase() + word.slice(1)
   }
   return sameYear(time, now) ? longDay(time) : longDayWithYear(time)
 }

@@ -1,5 +1,6 @@
 import {
   AtSign,
+  Bell,
   Bookmark,
   Clock,
   Inbox,
@@ -18,7 +19,7 @@ interface ViewInfo {
   readonly icon: IconNode
   /** Loads the content below the page's header. */
   load(): Promise<{ default: Component<{ workspace: Workspace }> }>
-  /** Returns the number of unread entries. A view that has them gets a whole row of the sidebar, and others half a row. */
+  /** Returns the number of unread entries. */
   unread?(workspace: Workspace): number
   /** Highlights the row without a badge. */
   readonly quiet?: boolean
@@ -32,6 +33,13 @@ interface ViewInfo {
 export const viewInfo: Record<View, ViewInfo> = {
   unreads: { icon: Inbox, load: () => import('./feeds/Unreads.svelte'), unread: (ws) => ws.unread, quiet: true },
   threads: { icon: MessagesSquare, load: () => import('./feeds/Threads.svelte'), unread: (ws) => ws.unreadThreads },
+  updates: {
+    icon: Bell,
+    load: () => import('./feeds/ChannelUpdates.svelte'),
+    unread: (ws) => ws.channelNotices?.items.length ?? 0,
+    quiet: true,
+    listed: (ws) => !!ws.channelNotices?.items.length,
+  },
   mentions: { icon: AtSign, load: () => import('./feeds/Mentions.svelte'), unread: (ws) => ws.unreadMentions },
   reactions: { icon: SmilePlus, load: () => import('./feeds/Reactions.svelte'), parent: 'mentions' },
   drafts: { icon: Pencil, load: () => import('./feeds/Drafts.svelte') },

@@ -22,7 +22,7 @@ export const language = {
   get current() {
     return current
   },
-  /** The locale for Intl, using the browser's regional variant (en-GB and en-US format dates differently). */
+  /** The locale of dates, times and numbers. Its language can differ from `current`, which applies to words. */
   get tag() {
     return tag
   },
@@ -39,8 +39,23 @@ export const language = {
 async function activate(chosen: Language) {
   if (chosen !== 'en') await Promise.all(loaders.map((load) => load()))
   current = chosen
-  tag = navigator.languages.find((own) => own.toLowerCase().startsWith(chosen)) ?? chosen
+  tag = formatLocale(chosen)
   document.documentElement.lang = chosen
+}
+
+/** Returns the browser's locale, unless the client is available in its language and the user has chosen another. */
+function formatLocale(chosen: Language): string {
+  const [first = chosen] = navigator.languages
+  try {
+    const translated = new Intl.Locale(first).language in languages
+    return translated ? (navigator.languages.find((own) => own.toLowerCase().startsWith(chosen)) ?? chosen) : first
+  } catch {
+    return chosen // some systems report an invalid tag, such as en-US@posix
+  }
+}
+
+export function formatNumber(n: number): string {
+  return n.toLocaleString(tag)
 }
 
 /**

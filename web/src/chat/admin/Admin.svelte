@@ -1,6 +1,5 @@
 <script lang="ts">
   import {
-    ArrowLeft,
     AtSign,
     Blocks,
     Download,
@@ -16,6 +15,7 @@
   import Button from '../../ui/Button.svelte'
   import Empty from '../../ui/Empty.svelte'
   import Icon from '../../ui/Icon.svelte'
+  import BackButton from '../BackButton.svelte'
   import type { Workspace } from '../model/types'
   import { getNavigation } from '../navigation.svelte'
   import { adminPages, emptyRoute, formatRoute, type AdminPage } from '../route'
@@ -68,9 +68,9 @@
 </script>
 
 <div class="admin">
-  <header>
+  <header data-region>
     <div class="back">
-      <Button kind="plain" icon={ArrowLeft} label={a.backToChat} onclick={() => nav.back()} />
+      <BackButton label={a.backToChat} onclick={() => nav.back()} />
       <bdi class="cut">{workspace.name}</bdi>
     </div>
     {#if workspace.me.admin}

@@ -16,9 +16,11 @@
   let error = $state('')
   let busy = $state(false)
 
-  const settings = loaded(
-    async () => (template = (await workspace.api.get<{ link_template: string }>(path)).link_template),
-  )
+  const settings = loaded(async () => {
+    template = (await workspace.api.get<{ link_template: string }>(path)).link_template
+    workspace.callsOff = !template
+    return template
+  })
 
   async function save(event: SubmitEvent) {
     event.preventDefault()
@@ -26,7 +28,8 @@
     error = ''
     try {
       await workspace.api.call('PUT', path, { body: { link_template: template } })
-      toast(template.trim() ? callText.saved : callText.turnedOff)
+      workspace.callsOff = !template.trim()
+      toast(workspace.callsOff ? callText.turnedOff : callText.saved)
     } catch (err) {
       error = toApiError(err).message
     } finally {

@@ -6,6 +6,7 @@
   import type { Workspace } from '../model/types'
   import Section from './Section.svelte'
   import { a } from './strings'
+  import WorkspaceIcon from './WorkspaceIcon.svelte'
 
   let { workspace }: { workspace: Workspace } = $props()
 
@@ -37,6 +38,7 @@
     <Field label={a.workspaceName} hint={a.workspaceNameHint} maxlength={80} error={problem} bind:value={name} />
     <Button type="submit" {busy}>{a.rename}</Button>
   </form>
+  <WorkspaceIcon {workspace} />
 </Section>
 
 <style>

@@ -51,6 +51,12 @@
     if (room && messageId) untrack(() => toastOnError(jump({ messageId })))
   })
 
+  // Opening a channel dismisses the notice that the user was added to it.
+  $effect(() => {
+    const added = workspace.channelNotices?.added(channelId)
+    if (added) untrack(() => workspace.channelNotices?.dismiss([added]).catch(() => undefined))
+  })
+
   const retentionDays = $derived(workspace.retention.get(channelId)?.days ?? 0)
   const introduction = $derived.by(() => {
     if (retentionDays > 0) return t.retainedFor(retentionDays)

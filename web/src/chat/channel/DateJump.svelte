@@ -1,52 +1,37 @@
 <script lang="ts">
-  import { CalendarDays } from 'lucide'
   import Button from '../../ui/Button.svelte'
   import Popover from '../../ui/Popover.svelte'
   import { t } from '../t'
   import { dayOf, nowByDay } from '../time'
 
-  let { onjump }: { onjump: (date: string) => void } = $props()
+  let { anchor, onjump, onclose }: { anchor: Element; onjump: (date: string) => void; onclose: () => void } = $props()
 
-  let dates = $state<HTMLButtonElement>()
-  let choosing = $state(false)
   const today = $derived(dayOf(nowByDay()))
 
   function toDate(date: string) {
-    choosing = false
+    onclose()
     if (date) onjump(date)
   }
 </script>
 
-<Button
-  kind="plain"
-  icon={CalendarDays}
-  label={t.toDate}
-  aria-haspopup="dialog"
-  aria-expanded={choosing}
-  bind:element={dates}
-  onclick={() => (choosing = !choosing)}
-/>
-
-{#if choosing && dates}
-  <Popover anchor={dates} align="end" onclose={() => (choosing = false)}>
-    <form
-      class="dates"
-      onsubmit={(event) => {
-        event.preventDefault()
-        toDate(new FormData(event.currentTarget).get('date') as string)
-      }}
-    >
-      <label for="jump-date">{t.toDate}</label>
-      <div>
-        <input id="jump-date" name="date" type="date" required max={today} value={today} />
-        <Button type="submit" kind="primary">{t.go}</Button>
-      </div>
-      <Button kind="plain" onclick={() => toDate('1970-01-01')}>
-        {t.toStart}
-      </Button>
-    </form>
-  </Popover>
-{/if}
+<Popover {anchor} align="end" {onclose}>
+  <form
+    class="dates"
+    onsubmit={(event) => {
+      event.preventDefault()
+      toDate(new FormData(event.currentTarget).get('date') as string)
+    }}
+  >
+    <label for="jump-date">{t.toDate}</label>
+    <div>
+      <input id="jump-date" name="date" type="date" required max={today} value={today} />
+      <Button type="submit" kind="primary">{t.go}</Button>
+    </div>
+    <Button kind="plain" onclick={() => toDate('1970-01-01')}>
+      {t.toStart}
+    </Button>
+  </form>
+</Popover>
 
 <style>
   .dates {

@@ -1,15 +1,16 @@
 <script lang="ts">
-  import { ArrowLeft, BellOff, Files, Pin, Search, Users } from 'lucide'
+  import { BellOff, Users } from 'lucide'
   import Button from '../../ui/Button.svelte'
   import Icon from '../../ui/Icon.svelte'
+  import { formatNumber } from '../../ui/language.svelte'
   import Tag from '../../ui/Tag.svelte'
-  import CallButton from '../calls/CallButton.svelte'
+  import BackButton from '../BackButton.svelte'
   import ChannelIcon from '../ChannelIcon.svelte'
   import type { Channel } from '../model/types'
   import { getNavigation } from '../navigation.svelte'
   import StatusEmoji from '../people/StatusEmoji.svelte'
   import { t } from '../t'
-  import DateJump from './DateJump.svelte'
+  import HeaderActions from './HeaderActions.svelte'
   import Topic from './Topic.svelte'
 
   let { channel, onjump }: { channel: Channel | undefined; onjump: (date: string) => void } = $props()
@@ -19,7 +20,7 @@
 </script>
 
 <header>
-  {#if nav.phone}<Button kind="plain" icon={ArrowLeft} label={t.toChannels} onclick={() => nav.back()} />{/if}
+  {#if nav.phone}<BackButton except={channel} label={t.toChannels} onclick={() => nav.back()} />{/if}
   <div class="about">
     <button
       class="bare"
@@ -47,32 +48,10 @@
       aria-pressed={nav.pane?.kind === 'about'}
       onclick={() => nav.togglePane('about')}
     >
-      {channel.memberCount}
+      {formatNumber(channel.memberCount)}
     </Button>
   {/if}
-  {#if channel?.canPost}<CallButton channelId={channel.id} />{/if}
-  <Button
-    kind="plain"
-    icon={Pin}
-    label={t.pinnedMessages}
-    aria-pressed={nav.pane?.kind === 'pins'}
-    onclick={() => nav.togglePane('pins')}
-  />
-  <Button
-    kind="plain"
-    icon={Files}
-    label={t.files}
-    aria-pressed={nav.pane?.kind === 'files'}
-    onclick={() => nav.togglePane('files')}
-  />
-  <DateJump {onjump} />
-  <Button
-    kind="plain"
-    icon={Search}
-    label={t.search}
-    aria-pressed={nav.pane?.kind === 'search'}
-    onclick={() => (nav.pane?.kind === 'search' ? nav.closePane() : nav.search(''))}
-  />
+  <HeaderActions {channel} {onjump} />
 </header>
 
 <style>

@@ -8,7 +8,7 @@ const en = {
   },
   someone: 'Someone',
   view: 'View',
-  moreNotices: (n: number) => `(${n} more)`,
+  noNotices: 'No channel updates',
   dismiss: 'Dismiss notice',
   dismissAll: 'Dismiss all',
 
@@ -35,7 +35,7 @@ const de: typeof en = {
   },
   someone: 'Jemand',
   view: 'Ansehen',
-  moreNotices: (n) => `(${n} weitere)`,
+  noNotices: 'Keine Kanaländerungen',
   dismiss: 'Hinweis ausblenden',
   dismissAll: 'Alle ausblenden',
 

@@ -1,6 +1,7 @@
 import { start } from '../../ui/start'
 import App from '../App.svelte'
 import type { App as Model, Channel, Status, Timeline, Workspace } from '../model/types'
+import { ChannelNoticesModel } from '../model/channel-notices.svelte'
 import { EmojiModel } from '../model/emoji.svelte'
 import { openFakeApp } from '../model/fake.svelte'
 import { ApiError } from '../model/problem'
@@ -46,6 +47,16 @@ const states: Record<string, () => unknown> = {
     Object.assign(workspace ?? {}, { recovery: { unreviewed, load: async () => {}, unlock: async () => {} } })
   },
   long: () => workspace?.createChannel({ name: long, topic: `${long.replaceAll('-', ' ')}. `.repeat(3) }),
+  notices: () => {
+    if (!workspace) return
+    const notices = new ChannelNoticesModel({ api: { ...workspace.api, post: async <R>() => undefined as R } })
+    notices.items = [
+      { id: 'N3', kind: 'added', channel_id: 'C0002', channel_name: 'deploys', by: 'U0001' },
+      { id: 'N2', kind: 'added', channel_id: 'C0003', channel_name: 'design', by: 'U0002' },
+      { id: 'N1', kind: 'removed', channel_id: 'C9999', channel_name: 'merger', by: 'U0001' },
+    ]
+    workspace.channelNotices = notices
+  },
   archived: () => changeGeneral({ archived: true }),
   deactivated: () => Object.assign(workspace?.user('U0001') ?? {}, { inactive: true }),
   removed: () => changeGeneral({ isMember: false, noAccess: true }),

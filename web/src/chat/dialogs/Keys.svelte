@@ -23,6 +23,8 @@
         ['Shift Esc', t.markAllRead],
         ['Alt ↑ ↓', t.keyChannels],
         ['Alt Shift ↑ ↓', t.keyUnread],
+        ['F6', s.keyRegions],
+        ['↑ ↓', s.keyRows],
         ['Shift F10', s.keyMenu],
         [`${command} 1–9`, t.keyWorkspaces],
         ...(nav.workspace?.me.guest ? [] : [[`${command} Shift L`, t.browseChannels]]),

@@ -17,7 +17,7 @@
     const others = userIds.filter((id) => id !== workspace.me.id)
     const names = others.slice(0, namesMax).map((id) => workspace.user(id).label)
     const rest = count - Number(mine) - names.length
-    return new Intl.ListFormat(language.tag).format(rest > 0 ? [...names, s.andOthers(rest)] : names)
+    return new Intl.ListFormat(language.current).format(rest > 0 ? [...names, s.andOthers(rest)] : names)
   }
 </script>
 

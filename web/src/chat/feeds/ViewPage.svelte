@@ -1,9 +1,10 @@
 <script lang="ts">
-  import { ArrowLeft, CheckCheck } from 'lucide'
+  import { CheckCheck } from 'lucide'
   import Button from '../../ui/Button.svelte'
   import Empty from '../../ui/Empty.svelte'
   import Icon from '../../ui/Icon.svelte'
   import Progress from '../../ui/Progress.svelte'
+  import BackButton from '../BackButton.svelte'
   import { markAllRead } from '../channels'
   import type { Workspace } from '../model/types'
   import { getNavigation } from '../navigation.svelte'
@@ -18,10 +19,15 @@
 </script>
 
 <header>
-  {#if nav.phone}<Button kind="plain" icon={ArrowLeft} label={t.toChannels} onclick={() => nav.back()} />{/if}
+  {#if nav.phone}<BackButton label={t.toChannels} onclick={() => nav.back()} />{/if}
   <!-- The heading takes focus, so that Tab continues in the list. -->
   <h1 tabindex="-1" {@attach (heading) => heading.focus()}><Icon icon={info.icon} />{t.views[view]}</h1>
-  {#if info.unread}<Button kind="plain" icon={CheckCheck} label={t.markAllRead} onclick={() => markAllRead(nav)} />{/if}
+  {#if info.unread && view !== 'updates'}<Button
+      kind="plain"
+      icon={CheckCheck}
+      label={t.markAllRead}
+      onclick={() => markAllRead(nav)}
+    />{/if}
 </header>
 <Status {workspace} />
 {#await info.load()}

@@ -166,6 +166,8 @@ class FakeTimeline implements T.ChannelTimeline, T.Thread {
 class FakeWorkspace implements T.Workspace {
   status = $state<T.Status>('online')
   outage = $state('')
+  icon = $state<string>()
+  callsOff = $state<boolean>()
   all = $state<FakeChannel[]>([])
   userCache = new Map<string, FakeUser>()
   rooms = new SvelteMap<string, FakeTimeline>()

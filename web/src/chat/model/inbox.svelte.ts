@@ -155,6 +155,7 @@ export class Inbox {
 function validPreferences({
   enterSends,
   sound,
+  sortByActivity,
   notices,
   theme,
   language,
@@ -162,6 +163,7 @@ function validPreferences({
   return {
     ...(typeof enterSends === 'boolean' && { enterSends }),
     ...(typeof sound === 'boolean' && { sound }),
+    ...(Array.isArray(sortByActivity) && { sortByActivity }),
     ...((notices === 'mentions' || notices === 'none') && { notices }),
     ...(typeof theme === 'string' && { theme }),
     ...(typeof language === 'string' && { language }),

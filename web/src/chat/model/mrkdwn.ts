@@ -1,4 +1,5 @@
 /** Parses Slack's text formats into the tree that `parseBody` returns. */
+import { language } from '../../ui/language.svelte'
 import { lineText, parseBody } from './body'
 import { isGroupId } from './groups.svelte'
 import { isAddress, isEveryone, spans } from './spans'
@@ -111,7 +112,7 @@ export function formatDate(seconds: unknown, format: string): string {
   if (Number.isNaN(date.getTime())) return ''
   return format.replace(/\{((?:date|time|ago)\w*?)(?:_pretty)?\}/g, (token, name: string) => {
     const options = dateFormats[name]
-    return options ? date.toLocaleString(undefined, options) : token
+    return options ? date.toLocaleString(language.tag, options) : token
   })
 }
 

@@ -82,8 +82,12 @@ export interface Workspace {
   /** The session's HTTP API, for lazily loaded screens that keep no state in the model. */
   readonly api: HttpClient
   readonly slug: string
-  /** Assigning it changes only this page's copy. */
+  /** Assigning this or one of the next two properties changes only this page's copy. */
   name: string
+  /** The emoji or letters that an admin has chosen for the workspace switcher. */
+  icon?: string
+  /** True if calls are known not to be set up. */
+  callsOff?: boolean
   readonly me: User
   readonly status: Status
   /** While `reconnecting`, the server's reason why the workspace is unavailable. Empty if it gave none. */
@@ -127,7 +131,7 @@ export interface Workspace {
   readonly retention: Retention
   /** Missing in the demo, except in its `locked` state. */
   readonly recovery?: Recovery
-  /** Missing in the demo. */
+  /** Missing in the demo, except in its `notices` state. */
   readonly channelNotices?: ChannelNotices
 
   /** The followed threads, with the latest reply first. */
@@ -325,6 +329,8 @@ export interface Preferences {
   readonly enterSends: boolean
   /** Whether a message that notifies the user also plays a sound. */
   readonly sound?: boolean
+  /** The IDs of the sidebar's sections that list the most recently active conversation first. */
+  readonly sortByActivity?: readonly string[]
   /** Set by earlier clients. It applies to browsers in which the user has not turned notifications on or off. */
   readonly notices?: 'mentions' | 'none'
   /** This and the following preference are undefined until the user makes a choice. */

@@ -1,8 +1,9 @@
 <script lang="ts">
-  import { ArrowLeft, X } from 'lucide'
+  import { X } from 'lucide'
   import type { Snippet } from 'svelte'
   import Button from '../../ui/Button.svelte'
   import { rememberFocus } from '../../ui/focus'
+  import BackButton from '../BackButton.svelte'
   import { isComposing } from '../keyboard'
   import { getNavigation } from '../navigation.svelte'
   import { t } from '../t'
@@ -35,7 +36,7 @@
   }}
 >
   <header>
-    {#if nav.phone}<Button kind="plain" icon={ArrowLeft} label={t.back} onclick={() => nav.closePane()} />{/if}
+    {#if nav.phone}<BackButton label={t.back} onclick={() => nav.closePane()} />{/if}
     <svelte:element this={nav.phone ? 'h1' : 'h2'} class="title cut">
       {title}
       {#if about}<bdi>{about}</bdi>{/if}

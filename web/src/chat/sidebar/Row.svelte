@@ -8,12 +8,15 @@
     current?: boolean
     unread?: boolean
     count?: number
+    /** Tab stops at only one row of a list. The arrow keys reach the others. */
+    tabStop?: boolean
+    onfocusin?: () => void
     onclick: () => void
     /** An icon, followed by the name. */
     children: Snippet
   }
 
-  let { label, current, unread, count = 0, onclick, children }: Props = $props()
+  let { label, current, unread, count = 0, tabStop = true, onfocusin, onclick, children }: Props = $props()
 </script>
 
 <button
@@ -21,6 +24,9 @@
   class={['bare', { unread }]}
   aria-current={current ? 'page' : undefined}
   aria-label={label}
+  tabindex={tabStop ? 0 : -1}
+  data-row
+  {onfocusin}
   {onclick}
 >
   <span>{@render children()}</span>

@@ -32,6 +32,9 @@
     collapsed ? channels.filter((c) => isUnread(c) || isNew(c) || c.id === nav.channelId) : channels,
   )
 
+  let focusedId = $derived(nav.channelId)
+  const tabStop = $derived(shown.find((c) => c.id === focusedId) ?? shown[0])
+
   let heading = $state<HTMLElement>()
 
   function toggle() {
@@ -86,6 +89,8 @@
           current={channel.id === nav.channelId}
           unread={isUnread(channel) || isNew(channel)}
           count={channel.muted ? 0 : channel.mentions}
+          tabStop={channel === tabStop}
+          onfocusin={() => (focusedId = channel.id)}
           onclick={() => nav.openChannel(channel.id)}
         >
           <ChannelIcon {channel} size={16} />
@@ -103,6 +108,7 @@
               kind="plain"
               small
               icon={X}
+              tabindex={-1}
               label={t.closeConversationWith(channel.name)}
               onclick={() => toastOnError(nav.closeDirect(channel.id))}
             />
@@ -150,7 +156,7 @@
     display: none;
   }
 
-  /* On a touch screen, the details pane has this button. */
+  /* On a touch screen, the details pane has this button. With a keyboard, the row's menu has it. */
   @media (hover: hover) {
     .heading:not(:hover, :focus-within) :global(.options) {
       opacity: 0;
@@ -159,11 +165,6 @@
     li:hover .close {
       display: flex;
     }
-  }
-
-  li:has(:global(:focus-visible)) .close,
-  .close:focus-within {
-    display: flex;
   }
 
   small.new {

@@ -5,7 +5,8 @@
   import Icon from '../../ui/Icon.svelte'
   import Menu from '../../ui/Menu.svelte'
   import { goTo, signInPath } from '../auth/location'
-  import { isUnread, markAllRead } from '../channels'
+  import { markAllRead } from '../channels'
+  import { focusRow } from '../focus'
   import { getNavigation } from '../navigation.svelte'
   import type { Workspace } from '../model/types'
   import { unsubscribe } from '../push'
@@ -13,10 +14,10 @@
   import { t } from '../t'
   import AccountMenu from './AccountMenu.svelte'
   import { contextMenu } from './context-menu'
+  import OffscreenUnread from './OffscreenUnread.svelte'
   import Row from './Row.svelte'
   import Section from './Section.svelte'
-  import { listSections, sectionOf } from './sections'
-  import UnreadBelow from './UnreadBelow.svelte'
+  import { listSections } from './sections'
   import Views from './Views.svelte'
 
   let { workspace }: { workspace: Workspace } = $props()
@@ -26,7 +27,7 @@
 
   let list = $state<HTMLElement>()
   const sections = $derived(listSections(workspace))
-  const unreadDirect = $derived(sections.flatMap((s) => s.channels).findLast((c) => c.direct && isUnread(c)))
+  const withBadge = $derived(sections.flatMap((s) => s.channels).filter((c) => !c.muted && c.mentions > 0))
   /** The row or heading whose menu is open. */
   let anchor = $state<HTMLElement>()
   const openMenu = (element: HTMLElement) => (anchor = element)
@@ -81,7 +82,14 @@
 
   {#if nav.phone}<Status {workspace} />{/if}
 
-  <div class="lists" bind:this={list} {@attach contextMenu('[data-channel], [data-section]', openMenu)}>
+  {#if list}<OffscreenUnread {list} channels={withBadge} above />{/if}
+  <!-- svelte-ignore a11y_no_static_element_interactions -->
+  <div
+    class="lists"
+    onkeydown={focusRow}
+    bind:this={list}
+    {@attach contextMenu('[data-channel], [data-section]', openMenu)}
+  >
     <Views {workspace} />
     {#each sections as section (section.id)}
       <Section {workspace} {section} onmenu={openMenu}>
@@ -110,10 +118,7 @@
     {/if}
   </div>
 
-  {#if list && unreadDirect}{#key sectionOf(workspace, unreadDirect.id)?.id}<UnreadBelow
-        {list}
-        channelId={unreadDirect.id}
-      />{/key}{/if}
+  {#if list}<OffscreenUnread {list} channels={withBadge} />{/if}
   {#await import('../people/TimeZoneNotice.svelte') then { default: TimeZoneNotice }}
     <TimeZoneNotice {workspace} />
   {:catch}<!-- The notice appears after the next reload. -->{/await}
@@ -175,6 +180,8 @@
     min-height: 0;
     padding: 0 var(--s2) var(--s4);
     overflow: hidden auto;
+    /* Keeps the focused row clear of the buttons that count off-screen messages. */
+    scroll-padding-block: 4.5rem;
     /* A long press opens a menu, and must not select text. */
     -webkit-user-select: none;
     user-select: none;

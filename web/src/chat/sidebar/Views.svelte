@@ -10,6 +10,11 @@
   let { workspace }: { workspace: Workspace } = $props()
   const nav = getNavigation()
   const current = $derived(nav.route.view && (viewInfo[nav.route.view].parent ?? nav.route.view))
+  const listed = $derived(
+    views.filter((view) => !viewInfo[view].parent && (viewInfo[view].listed?.(workspace) ?? true)),
+  )
+  let focused = $derived(current)
+  const tabStop = $derived(listed.find((view) => view === focused) ?? listed[0])
 
   // The Drafts view must open offline, so it loads as soon as there is a draft.
   const preload = $derived(workspace.status === 'online' && workspace.draftList.length > 0)
@@ -19,30 +24,19 @@
 </script>
 
 <nav aria-label={t.activity}>
-  {#each views.filter((view) => !viewInfo[view].parent && (viewInfo[view].listed?.(workspace) ?? true)) as view (view)}
+  {#each listed as view (view)}
     {const info = $derived(viewInfo[view])}
     {const count = $derived(info.unread?.(workspace) ?? 0)}
-    <div class={{ wide: info.unread }}>
-      <Row
-        label={count > 0 ? `${t.views[view]}, ${t.unreadCount(count)}` : t.views[view]}
-        current={current === view}
-        unread={count > 0}
-        count={info.quiet ? 0 : count}
-        onclick={() => nav.openView(view)}
-      >
-        <Icon icon={info.icon} size={16} /><span class="cut">{t.views[view]}</span>
-      </Row>
-    </div>
+    <Row
+      label={count > 0 ? `${t.views[view]}, ${t.unreadCount(count)}` : t.views[view]}
+      current={current === view}
+      unread={count > 0}
+      count={info.quiet ? 0 : count}
+      tabStop={view === tabStop}
+      onfocusin={() => (focused = view)}
+      onclick={() => nav.openView(view)}
+    >
+      <Icon icon={info.icon} size={16} /><span class="cut">{t.views[view]}</span>
+    </Row>
   {/each}
 </nav>
-
-<style>
-  nav {
-    display: grid;
-    grid-template-columns: repeat(2, minmax(0, 1fr));
-  }
-
-  .wide {
-    grid-column: 1 / -1;
-  }
-</style>

@@ -1,5 +1,6 @@
 import {
   ArrowDown,
+  ArrowDownWideNarrow,
   ArrowUp,
   Bell,
   BellOff,
@@ -87,6 +88,8 @@ export function sectionMenu(nav: Navigation, workspace: Workspace, id: string): 
     move(s.moveUp, ArrowUp, -1),
     move(s.moveDown, ArrowDown, 1),
   ]
+  // Direct messages are always sorted by activity.
+  if (id !== 'directs') items.push(sortItem(workspace, id))
   if (!name) return items
   const confirmation = {
     title: s.deleteSection,
@@ -100,6 +103,14 @@ export function sectionMenu(nav: Navigation, workspace: Workspace, id: string): 
     { label: s.renameSection, icon: Pencil, onselect: () => (nav.overlay = { kind: 'section', sectionId: id }) },
     { label: s.deleteSection, icon: Trash2, danger: true, onselect: () => nav.confirm(confirmation) },
   ]
+}
+
+function sortItem({ account, sections }: Workspace, id: string): MenuItem {
+  const sorted = account.preferences.sortByActivity ?? []
+  const checked = sorted.includes(id)
+  const others = sorted.filter((other) => other !== id && sections.all.some((section) => section.id === other))
+  const onselect = () => toastOnError(account.setPreferences({ sortByActivity: checked ? others : [...others, id] }))
+  return { label: s.sortByActivity, icon: ArrowDownWideNarrow, checked, onselect }
 }
 
 /** Returns the focus to a row or heading that has lost it by moving. */

@@ -14,6 +14,9 @@ export function listSections(workspace: Workspace): ListedSection[] {
   const members = new Map<string, Channel[]>(all.map((s) => [s.id, []]))
   for (const c of [...workspace.channels, ...workspace.directs])
     members.get(placed.get(c.id) ?? (c.direct ? 'directs' : 'channels'))?.push(c)
+  // The time is unknown until this browser has received a message of the conversation.
+  for (const id of workspace.account.preferences.sortByActivity ?? [])
+    members.get(id)?.sort((a, b) => b.lastActivity - a.lastActivity || b.unread - a.unread)
   const titles: Record<string, string> = { starred: t.starred, channels: t.channels, directs: t.directMessages }
   return all
     .map((s) => ({ ...s, title: s.name ?? titles[s.id] ?? '', channels: members.get(s.id) ?? [] }))

@@ -1,4 +1,4 @@
-import { bundledStrings } from '../../ui/language.svelte'
+import { bundledStrings, formatNumber } from '../../ui/language.svelte'
 
 const en = {
   markRead: 'Mark as read',
@@ -10,11 +10,12 @@ const en = {
   renameSection: 'Rename section',
   deleteSection: 'Delete section',
   confirmDelete: (name: string) => `Delete “${name}”? Its conversations return to Channels and Direct messages.`,
+  sortByActivity: 'Sort by recent activity',
   moveUp: 'Move up',
   moveDown: 'Move down',
   noUnreads: 'You’re all caught up',
   noUnreadsHint: 'Unread messages appear here, except those of muted conversations.',
-  earlierUnread: (n: number) => `Open to read ${n.toLocaleString('en')} more`,
+  earlierUnread: (n: number) => `Open to read ${formatNumber(n)} more`,
   noDrafts: 'No drafts',
   noDraftsHint: 'Messages that you start and don’t send appear here, on all your devices.',
   deleteDraft: 'Delete draft',
@@ -23,10 +24,12 @@ const en = {
     'Only on this device. Either another device has a different draft, or this one exceeds the limits of 7,000 bytes and 200 drafts.',
   noReactions: 'No reactions yet',
   noReactionsHint: 'When someone reacts to one of your messages, it appears here.',
-  andOthers: (n: number) => (n === 1 ? '1 other' : `${n.toLocaleString('en')} others`),
+  andOthers: (n: number) => (n === 1 ? '1 other' : `${formatNumber(n)} others`),
   sound: 'Play a sound',
   soundHint: 'For messages that notify you while Parley is open, unless you are reading that conversation.',
   keyMarkRead: 'Mark this conversation as read',
+  keyRegions: 'Next part of the page',
+  keyRows: 'Previous or next sidebar item',
   keyMenu: 'Menu of a sidebar item',
 }
 
@@ -41,11 +44,12 @@ const de: typeof en = {
   deleteSection: 'Abschnitt löschen',
   confirmDelete: (name) =>
     `„${name}“ löschen? Die Unterhaltungen stehen dann wieder unter Kanäle und Direktnachrichten.`,
+  sortByActivity: 'Nach letzter Aktivität sortieren',
   moveUp: 'Nach oben',
   moveDown: 'Nach unten',
   noUnreads: 'Alles gelesen',
   noUnreadsHint: 'Hier erscheinen ungelesene Nachrichten, außer aus stummgeschalteten Unterhaltungen.',
-  earlierUnread: (n) => `Öffnen und ${n.toLocaleString('de')} weitere lesen`,
+  earlierUnread: (n) => `Öffnen und ${formatNumber(n)} weitere lesen`,
   noDrafts: 'Keine Entwürfe',
   noDraftsHint: 'Nachrichten, die du beginnst und nicht sendest, erscheinen hier auf all deinen Geräten.',
   deleteDraft: 'Entwurf löschen',
@@ -54,11 +58,13 @@ const de: typeof en = {
     'Nur auf diesem Gerät. Entweder hat ein anderes Gerät einen anderen Entwurf, oder dieser überschreitet die Grenzen von 7.000 Bytes und 200 Entwürfen.',
   noReactions: 'Noch keine Reaktionen',
   noReactionsHint: 'Wenn jemand auf eine deiner Nachrichten reagiert, erscheint sie hier.',
-  andOthers: (n) => `${n.toLocaleString('de')} weitere`,
+  andOthers: (n) => `${formatNumber(n)} weitere`,
   sound: 'Ton abspielen',
   soundHint:
     'Bei Nachrichten, die dich benachrichtigen, während Parley geöffnet ist und du die Unterhaltung nicht liest.',
   keyMarkRead: 'Diese Unterhaltung als gelesen markieren',
+  keyRegions: 'Nächster Bereich der Seite',
+  keyRows: 'Voriger oder nächster Eintrag der Seitenleiste',
   keyMenu: 'Menü eines Eintrags der Seitenleiste',
 }
 

@@ -1,3 +1,4 @@
+import { formatNumber } from '../language.svelte'
 import type * as en from './en'
 
 /** The German strings. The type check fails if a key from en.ts is missing. */
@@ -11,7 +12,7 @@ export const ui: typeof en.ui = {
   copyManually: 'Der Text ist markiert. Kopiere ihn mit der Tastatur oder dem Menü.',
 }
 
-const plural = (n: number, one: string, more: string) => `${n.toLocaleString('de')} ${n === 1 ? one : more}`
+const plural = (n: number, one: string, more: string) => `${formatNumber(n)} ${n === 1 ? one : more}`
 const list = (items: string[]) => new Intl.ListFormat('de').format(items)
 
 export const chat: typeof en.chat = {
@@ -135,6 +136,7 @@ export const chat: typeof en.chat = {
   newMessages: 'Neue Nachrichten',
   newBelow: (n) => plural(n, 'neue Nachricht', 'neue Nachrichten'),
   toNewest: 'Zur neuesten Nachricht',
+  conversationActions: 'Aktionen der Unterhaltung',
   toDate: 'Zu Datum springen',
   toStart: 'Zum Anfang',
   go: 'Los',
@@ -143,7 +145,7 @@ export const chat: typeof en.chat = {
   notSent: 'Nicht gesendet',
   discard: 'Verwerfen',
   replies: (n) => plural(n, 'Antwort', 'Antworten'),
-  newReplies: (n) => `${n} neu`,
+  newReplies: (n) => `${formatNumber(n)} neu`,
   replyInThread: 'Im Thread antworten',
   forward: 'Weiterleiten',
   linkedMessage: 'Verlinkte Nachricht',
@@ -160,7 +162,7 @@ export const chat: typeof en.chat = {
   directMessages: 'Direktnachrichten',
   directMessage: 'Direktnachricht',
   directWith: (names) => `Direktnachricht mit ${names}`,
-  unreadDirects: 'Ungelesene Nachrichten',
+  unreadDirects: (n) => plural(n, 'Direktnachricht', 'Direktnachrichten'),
   newMessage: 'Neue Nachricht',
   startConversation: 'Unterhaltung beginnen',
   openConversation: 'Unterhaltung öffnen',
@@ -241,6 +243,7 @@ export const chat: typeof en.chat = {
     threads: 'Threads',
     mentions: 'Erwähnungen',
     reactions: 'Reaktionen',
+    updates: 'Kanaländerungen',
     drafts: 'Entwürfe',
     saved: 'Gespeichert',
     scheduled: 'Geplant',
@@ -250,7 +253,7 @@ export const chat: typeof en.chat = {
   sendLater: 'Nachricht planen',
   sendLaterChoices: { tomorrow: 'Morgen um 9:00', monday: 'Montag um 9:00', custom: 'Anderer Zeitpunkt …' },
   remindMe: 'Erinnern …',
-  unreadCount: (n) => `${n} ungelesen`,
+  unreadCount: (n) => `${formatNumber(n)} ungelesen`,
   markAllRead: 'Alles als gelesen markieren',
   confirmMarkAllRead:
     'Alle Kanäle, Direktnachrichten, Threads und Erwähnungen in diesem Workspace als gelesen markieren?',
@@ -366,7 +369,7 @@ export const chat: typeof en.chat = {
     Flags: 'Flaggen',
   },
   customEmoji: 'Eigene',
-  moreEmoji: (n) => `Mehr anzeigen (${n})`,
+  moreEmoji: (n) => `Mehr anzeigen (${formatNumber(n)})`,
   manageEmoji: 'Hinzufügen oder verwalten',
   searchEmoji: 'Emoji suchen',
 
@@ -559,7 +562,7 @@ export const chat: typeof en.chat = {
   retentionModes: { inherit: 'So lange wie im Workspace', forever: 'Unbegrenzt', days: 'Für eine Anzahl von Tagen' },
   workspaceRetentionHint: 'Gilt für Direktnachrichten und alle Kanäle ohne eigene Frist.',
   days: 'Tage',
-  daysRange: (max) => `Gib eine ganze Zahl von 1 bis ${max.toLocaleString('de')} ein.`,
+  daysRange: (max) => `Gib eine ganze Zahl von 1 bis ${formatNumber(max)} ein.`,
   review: 'Prüfen',
   retentionImpact: (atLeast, messages, files, size, channels) =>
     `Das löscht endgültig ${atLeast ? 'mindestens ' : ''}${plural(messages, 'Nachricht', 'Nachrichten')}` +

@@ -2,6 +2,7 @@
  * The English strings. Both clients use `ui`, and only the chat client uses `chat`. The console's strings are in
  * src/console/strings. Strings with parameters are functions, which also handle plurals.
  */
+import { formatNumber } from '../language.svelte'
 
 export const ui = {
   close: 'Close',
@@ -12,7 +13,7 @@ export const ui = {
   copyManually: 'The text is selected. Copy it with your keyboard or menu.',
 }
 
-const plural = (n: number, one: string, more: string) => `${n.toLocaleString('en')} ${n === 1 ? one : more}`
+const plural = (n: number, one: string, more: string) => `${formatNumber(n)} ${n === 1 ? one : more}`
 const list = (items: string[]) => new Intl.ListFormat('en').format(items)
 
 export const chat = {
@@ -135,6 +136,7 @@ export const chat = {
   newMessages: 'New messages',
   newBelow: (n: number) => plural(n, 'new message', 'new messages'),
   toNewest: 'Jump to latest',
+  conversationActions: 'Conversation actions',
   toDate: 'Jump to date',
   toStart: 'Jump to the beginning',
   go: 'Go',
@@ -143,7 +145,7 @@ export const chat = {
   notSent: 'Not sent',
   discard: 'Discard',
   replies: (n: number) => plural(n, 'reply', 'replies'),
-  newReplies: (n: number) => `${n} new`,
+  newReplies: (n: number) => `${formatNumber(n)} new`,
   replyInThread: 'Reply in thread',
   forward: 'Forward',
   linkedMessage: 'Linked message',
@@ -160,7 +162,7 @@ export const chat = {
   directMessages: 'Direct messages',
   directMessage: 'Direct message',
   directWith: (names: string) => `Direct message with ${names}`,
-  unreadDirects: 'Unread messages',
+  unreadDirects: (n: number) => plural(n, 'direct message', 'direct messages'),
   newMessage: 'New message',
   startConversation: 'Start a conversation',
   openConversation: 'Open conversation',
@@ -239,6 +241,7 @@ export const chat = {
     threads: 'Threads',
     mentions: 'Mentions',
     reactions: 'Reactions',
+    updates: 'Channel updates',
     drafts: 'Drafts',
     saved: 'Saved',
     scheduled: 'Scheduled',
@@ -248,7 +251,7 @@ export const chat = {
   sendLater: 'Schedule message',
   sendLaterChoices: { tomorrow: 'Tomorrow at 9:00', monday: 'Monday at 9:00', custom: 'Custom time…' },
   remindMe: 'Remind me…',
-  unreadCount: (n: number) => `${n} unread`,
+  unreadCount: (n: number) => `${formatNumber(n)} unread`,
   markAllRead: 'Mark all as read',
   confirmMarkAllRead: 'Mark all channels, direct messages, threads and mentions in this workspace as read?',
   follow: 'Follow thread',
@@ -354,7 +357,7 @@ export const chat = {
   /** Translations of the emoji table's English category names. */
   emojiGroups: {} as Record<string, string>,
   customEmoji: 'Custom',
-  moreEmoji: (n: number) => `Show more (${n})`,
+  moreEmoji: (n: number) => `Show more (${formatNumber(n)})`,
   manageEmoji: 'Add or manage',
   searchEmoji: 'Search emoji',
 
@@ -529,7 +532,7 @@ export const chat = {
   retentionModes: { inherit: 'As long as the workspace does', forever: 'Forever', days: 'For a number of days' },
   workspaceRetentionHint: 'Applies to direct messages and to all channels without a period of their own.',
   days: 'Days',
-  daysRange: (max: number) => `Enter a whole number from 1 to ${max.toLocaleString('en')}.`,
+  daysRange: (max: number) => `Enter a whole number from 1 to ${formatNumber(max)}.`,
   review: 'Review',
   retentionImpact: (atLeast: boolean, messages: number, files: number, size: string, channels: number) =>
     `This permanently deletes ${atLeast ? 'at least ' : ''}${plural(messages, 'message', 'messages')}` +

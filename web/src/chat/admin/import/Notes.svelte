@@ -1,4 +1,5 @@
 <script lang="ts">
+  import { formatNumber } from '../../../ui/language.svelte'
   import Section from '../Section.svelte'
   import Summary from '../Summary.svelte'
   import type { Report } from './api'
@@ -14,7 +15,7 @@
       {#each notes as note, index (index)}
         <li>
           <Summary
-            title="{note.count.toLocaleString()} × {i.noteTexts[note.kind] ?? note.what}"
+            title="{formatNumber(note.count)} × {i.noteTexts[note.kind] ?? note.what}"
             details={[note.left_out ? i.skipped : i.adjusted, note.example || note.file]}
           />
         </li>

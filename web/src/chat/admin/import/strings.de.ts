@@ -1,6 +1,6 @@
+import { formatNumber as count } from '../../../ui/language.svelte'
 import type { en, Totals } from './strings.en'
 
-const count = (n: number) => n.toLocaleString('de')
 const plural = (n: number, one: string, more: string) => `${count(n)} ${n === 1 ? one : more}`
 
 const totals = ({ messages, channels, conversations, newPeople }: Totals) =>

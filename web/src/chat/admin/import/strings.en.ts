@@ -1,4 +1,5 @@
-const count = (n: number) => n.toLocaleString('en')
+import { formatNumber as count } from '../../../ui/language.svelte'
+
 const plural = (n: number, one: string, more: string) => `${count(n)} ${n === 1 ? one : more}`
 
 export interface Totals {

@@ -76,6 +76,7 @@ export const auditActions: typeof en.auditActions = {
   'storage.set_quota': (actor) => `${actor} hat das Speicherkontingent geändert`,
   'storage.cancel_upload': (actor, target) => `${actor} hat einen Upload${target ? ` von ${target}` : ''} abgebrochen`,
   'workspace.rename': (actor) => `${actor} hat den Workspace umbenannt`,
+  'workspace.set_icon': (actor) => `${actor} hat das Symbol des Workspace geändert`,
   'workspace.lock': () => 'Der Workspace wurde nach einem Failover oder einer Wiederherstellung gesperrt',
   'workspace.unlock': (actor) => `${actor} hat den Workspace entsperrt`,
   'user_group.create': (actor, target) => `${actor} hat die Benutzergruppe ${target} erstellt`,

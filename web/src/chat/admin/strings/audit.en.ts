@@ -76,6 +76,7 @@ const sentences = {
   'storage.set_quota': (actor) => `${actor} changed the file storage quota`,
   'storage.cancel_upload': (actor, target) => `${actor} canceled an upload${target ? ` by ${target}` : ''}`,
   'workspace.rename': (actor) => `${actor} renamed the workspace`,
+  'workspace.set_icon': (actor) => `${actor} changed the workspace’s icon`,
   'workspace.lock': () => 'The workspace was locked after a failover or a restore',
   'workspace.unlock': (actor) => `${actor} unlocked the workspace`,
   'user_group.create': (actor, target) => `${actor} created the user group ${target}`,

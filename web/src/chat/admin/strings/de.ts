@@ -1,7 +1,8 @@
+import { formatNumber } from '../../../ui/language.svelte'
 import { auditActions, categories } from './audit.de'
 import type { en } from './en'
 
-const plural = (n: number, one: string, more: string) => `${n.toLocaleString('de')} ${n === 1 ? one : more}`
+const plural = (n: number, one: string, more: string) => `${formatNumber(n)} ${n === 1 ? one : more}`
 
 export const de: typeof en = {
   administration: 'Verwaltung',
@@ -41,6 +42,12 @@ export const de: typeof en = {
     'Mitglieder sehen den neuen Namen, wenn sie die Seite neu laden. Die Adresse des Workspace bleibt gleich. Ein leerer Name stellt den vom Betreiber gesetzten wieder her.',
   rename: 'Umbenennen',
   renamed: 'Der Name des Workspace wurde gespeichert.',
+  workspaceIcon: 'Symbol des Workspace',
+  iconHint:
+    'Ein Emoji oder bis zu zwei Buchstaben. Wer in mehreren Workspaces angemeldet ist, sieht es neben der Seitenleiste.',
+  iconTooLong: 'Gib ein Emoji oder bis zu zwei Buchstaben ein.',
+  setIcon: 'Symbol festlegen',
+  iconSaved: 'Das Symbol des Workspace wurde gespeichert.',
   channelsHint: 'Alle Kanäle, auch private. Ein Standardkanal lässt sich weder archivieren noch privat machen.',
   channelCreated: (day) => `Erstellt: ${day}`,
 
@@ -149,7 +156,7 @@ export const de: typeof en = {
   singleUseLink: 'Link für eine Person',
   invitedBy: (name) => `Eingeladen von ${name}`,
   channelCount: (n) => plural(n, 'Kanal', 'Kanäle'),
-  uses: (n) => `${n.toLocaleString('de')}-mal verwendet`,
+  uses: (n) => `${formatNumber(n)}-mal verwendet`,
   validUntil: (time) => `Gültig bis ${time}`,
   mailStates: { queued: 'E-Mail wird gesendet', sent: 'E-Mail gesendet', failed: 'E-Mail fehlgeschlagen' },
   invitationStates: { used: 'Angenommen', expired: 'Abgelaufen', revoked: 'Widerrufen' },

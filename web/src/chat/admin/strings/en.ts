@@ -1,6 +1,7 @@
+import { formatNumber } from '../../../ui/language.svelte'
 import { auditActions, categories } from './audit.en'
 
-const plural = (n: number, one: string, more: string) => `${n.toLocaleString('en')} ${n === 1 ? one : more}`
+const plural = (n: number, one: string, more: string) => `${formatNumber(n)} ${n === 1 ? one : more}`
 
 export const en = {
   administration: 'Administration',
@@ -41,6 +42,11 @@ export const en = {
     'Members see the new name when they reload the page. The workspace’s address stays the same. An empty name restores the one that the operator set.',
   rename: 'Rename',
   renamed: 'The workspace’s name was saved.',
+  workspaceIcon: 'Workspace icon',
+  iconHint: 'An emoji or up to two letters. Users who are signed in to several workspaces see it beside the sidebar.',
+  iconTooLong: 'Enter one emoji or up to two letters.',
+  setIcon: 'Set icon',
+  iconSaved: 'The workspace’s icon was saved.',
   channelsHint: 'All channels, including private ones. A default channel can’t be archived or made private.',
   channelCreated: (day: string) => `Created: ${day}`,
 

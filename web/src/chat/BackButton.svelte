@@ -1,0 +1,38 @@
+<script lang="ts">
+  import { ArrowLeft } from 'lucide'
+  import Button from '../ui/Button.svelte'
+  import Badge from './Badge.svelte'
+  import type { Channel } from './model/types'
+  import { getNavigation } from './navigation.svelte'
+  import { t } from './t'
+
+  /** Leaves a screen that hides the sidebar. It counts the unread direct messages and mentions of all workspaces. */
+  let { label, except, onclick }: { label: string; except?: Channel; onclick: () => void } = $props()
+  const nav = getNavigation()
+
+  const count = $derived(
+    nav.app.workspaces
+      .flatMap((ws) => [...ws.channels, ...ws.directs])
+      .reduce((sum, c) => (c.muted || c === except ? sum : sum + c.mentions), 0),
+  )
+</script>
+
+<div>
+  <Button kind="plain" icon={ArrowLeft} {label} title={count ? `${label}, ${t.unreadCount(count)}` : label} {onclick} />
+  {#if count}<span aria-hidden="true"><Badge {count} /></span>{/if}
+</div>
+
+<style>
+  div {
+    position: relative;
+    display: flex;
+  }
+
+  span {
+    position: absolute;
+    inset-block-start: -2px;
+    inset-inline-end: 0;
+    display: flex;
+    pointer-events: none;
+  }
+</style>
