@@ -9,10 +9,10 @@ export async function preload(): Promise<void> {
   await Promise.allSettled([
     ...Object.values(viewInfo).map((view) => view !== viewInfo.apps && view.load()),
     import('tus-js-client'),
+    import('./calls/StartCall.svelte'),
     import('./calls/start'),
     import('./channel/Bookmarks.svelte'),
     import('./channel/EditBookmark.svelte'),
-    import('./channel/Notices.svelte'),
     import('./channel/make-private'),
     import('./commands/TimePreview.svelte'),
     import('./commands/Usage.svelte'),
