@@ -1,8 +1,8 @@
-import { bundledStrings } from '../../ui/language.svelte'
+import { bundledStrings, formatNumber } from '../../ui/language.svelte'
 
 const en = {
   groupCard: (handle: string) => `User group @${handle}`,
-  memberCount: (n: number) => `${n.toLocaleString('en')} ${n === 1 ? 'member' : 'members'}`,
+  memberCount: (n: number) => `${formatNumber(n)} ${n === 1 ? 'member' : 'members'}`,
   showMore: 'Show more',
   hint: 'Mention a group’s handle, such as @oncall, to notify its members who are in the channel.',
   groups: 'User groups',
@@ -21,7 +21,7 @@ const en = {
 
 const de: typeof en = {
   groupCard: (handle) => `Benutzergruppe @${handle}`,
-  memberCount: (n) => `${n.toLocaleString('de')} ${n === 1 ? 'Mitglied' : 'Mitglieder'}`,
+  memberCount: (n) => `${formatNumber(n)} ${n === 1 ? 'Mitglied' : 'Mitglieder'}`,
   showMore: 'Mehr anzeigen',
   hint: 'Die Erwähnung einer Gruppe, etwa @oncall, benachrichtigt ihre Mitglieder im Kanal.',
   groups: 'Benutzergruppen',
