@@ -8,6 +8,7 @@ import (
 	"time"
 	"unicode/utf8"
 
+	"parley/internal/jsontext"
 	"parley/internal/problem"
 	"parley/internal/topology"
 	"parley/internal/tracing"
@@ -18,6 +19,8 @@ import (
 const (
 	// idBytesMax limits the length of IDs in client frames. Parley's IDs are 27 bytes.
 	idBytesMax = 64
+	// frameValuesMax limits the JSON values of a frame. A resume frame has the most.
+	frameValuesMax = 2 * chat.CursorsMax
 	// floodMax is the number of consecutive rate-limited frames after which a session is closed.
 	floodMax = 1000
 )
@@ -97,6 +100,9 @@ func parseClient(data []byte) (chat.ClientFrame, error) {
 	}
 	if !bytes.HasPrefix(bytes.TrimLeft(data, " \t\r\n"), []byte("{")) {
 		return f, problem.New(problem.Invalid, "the frame is not a JSON object")
+	}
+	if err := jsontext.Count("", data, frameValuesMax); err != nil {
+		return f, problem.Wrap(err, problem.Invalid, "the frame has more than %d JSON values or %d levels of nesting", frameValuesMax, jsontext.DepthMax)
 	}
 	err := json.Unmarshal(data, &f)
 	var typed *json.UnmarshalTypeError

@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"io"
 	"net/http"
 	"net/url"
 	"slices"
@@ -19,6 +20,7 @@ import (
 
 	"parley/cell/directory"
 	"parley/cell/notify/push"
+	"parley/internal/jsontext"
 	"parley/internal/problem"
 )
 
@@ -32,8 +34,8 @@ const (
 	// exchangesMax limits the concurrent code exchanges with one provider, so that a slow one
 	// cannot hold an unbounded number of connections.
 	exchangesMax = 64
-	// responseBytesMax limits a response from a provider.
-	responseBytesMax = 256 << 10
+	// responseBytesMax and responseValuesMax limit a response from a provider.
+	responseBytesMax, responseValuesMax = 256 << 10, 20_000
 )
 
 // providers discovers identity providers and caches them by issuer.
@@ -65,14 +67,17 @@ func newProviders(c *push.Client, now func() time.Time) *providers {
 	return &providers{http: &limited, private: c.Policy().AllowPrivate, now: now, cached: map[string]*provider{}}
 }
 
-// limitedTransport limits the size of response bodies, which go-oidc reads whole.
+// limitedTransport limits the size and the JSON values of response bodies, which go-oidc reads whole.
 type limitedTransport struct{ next http.RoundTripper }
 
 // RoundTrip implements http.RoundTripper.
 func (t limitedTransport) RoundTrip(r *http.Request) (*http.Response, error) {
 	res, err := t.next.RoundTrip(r)
 	if err == nil {
-		res.Body = http.MaxBytesReader(nil, res.Body, responseBytesMax)
+		res.Body = struct {
+			io.Reader
+			io.Closer
+		}{io.TeeReader(http.MaxBytesReader(nil, res.Body, responseBytesMax), &jsontext.Counter{TotalMax: responseValuesMax}), res.Body}
 	}
 	return res, err
 }

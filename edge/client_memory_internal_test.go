@@ -1,0 +1,19 @@
+package edge
+
+import (
+	"testing"
+
+	"parley/internal/memtest"
+	"parley/internal/problem"
+	"parley/internal/wire/chat"
+)
+
+func TestParseClient_MemoryIsBounded(t *testing.T) {
+	memtest.Run(t, 32, func() {
+		for _, c := range [][3]string{{`{"user_ids":[`, `"",`, `""]}`}, {`{"cursors":{`, `"":0,`, `"":0}}`}, {`{"a":`, "[", ""}} {
+			if _, err := parseClient([]byte(memtest.Fill(chat.SocketFrameBytesMax, c[0], c[1], c[2]))); !problem.Is(err, problem.Invalid) {
+				t.Errorf("%q: got %v", c, err)
+			}
+		}
+	})
+}
