@@ -200,7 +200,10 @@ func ackArgs(payload json.RawMessage) (args, error) {
 		return args{"text": text}, nil
 	}
 	a := args{}
-	return a, a.addJSON(payload)
+	if err := a.addJSON(payload); err != nil {
+		return a, err
+	}
+	return a, a.countItems()
 }
 
 // awaitsAck reports whether a bot is still within its time to acknowledge a command.

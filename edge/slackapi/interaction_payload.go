@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"parley/internal/blockkit"
+	"parley/internal/jsontext"
 	"parley/internal/problem"
 	"parley/internal/topology"
 	"parley/internal/wire/cellapi"
@@ -157,6 +158,9 @@ func submissionAnswer(payload json.RawMessage) (cellapi.InteractionAnswer, error
 		Action string            `json:"response_action"`
 		Errors map[string]string `json:"errors"`
 		View   json.RawMessage   `json:"view"`
+	}
+	if err := jsontext.Count("", payload, jsonValuesMax); err != nil {
+		return cellapi.InteractionAnswer{}, err
 	}
 	if json.Unmarshal(payload, &in) != nil {
 		return cellapi.InteractionAnswer{}, problem.New(problem.Invalid, "response_action must be a string, and errors an object of strings")
