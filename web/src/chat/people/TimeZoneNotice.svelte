@@ -66,4 +66,9 @@
     padding: var(--s2);
     font-size: var(--small);
   }
+
+  /* In the narrow sidebar, the icon would take a line of its own. */
+  div :global(svg) {
+    display: none;
+  }
 </style>
