@@ -31,7 +31,7 @@ func TestSession_RetriesOnlyEventsThatTheBotMayStillSee(t *testing.T) {
 		"removed, in the list": {lost(6, false), all[2:]},
 		"removed, on resuming": {chat.ErrorEvent{Type: chat.TypeError, ChannelID: "C"}, all[2:]},
 		"channel deleted":      {chat.ChannelEvent{Type: chat.TypeChannel, Event: chat.ChannelDeleted, ChannelID: "C", Rev: 3}, all[2:]},
-		"message deleted":      {chat.AmendmentEvent{Type: chat.TypeMessageDeleted, ChannelID: "C", Rev: 3, MessageID: old}, all[1:]},
+		"message deleted":      {object{"type": chat.TypeMessageDeleted, "channel_id": "C", "rev": 3, "message_id": old}, all[1:]},
 		"message expired":      {chat.MessagesExpiredEvent{Type: chat.TypeMessagesExpired, ChannelID: "C", Rev: 3, BeforeTS: 2_000_000}, all[1:]},
 		"another user left":    {left("Uann"), all},
 		"conversation closed":  {lost(6, true), all},
