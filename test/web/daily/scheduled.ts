@@ -29,12 +29,14 @@ export default {
       await shot(ann, 'schedule-menu')
       await ann.page.getByRole('menuitem', { name: 'Monday' }).click()
       await expect.poll(() => ann.composer.inputValue(), { timeout: 30_000 }).toBe('')
+      await ann.messages.getByText('Your message will be sent on').waitFor()
 
       await act(row(ann.messages, 'Please review'), 'Reply in thread')
       const reply = ann.pane.locator('textarea')
       await reply.fill('Any news?')
       await sendLater(ann, ann.pane, 'Tomorrow')
       await expect.poll(() => reply.inputValue(), { timeout: 30_000 }).toBe('')
+      await ann.pane.getByText('Your message will be sent on').waitFor()
       await button(ann.pane, /^Close/).click()
     },
     async 'sets reminders, and receives one as a direct message'({ ann }) {
@@ -88,5 +90,14 @@ export default {
     await ann.page.getByRole('button', { name: /^Parleybot/ }).click()
     await ann.sees('Reminder: walk')
     expect(await row(ann.messages, 'Reminder: stretch').count()).toBe(1)
+    await button(row(ann.messages, 'Reminder: walk'), 'Mark as complete').click()
+    await row(ann.messages, 'Reminder: walk').getByText('Completed').waitFor()
+
+    await openList(ann)
+    await button(item(ann, 'Good morning, everyone'), 'Send now').click()
+    await button(dialog(ann), 'Send now').click()
+    await gone(item(ann, 'Good morning, everyone'))
+    await button(ann.page, 'Open the message').click()
+    await ann.sees('Good morning, everyone')
   },
 } satisfies Feature

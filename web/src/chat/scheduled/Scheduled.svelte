@@ -1,6 +1,7 @@
 <script lang="ts">
-  import { Clock, Pencil, Trash2 } from 'lucide'
+  import { Clock, Pencil, SendHorizontal, Trash2 } from 'lucide'
   import Button from '../../ui/Button.svelte'
+  import FormDialog from '../../ui/FormDialog.svelte'
   import Notice from '../../ui/Notice.svelte'
   import Tag from '../../ui/Tag.svelte'
   import { channelLabel } from '../channels'
@@ -12,7 +13,7 @@
   import { getNavigation } from '../navigation.svelte'
   import { parseRoute } from '../route'
   import { t } from '../t'
-  import { cancel, changes, list, type Item } from './api.svelte'
+  import { cancel, changes, list, reloadDelay, sendNow, type Item } from './api.svelte'
   import EditItem from './EditItem.svelte'
   import { describeRepeat } from './recurrence'
   import { s } from './strings'
@@ -21,12 +22,13 @@
   let { workspace }: { workspace: Workspace } = $props()
   const nav = getNavigation()
 
-  /** The list has no events, so it reloads when an item is due, and periodically for changes on other devices. */
-  const [minReloadMs, maxReloadMs] = [2_000, 30_000]
+  /** The list also reloads periodically, for changes on other devices. */
+  const maxReloadMs = 30_000
 
   let items = $state.raw<readonly Item[]>()
   let problem = $state<string>()
   let editing = $state.raw<Item>()
+  let sending = $state.raw<Item>()
   const reload = async () => void changes.count++
   const feed = $derived({
     items: items ?? [],
@@ -45,9 +47,7 @@
       if (!current) return
       items = loaded
       problem = error
-      const next = loaded?.find(({ state }) => state !== 'failed')
-      const dueMs = next && !error ? Date.parse(next.at) - Date.now() : Infinity
-      timer = setTimeout(reload, Math.min(Math.max(dueMs, 0) + minReloadMs, maxReloadMs))
+      timer = setTimeout(reload, Math.min(loaded && !error ? reloadDelay(loaded) : Infinity, maxReloadMs))
     }
     list(workspace).then(show, (err: unknown) => show(items, toApiError(err).message))
     return () => {
@@ -87,6 +87,9 @@
           {#if item.state === 'sending'}<Tag text={s.sending} />{/if}
         </div>
         {#if item.state !== 'sending'}
+          {#if item.kind === 'message'}
+            <Button kind="plain" small icon={SendHorizontal} label={s.sendNow} onclick={() => (sending = item)} />
+          {/if}
           <Button kind="plain" small icon={Pencil} label={s.edit} onclick={() => (editing = item)} />
           <Button kind="plain" small icon={Trash2} label={t.delete} onclick={() => confirmDelete(item)} />
         {/if}
@@ -98,6 +101,17 @@
   {/snippet}
 </FeedList>
 {#if editing}<EditItem {workspace} item={editing} onclose={() => (editing = undefined)} />{/if}
+{#if sending}
+  {const { id } = $derived(sending)}
+  <FormDialog
+    title={title(sending)}
+    action={s.sendNow}
+    onsubmit={() => sendNow(workspace, id)}
+    onclose={() => (sending = undefined)}
+  >
+    <p>{s.confirmSend}</p>
+  </FormDialog>
+{/if}
 
 <style>
   li {

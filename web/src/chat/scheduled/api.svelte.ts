@@ -25,7 +25,7 @@ export interface Item {
   readonly reason?: string
 }
 
-interface NewItem extends Pick<Item, 'kind' | 'channel_id' | 'thread_root'> {
+export interface NewItem extends Pick<Item, 'kind' | 'channel_id' | 'thread_root'> {
   readonly text?: string
   readonly repeat?: Repeat
   readonly broadcast?: boolean
@@ -67,8 +67,18 @@ export async function create(workspace: Workspace, item: NewItem & When): Promis
   }
 }
 
-export async function list(workspace: Workspace): Promise<Item[]> {
-  return (await allPages<{ items: Item[] }>(workspace.api, path)).flatMap(({ items }) => items)
+export async function list(workspace: Workspace, kind?: Item['kind']): Promise<Item[]> {
+  return (await allPages<{ items: Item[] }>(workspace.api, path, { kind })).flatMap(({ items }) => items)
+}
+
+/** Returns the time until the next item has probably been sent. The list has no events, so it must reload then. */
+export function reloadDelay(items: readonly Item[]): number {
+  const next = items.find(({ state }) => state !== 'failed')
+  return next ? Math.max(Date.parse(next.at) - Date.now(), 0) + 2_000 : Infinity
+}
+
+export async function sendNow(workspace: Workspace, id: string): Promise<void> {
+  await workspace.api.call('POST', `${path}/${id}/send`).finally(() => changes.count++)
 }
 
 export async function update(

@@ -1,10 +1,12 @@
 import { toast } from '../../ui/toasts.svelte'
 import { parseCommand } from '../messages/command'
 import { toMessageText } from '../messages/edit.svelte'
+import { linkTarget } from '../model/message-links'
 import { TimelineModel } from '../model/timeline.svelte'
 import type { Message, Timeline, Workspace } from '../model/types'
 import type { Navigation } from '../navigation.svelte'
-import { create, timeZoneOf } from './api.svelte'
+import { create, timeZoneOf, type NewItem } from './api.svelte'
+import { reminderPrefix } from './reminder'
 import { s } from './strings'
 import { formatDue, resolvePreset, type When } from './times'
 
@@ -50,11 +52,25 @@ export async function scheduleDraft(nav: Navigation, draft: Draft, choice: 'tomo
 
 /** Asks when to remind the user of a message. */
 export function remindOf(nav: Navigation, { channelId, id }: Message): void {
+  remind(nav, { about: { channel_id: channelId, message_id: id, origin: location.origin } })
+}
+
+/** Asks when to repeat a reminder that has arrived. Its last line can link to the message that it is about. */
+export function snooze(nav: Navigation, reminder: Message, onset: () => void): void {
+  const lines = reminder.text.slice(reminderPrefix.length).split('\n')
+  const last = lines.at(-1) ?? ''
+  const target = nav.workspace && !/\s/.test(last) ? linkTarget(last, nav.workspace) : undefined
+  if (!target?.id) return remind(nav, { text: lines.join('\n') }, onset)
+  const about = { channel_id: target.channelId, message_id: target.id, origin: location.origin }
+  remind(nav, { text: lines.slice(0, -1).join('\n'), about }, onset)
+}
+
+function remind(nav: Navigation, content: Pick<NewItem, 'text' | 'about'>, onset?: () => void): void {
   const { workspace } = nav
   if (!workspace) return
-  const about = { channel_id: channelId, message_id: id, origin: location.origin }
   const submit = async (when: When) => {
-    const item = await create(workspace, { kind: 'reminder', about, ...when })
+    const item = await create(workspace, { kind: 'reminder', ...content, ...when })
+    onset?.()
     confirm(nav, s.willRemind(formatDue(item.at, item.time_zone)))
   }
   nav.overlay = { kind: 'time', reminder: true, submit }
