@@ -39,6 +39,8 @@ export async function preload(): Promise<void> {
     import('./previews/Forward.svelte'),
     import('./previews'),
     import('./scheduled/ChooseTime.svelte'),
+    import('./scheduled/ReminderActions.svelte'),
+    import('./scheduled/Waiting.svelte'),
     import('./scheduled/schedule'),
     import('./share/Share.svelte'),
     import('./sidebar/ItemMenu.svelte'),

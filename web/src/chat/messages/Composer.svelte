@@ -194,6 +194,9 @@
       <TimePreview {workspace} {timeline} {command} {failure} ondone={reset} />
     {:catch}<!-- The command works without its preview. -->{/await}
   {/if}
+  {#await import('../scheduled/Waiting.svelte').catch(() => undefined) then waiting}
+    {#if waiting}<waiting.default {workspace} {channelId} {timeline} />{/if}
+  {/await}
   <Editor
     bind:this={editor}
     bind:value={() => input, (text) => (timeline.draft = quote + text)}

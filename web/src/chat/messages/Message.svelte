@@ -13,6 +13,7 @@
   import { getNavigation } from '../navigation.svelte'
   import type { Message } from '../model/types'
   import StatusEmoji from '../people/StatusEmoji.svelte'
+  import { isReminder } from '../scheduled/reminder'
   import { t } from '../t'
   import { clock, formatDated, formatFull } from '../time'
   import { canReact, messageActions, openThread } from './actions'
@@ -165,6 +166,11 @@
         <Button small icon={RotateCcw} onclick={() => message.retry()}>{t.tryAgain}</Button>
         <Button small kind="plain" icon={Trash2} onclick={() => message.discard()}>{t.discard}</Button>
       </p>
+    {/if}
+    {#if isReminder(message)}
+      {#await import('../scheduled/ReminderActions.svelte').catch(() => undefined) then actions}
+        {#if actions}<actions.default {message} />{/if}
+      {/await}
     {/if}
     {#if message.reactions.length > 0}<Reactions {message} {active} {onreact} />{/if}
     {#if message.replyCount > 0 && !inThread}<Replies {message} />{/if}
