@@ -87,7 +87,7 @@ test.for([
 test('a phone shows the whole channel name, and has the other actions in a menu', async () => {
   await open('phone', '/C0000')
   await change('C0000', { name: 'incident-payments' })
-  await receive('DU0001', 120)
+  await receive('DU0001', 12)
   await page.getByRole('heading', { level: 1, name: 'incident-payments' }).waitFor()
   expect(await truncated(page.locator('h1'))).toEqual([])
   await button('Conversation actions').tap()

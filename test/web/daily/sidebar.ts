@@ -55,7 +55,7 @@ const feature: Feature = {
       await choose(ann, 'Star')
       await entry(phone, 'Starred', 'side-starred').waitFor()
 
-      await phone.channel('side-project').scrollIntoViewIfNeeded()
+      await phone.channel('side-project').evaluate((item) => item.scrollIntoView({ block: 'center' }))
       await longPress(phone, 'side-project')
       await choose(phone, 'Move to a new section')
       await enterName(phone, 'Work')

@@ -26,13 +26,18 @@
   div {
     position: relative;
     display: flex;
+    align-items: center;
+  }
+
+  /* A tap on the count also goes back. */
+  div :global(button::after) {
+    content: '';
+    position: absolute;
+    inset: 0;
   }
 
   span {
-    position: absolute;
-    inset-block-start: -2px;
-    inset-inline-end: 0;
     display: flex;
-    pointer-events: none;
+    margin-inline: calc(-1 * var(--s2)) var(--s1);
   }
 </style>

@@ -86,7 +86,7 @@
   }
 
   .custom {
-    font-size: var(--large);
+    font-size: var(--body);
   }
 
   button:hover .sign {

@@ -110,7 +110,8 @@
 
     .topic {
       flex: none;
-      padding: 0 var(--s1) var(--s1);
+      margin-top: calc(-1 * var(--s1));
+      padding: 0 var(--s1);
     }
   }
 </style>

@@ -45,10 +45,18 @@
     z-index: 1;
     display: flex;
     flex-wrap: wrap;
-    place-content: flex-end center;
+    align-content: flex-end;
     gap: var(--s1);
     height: 0;
-    translate: 0 calc(-1 * var(--s2));
+    padding-inline: var(--s2);
+    translate: 0 calc(-1 * var(--s1));
+  }
+
+  div > :global(button.button) {
+    flex: auto;
+    gap: var(--s1);
+    outline-offset: 1px;
+    box-shadow: 0 0 0 var(--s1) var(--side);
   }
 
   .above {
