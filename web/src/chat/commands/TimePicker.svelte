@@ -1,11 +1,11 @@
 <script lang="ts">
   import { tick, untrack } from 'svelte'
   import Field from '../../ui/Field.svelte'
-  import FormDialog from '../../ui/FormDialog.svelte'
   import Select from '../../ui/Select.svelte'
   import TextArea from '../../ui/TextArea.svelte'
   import { toast } from '../../ui/toasts.svelte'
   import { toInput, toMessageText } from '../messages/edit.svelte'
+  import MessageDialog from '../messages/MessageDialog.svelte'
   import type { Timeline, Workspace } from '../model/types'
   import { create, repeats, timeZoneOf } from '../scheduled/api.svelte'
   import { s } from '../scheduled/strings'
@@ -57,9 +57,10 @@
   }
 </script>
 
-<FormDialog
+<MessageDialog
   title={reminder ? s.reminder : t.pauseNotifications}
   action={reminder ? s.setReminder : t.save}
+  outgoing={{ workspace, channelId: reminder?.channelId ?? '', text }}
   {onsubmit}
   {onclose}
 >
@@ -74,4 +75,4 @@
   {#if reminder}
     <Select label={s.repeat} options={repeats.map((name) => [name, s.repeats[name]])} bind:value={repeat} />
   {/if}
-</FormDialog>
+</MessageDialog>

@@ -55,7 +55,7 @@
       {#if 'time' in preview}
         <Icon icon={Clock} size={16} />
         <p>
-          <strong class:stale>{preview.time}</strong>
+          <strong class={{ stale }}>{preview.time}</strong>
           {#if preview.text}<span class="cut" dir="auto">{preview.text}</span>{/if}
         </p>
       {:else}
