@@ -206,7 +206,7 @@ func (c *chunk) parts() (parts []chat.StreamPart, err error) {
 
 // taskCard returns the fields of a task_card block that a task_update sets or appends to.
 func (c *chunk) taskCard() object {
-	card := object{"type": "task_card", "block_id": "task:" + c.ID, "task_id": c.ID}
+	card := object{"type": "task_card", "block_id": "task:" + c.ID, "task_id": c.ID, mrkdwn.ContinueTaskKey: true}
 	for name, text := range map[string]string{"title": c.Title, "status": c.Status} {
 		if text != "" {
 			card[name] = text

@@ -15,6 +15,10 @@ import (
 // emptyStream is the text of a streamed message that has no content yet.
 const emptyStream = "…"
 
+// ContinueTaskKey marks a task_card update that appends to the task's texts instead of replacing them. It is a key of
+// the block, because a cell of an earlier release would refuse a new field of the request.
+const ContinueTaskKey = "parley_continue"
+
 // stopReserve is the number of bytes by which rich content grows when its stream stops.
 const stopReserve = len(chat.StreamStopped) - len(chat.StreamOpen)
 
@@ -90,9 +94,11 @@ func appendBlock(blocks []map[string]any, part chat.StreamPart) ([]map[string]an
 	if surrogateOf(block) != 0 {
 		return appendSurrogate(blocks, block), nil
 	}
+	_, continues := block[ContinueTaskKey]
+	delete(block, ContinueTaskKey)
 	id, _ := block["block_id"].(string)
 	if i := slices.IndexFunc(blocks, func(b map[string]any) bool { return b["block_id"] == id }); i >= 0 && part.Update {
-		if block["type"] == "task_card" {
+		if continues {
 			continueTask(blocks[i], block)
 		}
 		maps.Copy(blocks[i], block)

@@ -49,3 +49,17 @@ func FuzzAppend(f *testing.F) {
 		}
 	})
 }
+
+func TestAppend_UpdateReplacesTheDetailsOfATask(t *testing.T) {
+	var rich chat.Rich
+	for _, text := range []string{"first", "second"} {
+		block := `{"type":"task_card","block_id":"a","task_id":"a","title":"Build","details":` +
+			`{"type":"rich_text","elements":[{"type":"rich_text_section","elements":[{"type":"text","text":"` + text + `"}]}]}}`
+		if err := mrkdwn.Append(&rich, chat.AppendRequest{Parts: []chat.StreamPart{{Block: json.RawMessage(block), Update: true}}}); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if !strings.Contains(string(rich.Blocks), `"second"`) {
+		t.Errorf("the blocks are %s, want only the second details", rich.Blocks)
+	}
+}
