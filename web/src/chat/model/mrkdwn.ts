@@ -81,7 +81,9 @@ function reference(inner: string): string {
   const [word = '', ...args] = id.slice(1).split('^')
   const keyword = word.toLowerCase().replace('group', 'channel')
   if (isEveryone(keyword)) return `<!${keyword}>`
-  if (isGroupId(args[0] ?? '')) return reference(`@${inner.slice(inner.indexOf('^') + 1)}`)
+  // The Slack API gives apps a group's ID with S for its first letter.
+  const group = inner.slice(inner.indexOf('^') + 1).replace(/^S/, 'G')
+  if (isGroupId(group.split('|')[0] ?? '')) return reference(`@${group}`)
   if (keyword !== 'date') return label || hide('@unknown-group')
   const date = hide(formatDate(args[0], args[1] ?? '')) || label || hide(args[1] ?? '')
   const href = safeHref(args[2] ?? '')

@@ -31,6 +31,11 @@ function shown(nodes: readonly (Block | Inline)[]): string {
 }
 
 describe('mrkdwn', () => {
+  it('accepts a group ID in Slack’s form', () => {
+    const id = '0'.repeat(26)
+    expect(mrkdwn(`<!subteam^S${id}|@sre>`)).toEqual(mrkdwn(`<!subteam^G${id}|@sre>`))
+  })
+
   it.each([
     ['a &lt; b &amp;&amp; c &gt; d &amp;lt;', 'a < b && c > d &lt;', 'text'],
     ['&lt;@U1&gt; &lt;!here&gt; @here', '<@U1> <!here> @here', 'text'],
