@@ -5,9 +5,11 @@
   import Empty from '../../ui/Empty.svelte'
   import { modal } from '../../ui/focus'
   import { uiStrings } from '../../ui/i18n'
+  import BackButton from '../BackButton.svelte'
   import type { StoredFile } from '../model/file-types'
   import { imageTypes } from '../model/files'
   import type { Workspace } from '../model/types'
+  import { getNavigation } from '../navigation.svelte'
   import { t } from '../t'
   import { download } from './download'
   import { describe, isImage } from './format'
@@ -23,6 +25,7 @@
 
   /** Shows the images among `files`, one at a time. It closes if the current one is deleted. */
   let { workspace, files, fileId, onclose }: Props = $props()
+  const nav = getNavigation()
 
   let current = $state(untrack(() => fileId))
   let zoomed = $state(false)
@@ -51,6 +54,7 @@
 <dialog {@attach modal} aria-label={t.imageViewer} {onkeydown} oncancel={onclose}>
   {#if file}
     <header>
+      {#if nav.phone}<BackButton label={uiStrings.close} onclick={onclose} />{/if}
       <div class="words" aria-live="polite">
         <h2 class="cut"><bdi>{file.name}</bdi></h2>
         <p class="cut">
@@ -65,7 +69,7 @@
         onclick={() => (zoomed = !zoomed)}
       />
       <Button kind="plain" icon={Download} label={t.download} onclick={() => download(workspace.files, file)} />
-      <Button kind="plain" icon={X} label={uiStrings.close} autofocus onclick={onclose} />
+      {#if !nav.phone}<Button kind="plain" icon={X} label={uiStrings.close} autofocus onclick={onclose} />{/if}
     </header>
     <!-- svelte-ignore a11y_no_noninteractive_tabindex (keyboard users must be able to scroll) -->
     <div class={['stage', { zoomed }]} role="group" aria-label={file.name} tabindex={zoomed ? 0 : undefined}>
