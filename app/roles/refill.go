@@ -72,7 +72,7 @@ func (w *cell) addRefillJobs() {
 }
 
 // tokenizerJob is stored in the directory. A change of the search terms needs a new name and feature level.
-const tokenizerJob refill.JobName = "tokenizer-2"
+const tokenizerJob refill.JobName = "tokenizer-2" //nolint:gosec // not a credential
 
 // addTokenizerUpgrade sets up the reindexing of the messages that an earlier release has indexed.
 func (w *cell) addTokenizerUpgrade() {

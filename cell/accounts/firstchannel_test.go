@@ -10,6 +10,7 @@ import (
 )
 
 func TestAccept_GivesAWorkspaceWithoutChannelsItsFirst(t *testing.T) {
+	t.Parallel()
 	for name, own := range map[string]directory.Channel{
 		"no channel":       {},
 		"its own general":  {ID: "C1", Name: "general"},

@@ -76,7 +76,7 @@ func (b *bot) addShares(ctx context.Context, messages []chat.Message, out []obje
 			case share != nil:
 				share["id"] = len(shares) + 1
 				shares = append(shares, share)
-				out[i]["attachments"] = shares
+				out[i]["attachments"] = shares //nolint:gosec // out is as long as messages
 			}
 		}
 	}

@@ -120,7 +120,7 @@ func newRules() []rule {
 			return p.add(partDay) && p.day >= 1 && p.day <= lastDay
 		}},
 		{re(`(` + atPattern + `)?(\d\d?)(?:([:.]?)(\d\d))? (?:(am|pm|o'clock|uhr|hour) )?(?:sharp )?`), (*phrase).setClock},
-		{re(atPattern + `?(?:a )?(half past|quarter past|quarter after|quarter to|quarter before|halb) (\d\d?) (?:(am|pm) |uhr )?`), (*phrase).setSpokenClock},
+		{re(atPattern + `?(?:a )?(half past|quarter (?:past|after|to|before)|halb) (\d\d?) (?:(am|pm) |uhr )?`), (*phrase).setSpokenClock},
 		{re(atPattern + `?(?:(noon|midnight)|(?:the )?end of (?:the )?day) `), func(p *phrase, m []string) bool {
 			p.hour, p.meridiem = map[string]int{"noon": 12, "midnight": 24, "": 17}[m[1]], "24"
 			return p.add(partClock)

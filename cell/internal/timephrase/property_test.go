@@ -15,7 +15,7 @@ var (
 	germanMonths = strings.Fields("Januar Februar März April Mai Juni Juli August September Oktober November Dezember")
 	texts        = []string{"pay", "plan budget 2028", "book room 4a", "say good morning", "ask May", "send the weekly report", "Müll rausbringen"}
 	// unsupported has words that change a time in a way that a reminder cannot represent.
-	unsupported = []string{"until Friday", "except Sundays", "for 3 weeks", "every 2 hours", "after lunch", "on 3/4", "on Thrusday", "twice", "bis Ende März"}
+	unsupported = []string{"until Friday", "except Sundays", "for 3 weeks", "every 2 hours", "after lunch", "on 3/4", "on Thrusday", "twice", "bis Ende März"} //nolint:misspell // a typo must be refused
 )
 
 func pick(r *rand.Rand, from ...string) string { return from[r.IntN(len(from))] }

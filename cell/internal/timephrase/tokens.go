@@ -12,7 +12,7 @@ const (
 	englishWeekdays = "Sunday|Monday|Tuesday|Wednesday|Thursday|Friday|Saturday"
 	germanDays      = "sonntag|montag|dienstag|mittwoch|donnerstag|freitag|samstag"
 
-	weekdayTokens = "sun|mon|tue|wed|thu|fri|sat"
+	weekdayTokens = "sun|mon|tue|wed|thu|fri|sat" //nolint:gosec // not a credential
 	monthTokens   = "jan|feb|mar|apr|may|jun|jul|aug|sep|oct|nov|dec"
 	daytimeTokens = "morning|afternoon|evening|night"
 	// misspelledToken replaces a word that is one typing error away from the name of a day or a month.
@@ -20,6 +20,8 @@ const (
 )
 
 // spellings lists tokens, and the words that stand for them. The token "each" marks a plural such as "Mondays".
+//
+//nolint:misspell // it accepts common typos
 const spellings = `
 sun: sunday sonntag; mon: monday montag; tue: tuesday tues dienstag; wed: wednesday weds mittwoch;
 thu: thursday thur thurs donnerstag; fri: friday freitag; sat: saturday samstag sonnabend;
