@@ -2,7 +2,7 @@ import { readdirSync } from 'node:fs'
 import { join } from 'node:path'
 import type { Browser } from 'playwright-core'
 import { afterAll, afterEach, beforeAll, describe, expect, test } from 'vitest'
-import { Cluster } from './cluster'
+import { Cluster, until } from './cluster'
 import type { Feature, Team } from './daily/feature'
 import { openBrowser, User } from './user'
 
@@ -83,6 +83,11 @@ describe('after a failover and a move', () => {
     await cluster.run('workspace', 'failover', 'acme')
     const promoted = await primary()
     expect(promoted).not.toBe(before)
+    // A cell that was briefly chosen for the standby refuses a move until it has deleted that copy.
+    await until('the workspace has a ready standby and no former copy', 90_000, async () => {
+      const copies = await cluster.run('workspace', 'copies', 'acme')
+      return copies.includes('standby ready') && !copies.includes('former')
+    })
     await cluster.move(['eu-2', 'us-2', 'eu-1'].find((cell) => cell !== before && cell !== promoted) ?? '')
     await startSessions()
   })
