@@ -23,7 +23,7 @@ interface Payload {
 }
 const payloads: Payload[] = []
 
-const text = (text: string) => ({ type: 'plain_text', text })
+const text = (text: string) => ({ type: 'plain_text', text, emoji: true })
 const option = (name: string) => ({ text: text(name), value: name.toLowerCase() })
 const options = ['Low', 'High'].map(option)
 const push = (action_id: string, label: string, more = {}) => ({
