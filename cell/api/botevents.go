@@ -54,8 +54,6 @@ func (a *API) registerBotEvents(r *route.Router) {
 	route.Add(r, route.Admins, http.MethodPut, named, "admin-put-command", "Register a bot's slash command", http.StatusOK, chat.BodyBytesMax, a.putCommand)
 	route.Add(r, route.Admins, http.MethodDelete, named, "admin-delete-command", "Remove a slash command", http.StatusNoContent, 0, a.deleteCommand)
 	route.Add(r, route.Guests, http.MethodPost, channel+"/commands", "run-command", "Run a slash command", http.StatusOK, chat.BodyBytesMax, a.runCommand)
-	route.Add(r, route.Guests, http.MethodPost, "/api/v1/commands/preview", "preview-command", "Get the time that a built-in command would set, without running it",
-		http.StatusOK, chat.BodyBytesMax, a.previewCommand)
 	route.Add(r, route.Members, http.MethodPost, channel+"/ephemeral", "post-ephemeral", "Show a bot's message to one member without storing it",
 		http.StatusOK, chat.BodyBytesMax, a.postEphemeral)
 

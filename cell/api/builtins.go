@@ -21,6 +21,7 @@ func registerBuiltins(a *API, d Deps) {
 	a.builtins.Add(command.Standard(a.router, ops, ops)...)
 	a.builtins.Add(callsapi.Register(a.router, ops))
 	a.builtins.Add(scheduler.Register(a.router, NewScheduler(d)))
+	a.builtins.RegisterPreview(a.router)
 }
 
 // commandOperations runs built-in commands through the handlers of the routes that they stand for, so
