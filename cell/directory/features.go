@@ -1,0 +1,70 @@
+package directory
+
+import (
+	"context"
+	"time"
+
+	"parley/internal/topology"
+)
+
+// A feature package keeps its own queries and runs them with Query and Update. Its tables need a migration and an entry in
+// tables. In every statement, $1 is the workspace and $2 its generation, so the caller's arguments start at $3.
+
+// Scanner reads the columns of one row.
+type Scanner = scanner
+
+// Query returns the rows of a query in a workspace, without caching them.
+func Query[T any](ctx context.Context, c *Cache, p topology.Place, scan func(Scanner) (T, error), query string, args ...any) ([]T, error) {
+	return queryAll(ctx, c.Directory, scan, query, withPlace(p, args)...)
+}
+
+// Tx is a transaction that holds a workspace's write lock.
+type Tx struct {
+	txn     *txn
+	place   topology.Place
+	changed []Invalidation // the cached rows to invalidate after the commit
+}
+
+// Update runs do in a transaction, and returns once the workspace's standby has the changes. It fails unless the cell serves
+// the workspace. It may retry, so do must reset its state on each run. Taking the lock is itself a write.
+func Update(ctx context.Context, c *Cache, p topology.Place, do func(*Tx) error) error {
+	tx := Tx{place: p}
+	err := c.tx(ctx, func(inner *txn) error {
+		tx.txn = inner
+		if err := lockForWrite(ctx, inner, p); err != nil {
+			return err
+		}
+		return do(&tx)
+	})
+	for _, inv := range tx.changed {
+		c.invalidateAfter(err, inv)
+	}
+	return err
+}
+
+// QueryTx is Query within a transaction.
+func QueryTx[T any](ctx context.Context, tx *Tx, scan func(Scanner) (T, error), query string, args ...any) ([]T, error) {
+	return queryRows(ctx, tx.txn, scan, query, withPlace(tx.place, args)...)
+}
+
+// Exec runs a statement and returns the number of rows that it changed. It invalidates no cached row, so use the other
+// methods for users, channels and memberships.
+func (tx *Tx) Exec(ctx context.Context, statement string, args ...any) (int64, error) {
+	result, err := tx.txn.ExecContext(ctx, statement, withPlace(tx.place, args)...)
+	if err != nil {
+		return 0, err
+	}
+	return result.RowsAffected()
+}
+
+// Audit adds an entry to the workspace's audit log.
+func (tx *Tx) Audit(ctx context.Context, e AuditEntry) error {
+	return insertAudit(ctx, tx.txn, tx.place, e)
+}
+
+// Now returns the directory's current time.
+func (tx *Tx) Now() time.Time { return tx.txn.now() }
+
+func withPlace(p topology.Place, args []any) []any {
+	return append([]any{p.Workspace, p.Generation}, args...)
+}
