@@ -33,10 +33,13 @@ without_daemons() {
   chmod +x "$policy"
   "$@" || status=$?
   rm -f "$policy"
-  if [[ -d /run/systemd/system ]]; then
-    systemctl disable redis-server postgresql >/dev/null 2>&1 || true
-  fi
+  disable_services redis-server postgresql
   return "$status"
+}
+
+# disable_services NAME… keeps newly installed services from starting at the next boot.
+disable_services() {
+  if [[ -d /run/systemd/system ]]; then systemctl disable "$@" >/dev/null 2>&1 || true; fi
 }
 
 # java_home prints the directory of a Java runtime with the pinned major version. Cassandra does not

@@ -11,5 +11,5 @@ caddy_program() { command -v caddy; }
 # install_web_server PACKAGE also disables the package's service, which would take port 80 at the next boot.
 install_web_server() {
   apt_install "$1"
-  if [[ -d /run/systemd/system ]]; then systemctl disable "$1" >/dev/null 2>&1 || true; fi
+  disable_services "$1"
 }
