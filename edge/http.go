@@ -71,6 +71,7 @@ func (e *Edge) handler() http.Handler {
 	e.routeUnsubscribe(mux)
 	e.routeFiles(mux)
 	e.routeAuth(mux)
+	mux.HandleFunc(chat.SCIMPath+"/", e.serveSCIM)
 	mux.HandleFunc("POST "+chat.AuthPrefix+"/{workspace}/sso/finish", e.finishSSO)
 	e.slack.SetPublicURL(e.cfg.PublicURL)
 	e.slack.Route(mux)
@@ -505,6 +506,8 @@ func bodyMax(path string) int64 {
 	switch {
 	case strings.HasPrefix(path, apiPrefix+"admin/") && strings.HasSuffix(path, "/import"):
 		return chat.ImportBodyBytesMax
+	case strings.HasPrefix(path, chat.SCIMPath):
+		return cellapi.SCIMBodyBytesMax
 	case strings.HasPrefix(path, chat.AuthPrefix), path == apiPrefix+"sessions", path == apiPrefix+"links/look":
 		return signInBodyBytesMax
 	default:

@@ -82,15 +82,18 @@ func (s *slackEdge) CallCellFor(r *http.Request, ws topology.WorkspaceID, path s
 	return s.edge.limitAuthFailure(r, s.CallCell(r.Context(), ws, path, in, out))
 }
 
-// BaseURL implements slackapi.Edge. It uses the request's host, because a bot inside the operator's
-// network may not reach the public URL.
-func (s *slackEdge) BaseURL(r *http.Request) string {
+// BaseURL implements slackapi.Edge.
+func (s *slackEdge) BaseURL(r *http.Request) string { return s.edge.baseURL(r) }
+
+// baseURL returns the URL at which a client called the edge. It uses the request's host, because a client
+// inside the operator's network may not reach the public URL.
+func (e *Edge) baseURL(r *http.Request) string {
 	if r.TLS != nil {
 		return "https://" + r.Host
 	}
-	public := s.edge.cfg.PublicURL
+	public := e.cfg.PublicURL
 	proxied := r.Header.Get("X-Forwarded-For") != "" || r.Header.Get("X-Forwarded-Proto") != "" || r.Header.Get("Forwarded") != ""
-	if public != "" && (proxied || s.edge.isHTTPS(r)) { // a proxy may have replaced the host and the scheme
+	if public != "" && (proxied || e.isHTTPS(r)) { // a proxy may have replaced the host and the scheme
 		return strings.TrimSuffix(public, "/")
 	}
 	return "http://" + r.Host
