@@ -33,7 +33,7 @@ func userType(s store) *resourceType {
 	})
 	return &resourceType{
 		name: "User", core: core, extension: extension, required: "userName", store: s,
-		attributes: slices.Concat(core.Attributes, extension.Attributes, schema.CommonAttributes()),
+		attributes: slices.Concat(core.Attributes, extension.Attributes, commonAttributes()),
 	}
 }
 
@@ -48,8 +48,13 @@ func groupType(s store) *resourceType {
 		},
 	}))
 	return &resourceType{
-		name: "Group", core: core, required: "displayName", store: s, attributes: slices.Concat(core.Attributes, schema.CommonAttributes()),
+		name: "Group", core: core, required: "displayName", store: s, attributes: slices.Concat(core.Attributes, commonAttributes()),
 	}
+}
+
+// commonAttributes returns id, externalId and meta. A request's list of schemas is ignored.
+func commonAttributes() schema.Attributes {
+	return slices.DeleteFunc(schema.CommonAttributes(), func(a schema.CoreAttribute) bool { return a.Name() == "schemas" })
 }
 
 func (t *resourceType) endpoint() string { return t.name + "s" }
