@@ -200,6 +200,7 @@ func TestInvalidRequests_ChangeNothing(t *testing.T) {
 	for request, status := range map[string]int{
 		"GET /Users?count=x": 400, "GET /Users?filter=%zz": 400, "POST /Users": 400, "DELETE /Users": 405, "PUT /Schemas": 405, "POST /Bulk": 501,
 		"GET /Other": 404, "GET /Users/%00": 404, "DELETE /Groups/unknown": 404, "GET /Schemas/unknown": 404,
+		"GET /Users?attributes=" + strings.Repeat("title,", 700): 400,
 	} {
 		method, target, _ := strings.Cut(request, " ")
 		f.scim(method, target, `{}`).want(status, `{"schemas":["urn:ietf:params:scim:api:messages:2.0:Error"]}`)

@@ -4,6 +4,7 @@ import (
 	"context"
 	"maps"
 	"net/http"
+	"strings"
 	"time"
 
 	scimerrors "github.com/elimity-com/scim/errors"
@@ -13,7 +14,8 @@ import (
 )
 
 const (
-	selectedMax = 100 // names in attributes or excludedAttributes
+	// selectionBytesMax limits the list in attributes or excludedAttributes.
+	selectionBytesMax = 4 << 10
 	// membersReadMax limits the memberships that one request reads, after those of its first group.
 	membersReadMax = 100_000
 )
@@ -33,8 +35,8 @@ func (t *resourceType) newView(r *http.Request, attributes, excluded []string) (
 	if !v.only {
 		attributes = excluded
 	}
-	if len(attributes) > selectedMax {
-		return nil, problem.New(problem.Invalid, "select or exclude at most %d attributes", selectedMax)
+	if len(strings.Join(attributes, ",")) > selectionBytesMax {
+		return nil, problem.New(problem.Invalid, "the list of attributes is longer than %d bytes", selectionBytesMax)
 	}
 	for _, name := range attributes {
 		if v.selected == nil {
