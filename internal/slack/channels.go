@@ -203,13 +203,18 @@ func (r *reader) loadChannel(l *channelEntry) error {
 		return err
 	}
 	l.Topic = r.topic(l)
-	switch {
-	case l.Count > 0 && (l.Created == 0 || l.Created >= l.First):
-		l.Created = l.First - 1
-	case l.Created == 0:
-		l.Created = chat.Timestamp(r.now.UnixMicro())
-	}
+	r.setCreated(&l.Channel)
 	return nil
+}
+
+// setCreated makes sure that a channel has a creation time before its first message.
+func (r *reader) setCreated(c *Channel) {
+	switch {
+	case c.Count > 0 && (c.Created == 0 || c.Created >= c.First):
+		c.Created = c.First - 1
+	case c.Created == 0:
+		c.Created = chat.Timestamp(r.now.UnixMicro())
+	}
 }
 
 // topic returns the channel's topic, followed by its purpose if both fit.

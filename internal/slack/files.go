@@ -19,6 +19,7 @@ type File struct {
 	Name      string // valid in Parley
 	Size      int64  // exact if InArchive is set; otherwise as the export states it, or 0
 	InArchive bool
+	Line      int // set only in the export of a Builder; see Locate
 
 	URL   string // may contain an access token
 	Link  string // the message's line for the file if it is not attached
@@ -67,12 +68,18 @@ func (t *FileTotals) Add(size int64) { t.Files, t.Bytes = t.Files+1, t.Bytes+siz
 
 // Locate returns the position in the export of the first message that has f.
 func (e *Export) Locate(f *File) (file string, line int) {
+	if f.Line > 0 {
+		return printable(e.sourceFile), f.Line
+	}
 	at := e.filePositions[f.ID]
 	return printable(at.file), at.line
 }
 
 // OpenFile returns the content of a file that is in the archive.
 func (e *Export) OpenFile(f *File) (io.ReadCloser, error) {
+	if e.openFile != nil {
+		return e.openFile(f.ID)
+	}
 	entry, ok := e.uploads[f.ID]
 	if !ok {
 		return nil, problem.New(problem.NotFound, "the file is not in the archive")
@@ -227,6 +234,7 @@ func (f *recordBuffer) putAttachments(a Attachments) {
 		}
 		f.putInt(x.Size)
 		f.putBool(x.InArchive)
+		f.putInt(int64(x.Line))
 	}
 }
 
@@ -235,7 +243,7 @@ func (f *recordBuffer) attachments() Attachments {
 	for range f.int() {
 		a.Files = append(a.Files, File{
 			ID: f.text(), Name: f.text(), URL: f.text(), Link: f.text(), Title: f.text(),
-			Size: f.int(), InArchive: f.bool(),
+			Size: f.int(), InArchive: f.bool(), Line: int(f.int()),
 		})
 	}
 	return a

@@ -2,7 +2,9 @@ package slack
 
 import (
 	"archive/zip"
+	"cmp"
 	"io"
+	"strings"
 
 	"parley/internal/problem"
 )
@@ -21,7 +23,10 @@ const (
 
 // memoryBudget counts the memory that the reader retains. The size of a ZIP file does not bound it,
 // because a few compressed bytes can name a user or a message.
-type memoryBudget struct{ used, limit int64 }
+type memoryBudget struct {
+	used, limit int64
+	product     string // empty for Slack
+}
 
 func (m *memoryBudget) add(cost int, texts ...string) {
 	for _, s := range texts {
@@ -35,6 +40,9 @@ func (m *memoryBudget) check(name string) error {
 	if m.used <= m.limit {
 		return nil
 	}
+	if m.product != "" {
+		return problem.New(problem.TooLarge, "%s: the export's files, users and channels need more than %d MiB of memory%s", printable(name), m.limit>>20, m.hint())
+	}
 	return problem.New(problem.TooLarge, "%s: the export's files, users, channels and messages need more than %d MiB of memory: export fewer days at a time%s",
 		printable(name), m.limit>>20, m.hint())
 }
@@ -44,7 +52,7 @@ func (m *memoryBudget) hint() string {
 	if m.limit >= maxMemoryBytes {
 		return ""
 	}
-	return "; an operator can import larger exports with `parley import slack`"
+	return "; an operator can import larger exports with `parley import " + strings.ToLower(cmp.Or(m.product, Product)) + "`"
 }
 
 func (m *memoryBudget) maxEntryBytes() int  { return int(m.limit / entryByteCost) }

@@ -55,7 +55,7 @@ func (e *Export) CheckComplete() error {
 	}
 	var most Note
 	for _, n := range e.Notes {
-		if slices.Contains([]string{"unknown-folder", "direct-message", "bad-time", "old-time", "future"}, n.Kind) {
+		if slices.Contains([]string{"unknown-folder", NoteUnknownChannel, "direct-message", "bad-time", "old-time", "future"}, n.Kind) {
 			if lost += n.Count; n.Count > most.Count {
 				most = n
 			}
@@ -65,7 +65,7 @@ func (e *Export) CheckComplete() error {
 		return nil
 	}
 	return problem.New(problem.Invalid, "only %d of the export's %d messages can be imported: it has %d %s, such as in %s. "+
-		"Use one ZIP file as Slack provides it, or add --allow-partial to continue without them", read, read+lost, most.Count, most.What, most.File)
+		"Use one ZIP file as %s provides it, or add --allow-partial to continue without them", read, read+lost, most.Count, most.What, most.File, e.Product())
 }
 
 // appLog is the app installation log. Every export has one, so it is skipped without a warning.

@@ -9,6 +9,8 @@
 //
 // Files are streamed one entry at a time. Each channel's messages pass through two temporary files:
 // the staging file in input order, then the spool file in time order.
+//
+// The importer knows only Export. Readers of other formats create one with a Builder.
 package slack
 
 import (
@@ -113,6 +115,7 @@ type Export struct {
 	Team     string // Slack workspace ID; "" if the export has none
 	Users    []User
 	Groups   []Group
+	Emoji    []File // the images of custom emoji, named like them
 	Channels []Channel
 	Totals   Totals
 	Notes    []Note // warnings about skipped or adjusted data
@@ -126,7 +129,17 @@ type Export struct {
 	spool         *spool
 	users         *userTable
 	publicNames   map[string]string // channel ID to a name that is safe to show to all users
+
+	// Only a Builder sets these.
+	product, sourceFile string
+	openFile            func(id string) (io.ReadCloser, error)
 }
+
+// Product is the value of Export.Product for Slack's own format.
+const Product = "Slack"
+
+// Product returns the name of the chat system that wrote the export.
+func (e *Export) Product() string { return cmp.Or(e.product, Product) }
 
 // Close closes the ZIP file and removes the temporary file that Open created. It is idempotent.
 func (e *Export) Close() error {
@@ -195,17 +208,16 @@ func Read(f *os.File, o Options) (_ *Export, err error) {
 			_ = f.Close() // read-only
 		}
 	}()
-	h := sha256.New()
-	size, err := io.Copy(h, io.NewSectionReader(f, 0, math.MaxInt64))
+	digest, size, err := hashFile(f, o.Name)
 	if err != nil {
-		return nil, problem.Wrap(err, problem.Invalid, "cannot read %s", o.Name)
+		return nil, err
 	}
 	memory := &memoryBudget{limit: cmp.Or(o.MaxMemoryBytes, maxMemoryBytes)}
 	z, err := openZIP(o.Name, f, size, memory)
 	if err != nil {
 		return nil, err
 	}
-	e := &Export{Digest: hex.EncodeToString(h.Sum(nil)), zip: f, uploads: map[string]*zip.File{}, filePositions: map[string]position{}, publicNames: map[string]string{}}
+	e := &Export{Digest: digest, zip: f, uploads: map[string]*zip.File{}, filePositions: map[string]position{}, publicNames: map[string]string{}}
 	a, err := newArchive(o.Name, z, size, cmp.Or(o.MaxUnpackedBytes, maxUnpackedBytes))
 	if err != nil {
 		return nil, err
@@ -228,6 +240,14 @@ func Read(f *os.File, o Options) (_ *Export, err error) {
 		return nil, errors.Join(err, e.spool.close())
 	}
 	return e, nil
+}
+
+func hashFile(f io.ReaderAt, name string) (digest string, size int64, err error) {
+	h := sha256.New()
+	if size, err = io.Copy(h, io.NewSectionReader(f, 0, math.MaxInt64)); err != nil {
+		return "", 0, problem.Wrap(err, problem.Invalid, "cannot read %s", name)
+	}
+	return hex.EncodeToString(h.Sum(nil)), size, nil
 }
 
 // reader reads one export.

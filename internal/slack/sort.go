@@ -175,7 +175,7 @@ func (o *sequencer) writeMissingRoots(ts chat.Timestamp, all []stagedMessage) er
 	return nil
 }
 
-// writeMessage writes a message, splitting it if it is too long.
+// writeMessage links a message to its thread and writes it.
 func (o *sequencer) writeMessage(s stagedMessage, ts chat.Timestamp, isRoot bool) error {
 	m := Message{TS: max(ts, o.last+1), Reformatted: s.reformatted, Amendments: s.amendments, Attachments: s.attachments}
 	switch {
@@ -191,6 +191,11 @@ func (o *sequencer) writeMessage(s stagedMessage, ts chat.Timestamp, isRoot bool
 		o.roots[ts] = root{ts: cmp.Or(m.Root, m.TS), nested: m.Root != 0}
 	}
 	m.Broadcast = m.Broadcast && m.Root != 0
+	return o.writeParts(m, s)
+}
+
+// writeParts writes m with the text and author of s, splitting it if it is too long.
+func (o *sequencer) writeParts(m Message, s stagedMessage) error {
 	if m.PinnedBy != "" {
 		if o.pinned++; o.pinned > chat.PinsMax {
 			o.warnings.add("pin", 1, s.at, s.text)

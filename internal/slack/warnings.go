@@ -20,7 +20,16 @@ type Note struct {
 	File    string `json:"file"` // File, Line and Example describe the first occurrence
 	Line    int    `json:"line"`
 	Example string `json:"example"`
+	// Lines lists up to 1,000 lines with an occurrence, if a Builder has recorded them.
+	Lines []int `json:"lines,omitempty"`
 }
+
+// These kinds of Note indicate that an export in another format is incomplete or not fully understood.
+const (
+	NoteUnknownLine    = "unknown-line"
+	NoteUnknownChannel = "unknown-channel"
+	NoteFileMissing    = "file-missing"
+)
 
 // NoteFileAbsent is the Note.Kind for files whose content is not in the archive.
 const NoteFileAbsent = "file"
