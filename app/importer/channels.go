@@ -41,7 +41,7 @@ func (im *Importer) createStaging(ctx context.Context, c *channel) error {
 		if !a.Importing {
 			return concurrentImportError(a.Name)
 		}
-		c.staging = newPart(a)
+		c.staging = im.newPart(a)
 		c.added[a.ID] = 0
 	}
 	im.warnDestination(c)
@@ -252,7 +252,7 @@ func (im *Importer) results(all []*channel) []Result {
 				name = c.Name
 			}
 			out = append(out, Result{
-				Channel: name, ID: p.ID, Messages: p.counts.messages, Threads: len(p.counts.threads), Replies: p.counts.replies,
+				Channel: name, ID: p.ID, Messages: p.counts.messages, Threads: p.counts.threads, Replies: p.counts.replies,
 				Members: im.memberCount(c), Already: !p.Importing && added == 0 && !c.takeOver, Added: added, From: c.Name,
 				Direct: c.Direct, Archived: c.Archived, Totals: p.counts.amendments, FileTotals: p.counts.files,
 			})

@@ -14,7 +14,8 @@ import (
 // thread of every exported message, using the same matching rules as Run. It ignores messages from
 // other exports and later posts, and modifies nothing. The first mismatch is returned as an error
 // that wraps ErrDiffers.
-func (im *Importer) Check(ctx context.Context) ([]Result, error) {
+func (im *Importer) Check(ctx context.Context) (_ []Result, err error) {
+	defer im.deleteIndexes(&err)
 	if err := im.export.CheckComplete(); err != nil && !im.AllowPartial {
 		return nil, err
 	}
@@ -28,7 +29,7 @@ func (im *Importer) Check(ctx context.Context) ([]Result, error) {
 		all[i] = &channel{Channel: ch, added: map[topology.ChannelID]int{}}
 		for _, a := range made[im.origin(ch.ID)] {
 			if !a.Importing {
-				all[i].parts = append(all[i].parts, newPart(a))
+				all[i].parts = append(all[i].parts, im.newPart(a))
 			}
 		}
 		if len(all[i].parts) == 0 {
@@ -98,6 +99,7 @@ func (im *Importer) checkChannel(ctx context.Context, c *channel) error {
 		}
 		im.countDifferences(c, s, &m)
 	}
+	c.countThreads()
 	im.warnDifferences(c)
 	return im.checkMembers(c)
 }

@@ -28,6 +28,18 @@ func periodSuffix(ch *slack.Channel) string {
 	return ":" + fmt.Sprintf(periodFormat, int64(ch.First), int64(ch.Last))
 }
 
+// sharedConversations maps the digests of a Mattermost export's direct conversations to their origins. They
+// belong to no team, so the import of another team from the same file may have created them.
+func (im *Importer) sharedConversations() map[string]string {
+	origins := map[string]string{}
+	for i := range im.export.Channels {
+		if ch := &im.export.Channels[i]; ch.Direct && im.export.Product() != slack.Product {
+			origins[im.digestOf(ch, "")] = im.origin(ch.ID)
+		}
+	}
+	return origins
+}
+
 // isDirect reports whether p is a published direct conversation.
 func (p *part) isDirect() bool { return p.Kind == chat.KindDM || p.Kind == chat.KindGroupDM }
 

@@ -47,7 +47,7 @@ const (
 // loadStorage reads the workspace's limits if the export has files to import.
 func (im *Importer) loadStorage(ctx context.Context) error {
 	api, ok := im.api.(Files)
-	if !ok || im.progress.TotalFiles == 0 {
+	if !ok || im.progress.TotalFiles == 0 && len(im.export.Emoji) == 0 {
 		return nil
 	}
 	storage, err := api.Storage(ctx)

@@ -49,7 +49,7 @@ func (im *Importer) planTakeOver(ctx context.Context, all []*channel) error {
 	delete(im.names.taken, name)
 	a.Name, a.Origin = im.names.choose(c.Name), im.origin(c.ID)
 	c.name, c.takeOver, c.needsStaging = a.Name, true, false
-	c.parts, c.lasts = []*part{newPart(a)}, []chat.Timestamp{0}
+	c.parts, c.lasts = []*part{im.newPart(a)}, []chat.Timestamp{0}
 	c.open = slices.Clone(c.parts)
 	return nil
 }

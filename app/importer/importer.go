@@ -1,5 +1,5 @@
-// Package importer imports a Slack export into a workspace through the public API and verifies the
-// result.
+// Package importer imports a Slack or Mattermost export into a workspace through the public API
+// and verifies the result.
 //
 // Users and channels are matched by origin (their Slack team and ID), never by name alone. The
 // importer reads back the channels with the same origin and adds only what is missing, so an import
@@ -25,6 +25,7 @@ import (
 
 	"parley/client"
 	"parley/internal/slack"
+	"parley/internal/spill"
 	"parley/internal/topology"
 	"parley/internal/wire/chat"
 )
@@ -134,6 +135,7 @@ type Importer struct {
 	sameEmail map[string]chat.User          // by Slack ID: the other user who has the address
 	names     nameAllocator
 	defaults  []chat.Channel // the workspace's default channels before the import
+	scratch   spill.File     // holds the indexes of the parts, which grow with their messages
 
 	files     Files // nil if the workspace cannot store files
 	storage   chat.Storage
@@ -167,7 +169,7 @@ func New(api API, e *slack.Export, o Options) *Importer {
 // Progress returns the progress counters, which can be read during Run or Check.
 func (im *Importer) Progress() *Progress { return im.progress }
 
-// Source returns the export's source identifier, in the form slack:TEAM.
+// Source returns the export's source identifier, in the form slack:TEAM or mattermost:TEAM.
 func (im *Importer) Source() string {
 	team := im.export.Team
 	if im.Team != "" {
@@ -176,7 +178,7 @@ func (im *Importer) Source() string {
 	if team == "" { // without a team, user IDs from different files are not comparable
 		team = "file-" + im.export.Digest[:12]
 	}
-	return "slack:" + escapeID(team)
+	return strings.ToLower(im.export.Product()) + ":" + escapeID(team)
 }
 
 // maxIDLen is the longest ID used in an origin without hashing. Slack IDs have about ten
@@ -198,7 +200,8 @@ func (im *Importer) origin(id string) string { return im.Source() + "/" + escape
 // Run imports everything that is missing and returns one result per channel, in export order. Steps
 // that the server can reject run before any message is imported, and all new channels are filled
 // before any becomes visible, so a failure exposes no partial channel.
-func (im *Importer) Run(ctx context.Context) ([]Result, error) {
+func (im *Importer) Run(ctx context.Context) (_ []Result, err error) {
+	defer im.deleteIndexes(&err)
 	all, err := im.plan(ctx)
 	if err != nil {
 		return nil, err
@@ -214,6 +217,9 @@ func (im *Importer) Run(ctx context.Context) ([]Result, error) {
 		return nil, err
 	}
 	if err := im.putGroups(ctx); err != nil {
+		return nil, err
+	}
+	if err := im.putEmoji(ctx); err != nil {
 		return nil, err
 	}
 	for _, step := range []func(context.Context, *channel) error{im.dropStale, im.takeOverDefault, im.createStaging} {
@@ -232,7 +238,8 @@ func (im *Importer) Run(ctx context.Context) ([]Result, error) {
 }
 
 // Plan returns the results that Run would produce, without modifying the workspace.
-func (im *Importer) Plan(ctx context.Context) ([]Result, error) {
+func (im *Importer) Plan(ctx context.Context) (_ []Result, err error) {
+	defer im.deleteIndexes(&err)
 	all, err := im.plan(ctx)
 	if err != nil {
 		return nil, err
@@ -305,7 +312,11 @@ func (im *Importer) listImported(ctx context.Context) (map[string][]chat.AdminCh
 		return nil, err
 	}
 	made := map[string][]chat.AdminChannel{}
+	shared := im.sharedConversations()
 	for _, a := range all {
+		if origin, ok := shared[a.ImportDigest]; ok && !a.Importing {
+			a.Origin = origin
+		}
 		made[a.Origin] = append(made[a.Origin], a)
 	}
 	return made, nil

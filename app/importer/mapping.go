@@ -28,10 +28,8 @@ type Is struct {
 // newUserKeyword in the mapping file requests a new user.
 const newUserKeyword = "new"
 
-// Columns of the mapping file. Only slack_id and parley are read.
+// Columns of the mapping file. Only the ID and parley are read.
 const (
-	colID        = "slack_id"
-	colName      = "slack_name"
 	colEmail     = "email"
 	colDisplay   = "display_name"
 	colOutcome   = "outcome"
@@ -39,6 +37,11 @@ const (
 	colSame      = "same_name_here"
 	colTarget    = "parley"
 )
+
+// sourceColumn returns the name of a column such as slack_id or mattermost_name.
+func sourceColumn(e *slack.Export, field string) string {
+	return strings.ToLower(e.Product()) + "_" + field
+}
 
 // maxRowErrors limits the number of invalid rows reported.
 const maxRowErrors = 20
@@ -49,6 +52,7 @@ func ReadMapping(ctx context.Context, api People, file string, e *slack.Export) 
 	if err != nil {
 		return nil, problem.Wrap(err, problem.Invalid, "cannot read %s: %v", file, errors.Unwrap(err))
 	}
+	colID := sourceColumn(e, "id")
 	rows, err := readCSV(file, data, colID, colTarget)
 	if err != nil {
 		return nil, err
@@ -71,7 +75,7 @@ func ReadMapping(ctx context.Context, api People, file string, e *slack.Export) 
 		case target == "":
 			continue
 		case id == "":
-			err = problem.New(problem.Invalid, "%s: missing for %q; enter the user's Slack ID", colID, target)
+			err = problem.New(problem.Invalid, "%s: missing for %q; enter the user's %s ID", colID, target, e.Product())
 		case !known[id]:
 			err = problem.New(problem.Invalid, "%s: no exported user has ID %q; correct or remove the row", colID, id)
 		case twice && out[id] != is:
@@ -177,7 +181,7 @@ func (im *Importer) Draft(ctx context.Context, file string) (int, error) {
 	if err != nil {
 		return 0, err
 	}
-	rows, conflicts := [][]string{{colOutcome, colID, colName, colEmail, colDisplay, colLocalName, colSame, colTarget}}, 0
+	rows, conflicts := [][]string{{colOutcome, sourceColumn(im.export, "id"), sourceColumn(im.export, "name"), colEmail, colDisplay, colLocalName, colSame, colTarget}}, 0
 	for i := range matches {
 		m := &matches[i]
 		rows = append(rows, []string{m.Outcome, m.SlackID, m.SlackName, m.Email, m.DisplayName, m.Name, labels(m.Candidates, ", "), ""})

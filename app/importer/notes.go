@@ -3,6 +3,7 @@ package importer
 import (
 	"cmp"
 	"slices"
+	"strings"
 
 	"parley/internal/slack"
 )
@@ -52,6 +53,8 @@ var (
 	warnEmailTaken        = warning{NoteEmailTaken, true, "users whose email address an existing user has without being matched; the import stops until you map them with --users"}
 	warnEmailShared       = warning{"email-shared", false, "users who get an email address that another user has too; change one with `parley user email`"}
 	warnGroupRefused      = warning{"group-refused", true, "user groups that the workspace refused, for example because the handle is taken"}
+	warnEmojiRefused      = warning{"emoji-refused", true, "custom emoji that the workspace refused"}
+	warnEmojiExists       = warning{"emoji-exists", false, "custom emoji that the workspace already has; it keeps its images"}
 	warnNickname          = warning{"nickname", false, "users shown by their full name, followed by their display name in Slack if it fits"}
 	warnNotDefault        = warning{"not-default", true, "general channel that could not be made a default channel"}
 	warnUserRenamed       = warning{"person-renamed", false, "users renamed because they share a name with another exported user"}
@@ -73,6 +76,9 @@ func (im *Importer) warnAt(o warning, n int, file string, line int, example stri
 		im.notes[i].Count += n
 		return
 	}
+	if product := im.export.Product(); product != slack.Product { // only Slack's exports have links to files
+		o.text = strings.NewReplacer(slack.Product, product, "imported as links", "imported as names", "stay links", "stay names").Replace(o.text)
+	}
 	im.notes = append(im.notes, slack.Note{Kind: o.kind, Left: o.skipped, What: o.text, Count: n, File: file, Line: line, Example: example})
 }
 
@@ -91,13 +97,15 @@ func (im *Importer) Notes() []slack.Note {
 	return out
 }
 
-// weight ranks shared email addresses highest, then skipped content, and unrelated files, which every
-// export has, lowest.
+// weight ranks shared email addresses highest, then signs of an incomplete export, then other skipped
+// content. Unrelated files, which every export has, rank lowest.
 func weight(n *slack.Note) int {
 	switch {
 	case n.Kind == "other-file":
 		return 0
 	case n.Kind == NoteEmailTaken, n.Kind == warnEmailShared.kind:
+		return 4
+	case n.Kind == slack.NoteUnknownLine, n.Kind == slack.NoteUnknownChannel, n.Kind == slack.NoteFileMissing:
 		return 3
 	case n.Left:
 		return 2

@@ -7,11 +7,13 @@ import (
 	"math/bits"
 	"slices"
 	"strings"
+	"sync"
 
 	"golang.org/x/sync/errgroup"
 
 	"parley/internal/problem"
 	"parley/internal/slack"
+	"parley/internal/spill"
 	"parley/internal/topology"
 	"parley/internal/wire/chat"
 	"parley/internal/wire/markup"
@@ -24,13 +26,15 @@ type part struct {
 
 	// complete is set if the part was created from this export and has all its messages.
 	complete bool
+	// sameExport is set if an earlier run began to fill the part from this export, with the same timestamps.
+	sameExport bool
 	// from and until are the period, inclusive, that a published direct conversation covers.
 	from, until chat.Timestamp
 	// topLevel holds the timestamps of the top-level messages in ascending order, starting at seq
 	// 1. The entry of an expired message repeats the one before it.
-	topLevel []chat.Timestamp
-	// existing holds the previously imported messages, ordered by time.
-	existing []fingerprint
+	topLevel timeIndex
+	// existing holds the fingerprints of the previously imported messages.
+	existing timeIndex
 	// retimed maps original to stored timestamps for copied thread roots and shifted messages.
 	retimed map[chat.Timestamp]chat.Timestamp
 	// pageEnds holds the last message of each page that was read, in ascending order.
@@ -54,7 +58,8 @@ type counts struct {
 	amendments        slack.Totals
 	files             slack.FileTotals // attached by this run
 
-	threads map[chat.Timestamp]struct{} // keyed by root timestamp
+	roots   spill.Sorter // the root timestamp of each reply, until countThreads
+	threads int
 }
 
 func (c *counts) add(m *slack.Message) {
@@ -64,10 +69,20 @@ func (c *counts) add(m *slack.Message) {
 		return
 	}
 	c.replies++
-	if c.threads == nil {
-		c.threads = map[chat.Timestamp]struct{}{}
+	c.roots.Add(spill.Ints(m.Root))
+}
+
+// countThreads completes the counts of c's parts after its last message.
+func (c *channel) countThreads() {
+	for _, p := range c.all() {
+		var previous chat.Timestamp
+		for record := range p.counts.roots.Drain() {
+			if root := spill.Int[chat.Timestamp](record, 0); root != previous {
+				previous = root
+				p.counts.threads++
+			}
+		}
 	}
-	c.threads[m.Root] = struct{}{}
 }
 
 // fingerprint identifies an imported message without storing its text.
@@ -127,6 +142,15 @@ func (f fingerprint) matchText(m *slack.Message) (string, bool) {
 	return "", false
 }
 
+// hasContent is like matchText, but faster for a message without files. words is hashWords of its text.
+func (f fingerprint) hasContent(m *slack.Message, words uint32) bool {
+	if f.files == 0 {
+		return f.words == words
+	}
+	_, ok := f.matchText(m)
+	return ok
+}
+
 // hashFileName ignores the differences that the server's normalization of names can cause.
 func hashFileName(name string) uint32 { return hashString(slack.Letters(name)) }
 
@@ -167,35 +191,31 @@ const maxShift = chat.Timestamp(1000)
 
 // find returns the previously imported message that matches m.
 func (p *part) find(m *slack.Message) (fingerprint, bool) {
-	i, exact := slices.BinarySearchFunc(p.existing, m.TS, func(s fingerprint, ts chat.Timestamp) int { return cmp.Compare(s.ts, ts) })
-	w := hashWords(m.Text)
-	same := func(f fingerprint) bool {
-		if f.files == 0 {
-			return f.words == w
-		}
-		_, ok := f.matchText(m)
-		return ok
+	i, exact := p.existing.search(m.TS)
+	if p.sameExport && i == p.existing.Len() { // an equal text just before m is another message
+		return fingerprint{}, false
 	}
-	if exact && same(p.existing[i]) {
-		return p.existing[i], true
+	at := func(i int) fingerprint { return decodeFingerprint(p.existing.At(i)) }
+	w := hashWords(m.Text)
+	same := func(f fingerprint) bool { return f.hasContent(m, w) }
+	if exact && same(at(i)) {
+		return at(i), true
 	}
 	alone := true
-	for from := i; from > 0 && m.TS-p.existing[from-1].ts <= maxShift; from-- {
-		if alone = false; same(p.existing[from-1]) {
-			return p.recordShift(m.TS, p.existing[from-1]), true
+	for from := i; from > 0 && m.TS-at(from-1).ts <= maxShift; from-- {
+		if alone = false; same(at(from - 1)) {
+			return p.recordShift(m.TS, at(from-1)), true
 		}
 	}
-	for _, s := range p.existing[i:] {
-		if s.ts-m.TS > maxShift {
-			break
-		}
+	for next := i; next < p.existing.Len() && p.existing.time(next)-m.TS <= maxShift; next++ {
+		s := at(next)
 		if same(s) {
 			return p.recordShift(m.TS, s), true
 		}
 		alone = alone && s.ts == m.TS
 	}
-	if exact && (alone || p.existing[i].textReplaced(m) || p.existing[i].inEarlierFormat(m)) { // only its text differs
-		return p.existing[i], true
+	if exact && (alone || at(i).textReplaced(m) || at(i).inEarlierFormat(m)) { // only its text differs
+		return at(i), true
 	}
 	return fingerprint{}, false
 }
@@ -212,7 +232,7 @@ func (p *part) seq(original chat.Timestamp) topology.Seq {
 	if at, ok := p.retimed[original]; ok {
 		original = at
 	}
-	if i, ok := slices.BinarySearch(p.topLevel, original); ok {
+	if i, ok := p.topLevel.search(original); ok {
 		return topology.Seq(i + 1) //nolint:gosec // slice indexes are not negative
 	}
 	return 0
@@ -227,14 +247,11 @@ func (p *part) last() chat.Timestamp {
 	if p.ExpiredTS != nil {
 		ts = *p.ExpiredTS
 	}
-	if n := len(p.topLevel); n > 0 {
-		ts = max(ts, p.topLevel[n-1])
-	}
-	if n := len(p.existing); n > 0 {
-		ts = max(ts, p.existing[n-1].ts)
-	}
-	return ts
+	return max(ts, p.topLevel.last(), p.existing.last())
 }
+
+// lastSeq returns the seq of the newest top-level message.
+func (p *part) lastSeq() topology.Seq { return topology.Seq(p.topLevel.Len()) } //nolint:gosec // a length is not negative
 
 // threadConcurrency is the number of threads read concurrently per channel.
 const threadConcurrency = 4
@@ -255,92 +272,100 @@ func (im *Importer) requestAccess(ctx context.Context, ch chat.AdminChannel) err
 // read fingerprints the imported messages of ch. It stops at the first user post, because imported
 // messages always come first.
 func (im *Importer) read(ctx context.Context, ch chat.AdminChannel) (*part, error) {
-	p := newPart(ch)
+	p := im.newPart(ch)
 	if p.isDirect() {
 		return p, p.readPeriod()
 	}
 	if err := im.requestAccess(ctx, ch); err != nil {
 		return nil, err
 	}
+	var mu sync.Mutex
+	found := spill.Sorter{File: &im.scratch, KeyBytes: spill.IntSize}
+	err := im.readHistory(ctx, p, func(f fingerprint) {
+		mu.Lock()
+		defer mu.Unlock()
+		found.Add(f.encode())
+	})
+	if err != nil {
+		return nil, err
+	}
+	if p.ExpiredTS != nil && !p.Posted {
+		p.skipExpired(p.Seq)
+	}
+	for record := range found.Drain() {
+		p.existing.Append(record)
+	}
+	return p, im.scratch.Err()
+}
+
+// readHistory indexes the top-level messages of p, and calls record concurrently for its imported messages.
+func (im *Importer) readHistory(ctx context.Context, p *part, record func(fingerprint)) error {
 	for after, more := topology.MessageID("0"), true; more; {
-		page, err := im.api.After(ctx, ch.ID, after, chat.PageMax)
+		page, err := im.api.After(ctx, p.ID, after, chat.PageMax)
 		if err != nil {
-			return nil, err
+			return err
 		}
 		p.rememberEnd(page)
 		ms := page.Messages
 		if i := slices.IndexFunc(ms, func(m chat.Message) bool { return m.ClientMsgID != "" }); i >= 0 {
 			ms, page.HasMore = ms[:i], false
 		}
-		threads := make([][]fingerprint, len(ms))
 		g, ctx := errgroup.WithContext(ctx)
 		g.SetLimit(threadConcurrency)
 		for i := range ms {
 			m := &ms[i]
-			p.addTopLevel(m)
-			if seq := len(p.topLevel); m.ReplyCount > 0 {
-				g.Go(func() (err error) {
-					threads[i], err = im.readThread(ctx, m, seq)
-					return err
-				})
+			p.addTopLevel(m, record)
+			if seq := p.topLevel.Len(); m.ReplyCount > 0 {
+				g.Go(func() error { return im.readThread(ctx, m, seq, record) })
 			}
 			after = m.MessageID
 		}
 		if err := g.Wait(); err != nil {
-			return nil, err
+			return err
 		}
-		p.existing = append(p.existing, slices.Concat(threads...)...)
 		more = page.HasMore
 	}
-	if p.ExpiredTS != nil && !p.Posted {
-		p.skipExpired(p.Seq)
-	}
-	slices.SortFunc(p.existing, func(a, b fingerprint) int { return cmp.Compare(a.ts, b.ts) })
-	return p, nil
+	return nil
 }
 
 // addTopLevel records a stored top-level message. Copies of thread roots and of broadcast replies
 // take a seq but are not messages of the export.
-func (p *part) addTopLevel(m *chat.Message) {
+func (p *part) addTopLevel(m *chat.Message, record func(fingerprint)) {
 	if m.Seq > 0 {
 		p.skipExpired(m.Seq - 1)
 	}
-	p.topLevel = append(p.topLevel, m.TS)
+	p.topLevel.add(m.TS)
 	if own, ok := parseOriginalTime(m.Text); ok {
 		p.retimed[own] = m.TS
 	} else if m.BroadcastOf == nil {
-		p.existing = append(p.existing, fingerprintOf(m, 0))
+		record(fingerprintOf(m, 0))
 	}
 }
 
 // skipExpired extends topLevel to the given seq, so that later messages keep their positions.
 func (p *part) skipExpired(seq topology.Seq) {
-	for topology.Seq(len(p.topLevel)) < seq {
-		var previous chat.Timestamp
-		if n := len(p.topLevel); n > 0 {
-			previous = p.topLevel[n-1]
-		}
-		p.topLevel = append(p.topLevel, previous)
+	for p.lastSeq() < seq {
+		p.topLevel.add(p.topLevel.last())
 	}
 }
 
-func (im *Importer) readThread(ctx context.Context, root *chat.Message, seq int) (out []fingerprint, err error) {
+func (im *Importer) readThread(ctx context.Context, root *chat.Message, seq int, record func(fingerprint)) error {
 	for after, more := topology.MessageID(""), true; more; {
 		page, err := im.api.Replies(ctx, root.ChannelID, root.MessageID, after, chat.PageMax)
 		if err != nil {
-			return nil, err
+			return err
 		}
 		for i := range page.Messages {
 			m := &page.Messages[i]
 			if m.ClientMsgID != "" {
-				return out, nil
+				return nil
 			}
-			out = append(out, fingerprintOf(m, seq))
+			record(fingerprintOf(m, seq))
 			after = m.MessageID
 		}
 		more = page.HasMore
 	}
-	return out, nil
+	return nil
 }
 
 // rootCacheSize is the capacity of part.rootCache, in messages.

@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"parley/internal/slack"
+	"parley/internal/spill"
 	"parley/internal/topology"
 	"parley/internal/wire/chat"
 )
@@ -83,7 +84,8 @@ func (im *Importer) planChannel(ctx context.Context, c *channel, made map[string
 	*c = channel{Channel: c.Channel, added: c.added, warned: c.warned, takeOver: c.takeOver, needsStaging: true, digest: whole}
 	for _, a := range visible {
 		if a.ImportDigest == whole || a.Origin == "" {
-			c.parts, c.needsStaging = []*part{{AdminChannel: a, complete: true}}, false
+			c.parts, c.needsStaging = []*part{im.newPart(a)}, false
+			c.parts[0].complete = true
 			return nil
 		}
 	}
@@ -92,6 +94,7 @@ func (im *Importer) planChannel(ctx context.Context, c *channel, made map[string
 		if err != nil {
 			return err
 		}
+		p.sameExport = a.ImportDigest == im.digestOf(c.Channel, takeOverSubset)
 		c.parts = append(c.parts, p)
 		if !a.Posted && !a.Archived && !c.Direct && !p.isDirect() && a.Private == c.Private { // never append private messages to a public part
 			c.open = append(c.open, p)
@@ -108,16 +111,19 @@ func (im *Importer) planChannel(ctx context.Context, c *channel, made map[string
 	}
 	for _, a := range hidden {
 		if a.ImportDigest == c.digest && c.needsStaging && c.staging == nil {
-			c.staging = newPart(a)
+			c.staging = im.newPart(a)
 		} else {
 			c.stale = append(c.stale, a)
 		}
 	}
-	return nil
+	return im.scratch.Err()
 }
 
-func newPart(a chat.AdminChannel) *part {
-	return &part{AdminChannel: a, retimed: map[chat.Timestamp]chat.Timestamp{}}
+func (im *Importer) newPart(a chat.AdminChannel) *part {
+	p := &part{AdminChannel: a, retimed: map[chat.Timestamp]chat.Timestamp{}}
+	p.topLevel.File, p.existing.File = &im.scratch, &im.scratch
+	p.counts.roots = spill.Sorter{File: &im.scratch, KeyBytes: spill.IntSize}
+	return p
 }
 
 // planStaging determines which messages fit no existing part and computes their digest.
@@ -190,7 +196,7 @@ func (im *Importer) previewChannel(ctx context.Context, c *channel) error {
 			im.warn(warnRestarted, 1, c.Channel, a.Name)
 		}
 		if c.staging == nil {
-			c.staging = newPart(chat.AdminChannel{Channel: chat.Channel{Name: c.name, Private: c.Private}, Importing: true})
+			c.staging = im.newPart(chat.AdminChannel{Channel: chat.Channel{Name: c.name, Private: c.Private}, Importing: true})
 		}
 	}
 	im.warnDestination(c)
@@ -202,6 +208,9 @@ func (im *Importer) previewChannel(ctx context.Context, c *channel) error {
 			continue
 		}
 		p, stored, in := c.findExisting(&m)
+		if err := im.scratch.Err(); err != nil {
+			return err
+		}
 		if in {
 			im.countDifferences(c, stored, &m)
 		} else {
@@ -211,6 +220,7 @@ func (im *Importer) previewChannel(ctx context.Context, c *channel) error {
 		}
 		p.counts.add(&m)
 	}
+	c.countThreads()
 	im.warnDifferences(c)
 	return nil
 }

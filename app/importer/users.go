@@ -107,9 +107,9 @@ func (im *Importer) checkEmailsFree(ctx context.Context) error {
 	if len(taken) == 0 {
 		return nil
 	}
-	return problem.New(problem.Conflict, "nothing was imported, because an existing user has an exported user's email address, but has not proved it or belongs to another Slack account: %s. "+
+	return problem.New(problem.Conflict, "nothing was imported, because an existing user has an exported user's email address, but has not proved it or belongs to another %s account: %s. "+
 		"Run with --dry-run --users users.csv to list all %d, and enter the existing user if they are the same person, or %q if not",
-		strings.Join(taken[:min(len(taken), maxLabels)], "; "), len(taken), newUserKeyword)
+		im.export.Product(), strings.Join(taken[:min(len(taken), maxLabels)], "; "), len(taken), newUserKeyword)
 }
 
 // recordUser stores the workspace user that u maps to and warns about unexpected outcomes.

@@ -101,8 +101,9 @@ func (im *Importer) stream(ctx context.Context, c *channel) error {
 	if err := w.flush(ctx); err != nil {
 		return err
 	}
+	c.countThreads()
 	im.warnDifferences(c)
-	return nil
+	return im.scratch.Err()
 }
 
 // write queues m unless it has already been imported.
@@ -118,6 +119,9 @@ func (w *writer) write(ctx context.Context, m *slack.Message) error {
 		w.im.progress.files.Add(w.im.countWanted(m))
 		w.im.countDifferences(w.c, s, m)
 		return nil
+	}
+	if err := w.im.scratch.Err(); err != nil { // the message may exist, and then has no target
+		return err
 	}
 	if to := w.c.target(m.TS); to != w.to {
 		if err := w.flush(ctx); err != nil {
@@ -251,7 +255,7 @@ func (w *writer) storedTime(original chat.Timestamp) chat.Timestamp {
 func (w *writer) findRoot(ctx context.Context, original chat.Timestamp) (chat.ImportMessage, error) {
 	for _, p := range w.c.all() {
 		seq := p.seq(original)
-		if p == w.to || seq == 0 || p.expired(p.topLevel[seq-1]) || (p.Private && !w.to.Private) {
+		if p == w.to || seq == 0 || p.expired(p.topLevel.time(int(seq)-1)) || (p.Private && !w.to.Private) { //nolint:gosec // seq comes from an index
 			continue
 		}
 		m, err := w.im.fetchTopLevel(ctx, p, seq)
@@ -306,15 +310,18 @@ func (w *writer) send(ctx context.Context) error {
 	for i := range w.out {
 		l := &w.out[i]
 		if l.root == 0 {
-			w.to.topLevel = append(w.to.topLevel, l.TS)
+			w.to.topLevel.add(l.TS)
 		} else {
-			i, _ := slices.BinarySearch(w.to.topLevel, l.root)
+			i, _ := w.to.topLevel.search(l.root)
 			l.RootSeq = topology.Seq(i + 1) //nolint:gosec // slice indexes are not negative
 		}
 		if l.Broadcast {
-			w.to.topLevel = append(w.to.topLevel, l.TS+1)
+			w.to.topLevel.add(l.TS + 1)
 		}
 		batch[i] = l.ImportMessage
+	}
+	if err := w.im.scratch.Err(); err != nil { // the batch may be wrong
+		return err
 	}
 	if w.to.Importing {
 		return w.sendHidden(ctx, batch)
@@ -338,7 +345,7 @@ func (w *writer) sendVisible(ctx context.Context, batch []chat.ImportMessage) er
 	for range maxAttempts {
 		done, err := w.im.api.Import(ctx, w.to.ID, chat.ImportRequest{AtRev: w.to.Rev, Messages: batch})
 		if err == nil {
-			w.to.Rev, w.to.Seq = done.Rev, topology.Seq(len(w.to.topLevel))
+			w.to.Rev, w.to.Seq = done.Rev, w.to.lastSeq()
 			w.c.added[w.to.ID] += countExported(w.out)
 			w.im.warn(warnPinLimit, done.SkippedPins, w.c.Channel, w.to.Name)
 			return nil
