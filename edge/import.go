@@ -10,7 +10,7 @@ import (
 	"parley/internal/problem"
 )
 
-// Importer imports an uploaded Slack export through the chat API.
+// Importer imports an uploaded Slack or Mattermost export through the chat API.
 type Importer interface {
 	// Import runs the JSON request as the user of c, until it is finished or ctx is done. It reports
 	// progress and the result through send. It returns an error only if it has sent nothing.

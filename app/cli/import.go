@@ -28,31 +28,34 @@ import (
 )
 
 func importCommand() *cobra.Command {
-	return group("import", "Import conversations from Slack", importSlackCommand(), importCheckCommand(), importListCommand(), importDropCommand())
+	return group("import", "Import conversations from Slack or Mattermost",
+		importSlackCommand(), importMattermostCommand(), importCheckCommand(), importListCommand(), importDropCommand())
 }
 
-// importJob holds the flags and state shared by `import slack` and `import check`.
+// importJob holds the flags and state shared by the commands that read an export.
 type importJob struct {
-	workspace, mappingFile, report string
-	tokenFile, slackWorkspace      string
-	dry, download                  bool
-	options                        importer.Options
+	workspace, mappingFile, report  string
+	tokenFile, slackWorkspace, team string
+	dry, download                   bool
+	options                         importer.Options
 
+	open   func(ctx context.Context, file string) (*slack.Export, error)
 	export *slack.Export
 	began  time.Time
 	out    *os.File // report file, or nil
 }
 
-func (t *importJob) addFlags(cmd *cobra.Command) {
+func (t *importJob) addFlags(cmd *cobra.Command, teamUsage string) {
 	f := cmd.Flags()
 	f.StringVar(&t.workspace, "workspace", "", "workspace slug or ID (required)")
 	f.StringVar(&t.options.Prefix, "prefix", "", "prefix for the names of imported channels")
-	f.StringVar(&t.options.Team, "team", "", "Slack team ID, if the export has none; exports of the same team are imported incrementally")
-	f.StringVar(&t.slackWorkspace, "slack-workspace", "", "workspace to import from an Enterprise Grid export: the name of its folder in teams/")
+	f.StringVar(&t.team, "team", "", teamUsage)
 	f.BoolVar(&t.options.AllowPartial, "allow-partial", false, "continue even if most of the export's messages cannot be read")
 	f.StringVar(&t.report, "report", "", "write a full JSON report to this file")
 	f.BoolVar(&t.dry, "dry-run", false, "validate the export without importing it; with --workspace, also preview the result")
 }
+
+const slackWorkspaceUsage = "workspace to import from an Enterprise Grid export: the name of its folder in teams/"
 
 const importLong = `Import the users, channels and direct messages of a Slack workspace export (a ZIP file), with their
 threads, reactions, pins and files.
@@ -66,7 +69,9 @@ If users have posted in an imported channel since, the new messages go into a se
 as plans-2.
 
 Users are matched by Slack ID and email address, never by name alone. To map users manually:
+` + mappingSteps
 
+const mappingSteps = `
   1. Run with --dry-run --users users.csv to generate a mapping file.
   2. In its "parley" column, enter the name or ID of an existing user, or "new" to create one.
   3. Repeat the dry run to check the mapping, then import with --users users.csv.`
@@ -77,16 +82,15 @@ func importSlackCommand() *cobra.Command {
 		Use: "slack FILE", Short: "Import a Slack workspace export",
 		Long: importLong, Args: exactArgs("FILE"),
 	}
-	t.addFlags(cmd)
+	t.open = t.openSlack
+	t.addFlags(cmd, "Slack team ID, if the export has none; exports of the same team are imported incrementally")
+	cmd.Flags().StringVar(&t.slackWorkspace, "slack-workspace", "", slackWorkspaceUsage)
 	cmd.Flags().StringVar(&t.mappingFile, "users", "", "CSV file that maps Slack users to Parley users; --dry-run generates it if it does not exist")
 	flagalias.Add(cmd.Flags(), "users", "people")
 	cmd.Flags().BoolVar(&t.download, "download-files", false, "download the files that are not in the archive from Slack")
 	cmd.Flags().StringVar(&t.tokenFile, "slack-token-file", "", "file with a Slack token for downloads (default: $"+slackTokenEnv+")")
 	cmd.Flags().BoolVar(&t.options.SkipFailedFiles, "skip-failed-files", false, "import a file as a link if its transfer keeps failing, instead of stopping")
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
-		if t.workspace == "" && (!t.dry || t.mappingFile != "") {
-			return usage("--workspace is required")
-		}
 		token, err := readSlackToken(t.tokenFile)
 		if err != nil {
 			return err
@@ -96,14 +100,31 @@ func importSlackCommand() *cobra.Command {
 			defer transport.CloseIdleConnections()
 			t.options.Downloader = slack.NewDownloader(token, transport)
 		}
-		return t.run(cmd, args[0], func(im *importer.Importer) error {
-			if t.dry {
-				return t.dryRun(cmd, im)
-			}
-			return t.importAll(cmd, im)
-		})
+		return t.runImport(cmd, args[0])
 	}
 	return cmd
+}
+
+func (t *importJob) openSlack(_ context.Context, file string) (*slack.Export, error) {
+	t.options.Team = t.team
+	e, err := slack.OpenWorkspace(file, t.slackWorkspace, time.Now())
+	if err != nil && isMattermostExport(file) {
+		err = problem.Wrap(err, problem.Invalid, "%s (for a Mattermost export, use `parley import mattermost`)", problem.Show(err))
+	}
+	return e, err
+}
+
+// runImport imports an export, or previews the import.
+func (t *importJob) runImport(cmd *cobra.Command, file string) error {
+	if t.workspace == "" && (!t.dry || t.mappingFile != "") {
+		return usage("--workspace is required")
+	}
+	return t.run(cmd, file, func(im *importer.Importer) error {
+		if t.dry {
+			return t.dryRun(cmd, im)
+		}
+		return t.importAll(cmd, im)
+	})
 }
 
 const slackTokenEnv = "PARLEY_SLACK_TOKEN" //nolint:gosec // the name of a variable
@@ -134,7 +155,9 @@ func importCheckCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "check FILE", Short: "Verify an import by comparing the API's message history with the export", Args: exactArgs("FILE"),
 	}
-	t.addFlags(cmd)
+	t.open = t.openAnyFormat
+	t.addFlags(cmd, "Mattermost team or Slack team ID, if the import had this flag")
+	cmd.Flags().StringVar(&t.slackWorkspace, "slack-workspace", "", slackWorkspaceUsage)
 	for _, name := range []string{"prefix", "dry-run"} { // kept for compatibility; channels are now matched by origin
 		cmd.Flags().Lookup(name).Hidden = true
 	}
@@ -178,7 +201,7 @@ func (t *importJob) run(cmd *cobra.Command, file string, do func(*importer.Impor
 		defer func() { err = errors.Join(err, t.out.Close()) }()
 	}
 	t.began = time.Now()
-	if t.export, err = slack.OpenWorkspace(file, t.slackWorkspace, time.Now()); err != nil {
+	if t.export, err = t.open(cmd.Context(), file); err != nil {
 		return err
 	}
 	defer func() { err = errors.Join(err, t.export.Close()) }()
@@ -232,6 +255,9 @@ func showContents(w io.Writer, e *slack.Export) (direct int) {
 	if in, out := e.ArchivedFiles, e.AbsentFiles; in.Files+out.Files > 0 {
 		printf(w, "export includes %d files in the archive (%s) and links to %d others (%s)\n",
 			in.Files, bytesize.Format(in.Bytes), out.Files, bytesize.Format(out.Bytes))
+	}
+	if len(e.Emoji) > 0 {
+		fmt.Fprintf(w, "export includes %d custom emoji\n", len(e.Emoji))
 	}
 	return direct
 }

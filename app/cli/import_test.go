@@ -50,3 +50,17 @@ func TestImportDryRunWithoutAWorkspace(t *testing.T) {
 	}
 	step{"import slack x.zip --workspace w --dry-run", 0, `^$`, `validating only the export.*\n(.*\n)*export is valid: 1 users, 1 channels`}.run(t)
 }
+
+func TestImportMattermostDryRun(t *testing.T) {
+	t.Chdir("../../internal/mattermost/testdata")
+	for _, s := range []step{
+		{"import mattermost export.jsonl", 2, `^$`, `--workspace`},
+		{"import mattermost . --dry-run", 2, `^$`, `is a folder`},
+		{"import mattermost export.jsonl --dry-run", 2, `^$`, `--team NAME: "sales", "yard"`},
+		{"import mattermost export.jsonl --dry-run --team yard", 0, `^$`, `export\.jsonl:19: gone\.pdf(.*\n)*export is valid: 6 users, 3 channels`},
+		{"import check export.jsonl --dry-run --team sales", 0, `^$`, `export is valid`},
+		{"import slack export.jsonl --dry-run", 2, `^$`, `parley import mattermost`},
+	} {
+		s.run(t)
+	}
+}

@@ -1,6 +1,6 @@
 import { spawn, type ChildProcess } from 'node:child_process'
 import { once } from 'node:events'
-import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
+import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { crc32 } from 'node:zlib'
@@ -18,6 +18,7 @@ let stopNginx: () => Promise<void>
 let server: ChildProcess
 let browser: Browser
 let link = ''
+let ida: User
 
 beforeAll(async () => {
   let output = ''
@@ -96,13 +97,13 @@ function writeExport(): string {
   return join(dir, 'export.zip')
 }
 
-/** Returns an uncompressed ZIP archive of JSON files. */
+/** Returns an uncompressed ZIP archive. It encodes values other than buffers as JSON. */
 function zip(files: Record<string, unknown>): Buffer {
   const words = (...values: number[]) => Buffer.from(Uint32Array.from(values).buffer)
   let entries = Buffer.alloc(0)
   let index = Buffer.alloc(0)
   for (const [path, value] of Object.entries(files)) {
-    const [name, body] = [Buffer.from(path), Buffer.from(JSON.stringify(value))]
+    const [name, body] = [Buffer.from(path), Buffer.isBuffer(value) ? value : Buffer.from(JSON.stringify(value))]
     const header = Buffer.concat([Buffer.alloc(10), words(crc32(body), body.length, body.length, name.length)])
     const offset = words(entries.length)
     index = Buffer.concat([index, words(0x02014b50), Buffer.alloc(2), header, Buffer.alloc(10), offset, name])
@@ -117,7 +118,7 @@ const inGeneral = (page: Page) => page.getByRole('textbox', { name: /^Message.*g
 const password = (page: Page) => page.getByLabel('Password', { exact: true }).fill('a long enough passphrase')
 
 test('behind nginx, the owner imports a Slack export and invites everyone, who find their history', async () => {
-  const ida = await User.create(browser)
+  ida = await User.create(browser)
   const { page } = ida
   await page.emulateMedia({ reducedMotion: 'reduce' }) // axe must not measure colors during a transition
   await page.goto(link)
@@ -129,7 +130,7 @@ test('behind nginx, the owner imports a Slack export and invites everyone, who f
   await click(page, 'Create account')
   await inGeneral(page)
 
-  await click(page, 'Import from Slack')
+  await click(page, 'Import from Slack or Mattermost')
   await page.getByRole('button', { name: 'Upload export' }).waitFor()
   expect(await defects(page, 'import-start')).toEqual([])
   const picker = page.locator('input[type=file]')
@@ -216,4 +217,44 @@ test('behind nginx, the owner imports a Slack export and invites everyone, who f
   await ida.sees('the reason')
   expect(await page.getByText('hiring').count()).toBe(0)
   expect([...ida.errors, ...max.errors, ...eva.errors]).toEqual([])
+})
+
+test('the owner chooses a team of a Mattermost export, and imports it with its files and emoji', async () => {
+  const { page } = ida
+  const sample = readFileSync(new URL('../../internal/mattermost/testdata/export.jsonl', import.meta.url), 'utf8')
+  const emoji = (name: string) => `{"type":"emoji","emoji":{"name":"${name}","image":"emoji/${name}/image"}}\n`
+  const lines = sample.replace('ida@example.org', 'ida@example.com').replace('"message":""', '"message":"Laid :keel:"')
+  const upload = (name: string, buffer: Buffer) =>
+    page.locator('input[type=file]').setInputFiles({ name, mimeType: 'application/octet-stream', buffer })
+  await page.goto(`${new URL(link).origin}/w/acme-inc/admin/import`)
+  await upload('cut.jsonl', Buffer.from(sample.slice(0, 100)))
+  await page.getByRole('alert').getByText('cut.jsonl:2: the export ends in the middle').waitFor()
+  await click(page, 'Discard export')
+
+  const archive = zip({
+    'import.jsonl': Buffer.from(lines + emoji('keel') + emoji('broken')),
+    'data/20231114/f1/plan.txt': Buffer.from('Ship on Friday.'),
+    'data/emoji/keel/image': await page.screenshot({ clip: { x: 0, y: 0, width: 32, height: 32 } }),
+    'data/emoji/broken/image': Buffer.from('not an image'),
+  })
+  await upload('mattermost.zip', archive)
+  await page.getByLabel('Mattermost team').selectOption('Boat Yard (yard)')
+  await page.getByText('11 new messages in 3 channels and 3 direct conversations, and 5 new accounts').waitFor()
+  await page.getByRole('list', { name: 'Differences from Mattermost' }).getByText('import.jsonl, line 19').waitFor()
+  expect(await defects(page, 'mattermost-plan')).toEqual([])
+  await page.setViewportSize({ width: 390, height: 1800 })
+  expect(await defects(page, 'mattermost-plan-phone')).toEqual([])
+  await page.setViewportSize({ width: 1280, height: 800 })
+  await click(page, 'Start import')
+  await page.getByText('It added 11 new messages').waitFor()
+  await page.getByText('1 × custom emoji that the workspace refused').waitFor()
+
+  await click(page, 'Back to chat')
+  await page.getByRole('navigation').getByText('löhne-2023').click()
+  await page.getByText('plan.txt').first().waitFor()
+  await page.getByRole('img', { name: 'keel' }).waitFor()
+  await page.getByRole('navigation').getByText('town-square').click()
+  await ida.sees('High water')
+  expect(await defects(page, 'mattermost-channel')).toEqual([])
+  expect(ida.errors).toEqual([])
 })

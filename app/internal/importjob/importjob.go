@@ -1,4 +1,4 @@
-// Package importjob runs the Slack importer on an edge, for the admin pages. The export is a file that an
+// Package importjob runs the importer on an edge, for the admin pages. The export is a file that an
 // owner has uploaded, and the importer calls the chat API as that owner.
 package importjob
 
@@ -15,6 +15,7 @@ import (
 	"parley/app/importer"
 	"parley/client"
 	"parley/internal/admission"
+	"parley/internal/mattermost"
 	"parley/internal/problem"
 	"parley/internal/slack"
 	"parley/internal/topology"
@@ -67,7 +68,7 @@ func (r *Runner) Import(ctx context.Context, c *client.Client, body []byte, send
 		return err
 	}
 	if !me.Owner || !me.Admin {
-		return problem.New(problem.Denied, "only an owner can import a Slack export here")
+		return problem.New(problem.Denied, "only an owner can import an export here")
 	}
 	j := &job{client: c}
 	if j.Request, err = parseRequest(body); err != nil {
@@ -93,7 +94,7 @@ func (r *Runner) Import(ctx context.Context, c *client.Client, body []byte, send
 		slot.Release()
 		r.unregister(me.WorkspaceID)
 		if err != nil {
-			r.log.Info("Slack import stopped", "workspace", string(me.WorkspaceID), "dry_run", j.DryRun, "err", err)
+			r.log.Info("import stopped", "workspace", string(me.WorkspaceID), "dry_run", j.DryRun, "err", err)
 		}
 		done <- lastEvent(ctx, report, err)
 	}()
@@ -152,6 +153,9 @@ func lastEvent(ctx context.Context, report *Report, err error) Event {
 	if grid, ok := errors.AsType[*slack.GridError](err); ok {
 		return Event{Workspaces: grid.Workspaces}
 	}
+	if choice, ok := errors.AsType[*mattermost.TeamError](err); ok {
+		return Event{Teams: choice.Teams}
+	}
 	if cause := context.Cause(ctx); problem.Is(cause, problem.Conflict) {
 		err = cause
 	} else if cause != nil {
@@ -184,7 +188,7 @@ func (r *Runner) run(ctx context.Context, j *job, name string) (*Report, error) 
 	matches, err := im.Matches(ctx)
 	return &Report{
 		Channels: append([]importer.Result{}, results...), People: append([]importer.Match{}, matches...), Notes: append([]slack.Note{}, im.Notes()...),
-		LinkedFiles: export.AbsentFiles.Files, Partial: export.CheckComplete() != nil,
+		Product: export.Product(), LinkedFiles: export.AbsentFiles.Files, Partial: export.CheckComplete() != nil,
 	}, err
 }
 
@@ -200,5 +204,10 @@ func (j *job) readExport(ctx context.Context, name string) (*slack.Export, error
 	if err != nil {
 		return nil, errors.Join(err, f.Close())
 	}
-	return slack.Read(f, slack.Options{Name: name, Workspace: j.SlackWorkspace, Now: time.Now(), MaxUnpackedBytes: maxUnpackedBytes, MaxMemoryBytes: maxMemoryBytes})
+	o := slack.Options{Name: name, Workspace: j.SlackWorkspace, Now: time.Now(), MaxUnpackedBytes: maxUnpackedBytes, MaxMemoryBytes: maxMemoryBytes}
+	if mattermost.IsExport(f, o) {
+		o.Workspace = j.Team
+		return mattermost.Read(ctx, f, o)
+	}
+	return slack.Read(f, o)
 }

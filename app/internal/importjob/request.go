@@ -8,18 +8,21 @@ import (
 	"parley/app/importer"
 	"parley/internal/ids"
 	"parley/internal/jsontext"
+	"parley/internal/mattermost"
 	"parley/internal/problem"
 	"parley/internal/slack"
 	"parley/internal/topology"
 )
 
-// Request is the body of POST /api/v1/admin/imports/slack. Its options are those of `parley import slack`.
+// Request is the body of POST /api/v1/admin/imports/slack, which also accepts a Mattermost export. Its
+// options are those of `parley import`.
 type Request struct {
-	FileID topology.FileID `json:"file_id"` // the uploaded ZIP file
+	FileID topology.FileID `json:"file_id"` // the uploaded export
 	DryRun bool            `json:"dry_run,omitempty"`
 	// Users maps Slack IDs to a user ID or to "new".
 	Users           map[string]string `json:"users,omitempty"`
 	SlackWorkspace  string            `json:"slack_workspace,omitempty"`
+	Team            string            `json:"team,omitempty"` // of a Mattermost export
 	AllowPartial    bool              `json:"allow_partial,omitempty"`
 	DownloadFiles   bool              `json:"download_files,omitempty"`
 	SlackToken      string            `json:"slack_token,omitempty"`
@@ -33,6 +36,8 @@ type Event struct {
 	Problem  *problem.Document `json:"problem,omitempty"`
 	// Workspaces lists those of an Enterprise Grid export, of which the request must name one.
 	Workspaces []string `json:"slack_workspaces,omitempty"`
+	// Teams lists those of a Mattermost export, of which the request must name one.
+	Teams []mattermost.Team `json:"teams,omitempty"`
 }
 
 // Progress is zero until the export has been read.
@@ -45,6 +50,7 @@ type Progress struct {
 
 // Report is what an import did, or what it would do.
 type Report struct {
+	Product  string            `json:"product"` // Slack or Mattermost
 	Channels []importer.Result `json:"channels"`
 	People   []importer.Match  `json:"people"`
 	Notes    []slack.Note      `json:"notes"`

@@ -18,7 +18,7 @@
   import { importJobOf } from './job.svelte'
   import Notes from './Notes.svelte'
   import Plan from './Plan.svelte'
-  import { i, totalsOf } from './strings'
+  import { i, productOf, totalsOf } from './strings'
 
   let { workspace }: { workspace: Workspace } = $props()
   const nav = getNavigation()
@@ -63,13 +63,28 @@
       <Button onclick={() => job.reset()}>{i.importAnother}</Button>
     </div>
   </Section>
-  <Notes notes={job.result.notes} />
+  <Notes product={productOf(job.result)} notes={job.result.notes} />
 {:else if job.file}
   <Section title={job.file.name}>
     {#snippet actions()}
       <Button disabled={!!job.activity} onclick={() => job.reset()}>{i.discard}</Button>
     {/snippet}
     {#if job.problem}<Notice kind="bad">{job.problem}</Notice>{/if}
+    {#if job.teams}
+      <div inert={!!job.activity}>
+        <Select
+          label={i.team}
+          hint={i.teamHint}
+          options={[
+            ['', i.choose],
+            ...job.teams.map(
+              ({ name, display_name }) => [name, display_name ? `${display_name} (${name})` : name] as const,
+            ),
+          ]}
+          bind:value={() => job.options.team ?? '', (name) => void job.chooseTeam(name)}
+        />
+      </div>
+    {/if}
     {#if job.workspaces}
       <Select
         label={i.slackWorkspace}
@@ -79,7 +94,7 @@
           () => job.options.slack_workspace, (name) => ((job.options.slack_workspace = name), void job.check())
         }
       />
-    {:else if !job.plan}
+    {:else if !job.plan && (!job.teams || job.options.team)}
       <div><Button kind="primary" onclick={() => job.check()}>{job.problem ? t.tryAgain : i.review}</Button></div>
     {/if}
     {#if job.plan}<p>{i.planned(totalsOf(job.plan))}</p>{/if}
@@ -90,12 +105,17 @@
     <ol>
       {#each i.steps as step (step)}<li>{step}</li>{/each}
     </ol>
-    <input type="file" accept=".zip,application/zip" hidden bind:this={picker} onchange={picked} />
+    <input type="file" accept=".zip,.jsonl,.json,application/zip" hidden bind:this={picker} onchange={picked} />
     <div><Button kind="primary" icon={Upload} onclick={() => picker?.click()}>{i.chooseFile}</Button></div>
     {#if job.problem}<Notice kind="bad">{job.problem}</Notice>{/if}
   </Section>
   <Section title={i.cli} hint={i.cliHint}>
-    <CopyField label={a.command} value="parley import slack export.zip --workspace {workspace.slug}" />
+    {#each ['Slack', 'Mattermost'] as product (product)}
+      <CopyField
+        label={i.command(product)}
+        value="parley import {product.toLowerCase()} export.zip --workspace {workspace.slug}"
+      />
+    {/each}
   </Section>
 {/if}
 {#if inviting}<InviteAll {workspace} mail={methods.value?.mail} onclose={() => (inviting = false)} />{/if}

@@ -6,17 +6,21 @@
   import { i } from './strings'
 
   /** Lists what an import skips or adjusts. */
-  let { notes }: { notes: Report['notes'] } = $props()
+  let { product, notes }: { product: string; notes: Report['notes'] } = $props()
 </script>
 
 {#if notes.length > 0}
-  <Section title={i.notes}>
-    <ul aria-label={i.notes}>
+  <Section title={i.notes(product)}>
+    <ul aria-label={i.notes(product)}>
       {#each notes as note, index (index)}
         <li>
           <Summary
             title="{formatNumber(note.count)} × {i.noteTexts[note.kind] ?? note.what}"
-            details={[note.left_out ? i.skipped : i.adjusted, note.example || note.file]}
+            details={[
+              note.left_out ? i.skipped : i.adjusted,
+              note.example,
+              note.line ? i.position(note.file, note.line) : !note.example && note.file,
+            ]}
           />
         </li>
       {/each}

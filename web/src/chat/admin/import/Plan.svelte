@@ -13,7 +13,7 @@
   import ChangeMatch from './ChangeMatch.svelte'
   import type { ImportJob } from './job.svelte'
   import Notes from './Notes.svelte'
-  import { i } from './strings'
+  import { i, productOf } from './strings'
 
   /** Shows what an import would do, and lets the owner correct the matches and start it. */
   let { job, plan }: { job: ImportJob; plan: Report } = $props()
@@ -74,13 +74,13 @@
         title="#{channel.channel}"
         details={[
           i.channelFacts(channel.added, channel.members),
-          channel.from !== channel.channel && i.renamed(channel.from),
+          channel.from !== channel.channel && i.renamed(channel.from, productOf(plan)),
         ]}
       />
     {/snippet}
   </List>
 </Section>
-<Notes notes={plan.notes.filter((note) => note.kind !== 'email-taken')} />
+<Notes product={productOf(plan)} notes={plan.notes.filter((note) => note.kind !== 'email-taken')} />
 {#if plan.linked_files > 0}
   <Section title={i.files} hint={i.filesHint(plan.linked_files)}>
     <Checkbox label={i.downloadFiles} disabled={busy} bind:checked={job.options.download_files} />
@@ -99,7 +99,7 @@
 {/if}
 <Section>
   {#if plan.partial}
-    <Notice kind="warn">{i.partial}</Notice>
+    <Notice kind="warn">{i.partial(productOf(plan))}</Notice>
     <Checkbox label={i.allowPartial} bind:checked={job.options.allow_partial} />
   {/if}
   {#if undecided > 0}<Notice kind="warn">{i.undecided(undecided)}</Notice>{/if}

@@ -7,6 +7,8 @@ export interface ImportOptions {
   /** Maps a Slack ID to a user ID or to `new`. */
   users: Record<string, string>
   slack_workspace: string
+  /** The team of a Mattermost export. */
+  team?: string
   allow_partial: boolean
   download_files: boolean
   slack_token: string
@@ -35,17 +37,20 @@ export interface Match {
 }
 
 export interface Report {
+  /** The chat system that wrote the export. Older servers omit it. */
+  product?: string
   channels: { channel: string; from: string; messages: number; added: number; members: number; direct?: boolean }[]
   people: Match[]
-  notes: { kind: string; left_out: boolean; what: string; count: number; file: string; example: string }[]
+  notes: { kind: string; left_out: boolean; what: string; count: number; file: string; line: number; example: string }[]
   linked_files: number
   partial?: boolean
 }
 
-/** The result of a request: a report, or the workspaces of an Enterprise Grid export to choose from. */
+/** The result of a request: a report, or the workspaces of an Enterprise Grid export or the Mattermost teams to choose from. */
 export interface Outcome {
   report?: Report
   slack_workspaces?: string[]
+  teams?: { name: string; display_name?: string }[]
 }
 
 interface Line extends Outcome {
@@ -72,7 +77,7 @@ export async function runImport(
       if (last.progress) onProgress(last.progress)
     }
     await api.post('/api/v1/admin/imports/slack', body, { onLine, signal, timeoutMs: stallTimeoutMs })
-    if (last.report ?? last.slack_workspaces) return last
+    if (last.report ?? last.slack_workspaces ?? last.teams) return last
     const { kind, detail, field } = last.problem ?? { kind: 'offline', detail: 'the connection was lost' }
     const problem = new ApiError(kind, detail, field)
     const delay = retryDelaysMs[failures]

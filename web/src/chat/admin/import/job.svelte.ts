@@ -1,7 +1,7 @@
 import { filePath } from '../../model/paths'
 import { toApiError } from '../../model/problem'
 import type { Workspace } from '../../model/types'
-import { runImport, type ImportOptions, type ImportProgress, type Report } from './api'
+import { runImport, type ImportOptions, type ImportProgress, type Outcome, type Report } from './api'
 
 const defaults = (): ImportOptions => ({
   users: {},
@@ -16,6 +16,7 @@ const defaults = (): ImportOptions => ({
 interface Saved {
   file: { id: string; name: string }
   options: ImportOptions
+  teams?: Outcome['teams']
 }
 
 /** One import, from the upload to its report. It continues while the user looks at other pages. */
@@ -27,6 +28,7 @@ export class ImportJob {
   progress = $state.raw<ImportProgress>()
   /** The workspaces of an Enterprise Grid export. */
   workspaces = $state.raw<string[]>()
+  teams = $state.raw<Outcome['teams']>()
   plan = $state.raw<Report>()
   result = $state.raw<Report>()
   problem = $state('')
@@ -37,7 +39,7 @@ export class ImportJob {
     this.#key = `import:${workspace.id}`
     try {
       const saved = JSON.parse(localStorage.getItem(this.#key) ?? 'null') as Saved | null
-      if (saved) [this.file, this.options] = [saved.file, saved.options]
+      if (saved) [this.file, this.options, this.teams] = [saved.file, saved.options, saved.teams]
     } catch {
       // Without storage, the owner uploads the export again.
     }
@@ -56,10 +58,18 @@ export class ImportJob {
   /** Fetches the plan for the current options. */
   check(): Promise<void> {
     return this.#run('checking', async (signal) => {
-      const { report, slack_workspaces } = await this.#request(true, signal)
+      const { report, slack_workspaces, teams } = await this.#request(true, signal)
       this.plan = report
       this.workspaces = slack_workspaces ?? this.workspaces
+      this.teams = teams ?? this.teams
     })
+  }
+
+  /** Fetches the plan for a Mattermost team. The plan of another team must not stay on the page meanwhile. */
+  chooseTeam(name: string): Promise<void> {
+    this.options.team = name
+    this.plan = undefined
+    return this.check()
   }
 
   start(): Promise<void> {
@@ -77,7 +87,7 @@ export class ImportJob {
   /** Forgets the export and deletes it from the server, because it contains private messages. */
   reset(): void {
     this.#discard(this.file?.id)
-    this.file = this.plan = this.result = this.workspaces = undefined
+    this.file = this.plan = this.result = this.workspaces = this.teams = undefined
     this.options = defaults()
     this.problem = ''
     this.#save()
@@ -111,7 +121,7 @@ export class ImportJob {
   }
 
   #save(): void {
-    const saved = { file: this.file, options: { ...this.options, slack_token: '' } }
+    const saved = { file: this.file, teams: this.teams, options: { ...this.options, slack_token: '' } }
     try {
       if (this.file) localStorage.setItem(this.#key, JSON.stringify(saved))
       else localStorage.removeItem(this.#key)

@@ -8,16 +8,17 @@ const totals = ({ messages, channels, conversations, newPeople }: Totals) =>
   `${plural(conversations, 'Unterhaltung', 'Unterhaltungen')} sowie ${plural(newPeople, 'neues Konto', 'neue Konten')}`
 
 export const de: typeof en = {
-  ownersOnly: 'Nur Inhaber können einen Slack-Export importieren.',
-  intro: 'Übernimm die Personen, Kanäle, Direktnachrichten und Dateien deines Teams aus Slack.',
+  ownersOnly: 'Nur Inhaber können einen Export importieren.',
+  intro: 'Übernimm die Personen, Kanäle, Direktnachrichten und Dateien deines Teams aus Slack oder Mattermost.',
   steps: [
-    'Öffne in den Workspace-Einstellungen von Slack „Daten importieren/exportieren“ und lade einen Export herunter.',
-    'Lade die ZIP-Datei hier hoch, ohne sie zu entpacken.',
+    'Öffne in den Workspace-Einstellungen von Slack „Daten importieren/exportieren“ und lade einen Export herunter. Für Mattermost erstellst du mit mmctl einen Bulk-Export.',
+    'Lade die ZIP-Datei hier hoch, ohne sie zu entpacken. Die JSONL-Datei von Mattermost geht auch, enthält aber keine Anhänge.',
     'Prüfe den Plan. Bis du den Import startest, ändert sich nichts.',
   ],
   chooseFile: 'Export hochladen',
   cli: 'Im Terminal importieren',
   cliHint: 'Für einen Export über der maximalen Dateigröße können Betreiber die Kommandozeile nutzen.',
+  command: (product) => `Befehl für ${product}`,
   keepOpen: 'Lass diesen Tab geöffnet. Du kannst währenddessen chatten und einen unterbrochenen Import fortsetzen.',
   progress: 'Fortschritt des Imports',
   uploading: (sent, size) => `${sent} von ${size} hochgeladen.`,
@@ -30,6 +31,9 @@ export const de: typeof en = {
   slackWorkspace: 'Slack-Workspace',
   slackWorkspaceHint:
     'Dieser Enterprise-Grid-Export enthält mehrere Workspaces. Wenn du hier mehrere importierst, können alle Mitglieder alle öffentlichen Kanäle lesen.',
+  team: 'Mattermost-Team',
+  teamHint:
+    'Dieser Export enthält mehrere Teams. Wenn du hier mehrere importierst, können alle Mitglieder alle öffentlichen Kanäle lesen.',
   choose: 'Auswählen …',
   planned: (t) => `Der Import umfasst ${totals(t)}.`,
   people: 'Personen',
@@ -57,8 +61,9 @@ export const de: typeof en = {
   noChannels: 'Der Export enthält keine Kanäle',
   channelFacts: (messages, members) =>
     `${plural(messages, 'neue Nachricht', 'neue Nachrichten')}, ${plural(members, 'Mitglied', 'Mitglieder')}`,
-  renamed: (name) => `#${name} in Slack`,
-  notes: 'Unterschiede zu Slack',
+  renamed: (name, product) => `#${name} in ${product}`,
+  notes: (product) => `Unterschiede zu ${product}`,
+  position: (file, line) => `${file}, Zeile ${line}`,
   skipped: 'Übersprungen',
   adjusted: 'Angepasst',
   noteTexts: {
@@ -76,8 +81,8 @@ export const de: typeof en = {
     'Nötig, wenn die Links im Export kein gültiges Token haben. Es braucht den Scope files:read und wird nicht gespeichert.',
   skipFailedFiles: 'Bei wiederholt fehlgeschlagenem Download den Link behalten, statt anzuhalten',
   checkAgain: 'Plan aktualisieren',
-  partial:
-    'Die meisten Nachrichten dieses Exports lassen sich nicht importieren. Verwende eine unveränderte ZIP-Datei von Slack.',
+  partial: (product) =>
+    `Die meisten Nachrichten dieses Exports lassen sich nicht importieren. Verwende eine unveränderte ZIP-Datei von ${product}.`,
   allowPartial: 'Den Rest trotzdem importieren',
   start: 'Import starten',
   finished: 'Der Import ist abgeschlossen',

@@ -14,16 +14,17 @@ const totals = ({ messages, channels, conversations, newPeople }: Totals) =>
   `${plural(conversations, 'direct conversation', 'direct conversations')}, and ${plural(newPeople, 'new account', 'new accounts')}`
 
 export const en = {
-  ownersOnly: 'Only owners can import a Slack export.',
-  intro: 'Bring your team’s people, channels, direct messages and files from Slack.',
+  ownersOnly: 'Only owners can import an export.',
+  intro: 'Bring your team’s people, channels, direct messages and files from Slack or Mattermost.',
   steps: [
-    'In Slack’s workspace settings, open Import/Export Data and download an export.',
-    'Upload the ZIP file here, without unpacking it.',
+    'In Slack’s workspace settings, open Import/Export Data and download an export. For Mattermost, create and download a bulk export with mmctl.',
+    'Upload the ZIP file here, without unpacking it. Mattermost’s JSONL file also works, but has no attachments.',
     'Review the plan. Nothing changes until you start the import.',
   ],
   chooseFile: 'Upload export',
   cli: 'Import from a terminal',
   cliHint: 'For an export above the file size limit, an operator can use the command line.',
+  command: (product: string) => `Command for ${product}`,
   keepOpen: 'Keep this tab open. You can use the chat meanwhile, and resume the import if it is interrupted.',
   progress: 'Import progress',
   uploading: (sent: string, size: string) => `Uploaded ${sent} of ${size}.`,
@@ -36,6 +37,9 @@ export const en = {
   slackWorkspace: 'Slack workspace',
   slackWorkspaceHint:
     'This Enterprise Grid export has several workspaces. If you import more than one here, all members can read the public channels of all.',
+  team: 'Mattermost team',
+  teamHint:
+    'This export has several teams. If you import more than one here, all members can read the public channels of all.',
   choose: 'Choose…',
   planned: (t: Totals) => `The import will add ${totals(t)}.`,
   people: 'People',
@@ -64,8 +68,9 @@ export const en = {
   noChannels: 'The export has no channels',
   channelFacts: (messages: number, members: number) =>
     `${plural(messages, 'new message', 'new messages')}, ${plural(members, 'member', 'members')}`,
-  renamed: (name: string) => `#${name} in Slack`,
-  notes: 'Differences from Slack',
+  renamed: (name: string, product: string) => `#${name} in ${product}`,
+  notes: (product: string) => `Differences from ${product}`,
+  position: (file: string, line: number) => `${file}, line ${line}`,
   skipped: 'Skipped',
   adjusted: 'Adjusted',
   /** Replaces the server's texts that name flags or commands. */
@@ -83,7 +88,8 @@ export const en = {
   tokenHint: 'Needed if the export’s links have no valid token. It needs the files:read scope, and is not stored.',
   skipFailedFiles: 'Keep a link if a download keeps failing, instead of stopping',
   checkAgain: 'Update plan',
-  partial: 'Most messages of this export cannot be imported. Use one ZIP file as Slack provides it.',
+  partial: (product: string) =>
+    `Most messages of this export cannot be imported. Use one ZIP file as ${product} provides it.`,
   allowPartial: 'Import the rest anyway',
   start: 'Start import',
   finished: 'The import has finished',
