@@ -49,7 +49,7 @@ func backupRestore() *cobra.Command {
 	f.StringVar(&c.slug, "slug", "", "slug for a workspace that does not exist (default: the one in the backup)")
 	f.StringSliceVar(&c.residency, "residency", nil, "regions that may store a workspace that does not exist; \"\" allows all (default: those in the backup)")
 	f.BoolVar(&c.replace, "replace", false, "confirm that the data of an existing workspace is replaced")
-	f.BoolVar(&c.noReapply, "no-reapply", false, "with --at, do not repeat the deactivations, revocations and message deletions of later restore points")
+	f.BoolVar(&c.noReapply, "no-reapply", false, "with --at, do not repeat the deactivations, revocations and message deletions of later restore points; erased users stay erased")
 	f.BoolVar(&c.abort, "abort", false, "abort the workspace's running restore instead of starting one")
 	f.DurationVar(&c.lease, "abandon-after", time.Minute, "how long after losing contact with this command the control plane aborts the restore")
 	f.DurationVar(&c.wait, "wait", 10*time.Minute, "how long to wait for the cell to open the workspace at the end")
@@ -138,8 +138,11 @@ func (c *restoreCommand) plan(cmd *cobra.Command, l *backup.Location, keys backu
 	bar := newProgress(cmd.ErrOrStderr(), "verifying the backup: records", recordsOf(s))
 	defer bar.stop()
 	plan, err := restore.NewPlan(ctx, s, bar.add)
-	if err != nil || c.noReapply || c.source.at == "" {
+	if err != nil || c.source.at == "" {
 		return plan, l.SuggestIntact(ctx, keys, s.Point, err)
+	}
+	if c.noReapply {
+		return plan, addLaterErasures(cmd, plan, l, keys, s.Point)
 	}
 	if err := addLaterPoints(cmd, plan, l, keys, s.Point, bar); err != nil {
 		return nil, problem.Wrap(err, problem.KindOf(err), "cannot read a later restore point to repeat its deactivations, revocations and deletions: %s\nto restore without them, add --no-reapply", formatError(err))
@@ -169,6 +172,25 @@ func addLaterPoints(cmd *cobra.Command, plan *restore.Plan, l *backup.Location, 
 		}
 	}
 	return nil
+}
+
+// addLaterErasures reads only the erasures of users from the later points, and warns of those that it cannot read.
+func addLaterErasures(cmd *cobra.Command, plan *restore.Plan, l *backup.Location, keys backup.Keys, chosen backup.Point) error {
+	ctx := cmd.Context()
+	chains, err := l.Chains(ctx, chosen.Workspace)
+	if err != nil {
+		return err
+	}
+	for _, p := range restore.LaterPoints(chains, chosen) {
+		later, err := l.Open(ctx, keys, p)
+		if err == nil {
+			err = plan.AddLaterErasures(ctx, later)
+		}
+		if err != nil && ctx.Err() == nil {
+			fmt.Fprintf(cmd.ErrOrStderr(), "warning: cannot read chain %s: %s\nif users were erased after the restore point, erase them again before you unlock the workspace\n", p.Chain, formatError(err))
+		}
+	}
+	return ctx.Err()
 }
 
 func recordsOf(s *backup.Snapshot) int64 {

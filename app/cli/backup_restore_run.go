@@ -181,6 +181,9 @@ func (p restoreReport) table(r *controlv1.WorkspaceRestore) (t table) {
 	t.add("Restore point:", formatTime(p.Point.Time.UnixMicro()))
 	t.add("Cell:", r.GetCell())
 	t.add("Contents:", fmt.Sprintf("%d users, %d channels and conversations, %d messages, %d files", p.Users, p.Channels, p.Messages, p.Files))
+	if len(p.Erased) > 0 {
+		t.add("Users erased again:", strconv.Itoa(len(p.Erased)))
+	}
 	if len(p.Deactivated) > 0 || p.Deleted > 0 {
 		t.add("Users deactivated again:", orDash(joinUserNames(p.Deactivated)))
 		t.add("Messages deleted again:", strconv.FormatInt(p.Deleted, 10))

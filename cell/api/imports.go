@@ -9,6 +9,7 @@ import (
 	"parley/cell/channel"
 	"parley/cell/directory"
 	"parley/cell/history"
+	"parley/cell/internal/erasure"
 	"parley/cell/internal/route"
 	"parley/internal/mrkdwn"
 	"parley/internal/problem"
@@ -65,6 +66,9 @@ func (a *API) importBatch(ctx context.Context, in *importIn) (*route.Body[chat.I
 		return nil, problem.New(problem.Conflict, "cannot import into this channel because it was not created by an import")
 	case row.Archived:
 		return nil, problem.New(problem.Conflict, "cannot import into an archived channel; unarchive it first")
+	}
+	if err := erasure.RedactImport(ctx, a.roles, c.Place, in.Body.Messages); err != nil {
+		return nil, err
 	}
 	known := map[topology.UserID]bool{}
 	for i := range in.Body.Messages {

@@ -114,6 +114,9 @@ func (c *Cache) evict(inv Invalidation) {
 		c.counts.InvalidateAll()
 		c.mentionIndexes.InvalidateAll()
 	}
+	if inv.All || len(inv.Workspaces) > 0 { // the erasure of a user frees a name
+		c.names.InvalidateAll()
+	}
 	for _, ws := range inv.Workspaces {
 		c.workspaces.Invalidate(ws)
 		c.mentionIndexes.Invalidate(ws)

@@ -71,7 +71,7 @@ func (s *readStateStore) applyRecords(b *pebble.Batch, rs map[string]readstate.R
 			stored, err = decodeRecord(v)
 		}
 		merged := r.With(stored)
-		if r.Kind == readstate.KindDraft && v != nil && merged.Value != stored.Value {
+		if erasesText(merged) && v != nil && merged.Value != stored.Value {
 			err = errors.Join(err, s.db.eraser.stageDrafts(b))
 		}
 		if err = errors.Join(err, b.Set([]byte(key), encodeRecord(merged), nil)); err != nil {
@@ -85,6 +85,11 @@ func (s *readStateStore) applyRecords(b *pebble.Batch, rs map[string]readstate.R
 		return errors.Join(err, b.Close())
 	}
 	return s.db.apply(b)
+}
+
+// erasesText reports whether the value that r replaces must be removed from the files.
+func erasesText(r readstate.Record) bool {
+	return r.Kind == readstate.KindDraft || r.Value == "" && (r.Kind == readstate.KindSidebar || r.Kind == readstate.KindPreference)
 }
 
 // Records implements readstate.Store.

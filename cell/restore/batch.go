@@ -20,6 +20,7 @@ import (
 
 	"parley/cell/change"
 	"parley/cell/directory"
+	"parley/cell/internal/erasure"
 	"parley/internal/problem"
 	"parley/internal/topology"
 	"parley/internal/wire/cellapi"
@@ -37,6 +38,7 @@ type batch struct {
 	Records []cellapi.CopyRecord  `json:"records,omitempty"`
 
 	Heads      []head            `json:"heads,omitempty"` // to compare with the stored heads
+	Erase      *erasure.Order    `json:"erase,omitempty"`
 	Deactivate []topology.UserID `json:"deactivate,omitempty"`
 	Revoke     []revocation      `json:"revoke,omitempty"`
 	Delete     []deletion        `json:"delete,omitempty"`
@@ -75,6 +77,7 @@ type deletion struct {
 type result struct {
 	Deleted int64                    `json:"deleted,omitempty"` // the batch's deletions that took effect, in any attempt
 	Counts  directory.RestoredCounts `json:"counts,omitzero"`
+	Erased  []erasure.Order          `json:"erased,omitempty"` // see Receiver.repeatErasure
 	Backlog uint64                   `json:"backlog,omitempty"`
 }
 

@@ -97,6 +97,7 @@ func (p *pipeline) addChanges(ch topology.ChannelID, changes []change.Change) {
 	}
 	p.next.Logs[i].changes = append(p.next.Logs[i].changes, changes...)
 	p.changes += len(changes)
+	p.plan.addErasedPosts(ch, changes)
 	for i := range changes {
 		p.bytes += changes[i].ContentBytes()
 	}
@@ -108,6 +109,9 @@ func (p *pipeline) addMarks(u cellapi.CopyUser) {
 }
 
 func (p *pipeline) addRecord(r cellapi.CopyRecord) {
+	if p.plan.erased.has(r.User) {
+		return
+	}
 	p.next.Records = append(p.next.Records, r)
 	p.rows, p.bytes = p.rows+1, p.bytes+len(r.Value)
 }
@@ -140,9 +144,11 @@ func (p *pipeline) flush(ctx context.Context) error {
 				return ctx.Err()
 			}
 		}
-		if _, err := p.send(ctx, &b); err != nil {
+		res, err := p.send(ctx, &b)
+		if err != nil {
 			return err
 		}
+		p.plan.erased.add(res.Erased...) // empty for the batches that are sent concurrently
 		close(stored)
 		p.Progress(records)
 		return nil

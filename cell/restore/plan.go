@@ -30,6 +30,8 @@ type Plan struct {
 
 	integrations integrations
 
+	erasedAtPoint, erased erasures
+
 	records, messages, lostChunks int64
 
 	deletions   map[topology.MessageID]laterDeletion
@@ -53,6 +55,7 @@ func NewPlan(ctx context.Context, point Point, progress func(int64)) (*Plan, err
 		point: point, users: map[topology.UserID]*user{}, channels: map[topology.ChannelID]bool{}, files: map[topology.FileID]bool{},
 		heads: map[topology.ChannelID]head{}, deleted: map[topology.MessageID]bool{},
 		deletions: map[topology.MessageID]laterDeletion{}, integrations: newIntegrations(), revocations: map[string]revocation{},
+		erasedAtPoint: erasures{}, erased: erasures{},
 	}
 	return p, point.Read(ctx, func(r backup.Record) error {
 		p.records += weight(r)
@@ -99,6 +102,8 @@ func pagesOf(r backup.Record) []directory.TablePage {
 
 func (p *Plan) addPage(page directory.TablePage) {
 	p.integrations.addPage(page)
+	p.erasedAtPoint.addPage(page)
+	p.erased.addPage(page)
 	switch page.Table {
 	case "users":
 		track(p.users, page, func(row []any) *user { return &user{name: column(page, row, "name"), inactive: isInactive(page, row)} })
@@ -156,7 +161,7 @@ func LaterPoints(chains []backup.Chain, chosen backup.Point) (later []backup.Poi
 	return later
 }
 
-// AddLater reads a later point, and adds its deactivations, revocations and message deletions to the
+// AddLater reads a later point, and adds its erasures, deactivations, revocations and message deletions to the
 // plan. Call it for the oldest point first: a user who was reactivated afterwards stays active.
 func (p *Plan) AddLater(ctx context.Context, later Point, progress func(int64)) error {
 	found := newIntegrations()
@@ -164,6 +169,7 @@ func (p *Plan) AddLater(ctx context.Context, later Point, progress func(int64)) 
 		progress(weight(r))
 		for _, page := range pagesOf(r) {
 			p.addLaterUsers(page)
+			p.erased.addPage(page)
 			found.addPage(page)
 		}
 		if r.Changes != nil {
@@ -209,11 +215,12 @@ type Summary struct {
 	// LostChunks counts the parts of files that were already missing when the backup was taken.
 	LostChunks int64 `json:"lost_file_chunks"`
 	// The remaining fields hold the changes after the restore point that are repeated.
-	Deactivated     []NamedUser    `json:"deactivated_again"`
-	Deleted         int64          `json:"deleted_again"`
-	RevokedBots     []NamedUser    `json:"bots_revoked_again"`
-	RotatedBots     []NamedUser    `json:"bots_rotated_again"`
-	RevokedWebhooks []NamedWebhook `json:"webhooks_revoked_again"`
+	Erased          []topology.UserID `json:"erased_again"`
+	Deactivated     []NamedUser       `json:"deactivated_again"`
+	Deleted         int64             `json:"deleted_again"`
+	RevokedBots     []NamedUser       `json:"bots_revoked_again"`
+	RotatedBots     []NamedUser       `json:"bots_rotated_again"`
+	RevokedWebhooks []NamedWebhook    `json:"webhooks_revoked_again"`
 }
 
 // NamedUser identifies a user in a Summary.
@@ -226,10 +233,10 @@ type NamedUser struct {
 func (p *Plan) Summary() Summary {
 	s := Summary{
 		Users: int64(len(p.users)), Channels: int64(len(p.channels)), Messages: p.messages, Files: int64(len(p.files)), LostChunks: p.lostChunks,
-		Deactivated: []NamedUser{}, Deleted: int64(len(p.deletions)),
+		Erased: p.laterErasures(), Deactivated: []NamedUser{}, Deleted: int64(len(p.deletions)),
 	}
 	for id, u := range p.users {
-		if u.inactiveLater && !u.inactive {
+		if u.inactiveLater && !u.inactive && !p.erased.has(id) {
 			s.Deactivated = append(s.Deactivated, NamedUser{id, u.name})
 		}
 	}

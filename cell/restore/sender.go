@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"parley/cell/internal/erasure"
 	"parley/internal/backoff"
 	"parley/internal/problem"
 	"parley/internal/sleep"
@@ -114,9 +115,14 @@ func (s *Sender) verify(ctx context.Context, plan *Plan) error {
 	}
 }
 
-// reapply repeats the revocations, deactivations and deletions that followed the restore point.
+// reapply repeats the erasures, revocations, deactivations and deletions that followed the restore point.
 func (s *Sender) reapply(ctx context.Context, plan *Plan) (Summary, error) {
 	summary := plan.Summary()
+	for _, u := range summary.Erased {
+		if _, err := s.send(ctx, &batch{Erase: &erasure.Order{User: u, Content: plan.erased[u]}}); err != nil {
+			return summary, err
+		}
+	}
 	for revocations := range slices.Chunk(plan.sortedRevocations(), batchCorrections) {
 		if _, err := s.send(ctx, &batch{Revoke: revocations}); err != nil {
 			return summary, err

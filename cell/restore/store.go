@@ -123,6 +123,9 @@ func (r *Receiver) checkHeads(ctx context.Context, p topology.Place, b *batch) e
 // conclude runs the parts of a batch that follow the backup's data.
 func (r *Receiver) conclude(ctx context.Context, p topology.Place, b *batch) (res result, err error) {
 	dir := r.target.Directory
+	if res.Erased, err = r.repeatErasure(ctx, p, b); err != nil {
+		return res, err
+	}
 	if err := dir.DeactivateRestored(ctx, p, b.Deactivate); err != nil {
 		return res, err
 	}

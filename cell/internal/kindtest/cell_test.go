@@ -41,6 +41,7 @@ type cell struct {
 	source   *replica.Source
 	moves    *replica.Orders
 	standbys *standby.Manager
+	records  *standby.Forwarder
 	stores   agree.Stores
 }
 
@@ -54,6 +55,8 @@ func newCell(t *testing.T, ca *celltest.CA, id topology.CellID) *cell {
 	}})
 	c.Cache.SetConfirmer(sender.ConfirmDirectory)
 	testutil.Run(t, sender.Run)
+	c.records = standby.NewForwarder(marks, sender)
+	testutil.Run(t, c.records.Run)
 	c.StartServer(topology.ServerID(id+"-cs"), func(cfg *channel.Config, d *channel.Deps) { cfg.AmendsPerS, d.Standby = 0, sender })
 
 	index, err := embedded.Open(embedded.Config{Dir: t.TempDir()})
@@ -179,6 +182,11 @@ func (c *cell) move() *cell {
 // backUpAndRestore writes a backup and restores it into a new cell.
 func (c *cell) backUpAndRestore() *cell {
 	c.t.Helper()
+	return c.restore(c.backUp())
+}
+
+func (c *cell) backUp() *backup.Snapshot {
+	c.t.Helper()
 	ctx, keyFile := c.t.Context(), filepath.Join(c.t.TempDir(), "key")
 	private, public, err := backup.GenerateKey()
 	c.Must(err)
@@ -196,8 +204,18 @@ func (c *cell) backUpAndRestore() *cell {
 
 	snapshot, err := location.Find(ctx, keys, c.at.Slug, time.Time{})
 	c.Must(err)
-	plan, err := restore.NewPlan(ctx, snapshot, func(int64) {})
+	return snapshot
+}
+
+// restore restores a point into a new cell, and repeats the changes of the later points.
+func (c *cell) restore(point *backup.Snapshot, later ...*backup.Snapshot) *cell {
+	c.t.Helper()
+	ctx := c.t.Context()
+	plan, err := restore.NewPlan(ctx, point, func(int64) {})
 	c.Must(err)
+	for _, l := range later {
+		c.Must(plan.AddLater(ctx, l, func(int64) {}))
+	}
 	to := c.successor()
 	receiver := restore.NewReceiver(to.moves.Target(), to.Servers, time.Now)
 	_, err = receiver.Execute(ctx, c.at.Workspace, cellapi.RestoreOrder{

@@ -13,6 +13,7 @@ type User struct {
 	Guest       bool                 `json:"guest,omitempty" doc:"true if the user sees only their own channels and those channels' members"`
 	Bot         bool                 `json:"bot,omitempty"`
 	Inactive    bool                 `json:"inactive,omitempty" doc:"true if an admin has deactivated the user, which blocks sign-in"`
+	Erased      bool                 `json:"erased,omitempty" doc:"true if an owner has erased the user's identity, which is permanent"`
 
 	Title           string          `json:"title,omitempty"`
 	Pronouns        string          `json:"pronouns,omitempty"`

@@ -1370,7 +1370,9 @@ type Amend struct {
 	Key     []byte                 `protobuf:"bytes,9,opt,name=key,proto3" json:"key,omitempty"`
 	Rich    []byte                 `protobuf:"bytes,10,opt,name=rich,proto3" json:"rich,omitempty"`
 	// The IDs of the files or of the link preview to remove.
-	Remove        [][]byte `protobuf:"bytes,11,rep,name=remove,proto3" json:"remove,omitempty"`
+	Remove [][]byte `protobuf:"bytes,11,rep,name=remove,proto3" json:"remove,omitempty"`
+	// The deletion is part of erasing a user.
+	Erasure       bool `protobuf:"varint,12,opt,name=erasure,proto3" json:"erasure,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1480,6 +1482,13 @@ func (x *Amend) GetRemove() [][]byte {
 		return x.Remove
 	}
 	return nil
+}
+
+func (x *Amend) GetErasure() bool {
+	if x != nil {
+		return x.Erasure
+	}
+	return false
 }
 
 type DeletedSeqs struct {
@@ -3148,7 +3157,7 @@ const file_parley_cell_v1_channels_proto_rawDesc = "" +
 	"\x05Bound\x12\x10\n" +
 	"\x03rev\x18\x01 \x01(\x04R\x03rev\x12\x10\n" +
 	"\x03seq\x18\x02 \x01(\x04R\x03seq\x12\x0e\n" +
-	"\x02ts\x18\x03 \x01(\x03R\x02ts\"\x94\x02\n" +
+	"\x02ts\x18\x03 \x01(\x03R\x02ts\"\xae\x02\n" +
 	"\x05Amend\x121\n" +
 	"\achannel\x18\x01 \x01(\v2\x17.parley.cell.v1.ChannelR\achannel\x12\x12\n" +
 	"\x04kind\x18\x02 \x01(\rR\x04kind\x12\x18\n" +
@@ -3161,7 +3170,8 @@ const file_parley_cell_v1_channels_proto_rawDesc = "" +
 	"\x03key\x18\t \x01(\fR\x03key\x12\x12\n" +
 	"\x04rich\x18\n" +
 	" \x01(\fR\x04rich\x12\x16\n" +
-	"\x06remove\x18\v \x03(\fR\x06remove\"l\n" +
+	"\x06remove\x18\v \x03(\fR\x06remove\x12\x18\n" +
+	"\aerasure\x18\f \x01(\bR\aerasure\"l\n" +
 	"\vDeletedSeqs\x121\n" +
 	"\achannel\x18\x01 \x01(\v2\x17.parley.cell.v1.ChannelR\achannel\x12\x14\n" +
 	"\x05after\x18\x02 \x01(\x04R\x05after\x12\x14\n" +
