@@ -21,7 +21,7 @@ import (
 func inviteCommands() []*cobra.Command {
 	invite := group("invite", "Invite users to a workspace", inviteCreate(), inviteAll(), inviteList(), inviteResend(), inviteRevoke())
 	invite.Example = "  parley invite create --workspace acme --reusable"
-	return []*cobra.Command{invite, signInPolicyCommand(), hashWorkerCommand()}
+	return []*cobra.Command{invite, signInPolicyCommand(), permissionsCommand(), hashWorkerCommand()}
 }
 
 func inviteCreate() *cobra.Command {
@@ -113,13 +113,16 @@ func showCreatedInvitations(cmd *cobra.Command, c *client.Client, created chat.C
 	for _, s := range created.Skipped {
 		printf(notes, "%s was not invited: %s\n", s.Email, cmp.Or(map[string]string{
 			chat.SkipMember: "already a member", chat.SkipDeactivated: "the account is deactivated; restore it first", chat.SkipNeedsOwner: "only an owner can invite an admin",
+			chat.SkipInvited:  "another user has already invited the address",
 			chat.SkipNotGuest: "the address belongs to an account that is not a guest; first run `parley user role NAME guest`",
 		}[s.Reason], s.Reason))
 	}
 	t := table{head: []string{"ID", "EMAIL", "ROLE", "MAIL", "URL"}}
 	for i := range created.Invitations {
 		v := &created.Invitations[i]
-		v.URL = cmp.Or(v.URL, c.InvitationURL(v.Token))
+		if v.Token != "" { // a member does not get the link for an address
+			v.URL = cmp.Or(v.URL, c.InvitationURL(v.Token))
+		}
 		t.add(v.ID, v.Email, string(v.Role), orDash(v.Mail), v.URL)
 	}
 	if j, err := asJSON(cmd); err != nil || j || len(created.Invitations) == 0 {

@@ -4,6 +4,8 @@ import (
 	"context"
 	"net/http"
 
+	"parley/cell/accounts"
+	"parley/cell/internal/permissions"
 	"parley/cell/internal/route"
 	"parley/internal/paging"
 	"parley/internal/topology"
@@ -49,11 +51,11 @@ func (a *API) registerAccountAdmin(r *route.Router) {
 	route.Add(r, route.Admins, http.MethodPost, base+"/users/{user_id}/password_reset", "admin-reset-password", "Create a password reset link for a user", http.StatusOK, authBodyBytesMax, a.createPasswordReset)
 	route.Add(r, route.Admins, http.MethodDelete, base+"/users/{user_id}/second_factor", "admin-reset-second-factor", "Remove a user's second factor, and end the user's sessions", http.StatusNoContent, 0, a.resetSecondFactor)
 	route.Add(r, route.Admins, http.MethodGet, base+"/sign_in_policy", "admin-get-sign-in-policy", "Get the sign-in policy", http.StatusOK, 0, a.getSignInPolicy)
-	route.Add(r, route.Owners, http.MethodPut, base+"/sign_in_policy", "admin-set-sign-in-policy", "Set the sign-in policy, and end the sessions that do not meet it", http.StatusOK, authBodyBytesMax, a.setSignInPolicy)
-	route.Add(r, route.Admins, http.MethodPost, invitations, "admin-create-invitations", "Invite email addresses, or create an invitation link", http.StatusCreated, chat.BodyBytesMax, a.createInvitations)
-	route.Add(r, route.Admins, http.MethodGet, invitations, "admin-list-invitations", "List invitations, newest first", http.StatusOK, 0, a.listInvitations)
-	route.Add(r, route.Admins, http.MethodPost, invitations+"/{invitation_id}/resend", "admin-resend-invitation", "Replace an invitation's link, and send its email again", http.StatusOK, 0, a.resendInvitation)
-	route.Add(r, route.Admins, http.MethodDelete, invitations+"/{invitation_id}", "admin-revoke-invitation", "Revoke an invitation", http.StatusNoContent, 0, a.revokeInvitation)
+	route.Add(r, route.Admins, http.MethodPut, base+"/sign_in_policy", "admin-set-sign-in-policy", "Set the sign-in policy, and end the sessions that do not meet it", http.StatusOK, authBodyBytesMax, a.setSignInPolicy)
+	route.Add(r, route.Members, http.MethodPost, invitations, "admin-create-invitations", "Invite email addresses, or create an invitation link", http.StatusCreated, chat.BodyBytesMax, a.createInvitations)
+	route.Add(r, route.Members, http.MethodGet, invitations, "admin-list-invitations", "List invitations, newest first", http.StatusOK, 0, a.listInvitations)
+	route.Add(r, route.Members, http.MethodPost, invitations+"/{invitation_id}/resend", "admin-resend-invitation", "Replace an invitation's link, and send its email again", http.StatusOK, 0, a.resendInvitation)
+	route.Add(r, route.Members, http.MethodDelete, invitations+"/{invitation_id}", "admin-revoke-invitation", "Revoke an invitation", http.StatusNoContent, 0, a.revokeInvitation)
 }
 
 func (a *API) listAccounts(ctx context.Context, in *accountsIn) (*route.Body[chat.AccountPage], error) {
@@ -86,26 +88,48 @@ func (a *API) setSignInPolicy(ctx context.Context, in *signInPolicyIn) (*route.B
 	return route.Respond(out), err
 }
 
+// requireInviter admits the callers who may invite.
+func requireInviter(ctx context.Context, r *route.Router) (accounts.Caller, error) {
+	c := accountCaller(route.CallerOf(ctx))
+	c.Member = !route.CallerOf(ctx).Admin
+	return c, permissions.For(ctx, r.Cache).Invite()
+}
+
 func (a *API) createInvitations(ctx context.Context, in *route.Body[chat.InvitationRequest]) (*route.Body[chat.CreatedInvitations], error) {
-	c := route.CallerOf(ctx)
+	c, err := requireInviter(ctx, a.router)
+	if err != nil {
+		return nil, err
+	}
 	if err := a.checkRoleEnforced(in.Body.Role); err != nil {
 		return nil, err
 	}
-	out, err := a.accounts.Invite(ctx, accountCaller(c), in.Body)
+	out, err := a.accounts.Invite(ctx, c, in.Body)
 	return route.Respond(out), err
 }
 
 func (a *API) listInvitations(ctx context.Context, in *invitationsIn) (*route.Body[chat.InvitationPage], error) {
-	out, err := a.accounts.Invitations(ctx, route.CallerOf(ctx).Place, in.All, in.After, in.Limit)
+	c, err := requireInviter(ctx, a.router)
+	if err != nil {
+		return nil, err
+	}
+	out, err := a.accounts.InvitationsFor(ctx, c, in.All, in.After, in.Limit)
 	out.Invitations, out.Next, out.HasMore = paging.Trim(out.Invitations, out.Next, func(v *chat.Invitation) string { return v.ID })
 	return route.Respond(out), err
 }
 
 func (a *API) resendInvitation(ctx context.Context, in *invitationIn) (*route.Body[chat.Invitation], error) {
-	out, err := a.accounts.Resend(ctx, accountCaller(route.CallerOf(ctx)), in.ID)
+	c, err := requireInviter(ctx, a.router)
+	if err != nil {
+		return nil, err
+	}
+	out, err := a.accounts.Resend(ctx, c, in.ID)
 	return route.Respond(out), err
 }
 
 func (a *API) revokeInvitation(ctx context.Context, in *invitationIn) (*struct{}, error) {
-	return nil, a.accounts.Revoke(ctx, accountCaller(route.CallerOf(ctx)), in.ID)
+	c, err := requireInviter(ctx, a.router)
+	if err != nil {
+		return nil, err
+	}
+	return nil, a.accounts.Revoke(ctx, c, in.ID)
 }

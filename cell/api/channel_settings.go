@@ -1,10 +1,12 @@
 package api
 
 import (
+	"cmp"
 	"context"
 	"slices"
 
 	"parley/cell/directory"
+	"parley/cell/internal/permissions"
 	"parley/cell/internal/route"
 	"parley/internal/problem"
 	"parley/internal/topology"
@@ -21,6 +23,7 @@ func (a *API) updateChannel(ctx context.Context, in *updateChannelIn) (*route.Bo
 	if err := a.checkCanManage(ctx, c, in.Channel); err != nil {
 		return nil, err
 	}
+	may := permissions.For(ctx, a.router.Cache)
 	row, err := a.roster.Update(ctx, topology.ChannelRef{Place: c.Place, Channel: in.Channel}, c.User, func(old directory.Channel) (directory.Channel, error) {
 		row, err := applySettings(old, in.Body)
 		if err == nil && in.Body.Purpose != nil {
@@ -29,7 +32,7 @@ func (a *API) updateChannel(ctx context.Context, in *updateChannelIn) (*route.Bo
 		if err != nil {
 			return row, err
 		}
-		return row, checkMayUpdate(c, old, row)
+		return row, cmp.Or(may.UpdateChannel(old, row, in.Body.Purpose != nil), checkMayUpdate(c, old, row))
 	})
 	if err != nil {
 		return nil, err

@@ -5,6 +5,7 @@ import (
 	"net/http"
 
 	"parley/cell/directory"
+	"parley/cell/internal/permissions"
 	"parley/cell/internal/route"
 	"parley/internal/ids"
 	"parley/internal/paging"
@@ -128,6 +129,9 @@ func (a *API) createChannel(ctx context.Context, in *createChannelIn) (*route.Bo
 	c := route.CallerOf(ctx)
 	if c.User == "" {
 		return nil, problem.New(problem.Denied, "cannot create a channel with a service token; use a user's token")
+	}
+	if err := permissions.For(ctx, a.router.Cache).CreateChannel(in.Body.Private); err != nil {
+		return nil, err
 	}
 	row, err := newChannel(in.Body.Name, in.Body.Topic, in.Body.Private, c.User, a.now().UnixMicro())
 	if err != nil {

@@ -31,6 +31,7 @@ type amendOp struct {
 	shutCount uint64
 	removals  uint64 // the shard's member removal count at admission
 	mentions  []topology.UserID
+	refusals  editRefusals
 	key       keyID
 	lookup    keyLookup
 
@@ -56,7 +57,12 @@ func (s *Server) amend(ctx context.Context, a Amendment) (Amended, error) {
 	if op.info, err = s.admitAmendment(ctx, sh, a.Channel, a.User, a.writers()); err != nil {
 		return Amended{}, err
 	}
-	if err := s.checkLag(a.Channel.Workspace); err != nil {
+	if a.Erasure {
+		err = s.waitForHistory(ctx)
+	} else {
+		err = s.checkLag(a.Channel.Workspace)
+	}
+	if err != nil {
 		return Amended{}, err
 	}
 	if op.channel, err = sh.acquire(ctx, a.Channel); err != nil {
@@ -79,6 +85,7 @@ func (s *Server) amend(ctx context.Context, a Amendment) (Amended, error) {
 func (a *Amendment) normalize() error {
 	text, rich, name, remove := a.Text, a.Rich, a.Emoji, a.Remove
 	a.Text, a.Rich, a.Emoji, a.Remove, a.Admin = "", "", "", nil, a.Admin && a.Kind == change.MessageDeleted
+	a.Erasure = a.Erasure && a.Admin
 	switch {
 	case !a.Kind.Amends():
 		return problem.New(problem.Internal, "change kind %d is not an amendment", a.Kind)
@@ -118,10 +125,7 @@ func (op *amendOp) run(ctx context.Context, s *Server) (res result, err error) {
 	if op.lookup.change != nil {
 		return op.checkDuplicate(op.lookup.change)
 	}
-	if err := s.amends.consume(workspaceUser{op.Channel.Workspace, op.User}, time.Now()); err != nil {
-		return res, err
-	}
-	if err := s.quotas.consume(op.Channel.Workspace, time.Now()); err != nil {
+	if err := op.consumeQuotas(s); err != nil {
 		return res, err
 	}
 	if op.message, err = op.load(ctx, op.Message); err != nil {
@@ -138,6 +142,16 @@ func (op *amendOp) run(ctx context.Context, s *Server) (res result, err error) {
 		return res, op.channel.sh.notOwnerIfClosed(err)
 	}
 	return op.channel.sh.submit(ctx, newRequest(op.channel, op.shutCount, 1, len(op.Text)+len(op.Rich), op.stage))
+}
+
+func (op *amendOp) consumeQuotas(s *Server) error {
+	if op.Erasure {
+		return nil
+	}
+	if err := s.amends.consume(workspaceUser{op.Channel.Workspace, op.User}, time.Now()); err != nil {
+		return err
+	}
+	return s.quotas.consume(op.Channel.Workspace, time.Now())
 }
 
 // checkDuplicate returns the original change for a retry, or Conflict if the requests differ.
@@ -181,7 +195,7 @@ func (op *amendOp) prepareContentChange(ctx context.Context) (err error) {
 	switch root := cmp.Or(op.message.copyOf, op.message.target).Root; {
 	case err != nil:
 	case op.Kind == change.Edited:
-		op.mentions, err = op.channel.sh.resolveMentions(ctx, Post{Channel: op.Channel, Author: op.User, Text: op.Text}, op.info.Direct)
+		err = op.prepareEdit(ctx)
 	case op.Kind == change.MessageDeleted && root != "":
 		op.root, err = op.load(ctx, root)
 	}

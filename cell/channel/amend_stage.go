@@ -50,6 +50,9 @@ func (op *amendOp) stageChanges(ctx context.Context, d *draft) result {
 	}
 	needed := op.changes(m)
 	if needed {
+		if err := op.checkPermissions(d, m); err != nil {
+			return result{err: err}
+		}
 		if err := op.checkConflicts(ctx, d, m); err != nil {
 			return result{err: d.channel.sh.notOwnerIfClosed(err)}
 		}

@@ -25,24 +25,13 @@ const maxKeywordAudiences = 50
 
 // resolveMentions returns the Mentions of a change with p's text; see package mention. Keywords do
 // not apply in direct conversations, where every message has a badge.
-func (sh *shard) resolveMentions(ctx context.Context, p Post, direct bool) (_ []topology.UserID, err error) {
-	dir, m := sh.s.deps.Directory, findMentions(p.Text)
-	var found map[string]topology.UserID
-	if len(m.names) > 0 {
-		if found, err = dir.UsersByName(ctx, p.Channel.Place, m.names); err != nil {
-			return nil, err
-		}
-	}
-	groups, ok := dir.(GroupDirectory)
-	if !ok {
-		return m.resolve(found), nil
-	}
-	index, err := groups.MentionIndex(ctx, p.Channel.Place)
-	if err != nil {
-		return nil, err
+func (sh *shard) resolveMentions(ctx context.Context, p Post, direct bool) ([]topology.UserID, error) {
+	named, index, err := namedMentions(ctx, sh.s.deps.Directory, p)
+	groups, ok := sh.s.deps.Directory.(GroupDirectory)
+	if err != nil || !ok {
+		return named, err
 	}
 	e := expansion{members: &sh.members, channel: p.Channel, author: p.Author, room: mention.ExpandedMax}
-	named := m.resolve(m.withGroups(found, index))
 	e.entries = slices.DeleteFunc(slices.Clone(named), mention.IsAudience)
 	for _, entry := range named {
 		if id, ok := mention.GroupID(entry); ok {
@@ -55,6 +44,25 @@ func (sh *shard) resolveMentions(ctx context.Context, p Post, direct bool) (_ []
 		e.addKeywords(index, p.Text)
 	}
 	return e.entries, nil
+}
+
+// namedMentions returns the entries for the users, groups and channel that p's text names. The index is nil
+// unless dir is a GroupDirectory.
+func namedMentions(ctx context.Context, dir Directory, p Post) (_ []topology.UserID, index *mention.Index, err error) {
+	m := findMentions(p.Text)
+	var found map[string]topology.UserID
+	if len(m.names) > 0 {
+		if found, err = dir.UsersByName(ctx, p.Channel.Place, m.names); err != nil {
+			return nil, nil, err
+		}
+	}
+	if groups, ok := dir.(GroupDirectory); ok {
+		if index, err = groups.MentionIndex(ctx, p.Channel.Place); err != nil {
+			return nil, nil, err
+		}
+		found = m.withGroups(found, index)
+	}
+	return m.resolve(found), index, nil
 }
 
 // withGroups adds the audiences of the user groups that m names to found, which may be nil.

@@ -71,6 +71,9 @@ func (s *Server) preparePost(ctx context.Context, p Post) (*postOp, error) {
 	if op.mentions, err = sh.resolveMentions(ctx, p, op.info.Direct); err != nil {
 		return nil, err
 	}
+	if op.info.refusal == nil && !op.info.Direct {
+		op.info.refusal = checkMayNotify(ctx, s.deps.Directory, p.Channel.Place, p.Author, op.mentions)
+	}
 	if op.info.NotesToSelf && mention.IsScheduled(p.Key) {
 		op.mentions = []topology.UserID{p.Author} // see mention.RemindsAuthor
 	}

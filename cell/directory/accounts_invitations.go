@@ -78,9 +78,14 @@ func (r *AccountReader) InvitationByEmail(ctx context.Context, email string) (In
 // Invitations returns a page of invitations in descending ID order, with IDs below before unless it
 // is empty. If pendingAt is not zero, it omits those that are revoked, used or expired at that time.
 func (r *AccountReader) Invitations(ctx context.Context, before string, pendingAt time.Time, limit int) ([]Invitation, error) {
-	condition, args := `id < $4`, []any{clampLimit(limit), cmp.Or(before, "~")} // "~" sorts after every ID
+	return r.InvitationsBy(ctx, "", before, pendingAt, limit)
+}
+
+// InvitationsBy is like Invitations, for those that a user created. An empty issuer selects all.
+func (r *AccountReader) InvitationsBy(ctx context.Context, issuer topology.UserID, before string, pendingAt time.Time, limit int) ([]Invitation, error) {
+	condition, args := `id < $4 AND (created_by = $5 OR $5 = '')`, []any{clampLimit(limit), cmp.Or(before, "~"), issuer} // "~" sorts after every ID
 	if !pendingAt.IsZero() {
-		condition, args = condition+` AND revoked = 0 AND (uses = 0 OR reusable = 1) AND expires > $5`, append(args, pendingAt.UnixMicro())
+		condition, args = condition+` AND revoked = 0 AND (uses = 0 OR reusable = 1) AND expires > $6`, append(args, pendingAt.UnixMicro())
 	}
 	return r.invitationsWhere(ctx, condition+` ORDER BY id DESC LIMIT $3`, args...)
 }

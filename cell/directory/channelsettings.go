@@ -38,10 +38,7 @@ func (d *Directory) UpdateChannel(ctx context.Context, ref topology.ChannelRef, 
 		if e, err = storeSettings(ctx, tx, ref, by, old, row); err != nil {
 			return err
 		}
-		if err := recordChannelEvents(ctx, tx, ref.Place, by, old, row); err != nil {
-			return err
-		}
-		return recordAccessChange(ctx, tx, e, old, row)
+		return recordUpdate(ctx, tx, e, old, row)
 	})
 	if err != nil {
 		return Channel{}, Entry{}, err
@@ -64,6 +61,17 @@ func storeSettings(ctx context.Context, tx *txn, ref topology.ChannelRef, by top
 		row.Name, norm.NFC.String(row.Name), row.Topic, boolToInt(row.Archived), boolToInt(row.Default), boolToInt(row.Announcement), row.Posters, e.ID,
 		row.ImportDigest, row.Origin, row.CreatedTS, boolToInt(row.Private), row.BookmarksVersion)
 	return e, err
+}
+
+// recordUpdate stores what follows from an update of a channel's settings.
+func recordUpdate(ctx context.Context, tx *txn, e Entry, old, row Channel) error {
+	if err := recordChannelEvents(ctx, tx, e.Place, e.Author, old, row); err != nil {
+		return err
+	}
+	if err := recordTopicChange(ctx, tx, e, old, row); err != nil {
+		return err
+	}
+	return recordAccessChange(ctx, tx, e, old, row)
 }
 
 // recordAccessChange audits an update that makes a channel private, archives it or unarchives it, and

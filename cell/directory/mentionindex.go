@@ -11,41 +11,43 @@ import (
 	"parley/internal/coalesce"
 	"parley/internal/problem"
 	"parley/internal/topology"
+	"parley/internal/wire/chat"
 )
 
 // mentionIndexesMax limits the cached indexes, counting one for each workspace, group and user with
 // keywords.
 const mentionIndexesMax = 500_000
 
-// mentionIndexes caches each workspace's group handles and keywords. An entry does not expire, so
+// mentionIndexes caches each workspace's group handles, keywords and permissions. An entry does not expire, so
 // that posts read nothing. It is evicted together with the workspace's row.
 type mentionIndexes struct {
 	*cache.Cache[topology.WorkspaceID, placedIndex]
 
-	loads *coalesce.Group[topology.Place, struct{}, *mention.Index]
+	loads *coalesce.Group[topology.Place, struct{}, placedIndex]
 }
 
 type placedIndex struct {
 	*mention.Index
 
-	generation topology.Generation
-	size       int
+	permissions chat.Permissions
+	generation  topology.Generation
+	size        int
 }
 
 func newMentionIndexes(d *Directory) mentionIndexes {
 	m := mentionIndexes{Cache: cache.New[topology.WorkspaceID, placedIndex](mentionIndexesMax)}
 	m.Size = func(x placedIndex) int { return x.size }
-	m.loads = &coalesce.Group[topology.Place, struct{}, *mention.Index]{
-		Call: func(ctx context.Context, p topology.Place, _ []struct{}) (*mention.Index, error) {
+	m.loads = &coalesce.Group[topology.Place, struct{}, placedIndex]{
+		Call: func(ctx context.Context, p topology.Place, _ []struct{}) (placedIndex, error) {
 			if x, ok := m.Get(p.Workspace); ok && x.generation == p.Generation {
-				return x.Index, nil
+				return x, nil
 			}
 			version := m.Version()
 			x, err := d.loadMentionIndex(ctx, p)
 			if err == nil {
 				m.PutIfCurrent(p.Workspace, x, version)
 			}
-			return x.Index, err
+			return x, err
 		},
 		WaitError: errStoppedWaiting, Spawn: coalesce.Detach, Timeout: coalescedReadTimeout,
 	}
@@ -57,10 +59,15 @@ func (d *Directory) loadMentionIndex(ctx context.Context, p topology.Place) (pla
 	if err != nil {
 		return placedIndex{}, err
 	}
-	settings, err := d.SettingsWithPrefix(ctx, p, keywords.SettingPrefix)
+	const named = `SELECT name, channel, value FROM settings WHERE workspace = $1 AND generation = $2 AND name `
+	rows, err := queryAll(ctx, d, scanSetting, named+`>= $3 AND name < $4 UNION ALL `+named+`= $5`,
+		p.Workspace, p.Generation, keywords.SettingPrefix, keywords.SettingPrefix+"\x7f", settingPermissions)
+	settings := settingsOf(rows)
+	permissions, err := decodePermissions(settings[SettingKey{Name: settingPermissions}], err)
 	if err != nil {
 		return placedIndex{}, err
 	}
+	delete(settings, SettingKey{Name: settingPermissions})
 	x := &mention.Index{}
 	for _, g := range groups {
 		x.AddGroup(g.ID, g.Handle, g.MemberCount)
@@ -68,11 +75,11 @@ func (d *Directory) loadMentionIndex(ctx context.Context, p topology.Place) (pla
 	for key, value := range settings {
 		x.Keywords.Add(topology.UserID(strings.TrimPrefix(key.Name, keywords.SettingPrefix)), keywords.FromSetting(value))
 	}
-	return placedIndex{Index: x, generation: p.Generation, size: 1 + len(groups) + len(settings)}, nil
+	return placedIndex{Index: x, permissions: permissions, generation: p.Generation, size: 1 + len(groups) + len(settings)}, nil
 }
 
-// invalidateMentionIndex makes every process reload a workspace's group handles and keywords. The
-// transaction must be one of txInvalidating.
+// invalidateMentionIndex makes every process reload a workspace's mention index. The transaction
+// must be one of txInvalidating, or its caller must invalidate the workspace in this process.
 func invalidateMentionIndex(ctx context.Context, tx *txn, p topology.Place) error {
 	changed, err := nextChangeID(ctx, tx)
 	if err != nil {
@@ -84,13 +91,13 @@ func invalidateMentionIndex(ctx context.Context, tx *txn, p topology.Place) erro
 
 // mentionIndex returns an empty index while the database is unavailable and none is cached, so that a
 // post loses a mention instead of failing.
-func (c *Cache) mentionIndex(ctx context.Context, p topology.Place) (*mention.Index, error) {
+func (c *Cache) mentionIndex(ctx context.Context, p topology.Place) (placedIndex, error) {
 	if x, ok := c.mentionIndexes.Get(p.Workspace); ok && x.generation == p.Generation {
-		return x.Index, nil
+		return x, nil
 	}
 	x, err := c.mentionIndexes.loads.Do(ctx, p)
 	if isUnreachable(err) {
-		return &mention.Index{}, nil
+		return placedIndex{Index: &mention.Index{}, permissions: chat.DefaultPermissions()}, nil
 	}
 	return x, err
 }
@@ -143,7 +150,8 @@ func (f cachedChannelAdapter) IsEmbedded() bool { return f.cache.watcher == nil 
 
 // MentionIndex implements channel.GroupDirectory.
 func (f cachedChannelAdapter) MentionIndex(ctx context.Context, p topology.Place) (*mention.Index, error) {
-	return f.cache.mentionIndex(ctx, p)
+	x, err := f.cache.mentionIndex(ctx, p)
+	return x.Index, err
 }
 
 // GroupMembers implements channel.GroupDirectory.

@@ -116,6 +116,8 @@ func contentError(err error) error {
 		return rename(err, problem.Invalid, "invalid_metadata_format")
 	case e.Field == "text":
 		return rename(err, problem.Invalid, "no_text")
+	case e.Field == chat.EditWindowField:
+		return rename(err, problem.Denied, "edit_window_closed")
 	case e.Field == "thread_root":
 		return rename(err, problem.Invalid, "thread_not_found")
 	default:

@@ -10,6 +10,7 @@ import (
 	"unicode/utf8"
 
 	"parley/cell/directory"
+	"parley/cell/internal/permissions"
 	"parley/cell/internal/route"
 	"parley/internal/problem"
 	"parley/internal/topology"
@@ -95,9 +96,13 @@ func (h *handlers) changeBookmarks(ctx context.Context, ch topology.ChannelID, e
 		return nil, problem.New(problem.Denied, "you are not a member of this channel")
 	}
 	ref := topology.ChannelRef{Place: c.Place, Channel: ch}
+	may := permissions.For(ctx, h.router.Cache)
 	list, err := h.router.Cache.EditBookmarks(ctx, ref, c.User, func(row directory.Channel, list []chat.Bookmark) ([]chat.Bookmark, error) {
 		if row.Announcement && !c.Admin && c.User != row.CreatedBy && !row.Posters.Has(c.User) {
 			return nil, problem.New(problem.Denied, "only users who may post in an announcement channel can change its bookmarks")
+		}
+		if err := may.ChangeTopic(row); err != nil {
+			return nil, err
 		}
 		return edit(list)
 	})

@@ -1,5 +1,5 @@
-// Package channelapi has the routes for a channel's bookmarks, for the notices about a user's channels,
-// and for making a channel private.
+// Package channelapi has the routes for a channel's bookmarks and the author of its topic, for the notices
+// about a user's channels, and for making a channel private.
 package channelapi
 
 import (
@@ -34,6 +34,7 @@ func Register(r *route.Router, roster Roster) {
 	route.Add(r, route.Members, http.MethodPost, bookmarks, "add-bookmark", "Add a bookmark to a channel", http.StatusOK, chat.BodyBytesMax, h.addBookmark)
 	route.Add(r, route.Members, http.MethodPut, bookmarks+"/{bookmark_id}", "edit-bookmark", "Change a bookmark", http.StatusOK, chat.BodyBytesMax, h.editBookmark)
 	route.Add(r, route.Members, http.MethodDelete, bookmarks+"/{bookmark_id}", "remove-bookmark", "Remove a bookmark", http.StatusOK, 0, h.removeBookmark)
+	route.Add(r, route.Guests, http.MethodGet, "/api/v1/channels/{channel_id}/topic_change", "get-topic-change", "Get who last changed a channel's topic", http.StatusOK, 0, h.topicChange)
 	route.Add(r, route.Guests, http.MethodGet, notices, "list-channel-notices", "List the notices about the caller's channels", http.StatusOK, 0, h.listNotices)
 	route.Add(r, route.Guests, http.MethodPost, notices+"/dismiss", "dismiss-channel-notices", "Dismiss notices", http.StatusNoContent, chat.BodyBytesMax, h.dismissNotices)
 	route.Add(r, route.Admins, http.MethodPost, "/api/v1/admin/channels/{channel_id}/make_private", "make-channel-private", "Make a public channel private", http.StatusNoContent, 0, h.makePrivate)

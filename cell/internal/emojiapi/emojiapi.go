@@ -9,6 +9,7 @@ import (
 
 	"parley/cell/directory"
 	"parley/cell/files"
+	"parley/cell/internal/permissions"
 	"parley/cell/internal/route"
 	"parley/internal/paging"
 	"parley/internal/problem"
@@ -87,6 +88,9 @@ func (h *handlers) list(ctx context.Context, in *listIn) (_ *route.Body[chat.Emo
 
 func (h *handlers) add(ctx context.Context, in *addIn) (*route.Body[chat.Emoji], error) {
 	c := route.CallerOf(ctx)
+	if err := permissions.For(ctx, h.dir).ManageEmoji(); err != nil {
+		return nil, err
+	}
 	name, validName := emoji.Name(in.Name)
 	target, validTarget := emoji.Name(in.Body.AliasFor)
 	switch {
@@ -107,6 +111,9 @@ func (h *handlers) add(ctx context.Context, in *addIn) (*route.Body[chat.Emoji],
 
 func (h *handlers) delete(ctx context.Context, in *deleteIn) (*struct{}, error) {
 	c := route.CallerOf(ctx)
+	if err := permissions.For(ctx, h.dir).ManageEmoji(); err != nil {
+		return nil, err
+	}
 	name, _ := emoji.Name(in.Name) // no emoji has the empty name
 	return nil, h.dir.DeleteEmoji(ctx, c.Place, name, func(tx *directory.FileTx, e directory.Emoji) error {
 		switch {

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 
+	"parley/cell/internal/permissions"
 	"parley/cell/internal/route"
 	"parley/cell/router"
 	"parley/internal/paging"
@@ -47,7 +48,7 @@ func Register(r *route.Router, bus router.Bus) {
 	route.Add(r, route.Members, http.MethodGet, groups+"/{group_id}/members", "list-user-group-members", "List the members of a user group", http.StatusOK, 0, h.members)
 	route.Add(r, route.Members, http.MethodPost, admin, "create-user-group", "Create a user group", http.StatusCreated, chat.BodyBytesMax, h.create)
 	route.Add(r, route.Members, http.MethodPatch, admin+"/{group_id}", "update-user-group", "Change a user group or its members", http.StatusOK, chat.BodyBytesMax, h.update)
-	route.Add(r, route.Admins, http.MethodDelete, admin+"/{group_id}", "delete-user-group", "Delete a user group", http.StatusNoContent, 0, h.remove)
+	route.Add(r, route.Members, http.MethodDelete, admin+"/{group_id}", "delete-user-group", "Delete a user group", http.StatusNoContent, 0, h.remove)
 }
 
 // list shows a guest only the handles of their own groups, which a client needs to highlight mentions.
@@ -88,7 +89,7 @@ func (h *handlers) create(ctx context.Context, in *route.Body[chat.UserGroupRequ
 }
 
 func (h *handlers) update(ctx context.Context, in *updateIn) (*route.Body[chat.UserGroup], error) {
-	if err := h.router.CheckAdminOrScope(ctx, chat.ScopeWriteUserGroups); err != nil {
+	if err := h.checkMayUpdate(ctx); err != nil {
 		return nil, err
 	}
 	if err := cmp.Or(checkVisible("handle", in.Body.Handle), checkVisible("name", in.Body.Name)); err != nil {
@@ -111,6 +112,13 @@ func (h *handlers) update(ctx context.Context, in *updateIn) (*route.Body[chat.U
 	return route.Respond(g), nil
 }
 
+func (h *handlers) checkMayUpdate(ctx context.Context) error {
+	if route.CallerOf(ctx).Bot {
+		return h.router.CheckAdminOrScope(ctx, chat.ScopeWriteUserGroups)
+	}
+	return permissions.For(ctx, h.router.Cache).ManageGroups()
+}
+
 // checkVisible applies the rule for user names to a field that the request sets.
 func checkVisible(field string, value *string) error {
 	if value == nil {
@@ -120,5 +128,8 @@ func checkVisible(field string, value *string) error {
 }
 
 func (h *handlers) remove(ctx context.Context, in *deleteIn) (*struct{}, error) {
+	if err := permissions.For(ctx, h.router.Cache).ManageGroups(); err != nil {
+		return nil, err
+	}
 	return nil, h.router.Cache.DeleteUserGroup(ctx, route.CallerOf(ctx).Place, in.Group)
 }

@@ -14,6 +14,7 @@ import (
 
 	"parley/cell/channel"
 	"parley/cell/directory"
+	"parley/cell/internal/permissions"
 	"parley/internal/mrkdwn"
 	"parley/internal/problem"
 	"parley/internal/topology"
@@ -152,14 +153,21 @@ func (s *Service) checkMayPost(ctx context.Context, p topology.Place, author dir
 		return problem.New(problem.Conflict, "the channel is archived and read-only; unarchive it first")
 	case row.Announcement && (item.Root == "" || item.Broadcast) && !author.Admin && !row.Posters.Has(author.ID):
 		return problem.New(problem.Denied, "only admins and designated users can post in this announcement channel; reply in a thread instead")
-	case item.Root == "":
-		return nil
+	}
+	if err := s.checkMentions(ctx, p, item); err != nil || item.Root == "" {
+		return err
 	}
 	root, err := s.deps.Channels.Get(ctx, topology.ChannelRef{Place: p, Channel: row.ID}, item.Root)
 	if problem.Is(err, problem.NotFound) || problem.Is(err, problem.Invalid) || err == nil && root.Root != "" {
 		return problem.Field("thread_root", "must be the message_id of a top-level message of this channel")
 	}
 	return err
+}
+
+func (s *Service) checkMentions(ctx context.Context, p topology.Place, item directory.Scheduled) error {
+	return permissions.CheckMentions(ctx, s.deps.Directory, channel.Post{
+		Channel: topology.ChannelRef{Place: p, Channel: item.Channel}, Author: item.Author, Text: item.Text,
+	})
 }
 
 // linkTo returns the web client's link to a message that the user may read.
@@ -206,8 +214,13 @@ func (s *Service) Update(ctx context.Context, p topology.Place, u topology.UserI
 	}
 	item, err := s.deps.Directory.ScheduledItem(ctx, p, u, id)
 	newTime := r.At != nil || r.LocalTime != ""
-	if err == nil && newTime && item.Kind != kindPersonalReminder {
+	item.Text = *cmp.Or(r.Text, &item.Text)
+	switch {
+	case err != nil, item.Kind == kindPersonalReminder:
+	case newTime:
 		err = s.checkMayPost(ctx, p, author, item)
+	case r.Text != nil:
+		err = s.checkMentions(ctx, p, item)
 	}
 	if err != nil {
 		return chat.Scheduled{}, err

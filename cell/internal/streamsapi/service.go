@@ -16,9 +16,11 @@ import (
 	"strings"
 	"time"
 
+	"parley/cell/change"
 	"parley/cell/channel"
 	"parley/cell/directory"
 	"parley/cell/history"
+	"parley/cell/internal/permissions"
 	"parley/internal/admission"
 	"parley/internal/mrkdwn"
 	"parley/internal/problem"
@@ -101,6 +103,9 @@ func (s *Service) append(ctx context.Context, ref directory.StreamRef, bot topol
 		return chat.Appended{}, problem.New(problem.Denied, "only the author can append to a message")
 	}
 	id := requestID(key)
+	if err := s.checkMentions(ctx, ref, &m, id, r); err != nil {
+		return chat.Appended{}, err
+	}
 	row, err := s.deps.Directory.UpdateMessageStream(ctx, ref, func(row *directory.MessageStream) error {
 		if slices.Contains(strings.Fields(row.Requests), id) {
 			return nil
@@ -113,6 +118,24 @@ func (s *Service) append(ctx context.Context, ref directory.StreamRef, bot topol
 	written, err := s.write(ctx, ref, &m, row)
 	s.logRetry(ctx, ref, err) // the append is durable, and Run repeats the edit
 	return chat.Appended{Pending: !written}, nil
+}
+
+// checkMentions refuses an append that the channel server would refuse after it has been acknowledged. It
+// checks the whole text, because a mention can span appends.
+func (s *Service) checkMentions(ctx context.Context, ref directory.StreamRef, m *history.Message, id string, r chat.AppendRequest) error {
+	rules, err := s.deps.Directory.CachedPermissions(ctx, ref.Channel.Place)
+	if err != nil || rules.NotifyEveryone.Allows(chat.RoleMember, false) || slices.Contains(m.Mentions, change.MentionAll) {
+		return err
+	}
+	row, err := s.deps.Directory.MessageStream(ctx, ref)
+	if err != nil || slices.Contains(strings.Fields(row.Requests), id) {
+		return err
+	}
+	if err := apply(&row, m, id, r, s.deps.Now().UnixMicro()); err != nil {
+		return err
+	}
+	text := mrkdwn.Fallback(history.RichToWire(row.Content))
+	return permissions.CheckMentions(ctx, s.deps.Directory, channel.Post{Channel: ref.Channel, Author: m.Author, Text: text})
 }
 
 // requestID returns a short hash of an idempotency key.

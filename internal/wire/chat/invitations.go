@@ -32,13 +32,14 @@ const (
 const (
 	SkipMember      = "already_member"
 	SkipDeactivated = "deactivated"
-	SkipNotGuest    = "not_guest"   // a guest invitation would claim an account with more access
-	SkipNeedsOwner  = "needs_owner" // the address belongs to an imported admin or owner
+	SkipNotGuest    = "not_guest"       // a guest invitation would claim an account with more access
+	SkipNeedsOwner  = "needs_owner"     // the address belongs to an imported admin or owner
+	SkipInvited     = "already_invited" // a member cannot replace another user's invitation
 )
 
 // InvitationRequest creates one invitation for each email address, or one link if Emails is empty.
 // An invitation for an address replaces any pending one. The routes need an admin, or an owner for
-// the roles admin and owner:
+// the roles admin and owner. If Permissions.Invite allows it, members can manage their own:
 //
 //	POST   /api/v1/admin/invitations                         InvitationRequest → 201 CreatedInvitations
 //	GET    /api/v1/admin/invitations?all=&after=&limit=      → InvitationPage, newest first; only pending ones unless all=true
@@ -66,14 +67,14 @@ type Invitation struct {
 	CreatedBy  topology.UserID      `json:"created_by,omitempty" doc:"empty for a service token"`
 	CreatedTS  Timestamp            `json:"created_ts" format:"date-time"`
 	ExpiresTS  Timestamp            `json:"expires_ts" format:"date-time"`
-	Token      string               `json:"token,omitempty" doc:"returned only by create and resend; append it to an edge's URL and /#invite="`
+	Token      string               `json:"token,omitempty" doc:"returned only by create and resend, and to a member only if email is empty; append it to an edge's URL and /#invite="`
 	URL        string               `json:"url,omitempty" doc:"set with token if the cell knows its public URL"`
 }
 
 // SkippedEmail is an address for which no invitation was created.
 type SkippedEmail struct {
 	Email  string `json:"email"`
-	Reason string `json:"reason" enum:"already_member,deactivated,needs_owner,not_guest"`
+	Reason string `json:"reason" enum:"already_member,deactivated,needs_owner,not_guest,already_invited"`
 }
 
 // CreatedInvitations is the response to an InvitationRequest.
