@@ -173,6 +173,8 @@ export class Outbox {
       await this.#queue.set(r.id, undefined)
     } catch (err) {
       const t = toApiError(err)
+      // The message stays queued, and is sent after the user signs in again.
+      if (t.kind === 'unauthentic') return sleep(retryDelayMs)
       if (t.retryable) return sleep(Math.max(t.retryAfterMs, t.kind === 'unknown' ? resendDelayMs : retryDelayMs))
       await this.#queue.update(r.id, (row) => ({ ...row, problem: t.message }))
       if (m) {
