@@ -169,7 +169,7 @@ func (c *Client) SignInPolicy(ctx context.Context) (out chat.SignInPolicy, err e
 }
 
 // SetSignInPolicy sets the sign-in policy and ends the sessions that do not meet it. A dry run only
-// counts them. It requires an owner or a service token.
+// counts them. An admin can change the maximum session age; the other rules require an owner or a service token.
 func (c *Client) SetSignInPolicy(ctx context.Context, policy chat.SignInPolicy, dryRun bool) (out chat.PolicyResult, err error) {
 	query := url.Values{"dry_run": {strconv.FormatBool(dryRun)}}
 	err = c.do(ctx, call{method: http.MethodPut, path: signInPolicyPath, query: query, body: policy, idempotent: true}, &out)

@@ -3,6 +3,7 @@ package cli
 import (
 	"fmt"
 	"strconv"
+	"time"
 
 	"github.com/spf13/cobra"
 
@@ -11,14 +12,18 @@ import (
 )
 
 func signInPolicyCommand() *cobra.Command {
-	cmd := group("sign-in-policy", "Require single sign-on or a second factor in a workspace", signInPolicyShow(), signInPolicySet())
+	cmd := group("sign-in-policy", "Require single sign-on or a second factor, or limit the age of sessions", signInPolicyShow(), signInPolicySet())
 	cmd.Example = "  parley sign-in-policy show --workspace acme"
 	return cmd
 }
 
 func signInPolicyTable(p chat.SignInPolicy) table {
-	t := table{head: []string{"REQUIRE SSO", "REQUIRE SECOND FACTOR"}}
-	t.add(strconv.FormatBool(p.RequireSSO), strconv.FormatBool(p.RequireSecondFactor))
+	t := table{head: []string{"REQUIRE SSO", "REQUIRE SECOND FACTOR", "MAX SESSION AGE"}}
+	age := "none"
+	if p.MaxSessionAge() > 0 {
+		age = p.MaxSessionAge().String()
+	}
+	t.add(strconv.FormatBool(p.RequireSSO), strconv.FormatBool(p.RequireSecondFactor), age)
 	return t
 }
 
@@ -42,17 +47,25 @@ func signInPolicySet() *cobra.Command {
 		Example: `  # Count the sessions that requiring a second factor would end
   parley sign-in-policy set --workspace acme --require-second-factor --dry-run
 
+  # Make users sign in again after a week
+  parley sign-in-policy set --workspace acme --max-session-age 168h
+
   # Allow passwords again while the identity provider is down
   parley sign-in-policy set --workspace acme --require-sso=false`,
 	}
 	sso := cmd.Flags().Bool("require-sso", false, "allow only owners to sign in with a password")
 	second := cmd.Flags().Bool("require-second-factor", false, "require a TOTP code with every password")
+	age := cmd.Flags().Duration("max-session-age", 0, "end sessions this long after their sign-in, from 1m to 8760h; 0 removes the limit")
 	dry := cmd.Flags().Bool("dry-run", false, "preview the change without applying it")
 	workspace := addWorkspaceFlag(cmd)
 	cmd.RunE = withAdminClient(workspace, func(cmd *cobra.Command, c *client.Client, _ []string) error {
 		setSSO, setSecond := cmd.Flags().Changed("require-sso"), cmd.Flags().Changed("require-second-factor")
-		if !setSSO && !setSecond {
-			return usage("--require-sso or --require-second-factor is required; add =false to lift a rule")
+		setAge, seconds := cmd.Flags().Changed("max-session-age"), int64(*age/time.Second)
+		switch {
+		case !setSSO && !setSecond && !setAge:
+			return usage("--max-session-age, --require-sso or --require-second-factor is required; add =false to lift a requirement")
+		case *age != 0 && (seconds < chat.SessionAgeSecondsMin || seconds > chat.SessionAgeSecondsMax):
+			return usage("--max-session-age must be between 1m and 8760h, or 0 for no limit")
 		}
 		p, err := c.SignInPolicy(cmd.Context())
 		if err != nil {
@@ -64,6 +77,9 @@ func signInPolicySet() *cobra.Command {
 		if setSecond {
 			p.RequireSecondFactor = *second
 		}
+		if setAge {
+			p.MaxSessionAgeSeconds = &seconds
+		}
 		result, err := c.SetSignInPolicy(cmd.Context(), p, *dry)
 		if err != nil {
 			return err
@@ -73,7 +89,7 @@ func signInPolicySet() *cobra.Command {
 			note = "dry run: sessions that would end: %d\n"
 		}
 		fmt.Fprintf(cmd.ErrOrStderr(), note, result.SessionsEnded)
-		return showJSON(cmd, result, signInPolicyTable(p))
+		return showJSON(cmd, result, signInPolicyTable(result.SignInPolicy))
 	})
 	return cmd
 }

@@ -35,5 +35,6 @@ func (w *cell) addAccounts(deps *api.Deps) error {
 		Directory: w.cached, Roster: w.roster, Mail: w.mailer, Metrics: w.metrics.newRegistry("accounts"), Now: time.Now, Log: w.log,
 	})
 	w.add(lifecycle.Part{Name: "account mail", Run: deps.Accounts.Run})
+	w.add(lifecycle.Part{Name: "session expiry", Run: deps.Accounts.RunSessionExpiry})
 	return nil
 }

@@ -2,7 +2,9 @@ package accounts_test
 
 import (
 	"testing"
+	"time"
 
+	"parley/cell/directory"
 	"parley/internal/problem"
 	"parley/internal/wire/chat"
 )
@@ -73,4 +75,83 @@ func TestPolicy_AppliesToADemotedOwner(t *testing.T) {
 	f.setRole(owner.User, chat.RoleAdmin)
 	f.wantActive(false, owner)
 	f.wantActive(true, other, bySSO)
+}
+
+func maxAge(seconds int64) chat.SignInPolicy {
+	return chat.SignInPolicy{MaxSessionAgeSeconds: &seconds}
+}
+
+func TestPolicy_MaxSessionAgeEndsExistingSessions(t *testing.T) {
+	f := newFixture(t)
+	old := f.join("olga", chat.RoleOwner)
+	f.advance(2 * time.Hour)
+	admin, bySSO := f.join("ann", chat.RoleAdmin), f.ssoSession(old.User)
+	f.advance(2 * time.Hour)
+	for _, dryRun := range []bool{true, false} {
+		f.check(f.ExpireSessions(f.ctx))
+		f.wantActive(true, old)
+		if got := must(f.SetPolicy(f.ctx, admin, maxAge(3*3600), dryRun)); got.SessionsEnded != 1 {
+			t.Fatalf("dry run = %t: %+v", dryRun, got)
+		}
+	}
+	f.check(f.ExpireSessions(f.ctx))
+	f.wantActive(false, old)
+	f.wantActive(true, admin, bySSO)
+
+	f.check(errOf(f.SetPolicy(f.ctx, operator, chat.SignInPolicy{}, false))) // as an earlier client sends it
+	recent := f.session(f.signIn("ann", password))
+	f.advance(time.Hour)
+	f.check(f.ExpireSessions(f.ctx))
+	f.wantActive(false, admin, bySSO)
+	pushed := must(f.dir.ActiveSignIns(f.ctx, place, []string{admin.Session, recent.Session}, f.now()))
+	if pushed[admin.Session] || !pushed[recent.Session] {
+		t.Errorf("sessions that receive push notifications: %v, want only %s", pushed, recent.Session)
+	}
+
+	f.check(errOf(f.SetPolicy(f.ctx, recent, maxAge(0), false)))
+	f.advance(24 * time.Hour)
+	f.check(f.ExpireSessions(f.ctx))
+	f.wantActive(true, recent)
+}
+
+func TestPolicy_ASessionCannotExtendItsAge(t *testing.T) {
+	f := newFixture(t)
+	ann := f.join("ann", chat.RoleMember)
+	f.check(errOf(f.SetPolicy(f.ctx, operator, maxAge(3*3600), false)))
+	f.advance(2 * time.Hour)
+	tomorrow := f.now().Add(24 * time.Hour)
+	link := directory.Link{Person: ann.User, Until: tomorrow.UnixMicro(), From: ann.Session}
+	f.check(f.dir.PutKey(f.ctx, place, ann.User, ann.Session, "key", tomorrow, f.now()))
+	use := func() error {
+		_, _, err := f.dir.SignInBy(f.ctx, place, ann.Session, "key", f.now())
+		return err
+	}
+	f.check(use())
+	f.check(f.dir.PutLink(f.ctx, place, "unused", link))
+	f.check(f.dir.ApproveTerminal(f.ctx, place, "code", link))
+	must(f.dir.ClaimTerminal(f.ctx, place, "code", "terminal", f.now()))
+	terminal, linked := f.session(chat.AuthResult{Link: "W1.terminal"}, nil), f.sessionFrom(ann.User, ann.Session)
+
+	f.advance(time.Hour)
+	f.fails(use(), problem.Unauthentic, "expired")
+	f.fails(errOf(f.dir.BeginSignIn(f.ctx, place, "unused", "secret", directory.SignIn{ID: "S1"}, f.now())), problem.Unauthentic, "expired")
+	f.check(f.ExpireSessions(f.ctx))
+	f.wantActive(false, ann, terminal, linked)
+}
+
+func TestPolicy_AnAdminChangesOnlyTheSessionAge(t *testing.T) {
+	f := newFixture(t)
+	f.check(errOf(f.SetPolicy(f.ctx, operator, chat.SignInPolicy{RequireSecondFactor: true}, false)))
+	admin, byOperator := f.sessionFrom(f.imported("ann", chat.RoleAdmin), ""), f.sessionFrom(f.imported("bob", chat.RoleMember), "")
+	policy := maxAge(3600)
+	f.fails(errOf(f.SetPolicy(f.ctx, admin, policy, false)), problem.Denied, "only an owner")
+	policy.RequireSecondFactor = true
+	f.check(errOf(f.SetPolicy(f.ctx, admin, policy, false)))
+	f.wantActive(true, admin, byOperator)
+	for _, seconds := range []int64{-1, 59, chat.SessionAgeSecondsMax + 1, 1 << 62} {
+		f.fails(errOf(f.SetPolicy(f.ctx, operator, maxAge(seconds), false)), problem.Invalid, "365 days")
+	}
+	if got := must(f.Policy(f.ctx, place)); !got.RequireSecondFactor || got.MaxSessionAge() != time.Hour {
+		t.Errorf("policy = %+v", got)
+	}
 }

@@ -14,6 +14,13 @@ const signInPolicySetting = "sign_in_policy"
 
 // Policy returns the workspace's sign-in policy.
 func (r *AccountReader) Policy(ctx context.Context) (policy chat.SignInPolicy, err error) {
+	age, err := maxSessionAge(ctx, r.db, r.p)
+	if err != nil {
+		return policy, err
+	}
+	if seconds := int64(age / time.Second); seconds > 0 {
+		policy.MaxSessionAgeSeconds = &seconds
+	}
 	scan := func(s scanner) (v []byte, err error) { err = s.Scan(&v); return v, err }
 	rows, err := queryRows(ctx, r.db, scan, `SELECT value FROM settings WHERE workspace = $1 AND generation = $2 AND name = $3 AND channel = ''`, r.args(signInPolicySetting)...)
 	if err != nil || len(rows) == 0 {
@@ -36,8 +43,9 @@ func (t *AccountTx) SSOConfigured(ctx context.Context) (bool, error) {
 	return ssoConfigured(ctx, t.tx, t.p)
 }
 
-// PutPolicy stores the sign-in policy, and deletes the sign-in links that do not meet it.
+// PutPolicy stores the sign-in policy except its maximum session age, and deletes the sign-in links that do not meet it.
 func (t *AccountTx) PutPolicy(ctx context.Context, policy chat.SignInPolicy) error {
+	policy.MaxSessionAgeSeconds = nil
 	value, err := json.Marshal(policy)
 	if err != nil {
 		return err
@@ -50,8 +58,8 @@ func (t *AccountTx) PutPolicy(ctx context.Context, policy chat.SignInPolicy) err
 
 // SessionsViolating returns a page of the active sessions that do not meet a policy, sorted by ID.
 func (r *AccountReader) SessionsViolating(ctx context.Context, policy chat.SignInPolicy, after string, limit int, now time.Time) ([]SessionRef, error) {
-	return queryRows(ctx, r.db, scanSessionRef, `SELECT id, person FROM signins WHERE workspace = $1 AND generation = $2 AND id > $3 AND ended = 0 AND until > $4 AND `+
-		violates(policy, "signins")+` ORDER BY id LIMIT $5`, r.args(after, now.UnixMicro(), clampLimit(limit))...)
+	return queryRows(ctx, r.db, scanSessionRef, `SELECT id, person FROM signins WHERE workspace = $1 AND generation = $2 AND id > $3 AND ended = 0 AND until > $4 AND (since <= $5 OR `+
+		violates(policy, "signins")+`) ORDER BY id LIMIT $6`, r.args(after, now.UnixMicro(), sessionCutoff(policy.MaxSessionAge(), now), clampLimit(limit))...)
 }
 
 // enforcePolicy ends those of a user's sessions and links that do not meet the sign-in policy.

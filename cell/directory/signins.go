@@ -1,11 +1,14 @@
 package directory
 
 import (
+	"cmp"
 	"context"
 	"crypto/sha256"
 	"database/sql"
 	"encoding/hex"
 	"errors"
+	"strconv"
+	"strings"
 	"time"
 
 	"parley/internal/problem"
@@ -30,6 +33,8 @@ type Link struct {
 	// From is the session that creates the link, if any. If single sign-on authenticated it, the new
 	// session counts as such too. Reads do not return it.
 	From string
+
+	since int64 // start time that the new session inherits, in µs, or 0
 }
 
 const (
@@ -75,7 +80,11 @@ func (d *Directory) PutLink(ctx context.Context, p topology.Place, secret string
 		if err != nil {
 			return err
 		}
-		return putLink(ctx, tx, p, secret, l, sso)
+		link, err := l.inherit(ctx, tx, p)
+		if err != nil {
+			return err
+		}
+		return putLink(ctx, tx, p, secret, link, sso)
 	})
 }
 
@@ -104,8 +113,8 @@ func putLink(ctx context.Context, tx *txn, p topology.Place, secret string, l Li
 	if err != nil {
 		return err
 	}
-	_, err = tx.ExecContext(ctx, `INSERT INTO links (workspace, generation, hash, person, signin, until, sso) VALUES ($1, $2, $3, $4, '', $5, $6)`,
-		p.Workspace, p.Generation, hashSecret(secret), l.Person, l.Until, boolToInt(sso))
+	_, err = tx.ExecContext(ctx, `INSERT INTO links (workspace, generation, hash, person, signin, until, sso) VALUES ($1, $2, $3, $4, $5, $6, $7)`,
+		p.Workspace, p.Generation, hashSecret(secret), l.Person, l.signInColumn(), l.Until, boolToInt(sso))
 	return err
 }
 
@@ -120,6 +129,10 @@ type storedLink struct {
 
 func scanLink(s scanner) (l storedLink, err error) {
 	err = s.Scan(&l.Person, &l.Until, &l.signIn, &l.sso)
+	if since, ok := strings.CutPrefix(l.signIn, inheritedPrefix); ok && err == nil {
+		l.signIn = ""
+		l.since, err = strconv.ParseInt(since, 10, 64)
+	}
 	return l, err
 }
 
@@ -161,12 +174,8 @@ func (d *Directory) BeginSignIn(ctx context.Context, p topology.Place, link, sec
 			}
 			return err
 		}
-		signIn.Person, signIn.Since, signIn.Seen, signIn.Until = l.Person, now.UnixMicro(), now.UnixMicro(), now.Add(SignInLife).UnixMicro()
-		if err := revokeOldest(ctx, tx, p, signIn.Person, now); err != nil {
-			return err
-		}
-		if _, err := tx.ExecContext(ctx, `INSERT INTO signins (workspace, generation, id, person, hash, device, since, seen, until, sso) VALUES ($1, $2, $3, $4, $5, $6, $7, $8, $9, $10)`,
-			p.Workspace, p.Generation, signIn.ID, signIn.Person, hashSecret(secret), signIn.Device, signIn.Since, signIn.Seen, signIn.Until, boolToInt(l.sso)); err != nil {
+		signIn.Person, signIn.Since, signIn.Seen, signIn.Until = l.Person, cmp.Or(l.since, now.UnixMicro()), now.UnixMicro(), now.Add(SignInLife).UnixMicro()
+		if err := insertSignIn(ctx, tx, p, signIn, secret, l.sso, now); err != nil {
 			return err
 		}
 		_, err = tx.ExecContext(ctx, `UPDATE links SET signin = $4, until = $5 WHERE workspace = $1 AND generation = $2 AND hash = $3`,
@@ -177,6 +186,18 @@ func (d *Directory) BeginSignIn(ctx context.Context, p topology.Place, link, sec
 		return SignIn{}, err
 	}
 	return signIn, nil
+}
+
+func insertSignIn(ctx context.Context, tx *txn, p topology.Place, s SignIn, secret string, sso bool, now time.Time) error {
+	if err := checkSessionAge(ctx, tx, p, s, now); err != nil {
+		return err
+	}
+	if err := revokeOldest(ctx, tx, p, s.Person, now); err != nil {
+		return err
+	}
+	_, err := tx.ExecContext(ctx, `INSERT INTO signins (workspace, generation, id, person, hash, device, since, seen, until, sso) VALUES ($1, $2, $3, $4, $5, $6, $7, $8, $9, $10)`,
+		p.Workspace, p.Generation, s.ID, s.Person, hashSecret(secret), s.Device, s.Since, s.Seen, s.Until, boolToInt(sso))
+	return err
 }
 
 const signInColumns = `id, person, device, since, seen, until`
@@ -211,7 +232,10 @@ func (d *Directory) SignInBy(ctx context.Context, p topology.Place, id, secret s
 		if problem.Is(err, problem.Unauthentic) {
 			signIn, until, err = d.signInByKey(ctx, p, id, secret, now)
 		}
-		return err
+		if err != nil {
+			return err
+		}
+		return checkSessionAge(ctx, d.read, p, signIn, now)
 	})
 	if err != nil {
 		return SignIn{}, 0, err

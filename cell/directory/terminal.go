@@ -35,8 +35,12 @@ func (d *Directory) ApproveTerminal(ctx context.Context, p topology.Place, code 
 		if err != nil {
 			return err
 		}
-		if _, err := tx.ExecContext(ctx, `INSERT INTO links (workspace, generation, hash, person, signin, until, sso) VALUES ($1, $2, $3, $4, '', $5, $6)`,
-			p.Workspace, p.Generation, terminalKey(code), l.Person, l.Until, boolToInt(sso)); err != nil {
+		link, err := l.inherit(ctx, tx, p)
+		if err != nil {
+			return err
+		}
+		if _, err := tx.ExecContext(ctx, `INSERT INTO links (workspace, generation, hash, person, signin, until, sso) VALUES ($1, $2, $3, $4, $5, $6, $7)`,
+			p.Workspace, p.Generation, terminalKey(code), l.Person, link.signInColumn(), l.Until, boolToInt(sso)); err != nil {
 			return err
 		}
 		return insertAudit(ctx, tx, p, AuditEntry{Action: "user.approve_terminal", Target: string(l.Person)})

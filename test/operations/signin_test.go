@@ -34,6 +34,7 @@ func TestSignIn(t *testing.T) {
 	first, second := anonymousClient(c, 0), anonymousClient(c, 1)
 
 	companyLink := strings.TrimSpace(c.Eventually("invite", "create", "--workspace", "acme", "--reusable").Stdout)
+	c.Parley("sign-in-policy", "set", "--workspace", "acme", "--max-session-age", "24h")
 	c.Parley("sign-in-policy", "set", "--workspace", "acme", "--require-second-factor")
 	c.Parley("invite", "create", "Ann <Ann@Example.com>", "--workspace", "acme", "--role", "owner")
 	step, err := first.AcceptInvitation(ctx, chat.AcceptInvitation{Token: awaitMailedURL(c, chat.InvitationFragment), Password: password})
@@ -57,6 +58,9 @@ func TestSignIn(t *testing.T) {
 		_, err := second.PreviewInvitation(ctx, companyLink) // by ID
 		return err == nil
 	})
+	if out := c.Eventually("sign-in-policy", "show", "--workspace", "acme").Stdout; !strings.Contains(out, "24h") {
+		t.Errorf("the maximum session age did not move:\n%s", out)
+	}
 	for _, n := range slices.Concat(c.Nodes(testcluster.Control), c.Nodes(testcluster.Etcd), []*node{c.Node("eu-1")}) {
 		c.must(n.Kill())
 	}

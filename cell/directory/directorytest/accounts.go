@@ -4,6 +4,7 @@ package directorytest
 import (
 	"context"
 	"errors"
+	"slices"
 	"testing"
 	"time"
 
@@ -116,4 +117,9 @@ func signInPolicy(t *testing.T, w *fixture) {
 		want(t, "both, after ending a session", "UownerUtotp", violating(chat.SignInPolicy{RequireSSO: true, RequireSecondFactor: true}))
 		return tx.PutPolicy(bg(), chat.SignInPolicy{RequireSSO: true, RequireSecondFactor: true})
 	}))
+	for age, reached := range map[time.Duration]bool{0: false, time.Hour: true, 365 * 24 * time.Hour: false} {
+		allSucceed(t, d.UpdateAccounts(bg(), w.place, func(tx *directory.AccountTx) error { return tx.PutMaxSessionAge(bg(), age) }))
+		want(t, "sessions of age "+age.String(), reached, slices.Contains(succeeds(d.PlacesWithOldSessions(bg(), start.Add(time.Hour)))(t), w.place))
+		w.checkSignIn(t, "maximum age "+age.String(), !reached, "SUsso", "secret", start.Add(time.Hour))
+	}
 }

@@ -3,13 +3,15 @@
   import Switch from '../../../ui/Switch.svelte'
   import { toast } from '../../../ui/toasts.svelte'
   import type { Problem, Workspace } from '../../model/types'
-  import { getNavigation } from '../../navigation.svelte'
+  import { getNavigation, type Confirmation } from '../../navigation.svelte'
   import Loaded from '../Loaded.svelte'
   import { loaded } from '../resource.svelte'
   import Section from '../Section.svelte'
   import { a } from '../strings'
   import { getPolicy, getProvider, setPolicy, type Policy } from './api'
   import ProviderForm from './ProviderForm.svelte'
+  import SessionAge from './SessionAge.svelte'
+  import { s } from './strings'
 
   let { workspace }: { workspace: Workspace } = $props()
   const nav = getNavigation()
@@ -19,9 +21,9 @@
   const { owner } = $derived(workspace.me)
 
   /** Asks for confirmation, with the number of sessions that the change would end. */
-  async function change(rule: keyof Policy, on: boolean) {
-    // Read the policy again, so that saving one rule does not revert another owner's change to the other.
-    const wanted = async () => ({ ...(await getPolicy(workspace)), [rule]: on })
+  async function change(rules: Partial<Policy>, describe: (ended: number) => Omit<Confirmation, 'run'>) {
+    // Read the policy again, so that saving one rule does not revert a concurrent change to another.
+    const wanted = async () => ({ ...(await getPolicy(workspace)), ...rules })
     async function run() {
       const next = await wanted()
       await setPolicy(workspace, next)
@@ -30,17 +32,33 @@
     }
     try {
       const ended = await setPolicy(workspace, await wanted(), true)
-      const { label, enable, disable } = a.rules[rule]
-      const text = on ? `${enable} ${a.endsSessions(ended)}` : disable
-      nav.confirm({ title: label, text, action: on ? a.turnOn : a.turnOff, run })
+      nav.confirm({ ...describe(ended), run })
     } catch (err) {
       toast((err as Problem).message, { bad: true })
     }
   }
+
+  function setRule(rule: 'require_sso' | 'require_second_factor', on: boolean) {
+    const { label, enable, disable } = a.rules[rule]
+    return change({ [rule]: on }, (ended) => ({
+      title: label,
+      text: on ? `${enable} ${a.endsSessions(ended)}` : disable,
+      action: on ? a.turnOn : a.turnOff,
+    }))
+  }
+
+  function setMaxAge(seconds: number) {
+    return change({ max_session_age_seconds: seconds }, (ended) => ({
+      title: s.maxAge,
+      text: `${ended ? a.endsSessions(ended) : ''} ${seconds ? s.confirmLimit : s.confirmNoLimit}`.trim(),
+      action: seconds ? s.apply : s.remove,
+    }))
+  }
 </script>
 
-{#if !owner}<Notice>{a.ownersOnly}</Notice>{/if}
+{#if policy.value}<SessionAge seconds={policy.value.max_session_age_seconds ?? 0} onchange={setMaxAge} />{/if}
 <Section title={a.requirements}>
+  {#if !owner}<Notice>{a.ownersOnly}</Notice>{/if}
   <Loaded resource={policy}>
     {#snippet children(rules)}
       {#each ['require_second_factor', 'require_sso'] as const as rule (rule)}
@@ -50,7 +68,7 @@
           hint={unavailable ? a.needsProvider : a.rules[rule].hint}
           checked={rules[rule]}
           disabled={!owner || unavailable}
-          onchange={(on) => change(rule, on)}
+          onchange={(on) => setRule(rule, on)}
         />
       {/each}
     {/snippet}

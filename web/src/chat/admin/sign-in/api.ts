@@ -3,6 +3,7 @@ import type { Workspace } from '../../model/types'
 export interface Policy {
   require_sso: boolean
   require_second_factor: boolean
+  max_session_age_seconds?: number
 }
 
 /** The sign-in methods of a workspace, and whether the server can send email. */

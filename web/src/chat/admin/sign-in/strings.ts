@@ -1,0 +1,26 @@
+import { bundledStrings } from '../../../ui/language.svelte'
+
+const en = {
+  sessions: 'Sessions',
+  maxAge: 'Maximum session age',
+  maxAgeHint: 'Users must sign in again after this time, even if they are active.',
+  noLimit: 'No limit',
+  apply: 'Apply limit',
+  remove: 'Remove limit',
+  confirmLimit: 'The limit also applies to existing sessions. If yours is older, you must sign in again too.',
+  confirmNoLimit: 'Sessions will expire only after 30 days without use.',
+}
+
+const de: typeof en = {
+  sessions: 'Sitzungen',
+  maxAge: 'Maximale Sitzungsdauer',
+  maxAgeHint: 'Nach dieser Zeit müssen sich auch aktive Benutzer erneut anmelden.',
+  noLimit: 'Unbegrenzt',
+  apply: 'Grenze anwenden',
+  remove: 'Grenze aufheben',
+  confirmLimit: 'Die Grenze gilt auch für bestehende Sitzungen. Ist deine älter, musst auch du dich erneut anmelden.',
+  confirmNoLimit: 'Sitzungen laufen dann erst nach 30 Tagen ohne Nutzung ab.',
+}
+
+/** The strings of the session settings. */
+export const s = bundledStrings(en, de)
