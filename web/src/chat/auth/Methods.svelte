@@ -46,6 +46,7 @@
 
 {#if view === 'forgot' || view === 'sent'}
   <h1>{s.resetTitle}</h1>
+  {#if info.ldap}<Notice>{s.resetInDirectory}</Notice>{/if}
   {#if !info.mail}
     <p>{s.resetByAdmin}</p>
   {:else if view === 'sent'}
@@ -89,6 +90,7 @@
       {#snippet children(errorOf)}
         <Field
           label={s.login}
+          hint={info.ldap ? s.directoryLogin : undefined}
           name="login"
           inputmode="email"
           autocomplete="username"

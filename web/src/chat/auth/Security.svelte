@@ -21,6 +21,7 @@
     email?: string
     emails?: { email: string; confirmed: boolean }[]
     has_sso: boolean
+    has_ldap?: boolean
     has_password: boolean
     second_factor: boolean
     recovery_codes_left: number
@@ -46,6 +47,7 @@
   const workspaceId = $derived(workspace.id.split('.')[0] ?? '')
   const login = $derived(account?.email ?? workspace.me.name)
   const required = $derived(account?.policy.require_second_factor)
+  const anyPassword = $derived(account?.has_password || account?.has_ldap)
   const ssoOnly = $derived(account?.policy.require_sso && !workspace.me.owner)
 
   async function load() {
@@ -143,11 +145,10 @@
 {:else if !account}
   <Progress label={t.loading} />
 {:else if task?.kind === 'link'}
-  {const asks = $derived(account.has_password)}
   <Form action={s.link} onsubmit={link} oncancel={() => open()}>
     {#snippet children(errorOf)}
       <p>{s.linkHelp}</p>
-      {#if asks}{@render currentPassword(errorOf('current_password'))}{/if}
+      {#if anyPassword}{@render currentPassword(errorOf('current_password'))}{/if}
     {/snippet}
   </Form>
 {:else if ssoOnly}
@@ -157,11 +158,11 @@
   {const change = $derived(account.has_password)}
   <Form action={change ? s.changePassword : s.setPassword} onsubmit={changePassword} oncancel={() => open()}>
     {#snippet children(errorOf)}
-      {#if change}{@render currentPassword(errorOf('current_password'))}{/if}
+      {#if anyPassword}{@render currentPassword(errorOf('current_password'))}{/if}
       <PasswordField
         label={s.newPassword}
         fresh
-        username={change ? undefined : login}
+        username={anyPassword ? undefined : login}
         error={errorOf('password')}
         bind:value={password}
       />
@@ -190,13 +191,14 @@
   </Form>
 {:else}
   {@render addresses(account)}
-  {#if account.has_password}{@render row(s.password, s.signInWith(login), s.change, 'password')}
+  {#if account.has_ldap && !workspace.me.owner}{@render row(s.password, s.passwordInDirectory)}
+  {:else if account.has_password}{@render row(s.password, s.signInWith(login), s.change, 'password')}
   {:else}{@render row(s.password, s.noPassword, s.setUp, 'password')}{/if}
   {#if account.second_factor}
     {#if required}{@render row(s.twoFactor, s.requiredOn, s.replace, 'disable')}
     {:else}{@render row(s.twoFactor, s.on, s.turnOff, 'disable')}{/if}
     {@render row(s.recoveryCodes, s.codesLeft(account.recovery_codes_left), s.replace, 'renew')}
-  {:else if account.has_password}{@render row(s.twoFactor, s.off, s.setUp)}
+  {:else if anyPassword}{@render row(s.twoFactor, s.off, s.setUp)}
   {:else}{@render row(s.twoFactor, s.passwordFirst)}{/if}
 {/if}
 

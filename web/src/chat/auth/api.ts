@@ -18,6 +18,8 @@ export interface AuthInfo {
   policy: Policy
   sso: boolean
   sso_label?: string
+  /** The password form also accepts the accounts of an LDAP directory. */
+  ldap?: boolean
   mail: boolean
   /** Only sign-in links work, until an admin has reviewed a forced failover or a restore. */
   locked?: boolean
