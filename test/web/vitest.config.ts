@@ -2,7 +2,7 @@ import { availableParallelism } from 'node:os'
 import { defaultExclude, defineConfig } from 'vitest/config'
 
 const { MEASURE, SHORT, SLOW } = process.env
-const slow = ['balancer.test.ts', 'screens.test.ts', 'screens.scroll.test.ts']
+const slow = ['balancer.test.ts', 'company.test.ts', 'screens.test.ts', 'screens.scroll.test.ts']
 
 export default defineConfig({
   test: {
