@@ -17,6 +17,7 @@ type Account struct {
 
 	Email       string // the main address, which may be unconfirmed; read-only
 	HasSSO      bool   // the user is linked to an identity provider; read-only
+	HasLDAP     bool   // the user is linked to an LDAP entry; read-only
 	HasSessions bool   // the user has a current or recent session; read-only
 
 	Password        string   // hash in PHC string format; empty if the user has no password
@@ -93,6 +94,7 @@ const ofUser = ` o WHERE o.workspace = users.workspace AND o.generation = users.
 
 const accountQuery = `SELECT ` + userColumns + `, COALESCE((SELECT address FROM addresses` + ofUser + ` ORDER BY confirmed DESC, address LIMIT 1), ''),
 	EXISTS (SELECT 1 FROM sso_identities` + ofUser + `), EXISTS (SELECT 1 FROM signins` + ofUser + `),
+	EXISTS (SELECT 1 FROM provisioned_users` + ofUser + ` AND o.source = 'ldap'),
 	COALESCE(password, ''), COALESCE(totp_secret, ''), COALESCE(totp_pending, ''), COALESCE(totp_step, 0), COALESCE(recovery_codes, ''), COALESCE(unverified_email, '')
 	FROM users LEFT JOIN accounts a ON a.workspace = users.workspace AND a.generation = users.generation AND a.person = users.id
 	WHERE users.workspace = $1 AND users.generation = $2 AND `
@@ -100,7 +102,7 @@ const accountQuery = `SELECT ` + userColumns + `, COALESCE((SELECT address FROM 
 func (r *AccountReader) scanAccount(s scanner) (a Account, err error) {
 	keys := r.db.secretKeys()
 	var codes string
-	a.User, err = scanUser(extraScanner{s, []any{&a.Email, &a.HasSSO, &a.HasSessions, &a.Password, keys.into(&a.TOTPSecret), keys.into(&a.TOTPPending), &a.TOTPStep, &codes, &a.UnverifiedEmail}})
+	a.User, err = scanUser(extraScanner{s, []any{&a.Email, &a.HasSSO, &a.HasSessions, &a.HasLDAP, &a.Password, keys.into(&a.TOTPSecret), keys.into(&a.TOTPPending), &a.TOTPStep, &codes, &a.UnverifiedEmail}})
 	a.RecoveryCodes = strings.Fields(codes)
 	return a, err
 }

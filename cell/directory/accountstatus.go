@@ -53,51 +53,71 @@ func (d *Directory) PutStanding(ctx context.Context, p topology.Place, u topolog
 	return d.changeStatus(ctx, p, u, s, true, now)
 }
 
+// statusChange is the input to changeStatusTx.
+type statusChange struct {
+	kind    StatusChange
+	byOwner bool
+	at      time.Time
+	detail  string // for the audit log
+}
+
 func (d *Directory) changeStatus(ctx context.Context, p topology.Place, u topology.UserID, s StatusChange, byOwner bool, now time.Time) (user User, err error) {
+	err = d.tx(ctx, func(tx *txn) (err error) {
+		user, err = changeStatusTx(ctx, tx, p, u, statusChange{kind: s, byOwner: byOwner, at: now})
+		return err
+	})
+	return user, err
+}
+
+func changeStatusTx(ctx context.Context, tx *txn, p topology.Place, u topology.UserID, c statusChange) (User, error) {
 	set := `signed_out = $5`
-	switch s {
+	switch c.kind {
 	case Deactivate:
 		set += `, inactive = 1, profile_version = profile_version + 1` // clients reload the user
 	case Restore:
 		set += `, inactive = 0, profile_version = profile_version + 1`
 	case SignOut:
 	default:
-		return User{}, problem.Field("standing", "unknown account status change %q", s)
+		return User{}, problem.Field("standing", "unknown account status change %q", c.kind)
 	}
-	err = d.tx(ctx, func(tx *txn) error {
-		if err := beginStatusChange(ctx, tx, p, u, s, byOwner); err != nil {
-			return err
+	if err := beginStatusChange(ctx, tx, p, u, c.kind, c.byOwner, c.detail); err != nil {
+		return User{}, err
+	}
+	entry, err := nextChangeID(ctx, tx)
+	if err != nil {
+		return User{}, err
+	}
+	rows, err := queryRows(ctx, tx, scanUser, `UPDATE users SET entry = $4, `+set+` WHERE workspace = $1 AND generation = $2 AND id = $3 RETURNING `+userColumns,
+		p.Workspace, p.Generation, u, clampInt64(entry), c.at.UnixMicro())
+	if err != nil {
+		return User{}, err
+	}
+	user := rows[0]
+	user.Ended = ""
+	if c.kind == Deactivate {
+		if err := cancelUploads(ctx, tx, p, u); err != nil {
+			return User{}, err
 		}
-		entry, err := nextChangeID(ctx, tx)
+	}
+	if c.kind != SignOut { // SCIM and LDAP may undo a deactivation only if the latest one was theirs
+		_, err := tx.ExecContext(ctx, `UPDATE provisioned_users SET deactivated = 0 WHERE workspace = $1 AND generation = $2 AND person = $3 AND deactivated = 1`,
+			p.Workspace, p.Generation, u)
 		if err != nil {
-			return err
+			return User{}, err
 		}
-		rows, err := queryRows(ctx, tx, scanUser, `UPDATE users SET entry = $4, `+set+` WHERE workspace = $1 AND generation = $2 AND id = $3 RETURNING `+userColumns,
-			p.Workspace, p.Generation, u, clampInt64(entry), now.UnixMicro())
-		if err != nil {
-			return err
-		}
-		user = rows[0]
-		user.Ended = ""
-		if s == Deactivate {
-			if err := cancelUploads(ctx, tx, p, u); err != nil {
-				return err
-			}
-		}
-		if err := holdScheduled(ctx, tx, p, u, "you were signed out everywhere after it was scheduled; check that you wrote it"); err != nil {
-			return err
-		}
-		return deleteSignIns(ctx, tx, p, u)
-	})
-	return user, err
+	}
+	if err := holdScheduled(ctx, tx, p, u, "you were signed out everywhere after it was scheduled; check that you wrote it"); err != nil {
+		return User{}, err
+	}
+	return user, deleteSignIns(ctx, tx, p, u)
 }
 
 // beginStatusChange locks the workspace, checks that the change is allowed, and records it for apps and the audit log.
-func beginStatusChange(ctx context.Context, tx *txn, p topology.Place, u topology.UserID, s StatusChange, byOwner bool) error {
+func beginStatusChange(ctx context.Context, tx *txn, p topology.Place, u topology.UserID, s StatusChange, byOwner bool, detail string) error {
 	if err := lockForWrite(ctx, tx, p); err != nil {
 		return err
 	}
-	old, err := loadUser(ctx, tx, p, u)
+	old, err := loadUserToChange(ctx, tx, p, u)
 	if err != nil {
 		return err
 	}
@@ -115,7 +135,7 @@ func beginStatusChange(ctx context.Context, tx *txn, p topology.Place, u topolog
 		return err
 	}
 	action := map[StatusChange]string{Deactivate: "user.deactivate", Restore: "user.restore", SignOut: "user.sign_out"}[s]
-	return insertAudit(ctx, tx, p, AuditEntry{Action: action, Target: string(u)})
+	return insertAudit(ctx, tx, p, AuditEntry{Action: action, Target: string(u), Detail: detail})
 }
 
 // Standings returns the users whose account status or profile has ever changed in this cell.

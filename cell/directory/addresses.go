@@ -113,7 +113,7 @@ func (t *AccountTx) ReplaceAddresses(ctx context.Context, a Address) error {
 	if err := validateKey("email", a.Email); err != nil {
 		return err
 	}
-	if _, err := loadUser(ctx, t.tx, t.p, a.User); err != nil {
+	if _, err := loadUserToChange(ctx, t.tx, t.p, a.User); err != nil {
 		return err
 	}
 	holders, err := t.AccountsByEmail(ctx, a.Email)

@@ -13,7 +13,7 @@ const maxQueryValues = 500
 // nameMatch is the user that a name resolves to.
 type nameMatch struct {
 	id topology.UserID
-	// exact is set for a match on the exact name or the ID, which is permanent. An inexact match
+	// exact is set for a match on the exact name or the ID, which only an erasure changes. An inexact match
 	// may later resolve to another user or to none.
 	exact bool
 }

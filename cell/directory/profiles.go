@@ -43,7 +43,7 @@ func (u User) Wire(ws topology.WorkspaceID, now time.Time) chat.User {
 	out := chat.User{
 		ID: u.ID, WorkspaceID: ws, Name: u.Name, DisplayName: u.DisplayName, Admin: u.Admin, Owner: u.Owner, Guest: u.Guest, Bot: u.Bot, Inactive: u.Inactive,
 		Title: u.Profile.Title, TimeZone: u.Profile.TimeZone, StatusText: status.Text, StatusEmoji: status.Emoji, ProfileVersion: u.Profile.Version,
-		AvatarFileID: u.Profile.Avatar, Pronouns: u.Profile.Pronouns, Phone: u.Profile.Phone,
+		AvatarFileID: u.Profile.Avatar, Pronouns: u.Profile.Pronouns, Phone: u.Profile.Phone, Erased: u.Erased(),
 	}
 	if status.Expires != 0 {
 		out.StatusExpiresTS = new(chat.Timestamp(status.Expires))
@@ -68,7 +68,7 @@ func updateProfile(ctx context.Context, tx *txn, p topology.Place, id topology.U
 	if err := lockForWrite(ctx, tx, p); err != nil {
 		return User{}, err
 	}
-	old, err := loadUser(ctx, tx, p, id)
+	old, err := loadUserToChange(ctx, tx, p, id)
 	if err != nil {
 		return User{}, err
 	}

@@ -95,7 +95,7 @@ func setRole(ctx context.Context, tx *txn, p topology.Place, r RoleChange) (User
 	if err := lockForWrite(ctx, tx, p); err != nil {
 		return User{}, err
 	}
-	old, err := loadUser(ctx, tx, p, r.User)
+	old, err := loadUserToChange(ctx, tx, p, r.User)
 	if err != nil {
 		return User{}, err
 	}

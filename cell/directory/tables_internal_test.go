@@ -122,7 +122,7 @@ func CheckRevokeAll(t *testing.T, d *Directory) {
 	t.Helper()
 	// Adding a table here is a security decision: a credential that was revoked just before a forced
 	// failover may be valid again afterwards.
-	kept := []string{"accounts", "sso_providers", "sso_identities", "bots", "apps", "webhooks"}
+	kept := []string{"accounts", "sso_providers", "ldap_servers", "sso_identities", "provisioned_users", "bots", "apps", "webhooks"}
 	valid := map[string]string{"workspaces": "tools_since = 0", "users": "signed_out = 0", "invitations": "revoked = 0"}
 	for _, ws := range []topology.WorkspaceID{"revoked", "other"} {
 		if _, err := d.Move(t.Context(), Order{Workspace: ws, Move: 7, Step: StepCopy, Epoch: 1, Owner: "eu-1"}); err != nil {

@@ -48,7 +48,8 @@ func (d *Directory) FilterUsers(ctx context.Context, p topology.Place, f UserFil
 
 // neverSignedIn is the SQL condition for chat.AdminUser.NeverSignedIn.
 const neverSignedIn = `users.inactive + users.bot = 0 AND NOT EXISTS (SELECT 1 FROM accounts` + ofUser + ` AND o.password <> '')
-	AND NOT EXISTS (SELECT 1 FROM sso_identities` + ofUser + `) AND NOT EXISTS (SELECT 1 FROM signins` + ofUser + `)`
+	AND NOT EXISTS (SELECT 1 FROM sso_identities` + ofUser + `) AND NOT EXISTS (SELECT 1 FROM signins` + ofUser + `)
+	AND NOT EXISTS (SELECT 1 FROM provisioned_users` + ofUser + ` AND o.source = 'ldap')`
 
 // NeverSignedIn reports which of the given users match the status chat.UserNeverSignedIn.
 func (d *Directory) NeverSignedIn(ctx context.Context, p topology.Place, us []topology.UserID) (map[topology.UserID]bool, error) {

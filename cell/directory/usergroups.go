@@ -82,34 +82,39 @@ func (d *Directory) PutUserGroup(ctx context.Context, p topology.Place, id strin
 		if err := lockForWrite(ctx, tx, p); err != nil {
 			return err
 		}
-		old, err := groupToChange(ctx, tx, p, id)
-		if err != nil {
-			return err
-		}
-		if g, err = changedGroup(old, r); err != nil {
-			return err
-		}
-		if err := d.checkGroupUnique(ctx, tx, p, g); err != nil {
-			return err
-		}
-		added, removed, err := changeGroupMembers(ctx, tx, p, g.ID, r)
-		if err != nil || g == old && added+removed == 0 {
-			return err
-		}
-		g.MemberCount += added - removed
-		_, err = tx.ExecContext(ctx, `INSERT INTO user_groups (workspace, generation, id, handle, name, description, slack_id, members)
-			VALUES ($1, $2, $3, $4, $5, $6, $7, $8) ON CONFLICT (workspace, generation, id) DO UPDATE SET handle = excluded.handle,
-			name = excluded.name, description = excluded.description, slack_id = excluded.slack_id, members = excluded.members`,
-			p.Workspace, p.Generation, g.ID, g.Handle, g.Name, g.Description, g.SlackID, g.MemberCount)
-		if err != nil {
-			return err
-		}
-		if err := invalidateMentionIndex(ctx, tx, p); err != nil {
-			return err
-		}
-		return insertAudit(ctx, tx, p, groupAudit(old, g, added, removed))
+		g, err = d.putUserGroup(ctx, tx, p, id, r)
+		return err
 	})
 	return g, err
+}
+
+func (d *Directory) putUserGroup(ctx context.Context, tx *txn, p topology.Place, id string, r chat.UserGroupRequest) (g chat.UserGroup, _ error) {
+	old, err := groupToChange(ctx, tx, p, id)
+	if err != nil {
+		return g, err
+	}
+	if g, err = changedGroup(old, r); err != nil {
+		return g, err
+	}
+	if err := d.checkGroupUnique(ctx, tx, p, g); err != nil {
+		return g, err
+	}
+	added, removed, err := changeGroupMembers(ctx, tx, p, g.ID, r)
+	if err != nil || g == old && added+removed == 0 {
+		return g, err
+	}
+	g.MemberCount += added - removed
+	_, err = tx.ExecContext(ctx, `INSERT INTO user_groups (workspace, generation, id, handle, name, description, slack_id, members)
+		VALUES ($1, $2, $3, $4, $5, $6, $7, $8) ON CONFLICT (workspace, generation, id) DO UPDATE SET handle = excluded.handle,
+		name = excluded.name, description = excluded.description, slack_id = excluded.slack_id, members = excluded.members`,
+		p.Workspace, p.Generation, g.ID, g.Handle, g.Name, g.Description, g.SlackID, g.MemberCount)
+	if err != nil {
+		return g, err
+	}
+	if err := invalidateMentionIndex(ctx, tx, p); err != nil {
+		return g, err
+	}
+	return g, insertAudit(ctx, tx, p, groupAudit(old, g, added, removed))
 }
 
 // groupToChange returns the group with an ID, or a new one without a handle if id is empty.
@@ -189,7 +194,7 @@ func (d *Directory) checkGroupUnique(ctx context.Context, tx *txn, p topology.Pl
 // changeGroupMembers returns how many members it added and removed.
 func changeGroupMembers(ctx context.Context, tx *txn, p topology.Place, group string, r chat.UserGroupRequest) (added, removed int, err error) {
 	add := unique(r.AddUserIDs)
-	if slices.ContainsFunc(add, func(u topology.UserID) bool { return slices.Contains(r.RemoveUserIDs, u) }) {
+	if len(unique(slices.Concat(add, r.RemoveUserIDs))) < len(add)+len(unique(r.RemoveUserIDs)) {
 		return 0, 0, problem.Field("remove_user_ids", "must not contain a user who is also in add_user_ids")
 	}
 	if err := checkUsersExist(ctx, tx, p, add); err != nil {
@@ -254,20 +259,28 @@ func (d *Directory) DeleteUserGroup(ctx context.Context, p topology.Place, id st
 		if err := lockForWrite(ctx, tx, p); err != nil {
 			return err
 		}
-		g, err := groupToChange(ctx, tx, p, id)
-		if err != nil {
-			return err
-		}
-		for _, statement := range []string{deleteGroupMembers, `DELETE FROM user_groups WHERE workspace = $1 AND generation = $2 AND id = $3`} {
-			if _, err := tx.ExecContext(ctx, statement, p.Workspace, p.Generation, id); err != nil {
-				return err
-			}
-		}
-		if err := invalidateMentionIndex(ctx, tx, p); err != nil {
-			return err
-		}
-		return insertAudit(ctx, tx, p, AuditEntry{Action: "user_group.delete", Target: "@" + g.Handle})
+		return deleteUserGroup(ctx, tx, p, id)
 	})
+}
+
+func deleteUserGroup(ctx context.Context, tx *txn, p topology.Place, id string) error {
+	g, err := groupToChange(ctx, tx, p, id)
+	if err != nil {
+		return err
+	}
+	for _, statement := range []string{
+		deleteGroupMembers,
+		`DELETE FROM provisioned_groups WHERE workspace = $1 AND generation = $2 AND user_group = $3`,
+		`DELETE FROM user_groups WHERE workspace = $1 AND generation = $2 AND id = $3`,
+	} {
+		if _, err := tx.ExecContext(ctx, statement, p.Workspace, p.Generation, id); err != nil {
+			return err
+		}
+	}
+	if err := invalidateMentionIndex(ctx, tx, p); err != nil {
+		return err
+	}
+	return insertAudit(ctx, tx, p, AuditEntry{Action: "user_group.delete", Target: "@" + g.Handle})
 }
 
 // errNameOfGroup refuses a new user whose name is the handle of a user group.

@@ -174,7 +174,7 @@ func newUserMatcher(ctx context.Context, tx *txn, p topology.Place, users []Pers
 			names = append(names, u.Name)
 			continue
 		}
-		origins = append(origins, u.Origin)
+		origins = append(origins, u.Origin, erasedOrigin(p, u.Origin))
 		folded = append(folded, markup.Fold(u.Name), markup.Fold(numbered(u.Name, 2)))
 		if u.Is != "" {
 			ids = append(ids, string(u.Is))
@@ -233,17 +233,8 @@ func (c *userMatcher) loadHandles(ctx context.Context) error {
 }
 
 // selectIn returns the rows of a table whose column has one of the given values.
-func selectIn[T any](ctx context.Context, c *userMatcher, scan func(scanner) (T, error), columns, table, column string, values []string) (out []T, err error) {
-	slices.Sort(values)
-	for part := range slices.Chunk(slices.Compact(values), maxQueryValues) {
-		args := []any{c.p.Workspace, c.p.Generation}
-		some, err := queryRows(ctx, c.tx, scan, `SELECT `+columns+lookupClause(&args, part, table, column), args...)
-		if err != nil {
-			return nil, err
-		}
-		out = append(out, some...)
-	}
-	return out, nil
+func selectIn[T any](ctx context.Context, c *userMatcher, scan func(scanner) (T, error), columns, table, column string, values []string) ([]T, error) {
+	return SelectIn(ctx, &AccountReader{c.tx, c.p}, scan, columns, table, column, values)
 }
 
 // loadTyped records the unverified addresses of the given users.
@@ -317,11 +308,14 @@ func (c *userMatcher) match(ctx context.Context, i int, u *Person) (Placed, erro
 		}
 		return c.add(u), nil
 	}
+	if id, ok := c.origins[erasedOrigin(c.p, u.Origin)]; ok {
+		return Placed{User: c.users[id], Outcome: Found}, nil
+	}
 	if id, ok := c.origins[u.Origin]; ok && (u.Is == "" || u.Is == id) {
 		return Placed{User: c.users[id], Outcome: Found}, nil
 	}
 	if u.Is != "" {
-		if _, ok := c.users[u.Is]; !ok {
+		if mapped, ok := c.users[u.Is]; !ok || mapped.Erased() {
 			return Placed{}, problem.Field(fmt.Sprintf("users[%d].user_id", i), "is not a user of this workspace")
 		}
 		return c.join(u, u.Is), nil

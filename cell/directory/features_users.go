@@ -1,0 +1,148 @@
+package directory
+
+import (
+	"context"
+	"math/rand/v2"
+	"slices"
+
+	"parley/internal/topology"
+	"parley/internal/wire/chat"
+	"parley/internal/wire/markup"
+)
+
+// Reader returns a reader that sees the transaction's changes. With ReadAccounts, it lets the same code plan a change
+// without the write lock and check it again under the lock.
+func (tx *Tx) Reader() *AccountReader { return &AccountReader{tx.txn, tx.place} }
+
+// Select is Query for a reader. Text that cannot be stored matches no row.
+func Select[T any](ctx context.Context, r *AccountReader, scan func(Scanner) (T, error), query string, args ...any) ([]T, error) {
+	if unstorable(args) {
+		return nil, nil
+	}
+	return queryRows(ctx, r.db, scan, query, r.args(args...)...)
+}
+
+// SelectIn returns the rows of a table whose indexed column has one of the given values.
+func SelectIn[T any, K ~string](ctx context.Context, r *AccountReader, scan func(Scanner) (T, error), columns, table, column string, values []K) (out []T, _ error) {
+	values = filterStorable(values)
+	slices.Sort(values)
+	for part := range slices.Chunk(slices.Compact(values), maxQueryValues) {
+		args := r.args()
+		query := `SELECT ` + columns + lookupClause(&args, part, table, column)
+		rows, err := queryRows(ctx, r.db, scan, query, args...)
+		if err != nil {
+			return nil, err
+		}
+		out = append(out, rows...)
+	}
+	return out, nil
+}
+
+// UsersByID returns the given users, omitting unknown ones.
+func (r *AccountReader) UsersByID(ctx context.Context, us []topology.UserID) (map[topology.UserID]User, error) {
+	rows, err := SelectIn(ctx, r, scanUser, userColumns, `users`, `id`, us)
+	out := make(map[topology.UserID]User, len(rows))
+	for _, u := range rows {
+		out[u.ID] = u
+	}
+	return out, err
+}
+
+// Accounts runs update within the transaction.
+func (tx *Tx) Accounts(update func(*AccountTx) error) error {
+	t := &AccountTx{AccountReader: *tx.Reader(), d: tx.dir, tx: tx.txn}
+	err := update(t)
+	tx.createdUsers = tx.createdUsers || t.created
+	if len(t.changed.Users)+len(t.changed.Members) > 0 {
+		tx.changed = append(tx.changed, t.changed)
+	}
+	return err
+}
+
+// consecutiveSuffixMax is the suffix after which CreateUsers picks random ones, because finding the lowest free suffix
+// takes a lookup for each one in use.
+const consecutiveSuffixMax = 100
+
+// CreateUsers creates users with the given IDs, audits that and adds them to the default channels. A name that is taken
+// gets a numeric suffix.
+func (tx *Tx) CreateUsers(ctx context.Context, users []Person) error {
+	if len(users) == 0 {
+		return nil
+	}
+	tx.createdUsers = true
+	names := make([]string, 0, 2*len(users))
+	for _, u := range users {
+		if err := u.check(func(name string) string { return name }); err != nil {
+			return err
+		}
+		names = append(names, u.Name, numbered(u.Name, consecutiveSuffixMax))
+	}
+	m, err := tx.matcherFor(ctx, names)
+	if err != nil {
+		return err
+	}
+	for _, u := range users {
+		if folded := markup.Fold(u.Name); m.counts[folded] == 0 && m.taken[markup.Fold(numbered(u.Name, consecutiveSuffixMax))] {
+			m.counts[folded] = consecutiveSuffixMax + rand.IntN(10_000_000)
+		}
+		if u.Name, err = m.freeName(ctx, u.Name); err != nil {
+			return err
+		}
+		m.add(&u)
+	}
+	return m.store(ctx)
+}
+
+// FreeName returns name, with a numeric suffix if a user or a user group has it.
+func (tx *Tx) FreeName(ctx context.Context, name string) (string, error) {
+	m, err := tx.matcherFor(ctx, []string{name})
+	if err != nil {
+		return "", err
+	}
+	return m.freeName(ctx, name)
+}
+
+// matcherFor returns a matcher that knows which of the names are taken.
+func (tx *Tx) matcherFor(ctx context.Context, names []string) (*userMatcher, error) {
+	if err := tx.dir.foldWorkspaceNames(ctx, tx.txn, tx.place); err != nil {
+		return nil, err
+	}
+	m, err := newUserMatcher(ctx, tx.txn, tx.place, nil)
+	if err != nil {
+		return nil, err
+	}
+	return m, m.loadTaken(ctx, mapSlice(names, markup.Fold))
+}
+
+// JoinDefaultChannels adds an existing user to the default channels.
+func (tx *Tx) JoinDefaultChannels(ctx context.Context, u topology.UserID) error {
+	channels, err := QueryTx(ctx, tx, scanChannelID, defaultChannelsQuery)
+	if err != nil {
+		return err
+	}
+	return tx.Accounts(func(t *AccountTx) error { return t.Join(ctx, u, channels, "") })
+}
+
+// ChangeStatus is like Cache.ChangeStatus with an owner's rights, and adds detail to the audit entry.
+func (tx *Tx) ChangeStatus(ctx context.Context, u topology.UserID, s StatusChange, detail string) (User, error) {
+	tx.changed = append(tx.changed, userChanged(tx.place, u))
+	return changeStatusTx(ctx, tx.txn, tx.place, u, statusChange{kind: s, byOwner: true, at: tx.Now(), detail: detail})
+}
+
+// UpdateProfile is like Cache.UpdateProfile.
+func (tx *Tx) UpdateProfile(ctx context.Context, u topology.UserID, edit func(*User)) (User, error) {
+	tx.changed = append(tx.changed, userChanged(tx.place, u))
+	return updateProfile(ctx, tx.txn, tx.place, u, edit)
+}
+
+// PutUserGroup is like Directory.PutUserGroup.
+func (tx *Tx) PutUserGroup(ctx context.Context, id string, r chat.UserGroupRequest) (chat.UserGroup, error) {
+	tx.changed = append(tx.changed, Invalidation{Workspaces: []topology.WorkspaceID{tx.place.Workspace}})
+	return tx.dir.putUserGroup(ctx, tx.txn, tx.place, id, r)
+}
+
+// DeleteUserGroup is like Directory.DeleteUserGroup.
+func (tx *Tx) DeleteUserGroup(ctx context.Context, id string) error {
+	tx.changed = append(tx.changed, Invalidation{Workspaces: []topology.WorkspaceID{tx.place.Workspace}})
+	return deleteUserGroup(ctx, tx.txn, tx.place, id)
+}
