@@ -9,6 +9,7 @@
   import type { Channel } from '../model/types'
   import { getNavigation } from '../navigation.svelte'
   import StatusEmoji from '../people/StatusEmoji.svelte'
+  import { permissionText } from '../permission-strings'
   import { t } from '../t'
   import HeaderActions from './HeaderActions.svelte'
   import Topic from './Topic.svelte'
@@ -37,7 +38,11 @@
     {#if partner?.status}
       <span class="topic cut"><StatusEmoji status={partner.status} /> <bdi>{partner.status.text}</bdi></span>
     {:else if partner?.title}<span class="topic cut" dir="auto">{partner.title}</span>
-    {:else if channel?.topic}<span class="topic cut" dir="auto"><Topic text={channel.topic} /></span>{/if}
+    {:else if channel?.topic}<span class="topic cut" dir="auto">
+        <span><Topic text={channel.topic} /></span>
+        {#if channel.topicAuthor}· <bdi>{permissionText.topicBy(channel.topicAuthor.label)}</bdi>{/if}
+      </span>
+    {/if}
   </div>
   {#if channel && !nav.phone}
     <Button

@@ -6,7 +6,7 @@ type Errors = Record<string, ((...args: string[]) => string) | undefined>
 
 const de: Errors = {
   ambiguous_user: (name, a, b) => `„${name}“ kann @${a} oder @${b} sein. Verwende den Benutzernamen.`,
-  archive_denied: () => 'Nur Admins und die Person, die diesen Kanal erstellt hat, können ihn archivieren.',
+  archive_denied: () => 'Du darfst diesen Kanal nicht archivieren. Wende dich an einen Admin.',
   channel_archived: (name) => `#${name} ist archiviert.`,
   channel_only: (name) => `/${name} betrifft den ganzen Kanal. Verwende den Befehl außerhalb des Threads.`,
   direct_conversation: () => 'Das ist in einer direkten Unterhaltung nicht möglich.',
@@ -21,7 +21,7 @@ const de: Errors = {
   remove_denied: () => 'Nur Admins können diese Person aus dem Kanal entfernen.',
   remove_self: () => 'Verwende /leave, um diesen Kanal zu verlassen.',
   too_many_invitees: (max) => `/invite fügt höchstens ${max} Personen auf einmal hinzu.`,
-  topic_denied: () => 'Nur wer in diesem Kanal schreiben darf, kann sein Thema ändern.',
+  topic_denied: () => 'Du darfst das Thema dieses Kanals nicht ändern. Wende dich an einen Admin.',
   status_too_long: (max, length) => `Ein Status darf höchstens ${max} Zeichen haben. Dieser hat ${length}.`,
   ...germanTimeErrors,
 }

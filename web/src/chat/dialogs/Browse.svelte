@@ -7,6 +7,7 @@
   import Progress from '../../ui/Progress.svelte'
   import Topic from '../channel/Topic.svelte'
   import ChannelIcon from '../ChannelIcon.svelte'
+  import { mayCreateChannels } from '../model/permissions'
   import { getNavigation } from '../navigation.svelte'
   import type { ChannelInfo, Workspace } from '../model/types'
   import { t } from '../t'
@@ -92,7 +93,9 @@
       <Button onclick={() => load(next)}>{t.more}</Button>
     {:else if channels.length === 0 && !problem}
       <Empty icon={Hash} title={t.noSuchChannel}>
-        <Button onclick={() => (nav.dialog = 'create')}>{t.newChannel}</Button>
+        {#if mayCreateChannels(workspace)}
+          <Button onclick={() => (nav.dialog = 'create')}>{t.newChannel}</Button>
+        {/if}
       </Empty>
     {/if}
   </div>

@@ -4,8 +4,10 @@
   import Dialog from '../../ui/Dialog.svelte'
   import Field from '../../ui/Field.svelte'
   import { normalizeName } from '../channels'
+  import { may } from '../model/permissions'
   import { getNavigation } from '../navigation.svelte'
   import type { Problem, Workspace } from '../model/types'
+  import { permissionText } from '../permission-strings'
   import { t } from '../t'
 
   let { workspace, onclose }: { workspace: Workspace; onclose: () => void } = $props()
@@ -14,10 +16,13 @@
 
   let name = $state('')
   let topic = $state('')
-  let isPrivate = $state(false)
+  let wantsPrivate = $state(false)
   let busy = $state(false)
   let problem = $state.raw<Problem>()
 
+  const mayPublic = $derived(may(workspace, 'create_public_channels'))
+  const mayPrivate = $derived(may(workspace, 'create_private_channels'))
+  const isPrivate = $derived(wantsPrivate || !mayPublic)
   const normalizedName = $derived(normalizeName(name))
 
   async function create(event: SubmitEvent) {
@@ -51,7 +56,12 @@
       hint={normalizedName && normalizedName !== name ? t.willBe(normalizedName) : undefined}
     />
     <Field label={t.topic} placeholder={t.topicHint} maxlength={250} bind:value={topic} error={errorOf('topic')} />
-    <Checkbox label={t.private} hint={t.privateHint} bind:checked={isPrivate} />
+    <Checkbox
+      label={t.private}
+      hint={!mayPrivate ? permissionText.onlyPublic : mayPublic ? t.privateHint : permissionText.onlyPrivate}
+      disabled={!mayPublic || (!mayPrivate && !wantsPrivate)}
+      bind:checked={() => isPrivate, (checked) => (wantsPrivate = checked)}
+    />
   </form>
   {#snippet actions()}
     <Button onclick={onclose}>{t.cancel}</Button>

@@ -14,7 +14,7 @@
   import { getNavigation } from '../navigation.svelte'
   import SendLater from '../scheduled/SendLater.svelte'
   import { t } from '../t'
-  import { checkMembers, confirmMention, postedBy, type Outgoing } from './checks'
+  import { checkMembers, confirmMention, postedBy, refusalOf, type Outgoing } from './checks'
   import { parseCommand, parseReaction, type TypedCommand } from './command'
   import { commandText } from './command-strings'
   import { maxLength, toMessageText } from './edit.svelte'
@@ -40,7 +40,7 @@
   let broadcast = $state(false)
   /** The name of the command that awaits its response. */
   let running = $state('')
-  /** Why the last command failed. Typing or sending clears it. */
+  /** Why the last command failed or the draft was refused. Typing or sending clears it. */
   let failure = $state('')
   const { attachments } = $derived(timeline)
   const apps = $derived(appsUi(workspace))
@@ -67,7 +67,8 @@
 
   function submit() {
     if (!sendable) return
-    failure = ''
+    failure = refusalOf(outgoing())
+    if (failure) return
     const emoji = attachments.items.length === 0 && parseReaction(timeline.draft)
     if (emoji) void react(emoji)
     else if (command && quote) failure = commandText.notHere
@@ -114,8 +115,8 @@
 
   function confirmSchedule(schedule: () => void) {
     scheduled = outgoing()
-    if (command && quote) failure = commandText.notHere
-    else confirmMention(nav, scheduled, schedule)
+    failure = command && quote ? commandText.notHere : refusalOf(scheduled)
+    if (!failure) confirmMention(nav, scheduled, schedule)
   }
 
   function setQuote(link: string) {

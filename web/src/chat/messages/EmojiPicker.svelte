@@ -3,6 +3,7 @@
   import EmojiView from '../emoji/Emoji.svelte'
   import { asChoice, findEmoji } from '../emoji/lookup'
   import { isComposing } from '../keyboard'
+  import { may } from '../model/permissions'
   import type { Emoji } from '../model/types'
   import { getNavigation } from '../navigation.svelte'
   import { t } from '../t'
@@ -86,7 +87,7 @@
   </div>
   <div class="footer">
     <span class="cut">{shown ? `${shown.custom ? '' : shown.symbol} :${shown.name}:` : ''}</span>
-    {#if nav.workspace?.emoji && !nav.workspace.me.guest}
+    {#if nav.workspace?.emoji && may(nav.workspace, 'manage_emoji')}
       <Button small aria-haspopup="dialog" onclick={() => (nav.overlay = { kind: 'emoji' })}>{t.manageEmoji}</Button>
     {/if}
   </div>

@@ -3,7 +3,7 @@
   import FormDialog from '../../ui/FormDialog.svelte'
   import Confirm from '../dialogs/Confirm.svelte'
   import type { Confirmation } from '../navigation.svelte'
-  import { addsCommand, checkMembers, confirmationFor, type Outgoing } from './checks'
+  import { addsCommand, checkMembers, confirmationFor, refusalOf, type Outgoing } from './checks'
   import { commandText } from './command-strings'
 
   interface Props {
@@ -22,7 +22,8 @@
   let confirmation = $state.raw<Confirmation>()
 
   async function submit() {
-    if (addsCommand(outgoing)) throw new Error(commandText.notHere)
+    const refusal = addsCommand(outgoing) ? commandText.notHere : refusalOf(outgoing)
+    if (refusal) throw new Error(refusal)
     const needed = confirmationFor(outgoing)
     if (needed) confirmation = { ...needed, run: () => send().then(onclose) }
     else await send()

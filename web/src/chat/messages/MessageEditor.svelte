@@ -3,9 +3,10 @@
   import Button from '../../ui/Button.svelte'
   import type { Message, Problem } from '../model/types'
   import { getNavigation } from '../navigation.svelte'
+  import { permissionText } from '../permission-strings'
   import { t } from '../t'
   import { confirmDelete } from './actions'
-  import { addsCommand, checkMembers, confirmMention, type Outgoing } from './checks'
+  import { addsCommand, checkMembers, confirmMention, refusalOf, type Outgoing } from './checks'
   import { commandText } from './command-strings'
   import { maxLength, type EditSession } from './edit.svelte'
   import Editor from './Editor.svelte'
@@ -42,8 +43,8 @@
     if (!session.messageText && files.length === 0) return confirmDelete(nav, message)
     const { workspace, text, original: previous } = session
     const outgoing = { workspace, channelId: message.channelId, text, previous }
-    if (addsCommand(outgoing)) problem = commandText.notHere
-    else confirmMention(nav, outgoing, () => send(outgoing))
+    problem = addsCommand(outgoing) ? commandText.notHere : refusalOf(outgoing)
+    if (!problem) confirmMention(nav, outgoing, () => send(outgoing))
   }
 
   async function send(outgoing: Outgoing) {
@@ -54,10 +55,11 @@
       checkMembers(outgoing)
       await close()
     } catch (err) {
-      const { kind, message: reason } = err as Problem
+      const { kind, field, message: reason } = err as Problem
       const stale = kind === 'conflict' && message.version !== session.version
       if (stale) session.version = message.version
-      problem = stale ? t.editConflict : reason
+      const late = kind === 'denied' && field === 'message_id'
+      problem = stale ? t.editConflict : late ? permissionText.editWindowClosed : reason
     } finally {
       busy = false
     }

@@ -20,8 +20,10 @@ import { tick } from 'svelte'
 import type { MenuItem } from '../../ui/Menu.svelte'
 import { toast, toastOnError } from '../../ui/toasts.svelte'
 import { appsUi } from '../apps/lazy.svelte'
+import { inEditWindow } from '../model/permissions'
 import type { Message, Reaction, Workspace } from '../model/types'
 import type { Navigation } from '../navigation.svelte'
+import { permissionText } from '../permission-strings'
 import { t } from '../t'
 import { EditSession } from './edit.svelte'
 
@@ -97,12 +99,13 @@ export function messageActions(nav: Navigation, message: Message, inThread: bool
     ],
     appsUi(nav.workspace)?.messageShortcuts(nav.workspace, message) ?? [],
     [
-      message.canEdit && {
-        label: t.editMessage,
-        icon: Pencil,
-        shortcut: 'E',
-        onselect: () => startEdit(nav, message, inThread),
-      },
+      message.canEdit &&
+        inEditWindow(nav.workspace, message.time) && {
+          label: t.editMessage,
+          icon: Pencil,
+          shortcut: 'E',
+          onselect: () => startEdit(nav, message, inThread),
+        },
       message.canDelete && {
         label: t.deleteMessage,
         icon: Trash2,
@@ -155,6 +158,7 @@ export function openThread(nav: Navigation, { channelId, id, threadRoot, broadca
 
 export function startEdit(nav: Navigation, message: Message, inThread: boolean): void {
   if (!nav.workspace) return
+  if (!inEditWindow(nav.workspace, message.time)) return void toast(permissionText.editWindowClosed)
   const session = new EditSession(nav.workspace, message, inThread)
   // Keep unsaved text if the user returns to the same edit.
   if (nav.editing?.isFor(message, inThread))

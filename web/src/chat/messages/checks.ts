@@ -1,7 +1,10 @@
 /** The checks that apply wherever a user posts: the composer, commands, forwards, edits and scheduled messages. */
 import { channelLabel } from '../channels'
+import { may } from '../model/permissions'
+import { isEveryone, spans } from '../model/spans'
 import type { Timeline, Workspace } from '../model/types'
 import type { Confirmation, Navigation } from '../navigation.svelte'
+import { permissionText } from '../permission-strings'
 import { t } from '../t'
 import { parseCommand, type TypedCommand } from './command'
 import { toMessageText } from './edit.svelte'
@@ -30,6 +33,18 @@ export function postedBy({ name, text }: TypedCommand, workspace: Workspace, cha
 export function addsCommand({ text, previous = '' }: Outgoing): boolean {
   const name = parseCommand(text)?.name
   return !!name && name !== parseCommand(previous)?.name
+}
+
+/** Returns why the workspace's permissions forbid a text, or ''. */
+export function refusalOf({ workspace, channelId, text, previous = '' }: Outgoing): string {
+  if (may(workspace, 'notify_everyone') || workspace.channel(channelId)?.direct || everyoneMention(previous)) return ''
+  // A name such as @here.now can be a user's, so the server decides about it.
+  const span = spans(text).find(
+    ({ kind, raw }) => kind === 'everyone' || (kind === 'name' && isEveryone(raw.replace(/^@|\.$/g, ''))),
+  )
+  if (!span) return ''
+  void workspace.permissions?.load() // an admin may have lifted the restriction
+  return permissionText.noMention(everyoneMention(span.raw))
 }
 
 /** Returns the confirmation that a text needs if it notifies many members. */

@@ -1,3 +1,4 @@
+import { may } from './permissions'
 import type { Row } from './store'
 import type { Channel, ChannelSettings, User, Workspace } from './types'
 import type { WireChannel, WireReadState } from './wire'
@@ -15,7 +16,7 @@ export interface ChannelRow extends Row {
 }
 
 /** The parts of the workspace that a channel reads. */
-export interface ChannelDeps extends Pick<Workspace, 'me' | 'user'> {
+export interface ChannelDeps extends Pick<Workspace, 'me' | 'permissions' | 'user'> {
   readonly inbox: { isMuted(channelId: string): boolean }
   readonly threads: { readonly mentions: ReadonlyMap<string, number> }
 }
@@ -23,6 +24,8 @@ export interface ChannelDeps extends Pick<Workspace, 'me' | 'user'> {
 export class ChannelModel implements Channel {
   /** Undefined until the channel's metadata has loaded. */
   info = $state.raw<WireChannel>()
+  /** The latest change of the topic that the stream has delivered. */
+  topicChange = $state.raw<{ topic: string; by?: string }>()
   noAccess = $state(false)
   unread = $state(0)
   /** The number of unread mentions in top-level messages. */
@@ -103,6 +106,10 @@ export class ChannelModel implements Channel {
   get mentions() {
     return (this.direct ? this.unread : this.topLevelMentions) + this.replyMentions
   }
+  get topicAuthor() {
+    const change = this.topicChange
+    return change?.by && change.topic === this.topic ? this.#ws.user(change.by) : undefined
+  }
   get deactivated() {
     const { users } = this
     return users.length > 0 && users.every((u) => u.inactive)
@@ -128,8 +135,8 @@ export class ChannelModel implements Channel {
     const active = !this.archived
     const allowed: Record<keyof ChannelSettings, boolean> = {
       name: manager,
-      topic: active && (manager || this.canPost),
-      archived: manager || !this.announcement,
+      topic: active && (manager || this.canPost) && may(this.#ws, 'change_topics', manager),
+      archived: (manager || !this.announcement) && may(this.#ws, 'archive_channels', manager),
       default: active && me.admin && !this.private,
       announcement: active && manager,
       posters: active && manager,

@@ -158,7 +158,7 @@ export class Channels {
     if (stale || !this.loaded || [...ids].some((id) => !this.#all.has(id))) await this.load()
   }
 
-  onEvent(e: ChannelChange): void {
+  onEvent(e: ChannelChange, replayed = false): void {
     const c = this.getOrPlaceholder(e.channel_id)
     // A guest can look up only the users with whom they share a channel.
     if (this.ws.me.guest && (e.event === 'member_joined' || e.event === 'gained')) this.ws.userCache.retry()
@@ -170,6 +170,9 @@ export class Channels {
         this.#patch(c, { member_count: c.memberCount + (e.event === 'member_joined' ? count : -count) })
       return
     }
+    // A replayed event may be older than the known topic, and so differ from it without having changed it.
+    if (!replayed && c.info && e.settings && e.settings.topic !== c.topic)
+      c.topicChange = { topic: e.settings.topic, by: e.by }
     this.#journal.record(e, c.id)
     if (e.channel) this.update([e.channel])
     this.#apply(e)

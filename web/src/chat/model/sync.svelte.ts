@@ -36,7 +36,7 @@ const keyCheckIntervalMs = 5 * 60_000
 const expiryBatchMs = 500
 const earlyChangesMax = 100
 
-interface Deps extends Pick<Workspace, 'me' | 'notifications' | 'retention'> {
+interface Deps extends Pick<Workspace, 'me' | 'notifications' | 'permissions' | 'retention'> {
   readonly api: Pick<Api, 'renewKey'>
   readonly account: Pick<AccountModel, 'apply'>
   readonly apps: Pick<AppsModel, 'invalidate' | 'of' | 'onEvent'>
@@ -186,6 +186,7 @@ export class Sync implements Listener {
     // The user's keywords and groups decide which messages are mentions.
     const loads = [ws.notifications.load(settingsMaxAgeMs), ws.userCache.groups.load(settingsMaxAgeMs)]
     void Promise.allSettled(loads).then(() => ws.readState.recount())
+    void ws.permissions?.load(settingsMaxAgeMs)
     void ws.draftSync.load().catch(() => undefined)
     void ws.api.renewKey().catch(() => undefined)
     for (const t of ws.timelines.all) t.retry()
@@ -198,7 +199,7 @@ export class Sync implements Listener {
     if (isMessageChange(e)) return this.#message(e, replayed)
     switch (e.type) {
       case 'channel':
-        return this.#channel(e)
+        return this.#channel(e, replayed)
       case 'read_state':
         return ws.readState.onEvent(e)
       case 'inbox':
@@ -280,14 +281,14 @@ export class Sync implements Listener {
       cache.putSingle('mentions', e.message, e.rev)
   }
 
-  #channel(e: ChannelChange): void {
+  #channel(e: ChannelChange, replayed: boolean): void {
     const { ws } = this
     if (e.rev) ws.cache.recordChange(e.channel_id, e.rev)
     const c = ws.channelList.getOrPlaceholder(e.channel_id)
     const { archived, noAccess } = c
     const direct = c.direct || !!e.channel?.kind
     if (e.settings ? e.settings.archived !== archived : e.urev && !direct) ws.channelNotices.invalidate()
-    ws.channelList.onEvent(e)
+    ws.channelList.onEvent(e, replayed)
     if (e.user_ids) ws.lookup.onMembersChanged(e.channel_id)
     if (e.event === 'lost' || e.event === 'gained') ws.cache.drop(e.channel_id)
     if (e.event !== 'gained') return

@@ -60,7 +60,12 @@ describe('a reconnect', () => {
     expect(ws.channel('C2')?.muted).toBe(true)
     await advance(60_000)
     await reconnect()
-    expect(requests().sort()).toEqual(['GET /drafts', 'GET /notifications/settings', 'GET /user_groups'])
+    expect(requests().sort()).toEqual([
+      'GET /drafts',
+      'GET /notifications/settings',
+      'GET /permissions',
+      'GET /user_groups',
+    ])
   })
 
   it('reloads the user and the channel notices if they may have changed', async () => {

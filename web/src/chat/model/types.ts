@@ -10,6 +10,7 @@ import type { Apps } from './app-types'
 import type { CustomEmojiTable } from './emoji-types'
 import type { Attachments, FileVariant, StoredFile } from './file-types'
 import type { ChannelNotices } from './notice-types'
+import type { Permissions } from './permissions'
 import type { Notifications, Recovery, Retention } from './policy-types'
 
 export type { Problem } from './problem'
@@ -88,6 +89,7 @@ export interface Workspace {
   icon?: string
   /** True if calls are known not to be set up. */
   callsOff?: boolean
+  readonly permissions?: Permissions
   readonly me: User
   readonly status: Status
   /** While `reconnecting`, the server's reason why the workspace is unavailable. Empty if it gave none. */
@@ -435,6 +437,8 @@ export interface Channel extends ChannelInfo {
   readonly canReply: boolean
   /** The settings that the user can change. */
   readonly editable: readonly (keyof ChannelSettings)[]
+  /** The user who set the topic, if this page has received that change. */
+  readonly topicAuthor?: User
   /** Changes with the channel's bookmarks. It is not set while there are none. */
   readonly bookmarksVersion?: number
   /** Whether the channel has an unsent draft. */

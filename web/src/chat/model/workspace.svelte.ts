@@ -16,9 +16,10 @@ import { Inbox } from './inbox.svelte'
 import { Lookup } from './lookup'
 import { Messages } from './messages'
 import { Notices } from './notices'
-import { NotificationsModel } from './notifications.svelte'
+import { NotificationsModel, settingsMaxAgeMs } from './notifications.svelte'
 import { Outbox } from './outbox.svelte'
 import { channelPath } from './paths'
+import { PermissionCache } from './permission-cache.svelte'
 import { PresenceSubscription } from './presence'
 import { toApiError } from './problem'
 import { ReadState } from './readstate'
@@ -61,6 +62,7 @@ export class WorkspaceModel implements T.Workspace {
   readonly messages: Messages = new Messages(this)
   readonly notices: Notices = new Notices(this)
   readonly notifications: NotificationsModel = new NotificationsModel(this)
+  readonly permissions: PermissionCache = new PermissionCache(this)
   readonly presence: PresenceSubscription = new PresenceSubscription(this)
   readonly readState: ReadState = new ReadState(this)
   readonly recovery: RecoveryModel = new RecoveryModel(this)
@@ -230,6 +232,7 @@ export class WorkspaceModel implements T.Workspace {
   #openTimeline(channelId: string, rootId: string): TimelineModel {
     return untrack(() => {
       this.readState.flush()
+      if (this.stream.isLive) void this.permissions.load(settingsMaxAgeMs)
       const t = this.timelines.getOrCreate(this.channelList.getOrPlaceholder(channelId), rootId)
       void t.open()
       return t

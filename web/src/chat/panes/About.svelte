@@ -17,6 +17,7 @@
   import ChannelActions from './ChannelActions.svelte'
   import ChannelNotifications from './ChannelNotifications.svelte'
   import Pane from './Pane.svelte'
+  import TopicAuthor from './TopicAuthor.svelte'
 
   let { workspace, channel }: { workspace: Workspace; channel: Channel } = $props()
   const nav = getNavigation()
@@ -76,7 +77,12 @@
 
 <Pane title={channel.direct ? t.aboutConversation : t.aboutChannel} about={channelLabel(channel)}>
   <div class="content">
-    {#if channel.topic}<p class="topic" dir="auto"><Topic text={channel.topic} /></p>{/if}
+    {#if channel.topic}
+      <div>
+        <p class="topic" dir="auto"><Topic text={channel.topic} /></p>
+        {#key channel.topic}<TopicAuthor {workspace} channelId={channel.id} />{/key}
+      </div>
+    {/if}
     <p class="quiet">
       {channel.direct ? t.directAbout : channel.private ? t.privateAbout : t.publicAbout}
       {#if channel.default}{t.defaultChannelHint}{/if}

@@ -40,7 +40,7 @@
       {channel.muted ? t.unmute : t.mute}
     </Button>
   {/if}
-  {#if !channel.archived && channel.editable.length > 0}
+  {#if !channel.archived && channel.editable.some((setting) => setting !== 'archived')}
     <Button icon={Settings} onclick={() => (nav.dialog = 'settings')}>{t.settings}</Button>
   {/if}
   {#if channel.isMember && channel.editable.includes('topic')}

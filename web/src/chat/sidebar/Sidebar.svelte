@@ -7,8 +7,10 @@
   import { goTo, signInPath } from '../auth/location'
   import { markAllRead } from '../channels'
   import { focusRow } from '../focus'
+  import { may, mayCreateChannels } from '../model/permissions'
   import { getNavigation } from '../navigation.svelte'
   import type { Workspace } from '../model/types'
+  import { permissionText } from '../permission-strings'
   import { unsubscribe } from '../push'
   import Status from '../Status.svelte'
   import { t } from '../t'
@@ -34,11 +36,21 @@
 
   const { admin, guest } = $derived(workspace.me)
   const browse = $derived({ label: t.browseChannels, onselect: () => (nav.dialog = 'browse') })
+  const create = $derived({ label: t.newChannel, onselect: () => (nav.dialog = 'create') })
   const adminItems = $derived([
     { label: t.invitePeople, onselect: () => (nav.dialog = 'invite') },
     { label: t.manageMembers, onselect: () => nav.openAdmin('members') },
     { label: t.workspaceSettings, onselect: () => nav.openAdmin('settings') },
     'line' as const,
+  ])
+
+  const memberItems = $derived([
+    ...(may(workspace, 'invite')
+      ? [{ label: permissionText.invitations, onselect: () => nav.openAdmin('invitations') }]
+      : []),
+    ...(may(workspace, 'manage_groups')
+      ? [{ label: permissionText.groups, onselect: () => nav.openAdmin('groups') }]
+      : []),
   ])
 
   function signOut() {
@@ -61,7 +73,7 @@
       items={[
         { label: t.markAllRead, onselect: () => markAllRead(nav) },
         'line',
-        ...(admin ? adminItems : []),
+        ...(admin ? adminItems : memberItems),
         { label: t.preferences, onselect: () => (nav.dialog = 'preferences') },
         { label: t.notify, onselect: () => (nav.dialog = 'notifications') },
         ...(guest ? [] : [browse]),
@@ -101,7 +113,7 @@
             label={t.addChannel}
             align="end"
             small
-            items={[browse, { label: t.newChannel, onselect: () => (nav.dialog = 'create') }]}
+            items={mayCreateChannels(workspace) ? [browse, create] : [browse]}
           />
         {/if}
       </Section>
@@ -111,7 +123,7 @@
         </Empty>
       {/if}
     {/each}
-    {#if admin}
+    {#if may(workspace, 'invite')}
       <Row label={t.invitePeople} onclick={() => (nav.dialog = 'invite')}>
         <Icon icon={UserPlus} size={16} />{t.invitePeople}
       </Row>

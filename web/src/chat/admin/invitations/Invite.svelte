@@ -28,10 +28,13 @@
   let days = $state('7')
   let created = $state.raw<Created>()
 
-  const link = $derived(by === 'link')
   const mail = $derived(methods.value?.mail)
+  const { admin } = $derived(workspace.me)
+  /** A member never gets the link for an address, so inviting one needs a mail server. */
+  const onlyLink = $derived(!admin && mail === false)
+  const link = $derived(by === 'link' || onlyLink)
   /** A link for an admin or owner works only once. */
-  const shareable = $derived(link && (role === 'member' || role === 'guest'))
+  const shareable = $derived(admin && link && (role === 'member' || role === 'guest'))
   const incomplete = $derived((!link && !emails.trim()) || (role === 'guest' && channels.length === 0))
 
   async function submit() {
@@ -55,7 +58,7 @@
     onsubmit={submit}
     onclose={() => created || onclose()}
   >
-    <Select label={a.inviteBy} options={Object.entries(a.inviteMethods)} bind:value={by} />
+    {#if !onlyLink}<Select label={a.inviteBy} options={Object.entries(a.inviteMethods)} bind:value={by} />{/if}
     {#if !link}
       <TextArea
         label={a.emails}
@@ -67,13 +70,17 @@
         bind:value={emails}
       />
     {/if}
-    <RoleSelect highest={workspace.me.owner ? 'owner' : 'member'} bind:role />
-    <ChannelPicker
-      {workspace}
-      label={t.channels}
-      hint={role === 'guest' ? a.guestChannelsHint : a.inviteChannelsHint}
-      bind:selected={channels}
-    />
+    {#if admin}
+      <RoleSelect highest={workspace.me.owner ? 'owner' : 'member'} bind:role />
+      <ChannelPicker
+        {workspace}
+        label={t.channels}
+        hint={role === 'guest' ? a.guestChannelsHint : a.inviteChannelsHint}
+        bind:selected={channels}
+      />
+    {:else}
+      <p>{a.memberInviteHint}</p>
+    {/if}
     <Select label={a.expiresAfter} options={[1, 7, 30].map((n) => [String(n), a.days(n)])} bind:value={days} />
     {#if shareable}<Checkbox label={a.reusable} hint={a.reusableHint} bind:checked={reusable} />{/if}
   </FormDialog>

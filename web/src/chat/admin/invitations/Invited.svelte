@@ -15,12 +15,16 @@
   const text = $derived.by(() => {
     if (!first) return a.noneInvited
     const expiry = a.expires(formatDeadline(Date.parse(first.expires_ts)))
+    if (!first.token)
+      return first.mail === 'failed' ? a.mailStates.failed : `${a.invitationsMailed(invitations.length)} ${expiry}`
     if (first.mail) return `${a.invitationsSent(invitations.length)} ${expiry}`
     return `${first.email ? a.passLinksOn(invitations.length) : a.shareLink} ${expiry}`
   })
 
   const secrets = $derived.by(() => {
-    const each = invitations.map((i) => ({ label: i.email ?? a.invitationLink, value: urlOf(i) }))
+    const each = invitations
+      .filter((i) => i.token)
+      .map((i) => ({ label: i.email ?? a.invitationLink, value: urlOf(i) }))
     if (each.length < 2) return each
     const value = each.map((link) => `${link.label}\t${link.value}`).join('\n')
     return [{ label: a.allLinks, value, hint: a.allLinksHint }, ...each]

@@ -15,7 +15,7 @@ export interface Invitation {
   mail?: 'queued' | 'sent' | 'failed'
   created_by?: string
   expires_ts: string
-  /** Returned only when the invitation is created or resent. */
+  /** Returned only when the invitation is created or resent, and to a member only for a link. */
   token?: string
 }
 
@@ -29,7 +29,10 @@ export interface InvitationRequest {
 
 export interface Created {
   invitations: Invitation[]
-  skipped?: { email: string; reason: 'already_member' | 'deactivated' | 'needs_owner' | 'not_guest' }[]
+  skipped?: {
+    email: string
+    reason: 'already_member' | 'deactivated' | 'needs_owner' | 'not_guest' | 'already_invited'
+  }[]
 }
 
 const path = '/api/v1/admin/invitations'
