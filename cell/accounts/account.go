@@ -2,6 +2,7 @@ package accounts
 
 import (
 	"context"
+	"errors"
 
 	"parley/cell/directory"
 	"parley/internal/problem"
@@ -15,6 +16,10 @@ func describeAccounts(ctx context.Context, r *directory.AccountReader, all ...di
 	for i, a := range all {
 		us[i] = a.ID
 	}
+	ldap, err := r.LDAPEnabled(ctx)
+	if err != nil {
+		return out, err
+	}
 	addresses, err := r.Addresses(ctx, us...)
 	emails := map[topology.UserID][]chat.AccountEmail{}
 	for _, a := range addresses {
@@ -22,7 +27,7 @@ func describeAccounts(ctx context.Context, r *directory.AccountReader, all ...di
 	}
 	for i, a := range all {
 		out[i] = chat.Account{
-			UserID: a.ID, Email: a.Email, Emails: emails[a.ID], HasPassword: a.Password != "", HasSSO: a.HasSSO,
+			UserID: a.ID, Email: a.Email, Emails: emails[a.ID], HasPassword: localPassword(a, ldap) != "", HasSSO: a.HasSSO, HasLDAP: ldap && a.HasLDAP,
 			SecondFactor: a.TOTPSecret != "", RecoveryCodesLeft: len(a.RecoveryCodes),
 		}
 	}
@@ -94,7 +99,7 @@ func (s *Service) ChangePassword(ctx context.Context, c Caller, in chat.ChangePa
 		return err
 	}
 	return s.withCurrentPassword(ctx, c, in.CurrentPassword, prepare, func(t *directory.AccountTx, a directory.Account) error {
-		if _, err := checkPasswordAllowed(ctx, &t.AccountReader, a.User); err != nil {
+		if err := checkLocalPasswordAllowed(ctx, &t.AccountReader, a); err != nil {
 			return err
 		}
 		if err := s.setPassword(ctx, t, &a, hash, c.Session); err != nil {
@@ -133,40 +138,58 @@ func callerAccount(ctx context.Context, t *directory.AccountTx, c Caller) (direc
 }
 
 // withCurrentPassword calls prepare with a hash slot. It then calls change in a transaction, if password
-// is the caller's or the caller has none.
+// is the caller's local or LDAP password, or the caller has neither.
 func (s *Service) withCurrentPassword(ctx context.Context, c Caller, password string,
 	prepare func(hashSlot, directory.Account) error, change func(*directory.AccountTx, directory.Account) error,
 ) error {
 	limits := currentPasswordLimits(c.User)
-	var checked directory.Account
-	matches := true
-	err := s.hasher.withSlot(ctx, c.Place.Workspace, func(slot hashSlot) error {
+	checked, matches, ldap, err := s.verifyCurrentPassword(ctx, c, password, prepare)
+	if err != nil {
+		return err
+	}
+	wrong := errWrongCurrentPassword()
+	err = s.update(ctx, c.Place, func(t *directory.AccountTx) error {
+		a, err := callerAccount(ctx, t, c)
+		if err != nil {
+			return err
+		}
+		if err := limits.judge(ctx, t, s.now(), func() bool { return matches && a.Password == checked.Password }, wrong); err != nil {
+			return err
+		}
+		return change(t, a)
+	})
+	if ldap && errors.Is(err, wrong) {
+		return s.withLDAPPassword(ctx, c, password, change)
+	}
+	return err
+}
+
+// verifyCurrentPassword calls prepare and checks the caller's local password. It also reports whether the caller signs
+// in through LDAP.
+func (s *Service) verifyCurrentPassword(ctx context.Context, c Caller, password string,
+	prepare func(hashSlot, directory.Account) error,
+) (checked directory.Account, matches, ldap bool, err error) {
+	err = s.hasher.withSlot(ctx, c.Place.Workspace, func(slot hashSlot) error {
 		err := s.dir.ReadAccounts(ctx, c.Place, func(ctx context.Context, r *directory.AccountReader) (err error) {
-			if err = limits.check(ctx, r, s.now()); err == nil {
+			if err = currentPasswordLimits(c.User).check(ctx, r, s.now()); err == nil {
 				checked, err = r.Account(ctx, c.User)
+			}
+			if err == nil && checked.HasLDAP {
+				ldap, err = r.LDAPEnabled(ctx)
 			}
 			return err
 		})
 		if err == nil {
 			err = prepare(slot, checked)
 		}
-		if err == nil && checked.Password != "" {
+		if matches = !ldap; err == nil && localPassword(checked, ldap) != "" {
 			matches, err = slot.verify(ctx, checked.Password, password)
 		}
 		return err
 	})
-	if err != nil {
-		return err
-	}
-	return s.update(ctx, c.Place, func(t *directory.AccountTx) error {
-		a, err := callerAccount(ctx, t, c)
-		if err != nil {
-			return err
-		}
-		wrong := problem.Field("current_password", "is wrong; enter it again, or sign out and reset your password")
-		if err := limits.judge(ctx, t, s.now(), func() bool { return matches && a.Password == checked.Password }, wrong); err != nil {
-			return err
-		}
-		return change(t, a)
-	})
+	return checked, matches, ldap, err
+}
+
+func errWrongCurrentPassword() error {
+	return problem.Field("current_password", "is wrong; enter it again, or sign out and reset your password")
 }

@@ -15,6 +15,7 @@
 //	A5 Only a confirmed address resets a password or links an identity to an account that
 //	   is in use. An admin cannot confirm it for the user (docs/adr/0038-email-addresses.md).
 //	A6 Every change of a user's credentials or address is reported to the user's addresses.
+//	A7 While LDAP is enabled, a linked user has no local password, unless the user is an owner.
 package accounts
 
 import (
@@ -72,6 +73,7 @@ type Service struct {
 	dir       *directory.Cache
 	roster    Roster
 	mailer    Mailer
+	ldap      LDAP
 	hasher    *hasher
 	metrics   *metrics
 	now       func() time.Time
@@ -105,6 +107,7 @@ type Caller struct {
 	User    topology.UserID // empty for a service token
 	Session string
 	Owner   bool // the caller has an owner's rights
+	Member  bool // the caller manages invitations without being an admin
 }
 
 // Info returns the sign-in methods of a workspace.
@@ -112,7 +115,13 @@ func (s *Service) Info(ctx context.Context, p topology.Place) (info chat.AuthInf
 	if info.Workspace, err = s.workspace(ctx, p); err != nil {
 		return info, err
 	}
-	if info.Policy, err = s.Policy(ctx, p); err != nil {
+	err = s.dir.ReadAccounts(ctx, p, func(ctx context.Context, r *directory.AccountReader) (err error) {
+		if info.Policy, err = r.Policy(ctx); err == nil {
+			info.LDAP, err = r.LDAPEnabled(ctx)
+		}
+		return err
+	})
+	if err != nil {
 		return info, err
 	}
 	provider, found, err := s.dir.SSOProvider(ctx, p)

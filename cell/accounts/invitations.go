@@ -46,7 +46,7 @@ func (s *Service) Invite(ctx context.Context, c Caller, in chat.InvitationReques
 		for _, email := range emails {
 			v := issued{template, rand.Text()}
 			v.ID, v.Email = ids.New(ids.Invitation), email
-			skip, err := s.putInvitation(ctx, t, &v, "invitation.create")
+			skip, err := s.putInvitation(ctx, t, c, &v, "invitation.create")
 			switch {
 			case err != nil:
 				return err
@@ -56,7 +56,7 @@ func (s *Service) Invite(ctx context.Context, c Caller, in chat.InvitationReques
 				created = append(created, v)
 			}
 		}
-		return invitationLimits().take(ctx, t, len(created), s.now())
+		return invitationLimitsOf(c).take(ctx, t, len(created), s.now())
 	})
 	if err != nil {
 		return out, err
@@ -74,6 +74,8 @@ func (s *Service) newInvitation(ctx context.Context, c Caller, in chat.Invitatio
 		return v, problem.Field("role", "must be owner, admin, member or guest")
 	case isAdminRole(v.Role) && !c.Owner:
 		return v, errNeedsOwner()
+	case c.Member && (v.Role != chat.RoleMember || in.Reusable || len(in.ChannelIDs) > 0): // a link would outlive the member's access to a channel
+		return v, problem.New(problem.Denied, "only an admin can choose a role or channels, or create a reusable link; omit them")
 	case isAdminRole(v.Role) && in.Reusable:
 		return v, problem.Field("reusable", "is only for members and guests; invite each admin or owner separately")
 	case v.Role == chat.RoleGuest && len(in.ChannelIDs) == 0:
@@ -102,7 +104,12 @@ func errNeedsOwner() error {
 
 // putInvitation stores and audits an invitation, or returns the reason to skip its address. If an
 // account that has no credentials yet has the address, the invitation claims that account.
-func (s *Service) putInvitation(ctx context.Context, t *directory.AccountTx, v *issued, action string) (skip string, err error) {
+func (s *Service) putInvitation(ctx context.Context, t *directory.AccountTx, c Caller, v *issued, action string) (skip string, err error) {
+	if c.Member {
+		if skip, err := s.checkMemberInvitation(ctx, &t.AccountReader, v.Invitation); skip != "" || err != nil {
+			return skip, err
+		}
+	}
 	if v.Mail = ""; v.Email != "" {
 		a, _, err := findByAddress(ctx, &t.AccountReader, v.Email)
 		switch {
@@ -130,7 +137,7 @@ func (s *Service) putInvitation(ctx context.Context, t *directory.AccountTx, v *
 }
 
 // isClaimed reports whether a user can already sign in without an operator's help.
-func isClaimed(a directory.Account) bool { return a.Password != "" || a.HasSSO }
+func isClaimed(a directory.Account) bool { return a.Password != "" || a.HasSSO || a.HasLDAP }
 
 func auditInvitation(ctx context.Context, t *directory.AccountTx, actor topology.UserID, action string, v directory.Invitation) error {
 	recipient := cmp.Or(v.Email, "single-use link")
@@ -152,6 +159,11 @@ func (s *Service) publish(ctx context.Context, c Caller, created []issued) []cha
 		out[i].URL = s.url(chat.InvitationFragment, out[i].Token)
 	}
 	s.sendInvitations(ctx, c.Place, ws, inviter, created, out)
+	for i := range out {
+		if c.Member && out[i].Email != "" { // the link confirms the address, so only its recipient may have it
+			out[i].Token, out[i].URL = "", ""
+		}
+	}
 	return out
 }
 
@@ -191,14 +203,23 @@ func (s *Service) stateOf(ctx context.Context, r *directory.AccountReader, v dir
 
 // Invitations returns a page of the pending invitations, or of all, newest first. A page can be short
 // although more follow.
-func (s *Service) Invitations(ctx context.Context, p topology.Place, all bool, after string, limit int) (out chat.InvitationPage, err error) {
+func (s *Service) Invitations(ctx context.Context, p topology.Place, all bool, after string, limit int) (chat.InvitationPage, error) {
+	return s.InvitationsFor(ctx, Caller{Place: p}, all, after, limit)
+}
+
+// InvitationsFor is like Invitations, but a member gets only their own.
+func (s *Service) InvitationsFor(ctx context.Context, c Caller, all bool, after string, limit int) (out chat.InvitationPage, err error) {
+	var issuer topology.UserID
+	if c.Member {
+		issuer = c.User
+	}
 	var pendingAt time.Time
 	if !all {
 		pendingAt = s.now()
 	}
-	err = s.dir.ReadAccounts(ctx, p, func(ctx context.Context, r *directory.AccountReader) error {
+	err = s.dir.ReadAccounts(ctx, c.Place, func(ctx context.Context, r *directory.AccountReader) error {
 		out = chat.InvitationPage{Invitations: []chat.Invitation{}}
-		rows, err := r.Invitations(ctx, after, pendingAt, limit+1)
+		rows, err := r.InvitationsBy(ctx, issuer, after, pendingAt, limit+1)
 		if err != nil {
 			return err
 		}
@@ -232,14 +253,14 @@ func (s *Service) Resend(ctx context.Context, c Caller, id string) (chat.Invitat
 		ttl := v.Expires - v.Issuer.Created
 		v.Issuer = s.issuer(c)
 		v.Expires = v.Issuer.Created + ttl
-		skip, err := s.putInvitation(ctx, t, &v, "invitation.resend")
+		skip, err := s.putInvitation(ctx, t, c, &v, "invitation.resend")
 		if err != nil {
 			return err
 		}
 		if skip != "" {
 			return problem.New(problem.Conflict, "cannot resend the invitation for %s (%s); revoke it", v.Email, strings.ReplaceAll(skip, "_", " "))
 		}
-		return invitationLimits().take(ctx, t, 1, s.now())
+		return invitationLimitsOf(c).take(ctx, t, 1, s.now())
 	})
 	if err != nil {
 		return chat.Invitation{}, err
@@ -262,12 +283,14 @@ func (s *Service) Revoke(ctx context.Context, c Caller, id string) error {
 	})
 }
 
-// managedInvitation returns an invitation that the admin c may resend or revoke.
+// managedInvitation returns an invitation that c may resend or revoke.
 func managedInvitation(ctx context.Context, t *directory.AccountTx, c Caller, id string) (directory.Invitation, error) {
 	v, err := t.Invitation(ctx, id)
 	switch {
 	case err != nil:
 		return v, err
+	case c.Member && v.Issuer.User != c.User:
+		return v, problem.New(problem.NotFound, "no such invitation")
 	case isAdminRole(v.Role) && !c.Owner:
 		return v, errNeedsOwner()
 	case v.Uses > 0 && !v.Reusable:

@@ -70,7 +70,7 @@ func findResettable(ctx context.Context, r *directory.AccountReader, email strin
 	if err != nil || !confirmed || !isInUse(a) {
 		return directory.Account{}, err
 	}
-	if _, err = checkPasswordAllowed(ctx, r, a.User); problem.Is(err, problem.Denied) {
+	if err = checkLocalPasswordAllowed(ctx, r, a); problem.Is(err, problem.Denied) {
 		return directory.Account{}, nil
 	}
 	return a, err
@@ -92,7 +92,7 @@ func (s *Service) CreateReset(ctx context.Context, c Caller, u topology.UserID, 
 		if a, err = managedAccount(ctx, t, c, u); err != nil {
 			return err
 		}
-		if _, err := checkPasswordAllowed(ctx, &t.AccountReader, a.User); err != nil {
+		if err := checkLocalPasswordAllowed(ctx, &t.AccountReader, a); err != nil {
 			return err
 		}
 		if sendEmail && a.Email == "" {
@@ -205,6 +205,5 @@ func (s *Service) openReset(ctx context.Context, r *directory.AccountReader, tok
 	if !valid || a.Admits(time.UnixMicro(k.Issuer.Created)) != nil {
 		return k, a, problem.New(problem.NotFound, "this password reset link has expired or was already used; request a new one")
 	}
-	_, err = checkPasswordAllowed(ctx, r, a.User)
-	return k, a, err
+	return k, a, checkLocalPasswordAllowed(ctx, r, a)
 }

@@ -90,7 +90,7 @@ func (s *Service) DisableTOTP(ctx context.Context, c Caller, code string) error 
 	return s.withCode(ctx, c, code, "second_factor.disable", func(t *directory.AccountTx, a *directory.Account) error {
 		*a = withoutSecondFactor(*a)
 		policy, err := t.Policy(ctx)
-		if err != nil || !policy.RequireSecondFactor || a.Password == "" {
+		if err != nil || !policy.RequireSecondFactor || a.Password == "" && !a.HasLDAP {
 			return err
 		}
 		return t.EndSessions(ctx, a.ID, "", s.now())

@@ -3,6 +3,7 @@ package accounts
 import (
 	"context"
 	"crypto/rand"
+	"errors"
 	"slices"
 	"strings"
 	"time"
@@ -26,11 +27,11 @@ func (s *Service) SignIn(ctx context.Context, c Caller, in chat.PasswordSignIn) 
 	defer func() { s.metrics.countAttempt(stepPassword, err) }()
 	limits := passwordLimits(in.Login, c.Address)
 	var checked directory.Account
-	var matches bool
+	var matches, ldap bool
 	err = s.hasher.withSlot(ctx, c.Place.Workspace, func(slot hashSlot) error {
 		err := s.dir.ReadAccounts(ctx, c.Place, func(ctx context.Context, r *directory.AccountReader) (err error) {
 			if err = limits.check(ctx, r, s.now()); err == nil { // saves the hash; judge decides
-				checked, err = findWithPassword(ctx, r, in.Login)
+				checked, ldap, err = findWithPassword(ctx, r, in.Login)
 			}
 			return err
 		})
@@ -46,6 +47,7 @@ func (s *Service) SignIn(ctx context.Context, c Caller, in chat.PasswordSignIn) 
 	if err != nil {
 		return out, err
 	}
+	wrong := errWrongPassword()
 	err = s.update(ctx, c.Place, func(t *directory.AccountTx) (err error) {
 		var a directory.Account
 		if matches {
@@ -53,24 +55,34 @@ func (s *Service) SignIn(ctx context.Context, c Caller, in chat.PasswordSignIn) 
 				return err
 			}
 		}
-		wrong := problem.New(problem.Unauthentic, "the email address or password is wrong; check both, or reset your password")
 		if err := limits.judge(ctx, t, s.now(), func() bool { return matches && a.Password == checked.Password }, wrong); err != nil {
 			return err
 		}
 		out, err = s.afterPassword(ctx, t, ws, a, "password")
 		return err
 	})
+	if ldap && errors.Is(err, wrong) {
+		return s.signInWithLDAP(ctx, c, ws, in, checked.ID)
+	}
 	return out, err
 }
 
-// findWithPassword returns the account with a password for an email address or a user name, or the zero Account.
-func findWithPassword(ctx context.Context, r *directory.AccountReader, login string) (directory.Account, error) {
+func errWrongPassword() error {
+	return problem.New(problem.Unauthentic, "the email address or password is wrong; check both, or reset your password")
+}
+
+// findWithPassword returns the account with a local password for an email address or a user name, or the zero
+// Account, and whether LDAP is enabled.
+func findWithPassword(ctx context.Context, r *directory.AccountReader, login string) (_ directory.Account, ldap bool, err error) {
+	if ldap, err = r.LDAPEnabled(ctx); err != nil {
+		return directory.Account{}, false, err
+	}
 	find := r.AccountsByName
 	if login = foldLogin(login); strings.Contains(mailaddr.Normalize(login), "@") {
 		find = r.AccountsByEmail
 	}
 	all, err := find(ctx, login)
-	return preferred(slices.DeleteFunc(all, func(a directory.Account) bool { return a.Password == "" })), err
+	return preferred(slices.DeleteFunc(all, func(a directory.Account) bool { return localPassword(a, ldap) == "" })), ldap, err
 }
 
 // preferred chooses among accounts that share an address or a name, as imports can cause. An admin who

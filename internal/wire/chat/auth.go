@@ -37,6 +37,7 @@ type AuthInfo struct {
 	Policy    SignInPolicy     `json:"policy"`
 	SSO       bool             `json:"sso" doc:"true if single sign-on is configured"`
 	SSOLabel  string           `json:"sso_label,omitempty" doc:"name of the identity provider"`
+	LDAP      bool             `json:"ldap,omitempty" doc:"true if the password form also accepts the accounts of an LDAP server"`
 	Mail      bool             `json:"mail" doc:"true if the server can send invitations and password resets by email"`
 	Locked    bool             `json:"locked,omitempty" doc:"true after a forced failover or a restore, until an admin unlocks the workspace; only sign-in links work meanwhile"`
 }
@@ -121,6 +122,7 @@ type Account struct {
 	SecondFactor      bool            `json:"second_factor"`
 	RecoveryCodesLeft int             `json:"recovery_codes_left"`
 	HasSSO            bool            `json:"has_sso" doc:"true if the user is linked to an account at an identity provider"`
+	HasLDAP           bool            `json:"has_ldap,omitempty" doc:"true if the user signs in through the LDAP server; only an owner can then also have a local password"`
 	Emails            []AccountEmail  `json:"emails,omitempty" doc:"all of the user's addresses; the first is email"`
 }
 
@@ -200,6 +202,8 @@ type ResetLink struct {
 type SignInPolicy struct {
 	RequireSSO          bool `json:"require_sso" doc:"only owners can sign in with a password"`
 	RequireSecondFactor bool `json:"require_second_factor" doc:"a sign-in with a password also needs a TOTP code; users enroll at their next sign-in"`
+
+	MaxSessionAgeSeconds *int64 `json:"max_session_age_seconds,omitempty" doc:"a session ends this long after its sign-in, from 60 s to 365 days; 0 removes the limit, and a request without the field keeps it"`
 }
 
 // PolicyResult is the response to a change of the sign-in policy.
