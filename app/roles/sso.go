@@ -13,7 +13,7 @@ import (
 
 // SSO configures single sign-on.
 type SSO struct {
-	AllowPrivate bool `yaml:"allow_private" doc:"allow identity providers at private and loopback addresses, and over plain HTTP; any workspace owner can then make the cell send requests to its own network"`
+	AllowPrivate bool `yaml:"allow_private" doc:"allow identity providers and LDAP servers at private and loopback addresses, and providers over plain HTTP; any workspace owner can then make the cell send requests to its own network"`
 
 	proxy *outbound.Proxy
 }
@@ -22,5 +22,12 @@ func (w *cell) addSSO(deps *api.Deps) error {
 	client := push.NewClient(push.ClientOptions{Policy: push.Policy{AllowPrivate: w.SSO.AllowPrivate}, Proxy: w.SSO.proxy})
 	w.add(lifecycle.Part{Name: "identity provider client", Run: untilDone(func(context.Context) (func(), error) { return client.Close, nil })})
 	deps.SSO = sso.New(sso.Deps{Directory: w.cached, Accounts: deps.Accounts, Client: client, Now: time.Now, Log: w.log})
+	return nil
+}
+
+func (w *cell) addLDAP(deps *api.Deps) error {
+	deps.LDAP = api.NewLDAP(*deps, outbound.Guard{Policy: outbound.Policy{AllowPrivate: w.SSO.AllowPrivate}, Proxy: w.SSO.proxy})
+	w.metrics.newRegistry("ldap").MustRegister(deps.LDAP.Collectors()...)
+	w.add(lifecycle.Part{Name: "LDAP synchronization", Run: deps.LDAP.Run})
 	return nil
 }
