@@ -24,7 +24,7 @@ func testErasure(t *testing.T, c *cluster) {
 	w := newBackedUp(c, "eu-1")
 	requireErased := func(when string) {
 		t.Helper()
-		ann := w.client("ann")
+		ann, admin := w.client("ann"), w.client("")
 		view := strings.Join(w.view(ann), "\n")
 		for _, text := range []string{`"bob"`, "which zeppelin", "between us", "plan.txt"} {
 			if strings.Contains(view, text) {
@@ -36,7 +36,7 @@ func testErasure(t *testing.T, c *cluster) {
 		}
 		w.awaitSearch(ann, "zeppelin", 2) // ann's own
 		w.c.until("the erasure is done", func() bool {
-			status, err := ann.Erasure(t.Context(), w.users["bob"])
+			status, err := admin.Erasure(t.Context(), w.users["bob"])
 			return err == nil && status.Done
 		})
 	}
