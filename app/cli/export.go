@@ -18,7 +18,7 @@ import (
 )
 
 func exportCommand() *cobra.Command {
-	return group("export", "Export a workspace's data", exportSlackCommand())
+	return group("export", "Export a workspace's data, or your own", exportSlackCommand(), exportPersonalCommand())
 }
 
 // exportJob holds the flags of `export slack`.
@@ -50,29 +50,16 @@ func exportSlackCommand() *cobra.Command {
 }
 
 func (j *exportJob) run(cmd *cobra.Command, c *client.Client, args []string) error {
-	json, err := asJSON(cmd)
+	c, err := longLivedClient(cmd, c, *j.workspace, j.owner, j.private)
 	if err != nil {
-		return err
-	}
-	if json && args[0] == "-" {
-		return usage("-o json needs standard output; export to a file instead of -")
-	}
-	if c, err = j.longLivedClient(cmd, c); err != nil {
 		return err
 	}
 	defer c.Close()
 	var totals exporter.Totals
-	write := func(out io.Writer) (err error) {
+	err = writeExport(cmd, args[0], func(out io.Writer) (err error) {
 		totals, err = j.export(cmd, c, out)
 		return err
-	}
-	if args[0] == "-" {
-		err = write(cmd.OutOrStdout())
-	} else if info, statErr := os.Lstat(args[0]); statErr == nil && !info.Mode().IsRegular() {
-		err = usage("%s is not a regular file; name a ZIP file, or - for standard output", args[0])
-	} else {
-		err = writeWholeFile(args[0], write)
-	}
+	})
 	if err != nil {
 		return err
 	}
@@ -80,22 +67,38 @@ func (j *exportJob) run(cmd *cobra.Command, c *client.Client, args []string) err
 	return showJSON(cmd, totals)
 }
 
-// longLivedClient returns a client whose credential lasts for the whole export. With an operator
-// token, c has only a short-lived service token.
-func (j *exportJob) longLivedClient(cmd *cobra.Command, c *client.Client) (*client.Client, error) {
+// writeExport lets write fill the file at path, or standard output if path is "-".
+func writeExport(cmd *cobra.Command, path string, write func(io.Writer) error) error {
+	switch json, err := asJSON(cmd); {
+	case err != nil:
+		return err
+	case path == "-" && json:
+		return usage("-o json needs standard output; export to a file instead of -")
+	case path == "-":
+		return write(cmd.OutOrStdout())
+	}
+	if info, err := os.Lstat(path); err == nil && !info.Mode().IsRegular() {
+		return usage("%s is not a regular file; name a ZIP file, or - for standard output", path)
+	}
+	return writeWholeFile(path, write)
+}
+
+// longLivedClient returns a client whose credential lasts for a whole export or erasure. With an operator
+// token, c has only a short-lived service token. owner and private are the flags of `export slack`.
+func longLivedClient(cmd *cobra.Command, c *client.Client, workspace, owner string, private bool) (*client.Client, error) {
 	s, err := loadSession(cmd)
 	if err != nil {
 		return nil, err
 	}
 	if isWorkspaceToken(s.token) {
-		if j.owner != "" {
+		if owner != "" {
 			return nil, usage("--as requires an operator token")
 		}
 		return c, nil
 	}
-	request := &controlv1.IssueTokenRequest{Workspace: *j.workspace, Role: token.RoleAdmin, TtlSeconds: int64(chat.ExportLife.Seconds()), Purpose: s.purpose}
-	if j.owner != "" {
-		u, err := findUser(cmd.Context(), c, j.owner)
+	request := &controlv1.IssueTokenRequest{Workspace: workspace, Role: token.RoleAdmin, TtlSeconds: int64(chat.ExportLife.Seconds()), Purpose: s.purpose}
+	if owner != "" {
+		u, err := findUser(cmd.Context(), c, owner)
 		if err != nil {
 			return nil, err
 		}
@@ -103,7 +106,7 @@ func (j *exportJob) longLivedClient(cmd *cobra.Command, c *client.Client) (*clie
 			return nil, problem.New(problem.Denied, "user %s is not an active owner of the workspace; `parley user list` shows the roles", u.Name)
 		}
 		request.UserId = string(u.ID)
-	} else if j.private {
+	} else if private {
 		return nil, usage("--private requires a workspace owner; add --as NAME, or sign in as one with `parley login`")
 	}
 	control, err := s.control()
@@ -127,8 +130,14 @@ func (j *exportJob) export(cmd *cobra.Command, c *client.Client, out io.Writer) 
 		return exporter.Totals{}, err
 	}
 	var p exporter.Progress
+	defer watchExport(cmd.ErrOrStderr(), "top-level messages exported", &p).stop()
+	return exporter.Write(cmd.Context(), out, source.Export, source, &p)
+}
+
+// watchExport displays an export's progress. The caller must call stop.
+func watchExport(out io.Writer, label string, p *exporter.Progress) *progress {
 	var started atomic.Pointer[progress]
-	bar := watchProgress(cmd.ErrOrStderr(), "top-level messages exported", 0, func() int64 {
+	bar := watchProgress(out, label, 0, func() int64 {
 		if bar := started.Load(); bar != nil {
 			bar.total.Store(p.Total.Load())
 			if n := p.FileBytes.Load(); n > 0 {
@@ -138,8 +147,7 @@ func (j *exportJob) export(cmd *cobra.Command, c *client.Client, out io.Writer) 
 		return p.Done.Load()
 	})
 	started.Store(bar)
-	defer bar.stop()
-	return exporter.Write(cmd.Context(), out, source.Export, source, &p)
+	return bar
 }
 
 func (j *exportJob) printTotals(out io.Writer, t exporter.Totals) {

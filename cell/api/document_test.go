@@ -79,6 +79,8 @@ func matches(template, path string) bool {
 func (d *document) wrong(s schema, v any, at string) string {
 	if s.Ref != "" {
 		s = d.Components.Schemas[s.Ref[strings.LastIndexByte(s.Ref, '/')+1:]]
+	} else if s.Type == nil { // the schema of json.RawMessage allows any value
+		return ""
 	}
 	is := map[string]bool{}
 	switch t := s.Type.(type) {

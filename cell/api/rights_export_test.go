@@ -14,6 +14,7 @@ func (c *cell) addExport(d *api.Deps) {
 // No caller has started the export in these paths. TestExport_Permissions covers one that exists.
 func exportRights() rights {
 	const one = "GET /api/v1/admin/exports/{export_id}"
+	const personal = "GET /api/v1/users/me/exports/{export_id}"
 	refused := [5]int{403, 403, 403, 403, 401}
 	return rights{
 		"POST /api/v1/admin/exports":            {"{}", [5]int{403, 403, 201, 201, 401}},
@@ -23,5 +24,10 @@ func exportRights() rights {
 		one + "/channels/{channel_id}/members":  {nil, refused},
 		one + "/channels/{channel_id}/messages": {nil, refused},
 		one + "/download":                       {nil, [5]int{edges, edges, edges, edges, edges}},
+
+		"POST /api/v1/users/me/exports": {nil, [5]int{201, 201, 201, 403, 401}},
+		personal:                        {nil, refused},
+		personal + "/sections/{name}":   {nil, refused},
+		personal + "/download":          {nil, [5]int{edges, edges, edges, edges, edges}},
 	}
 }

@@ -1,4 +1,4 @@
-// Package export gives admins audited read access to all data of a workspace.
+// Package export gives admins audited read access to all data of a workspace, and users to their own channels.
 //
 // An export has no state of its own. Its ID holds its terms, signed with a key in the workspace's
 // settings, so it stays valid when the workspace moves.
@@ -26,11 +26,25 @@ type Service struct {
 	Now       func() time.Time
 }
 
-// Caller is an admin or a service token.
+// PersonalAction is the audit action for the start of a personal export.
+const PersonalAction = "export.start_personal"
+
+// Caller is an admin or a service token, or any user if Personal is set.
 type Caller struct {
 	Place topology.Place
 	User  topology.UserID // empty for a service token
 	Owner bool
+	// Personal limits the export to the channels that User can read without admin rights.
+	Personal bool
+}
+
+// secret returns the key that signs c's exports. Personal exports have their own, so that no release
+// accepts the ID of one for an export of the workspace.
+func (c Caller) secret(key string) []byte {
+	if c.Personal {
+		key += "/personal"
+	}
+	return []byte(key)
 }
 
 // mayReadPrivate returns an error unless c is a user who owns the workspace.
@@ -53,7 +67,9 @@ func signingKey() directory.SettingKey { return directory.SettingKey{Name: "expo
 // Start records an export in the audit log and returns it.
 func (s *Service) Start(ctx context.Context, c Caller, private bool) (chat.Export, error) {
 	entry := directory.AuditEntry{Actor: c.User, Action: "export.start", Detail: "public channels"}
-	if private {
+	if c.Personal {
+		entry.Action, entry.Detail = PersonalAction, ""
+	} else if private {
 		if err := c.mayReadPrivate(); err != nil {
 			return chat.Export{}, err
 		}
@@ -69,7 +85,7 @@ func (s *Service) Start(ctx context.Context, c Caller, private bool) (chat.Expor
 	now := s.Now()
 	t := terms{Private: private, Started: chat.Timestamp(now.UnixMicro())}
 	t.Subject, t.ExpiresAt = string(c.User), jwt.NewNumericDate(now.Add(chat.ExportLife))
-	id, err := jwt.NewWithClaims(jwt.SigningMethodHS256, t).SignedString([]byte(key))
+	id, err := jwt.NewWithClaims(jwt.SigningMethodHS256, t).SignedString(c.secret(key))
 	return t.toWire(id, c), err
 }
 
@@ -87,7 +103,7 @@ func (s *Service) Open(ctx context.Context, c Caller, id string) (*Reader, error
 		return nil, err
 	}
 	var t terms
-	_, err = jwt.ParseWithClaims(id, &t, func(*jwt.Token) (any, error) { return []byte(key), nil },
+	_, err = jwt.ParseWithClaims(id, &t, func(*jwt.Token) (any, error) { return c.secret(key), nil },
 		jwt.WithValidMethods([]string{jwt.SigningMethodHS256.Name}), jwt.WithExpirationRequired(), jwt.WithTimeFunc(s.Now))
 	switch {
 	case key != "" && errors.Is(err, jwt.ErrTokenExpired):
@@ -100,5 +116,5 @@ func (s *Service) Open(ctx context.Context, c Caller, id string) (*Reader, error
 			return nil, err
 		}
 	}
-	return &Reader{Export: t.toWire(id, c), s: s, place: c.Place}, nil
+	return &Reader{Export: t.toWire(id, c), s: s, place: c.Place, caller: c}, nil
 }

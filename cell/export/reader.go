@@ -13,8 +13,9 @@ import (
 type Reader struct {
 	Export chat.Export
 
-	s     *Service
-	place topology.Place
+	s      *Service
+	place  topology.Place
+	caller Caller
 }
 
 // channelsPerPage limits the directory and channel server reads of one request.
@@ -43,6 +44,9 @@ func cursorAfter[T ~string](ids []T, limit int) string {
 
 // Channel returns a channel of the export, or NotFound.
 func (r *Reader) Channel(ctx context.Context, id topology.ChannelID) (directory.Channel, error) {
+	if r.caller.Personal {
+		return directory.Readable(ctx, r.s.Directory, r.place, r.caller.User, false, id)
+	}
 	row, err := r.s.Directory.Channel(ctx, r.place, id)
 	if problem.Is(err, problem.NotFound) || err == nil && (row.Importing || row.Deleting || row.Private && !r.Export.Private) {
 		return directory.Channel{}, problem.New(problem.NotFound, "no such channel")

@@ -13,6 +13,7 @@
   import { playSound } from '../sound'
   import { t } from '../t'
   import { formatShort } from '../time'
+  import PersonalExport from './PersonalExport.svelte'
 
   let { workspace, onclose }: { workspace: Workspace; onclose: () => void } = $props()
   const nav = getNavigation()
@@ -124,6 +125,8 @@
       <Notice kind="bad">{err instanceof Error ? err.message : String(err)}</Notice>
     {/await}
   </section>
+
+  <section><PersonalExport {workspace} /></section>
 
   <p class="licences"><a href="/licenses.md" target="_blank">{t.licences}</a></p>
 </Dialog>

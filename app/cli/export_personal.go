@@ -1,0 +1,66 @@
+package cli
+
+import (
+	"io"
+
+	"github.com/spf13/cobra"
+
+	"parley/client"
+	"parley/internal/bytesize"
+	"parley/internal/slack/exporter"
+)
+
+func exportPersonalCommand() *cobra.Command {
+	cmd := &cobra.Command{
+		Use: "personal FILE", Short: "Export your own data as a ZIP file", Args: exactArgs("FILE"),
+		Long: "Export your profile, settings, drafts, messages, reactions and files. The export has no messages of\n" +
+			"other users, and nothing from channels that you can no longer read. FILE is replaced only once the\n" +
+			"export is complete; use - for standard output. The workspace's audit log records every export.\n\n" + userAuthHelp,
+		Example: `  # Export the data of the signed-in user
+  parley export personal my-data.zip
+
+  # As an operator, export the data of bob
+  parley export personal bob.zip --workspace acme --user bob`,
+	}
+	user := addUserFlags(cmd, "", "")
+	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+		s, err := loadSession(cmd)
+		if err != nil {
+			return err
+		}
+		token, err := user.resolveToken(cmd, s)
+		if err != nil {
+			return err
+		}
+		edges, err := s.edgeClients(token, "")
+		if err != nil {
+			return err
+		}
+		defer edges[0].Close()
+		return s.explainEndedLogin(token, exportPersonal(cmd, edges[0], args[0]))
+	}
+	return cmd
+}
+
+func exportPersonal(cmd *cobra.Command, c *client.Client, path string) error {
+	var totals exporter.PersonalTotals
+	err := writeExport(cmd, path, func(out io.Writer) error {
+		source, err := c.StartPersonalExport(cmd.Context())
+		if err != nil {
+			return err
+		}
+		var p exporter.Progress
+		defer watchExport(cmd.ErrOrStderr(), "channels searched", &p).stop()
+		totals, err = exporter.WritePersonal(cmd.Context(), out, source.Export, source, &p)
+		return err
+	})
+	if err != nil {
+		return err
+	}
+	printf(cmd.ErrOrStderr(), "exported the account's data; messages and reactions: %d, files: %d (%s)\n",
+		totals.Items["messages_and_reactions"], totals.Files, bytesize.Format(totals.FileBytes))
+	if totals.Removed > 0 {
+		printf(cmd.ErrOrStderr(), "files that were deleted or became unreadable during the export, and are missing: %d\n", totals.Removed)
+	}
+	return showJSON(cmd, totals)
+}
