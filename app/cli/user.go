@@ -16,7 +16,7 @@ import (
 )
 
 func userCommand() *cobra.Command {
-	c := group("user", "Manage the users of a workspace", userCreate(), userList(), userDeactivate(), userRestore(),
+	c := group("user", "Manage the users of a workspace", userCreate(), userList(), userDeactivate(), userRestore(), userErase(),
 		userSignOut(), userLink(), userEmail(), userRole(), userResetPassword(), userResetSecondFactor())
 	c.Long = "Manage the users of a workspace.\n\n" +
 		"These commands require --workspace and an operator token. Alternatively, pass a workspace admin\n" +
@@ -95,7 +95,9 @@ func userTable(rows ...chat.User) table {
 		if u.Bot {
 			role = "bot"
 		}
-		if u.Inactive {
+		if u.Erased {
+			state = "erased"
+		} else if u.Inactive {
 			state = "deactivated"
 		}
 		t.add(string(u.ID), u.Name, orDash(u.DisplayName), role, state)
