@@ -544,6 +544,95 @@ test('deactivating an admin offers to replace the secrets that they received', a
   await cluster.run('webhook', 'revoke', replaced, '--workspace', 'acme')
 })
 
+test('a member exports their data, and the owner erases them', async () => {
+  await cluster.run(
+    'user',
+    'create',
+    'zelda',
+    '--display-name',
+    'Zelda Quill',
+    '--channel',
+    'general',
+    '--workspace',
+    'acme',
+  )
+  const zelda = await User.createSignedIn(browser, await cluster.link('zelda'))
+  const reader = await User.createSignedIn(browser, await cluster.link('ann'))
+  for (const user of [zelda, reader]) {
+    onTestFinished(() => user.close())
+    user.context.setDefaultTimeout(timeout)
+    await user.page.emulateMedia({ reducedMotion: 'reduce' })
+    await user.open('general')
+  }
+  await zelda.post('My last words')
+  await reader.sees('Zelda Quill')
+  const stored = () => expect.poll(() => reader.storedData(), { timeout })
+  await stored().toContain('Zelda Quill')
+  await stored().toContain('My last words')
+
+  await choose(zelda.page, 'Menu', 'Preferences')
+  await zelda.page.route('**/download?*', (route) => route.fulfill({ status: 429 }), { times: 1 })
+  await button(zelda.page, 'Export my data').click()
+  await shows(zelda.page, 'Other exports are in progress')
+  const [file] = await Promise.all([zelda.page.waitForEvent('download'), button(zelda.page, 'Export my data').click()])
+  expect(readFileSync(await file.path(), 'latin1')).toContain('messages_and_reactions.json')
+  for (const width of ['laptop', 'phone'] as const) {
+    await zelda.page.setViewportSize(widths[width])
+    await zelda.page.getByText('The download has started').scrollIntoViewIfNeeded()
+    expect.soft(await defects(zelda.page, `personal-export-${width}`)).toEqual([])
+  }
+
+  await open('members')
+  await findMember('zelda')
+  await choose(page, 'Actions for Zelda Quill', 'Erase account')
+  await shows(dialog(), '1 message and 0 files')
+  expect(await button(dialog(), 'Erase account').isDisabled()).toBe(true)
+  await page.getByLabel('Type zelda to confirm').fill('zelda')
+  await inspect('erase')
+  await confirm('Erase account')
+  await shows(dialog(), 'The erasure is complete.')
+  await confirm('Done')
+  await reader.sees('Deleted user')
+  await reader.sees('My last words')
+  await stored().not.toMatch(/zelda/i)
+  await gone(zelda.page.getByText('My last words'))
+
+  await findMember('deleted')
+  await rows('Members').locator('[data-initials=DU]').waitFor()
+  await choose(page, 'Actions for Deleted user', 'Delete messages and files')
+  const name = /deleted-\w+/.exec(await dialog().innerText())?.[0] ?? ''
+  await page.getByLabel(`Type ${name} to confirm`).fill(name)
+  await confirm('Delete messages and files')
+  await shows(dialog(), 'Deleted: 1 message and 0 files')
+  await inspect('erasure-status')
+  await gone(reader.page.getByText('My last words'))
+  await stored().not.toContain('My last words')
+  expect([...zelda.errors, ...reader.errors]).toEqual([])
+})
+
+test('an owner creates, replaces and revokes the SCIM token', async () => {
+  await open('directory')
+  await button(page, 'Create token').click()
+  const [url, first] = [await valueOf('SCIM URL'), await valueOf('SCIM token')]
+  const provision = async (token: string) => (await post(`${url}/Users`, { userName: 'mia.berg' }, token)).status
+  await inspect('scim-token')
+  await confirm('Done')
+  expect(await provision(first)).toBe(201)
+
+  await button(page, 'Replace token').click()
+  await button(dialog(), 'Replace token').click()
+  const second = await valueOf('SCIM token')
+  await confirm('Done')
+  await shows(page, '1 account and 0 groups provisioned')
+  await inspect('scim')
+  expect([await provision(first), await provision(second)]).toEqual([401, 409])
+
+  await button(page, 'Revoke token').click()
+  await confirm('Revoke token')
+  await shows(page, 'your provider cannot deactivate accounts')
+  expect(await provision(second)).toBe(401)
+})
+
 test('the pages are translated', async () => {
   await page.evaluate(() => localStorage.setItem('parley.language', 'de'))
   await open('audit')

@@ -42,7 +42,8 @@ export class UserModel implements User {
   }
 
   get label() {
-    const { label, missing } = this.#displayed
+    const { label, missing, profile } = this.#displayed
+    if (profile?.erased) return t.erasedUser
     return label || (missing ? t.unknownUser : '')
   }
   get presence() {

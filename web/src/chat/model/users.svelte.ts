@@ -141,6 +141,7 @@ export class UserCache {
       this.#idsByDisplayName.get(was)?.delete(u.id)
       if (now) this.#idsByDisplayName.set(now, (this.#idsByDisplayName.get(now) ?? new Set<string>()).add(u.id))
       if (this.#idByName.get(name) !== u.id) this.namesVersion++
+      if (this.#idByName.get(fold(p.name)) === u.id) this.#idByName.delete(fold(p.name))
       this.#idByName.set(name, u.id)
       p.update({ profile: u, label: u.name })
       affected.add(was).add(now).add(name)

@@ -84,6 +84,7 @@ export interface WireUser {
   name: string
   display_name: string
   inactive?: boolean
+  erased?: boolean
   admin?: boolean
   owner?: boolean
   guest?: boolean
@@ -249,6 +250,7 @@ export interface ChannelChange {
   user_ids?: string[]
   channel?: WireChannel
   settings?: ChannelSettings
+  by?: string
   closed?: boolean
 }
 

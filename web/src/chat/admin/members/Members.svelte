@@ -1,5 +1,6 @@
 <script lang="ts">
   import { Ellipsis, MailPlus, UserPlus, Users } from 'lucide'
+  import { tick } from 'svelte'
   import Button from '../../../ui/Button.svelte'
   import Field from '../../../ui/Field.svelte'
   import Menu, { type MenuItem } from '../../../ui/Menu.svelte'
@@ -20,8 +21,11 @@
   import { getMethods } from '../sign-in/api'
   import { a } from '../strings'
   import Summary from '../Summary.svelte'
-  import { listMembers, resetSecondFactor, setStatus, unlinkSso, type Member } from './api'
+  import { eraseUser, listMembers, resetSecondFactor, setStatus, unlinkSso, type Member } from './api'
   import EditRole from './EditRole.svelte'
+  import EraseUser from './EraseUser.svelte'
+  import { erasureText } from './erasure-strings'
+  import ErasureStatus from './ErasureStatus.svelte'
   import ResetPassword from './ResetPassword.svelte'
   import RotateSecrets from './RotateSecrets.svelte'
 
@@ -33,11 +37,17 @@
   loadOnChange(() => ({ ...filter }), members.first)
   const methods = loaded(() => getMethods(workspace))
 
-  let dialog = $state.raw<{ kind: 'role' | 'password' | 'secrets'; member: Member; name: string }>()
+  let dialog = $state.raw<{
+    kind: 'role' | 'password' | 'secrets' | 'erase' | 'erasure'
+    member: Member
+    name: string
+  }>()
   let invitingAll = $state(false)
   const onclose = () => (dialog = undefined)
 
-  const nameOf = (member: Member) => member.display_name || member.name
+  // Reading the label subscribes to the profile, which replaces an erased member's cached name and initials.
+  const nameOf = (member: Member) =>
+    member.erased ? workspace.user(member.id).label : member.display_name || member.name
 
   async function apply(request: Promise<unknown>, confirmation: string) {
     await request
@@ -55,6 +65,16 @@
     )
   }
 
+  async function erase(content: boolean) {
+    if (!dialog) return
+    const confirmed = dialog
+    await eraseUser(workspace, confirmed.member.id, content)
+    void members.load()
+    dialog = { ...confirmed, kind: 'erasure' }
+    // The form closes the current dialog unless it has been replaced.
+    await tick()
+  }
+
   function actionsFor(member: Member): (MenuItem | 'line')[] {
     const { me } = workspace
     const { id } = member
@@ -67,12 +87,17 @@
 
     if (member.bot) return [{ label: a.manageIntegrations, onselect: () => nav.openAdmin('integrations') }]
     if (member.admin && !me.owner && id !== me.id) return []
+    const opens = (label: string, kind: 'secrets' | 'erase' | 'erasure'): MenuItem => ({
+      label,
+      danger: kind === 'erase',
+      onselect: () => (dialog = { kind, member, name }),
+    })
+    const secrets = opens(a.reviewSecrets, 'secrets')
+    const erasure = me.owner ? [opens(member.erased ? erasureText.deleteContent : erasureText.erase, 'erase')] : []
+    if (member.erased) return [opens(erasureText.status, 'erasure'), secrets, ...erasure]
     if (member.inactive) {
       const onselect = () => toastOnError(apply(setStatus(workspace, id, 'restore'), a.restored(name)))
-      return [
-        { label: a.restore, onselect },
-        { label: a.reviewSecrets, onselect: () => (dialog = { kind: 'secrets', member, name }) },
-      ]
+      return [{ label: a.restore, onselect }, secrets, ...erasure]
     }
     const role = {
       label: member.guest ? a.changeRoleOrChannels : a.changeRole,
@@ -89,6 +114,7 @@
       confirmed('signOut', () => setStatus(workspace, id, 'sign_out')),
       'line',
       { ...confirmed('deactivate', () => deactivate(member)), danger: true },
+      ...erasure,
     ]
   }
 </script>
@@ -117,8 +143,8 @@
       >
         <Tag text={t.roles[roleOf(member)]} />
         {#if member.id === workspace.me.id}<Tag text={t.you} />{/if}
-        {#if member.inactive}<Tag text={t.deactivated} warn />{/if}
-        {#if member.never_signed_in}<Tag text={a.statuses.never_signed_in} />{/if}
+        {#if member.inactive}<Tag text={member.erased ? erasureText.erased : t.deactivated} warn />{/if}
+        {#if member.never_signed_in && !member.erased}<Tag text={a.statuses.never_signed_in} />{/if}
       </Summary>
       {#if items.length > 0}<Menu icon={Ellipsis} label={a.actionsFor(nameOf(member))} align="end" {items} />{/if}
     {/snippet}
@@ -131,6 +157,10 @@
   <EditRole {workspace} member={dialog.member} name={dialog.name} onsaved={members.load} {onclose} />
 {:else if dialog?.kind === 'secrets'}
   {#if !nav.overlay}<RotateSecrets {workspace} member={dialog.member} name={dialog.name} {onclose} />{/if}
+{:else if dialog?.kind === 'erase'}
+  <EraseUser {workspace} member={dialog.member} name={dialog.name} onconfirm={erase} {onclose} />
+{:else if dialog?.kind === 'erasure'}
+  <ErasureStatus {workspace} userId={dialog.member.id} {onclose} />
 {:else if dialog}
   <ResetPassword {workspace} member={dialog.member} name={dialog.name} mail={!!methods.value?.mail} {onclose} />
 {/if}

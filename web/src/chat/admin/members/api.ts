@@ -73,3 +73,39 @@ export function resetSecondFactor({ api }: Workspace, id: string): Promise<unkno
 export function unlinkSso({ api }: Workspace, id: string): Promise<unknown> {
   return api.call('DELETE', `/api/v1/admin/sso/identities/${encodeURIComponent(id)}`)
 }
+
+interface ErasureCounts {
+  messages: number
+  files: number
+  channels: number
+  channels_done: number
+}
+
+export interface Erasure extends ErasureCounts {
+  content: boolean
+  done: boolean
+}
+
+export interface ErasurePreview extends ErasureCounts {
+  file_bytes: number
+  next?: string
+}
+
+/** Counts a user's messages and files in the next part of the history, and adds them to the earlier totals. */
+export async function previewErasure(
+  { api }: Workspace,
+  id: string,
+  earlier?: ErasurePreview,
+): Promise<ErasurePreview> {
+  const page = await api.get<ErasurePreview>(`${userPath(id)}/erasure/preview`, { after: earlier?.next })
+  for (const key of ['messages', 'files', 'file_bytes'] as const) page[key] += earlier?.[key] ?? 0
+  return page
+}
+
+export function eraseUser({ api }: Workspace, id: string, content: boolean): Promise<Erasure> {
+  return api.call('PUT', `${userPath(id)}/erasure`, { body: { content } })
+}
+
+export function getErasure({ api }: Workspace, id: string): Promise<Erasure> {
+  return api.get(`${userPath(id)}/erasure`)
+}
