@@ -110,9 +110,9 @@ func (r *reader) readLine(raw []byte) error {
 	var l lineJSON
 	err := r.decode(raw, &l)
 	switch {
-	case !r.started && l.Type != "version":
+	case !r.started && err == nil && l.Type != "version":
 		return r.errorf(`the first line is not {"type":"version","version":1}: is this a Mattermost bulk export?`)
-	case l.Type != "" && !l.isKnown(): // its fields may have any type
+	case r.started && l.Type != "" && !l.isKnown(): // its fields may have any type
 		r.warn(slack.NoteUnknownLine, 1, l.Type)
 	case err != nil:
 		return err
@@ -165,7 +165,7 @@ func (r *reader) decode(raw []byte, to any) error {
 		return r.errorf("%s cannot be a JSON %.40s; correct or remove the line", cmp.Or(wrong.Field, "an entry"), wrong.Value)
 	}
 	if err != nil {
-		return r.errorf("invalid JSON: %v; correct or remove the line", err)
+		return r.errorf("invalid JSON: %v; a Mattermost bulk export has one JSON object per line", err)
 	}
 	return nil
 }
