@@ -23,6 +23,8 @@ type metrics struct {
 	hashQueue      prometheus.Gauge
 	hashSeconds    prometheus.Histogram
 	hashRejections prometheus.Counter
+
+	expiredSessions prometheus.Counter
 }
 
 func newMetrics(r prometheus.Registerer) *metrics {
@@ -33,6 +35,9 @@ func newMetrics(r prometheus.Registerer) *metrics {
 		mail: prometheus.NewCounterVec(prometheus.CounterOpts{
 			Name: "parley_sign_in_emails_total", Help: "Invitations, password resets and other account emails, by outcome: sent or failed.",
 		}, []string{"outcome"}),
+		expiredSessions: prometheus.NewCounter(prometheus.CounterOpts{
+			Name: "parley_sign_in_sessions_expired_total", Help: "Sessions that were revoked in the background because they reached the maximum age.",
+		}),
 		hashQueue: prometheus.NewGauge(prometheus.GaugeOpts{
 			Name: "parley_password_hash_queue_length", Help: "Requests that are waiting to hash a password.",
 		}),
@@ -52,7 +57,7 @@ func newMetrics(r prometheus.Registerer) *metrics {
 	m.mail.WithLabelValues("sent")
 	m.mail.WithLabelValues("failed")
 	if r != nil {
-		r.MustRegister(m.attempts, m.mail, m.hashQueue, m.hashSeconds, m.hashRejections)
+		r.MustRegister(m.attempts, m.mail, m.expiredSessions, m.hashQueue, m.hashSeconds, m.hashRejections)
 	}
 	return m
 }
