@@ -115,8 +115,8 @@ compile:
 compile: OMIT = $(TOOLING)
 
 .PHONY: test-tools
-test-tools: ## Install the outside programs that tests run against: mailpit, http_ece, Pebble, an OIDC provider, Slack's SDKs, Alertmanager, nginx and Caddy
-	for program in mailpit http-ece pebble oidc-provider slack-clients alertmanager nginx caddy; do tools/engines/engines path $$program || exit; done
+test-tools: ## Install the outside programs that tests run against: mailpit, http_ece, Pebble, an OIDC provider, scim2-tester, Slack's SDKs, Alertmanager, nginx and Caddy
+	for program in mailpit http-ece pebble oidc-provider scim-tester slack-clients alertmanager nginx caddy slapd samba; do tools/engines/engines path $$program || exit; done
 
 # These packages test tools for benchmarks, drills and the manual. Each links the whole product, so almost every change would
 # rerun them. make test omits them, and make test-changed runs each when its own files change.

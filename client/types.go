@@ -77,6 +77,9 @@ type (
 	Envelope                    = chat.Envelope
 	EphemeralEvent              = chat.EphemeralEvent
 	EphemeralRequest            = chat.EphemeralRequest
+	Erasure                     = chat.Erasure
+	ErasurePreview              = chat.ErasurePreview
+	ErasureRequest              = chat.ErasureRequest
 	ErrorEvent                  = chat.ErrorEvent
 	Export                      = chat.Export
 	ExportChannel               = chat.ExportChannel
@@ -108,6 +111,16 @@ type (
 	InvitationPreview           = chat.InvitationPreview
 	InvitationRequest           = chat.InvitationRequest
 	InviteAllResponse           = chat.InviteAllResponse
+	LDAPChanges                 = chat.LDAPChanges
+	LDAPConfig                  = chat.LDAPConfig
+	LDAPRun                     = chat.LDAPRun
+	LDAPSchema                  = chat.LDAPSchema
+	LDAPSettings                = chat.LDAPSettings
+	LDAPSettingsRequest         = chat.LDAPSettingsRequest
+	LDAPStatus                  = chat.LDAPStatus
+	LDAPStep                    = chat.LDAPStep
+	LDAPSyncRequest             = chat.LDAPSyncRequest
+	LDAPTest                    = chat.LDAPTest
 	LinkPreview                 = chat.LinkPreview
 	LinkPreviewSettings         = chat.LinkPreviewSettings
 	LinkPreviews                = chat.LinkPreviews
@@ -133,6 +146,11 @@ type (
 	NotificationSettings        = chat.NotificationSettings
 	NotificationSettingsRequest = chat.NotificationSettingsRequest
 	OwnAccount                  = chat.OwnAccount
+	PermissionLevel             = chat.PermissionLevel
+	Permissions                 = chat.Permissions
+	PermissionsRequest          = chat.PermissionsRequest
+	PersonalExport              = chat.PersonalExport
+	PersonalExportPage          = chat.PersonalExportPage
 	PolicyResult                = chat.PolicyResult
 	PongEvent                   = chat.PongEvent
 	PostRequest                 = chat.PostRequest
@@ -165,6 +183,7 @@ type (
 	Role                        = chat.Role
 	RoleRequest                 = chat.RoleRequest
 	RunCommandRequest           = chat.RunCommandRequest
+	SCIMStatus                  = chat.SCIMStatus
 	SSOFinishRequest            = chat.SSOFinishRequest
 	SSOSettings                 = chat.SSOSettings
 	SSOSettingsRequest          = chat.SSOSettingsRequest
@@ -194,6 +213,7 @@ type (
 	ThreadStatusRequest         = chat.ThreadStatusRequest
 	TicketResponse              = chat.TicketResponse
 	Timestamp                   = chat.Timestamp
+	TopicChange                 = chat.TopicChange
 	TypingEvent                 = chat.TypingEvent
 	URev                        = topology.URev
 	UnfinishedUpload            = chat.UnfinishedUpload

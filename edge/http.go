@@ -394,7 +394,7 @@ func usesCredentialLimit(r *http.Request) bool {
 	path := r.URL.Path
 	switch r.Method {
 	case http.MethodPost:
-		return path == apiPrefix+"tickets" || path == apiPrefix+"links" || strings.HasPrefix(path, apiPrefix+"sessions/")
+		return path == apiPrefix+"tickets" || path == apiPrefix+"links" || path == apiPrefix+"admin/ldap/test" || strings.HasPrefix(path, apiPrefix+"sessions/")
 	case http.MethodPut:
 		return path == apiPrefix+"admin/sso"
 	default:

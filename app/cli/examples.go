@@ -68,6 +68,12 @@ var examples = map[string]string{
   # Import with the edited mapping
   parley import slack export.zip --workspace acme --users users.csv`,
 
+	"import mattermost": `  # Preview the import of one team, and save all warnings
+  parley import mattermost export.zip --workspace acme --team yard --dry-run --report report.json
+
+  # Import it
+  parley import mattermost export.zip --workspace acme --team yard`,
+
 	"import check": `  parley import check export.zip --workspace acme`,
 
 	"import list": `  parley import list --workspace acme`,

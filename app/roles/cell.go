@@ -67,11 +67,11 @@ type Cell struct {
 
 	Stores Engines `yaml:"stores" doc:"external databases. A store without one is embedded in the process and keeps its files in dir. A cell can run as several processes only if all five databases are configured"`
 
-	Secrets       Secrets       `yaml:"secrets" doc:"encryption of TOTP secrets, OIDC client secrets, signing secrets of apps and queued email in the directory"`
+	Secrets       Secrets       `yaml:"secrets" doc:"encryption of TOTP secrets, OIDC client secrets, LDAP bind passwords, signing secrets of apps and queued email in the directory"`
 	Files         Files         `yaml:"files" doc:"storage and limits of uploaded files"`
 	Backup        Backup        `yaml:"backup" doc:"continuous backup of the workspaces that this cell serves"`
 	Notifications Notifications `yaml:"notifications" doc:"push and email notifications"`
-	SSO           SSO           `yaml:"sso" doc:"single sign-on with OpenID Connect providers"`
+	SSO           SSO           `yaml:"sso" doc:"single sign-on with OpenID Connect providers, and LDAP"`
 
 	Outbound     outbound.Config `yaml:",inline"`
 	LinkPreviews LinkPreviews    `yaml:",inline"`
@@ -443,7 +443,7 @@ func (w *cell) wireServices() error {
 		Marks: marks, Search: &w.searches, Rebuild: w.rebuilder(w.index), Keys: w.registry.Keys, Now: time.Now, Log: w.log,
 		Moves: moves, Source: source, Standbys: standbys, Presence: w.presence, Tracer: w.tracer, Admission: w.admission,
 	}
-	for _, add := range []func(*api.Deps) error{w.addAccounts, w.addSSO, w.addLinkPreviews, w.addBots, w.addBotEvents, w.addBackup(source)} {
+	for _, add := range []func(*api.Deps) error{w.addAccounts, w.addSSO, w.addLDAP, w.addLinkPreviews, w.addBots, w.addBotEvents, w.addBackup(source)} {
 		if err := add(&deps); err != nil {
 			return err
 		}
@@ -451,6 +451,7 @@ func (w *cell) wireServices() error {
 	deps.Lost = &recovery.LostReader{Directory: w.cached.Directory, Channels: w.servers, Log: source}
 	deps.Restores = restore.NewReceiver(moves.Target(), w.servers, time.Now)
 	w.wireScheduler(&deps)
+	w.wireErasure(deps)
 	w.add(lifecycle.Part{Name: "streams", Run: api.NewStreams(deps).Run})
 	w.handler = api.Handler(deps)
 	w.wireUpgrade()

@@ -56,6 +56,9 @@ func (s *Service) Invite(ctx context.Context, c Caller, in chat.InvitationReques
 				created = append(created, v)
 			}
 		}
+		if c.Member && len(created) > invitationsPerMember { // take would admit a batch of any size
+			return problem.Field("emails", "a member can invite at most %d addresses at a time; ask an admin", invitationsPerMember)
+		}
 		return invitationLimitsOf(c).take(ctx, t, len(created), s.now())
 	})
 	if err != nil {

@@ -65,6 +65,7 @@ func TestMemberInvitation_HasItsOwnRateLimit(t *testing.T) {
 	for i := range 100 {
 		fmt.Fprintf(&emails, "user%d@example.com ", i)
 	}
+	f.fails(errOf(f.Invite(f.ctx, ann, chat.InvitationRequest{Emails: emails.String() + "more@example.com"})), problem.Invalid, "at most 100")
 	must(f.Invite(f.ctx, ann, chat.InvitationRequest{Emails: emails.String()}))
 	f.fails(errOf(f.Invite(f.ctx, ann, chat.InvitationRequest{})), problem.Exhausted, "invitations")
 	f.invite(operator, chat.InvitationRequest{})

@@ -24,11 +24,17 @@ import (
 	"parley/cell/internal/channelapi"
 	"parley/cell/internal/command"
 	"parley/cell/internal/emojiapi"
+	"parley/cell/internal/erasure"
 	"parley/cell/internal/groupsapi"
 	"parley/cell/internal/importapi"
+	"parley/cell/internal/ldapapi"
 	"parley/cell/internal/notifyapi"
+	"parley/cell/internal/permissions"
+	"parley/cell/internal/personalexport"
 	"parley/cell/internal/previewsapi"
+	"parley/cell/internal/provision"
 	"parley/cell/internal/route"
+	"parley/cell/internal/scimapi"
 	"parley/cell/internal/sidebarapi"
 	"parley/cell/internal/streamsapi"
 	"parley/cell/internal/threadsapi"
@@ -102,6 +108,7 @@ type Deps struct {
 	Restores  Restores         // nil disables restores
 	Roles     *directory.Cache // roles, guest visibility and the audit log
 	Accounts  *accounts.Service
+	LDAP      *LDAP // nil disables LDAP
 	SSO       *sso.Service
 	Bots      *bots.Service
 	BotEvents *botevents.Service
@@ -190,6 +197,7 @@ func Handler(d Deps) http.Handler {
 	a.registerBotEvents(r)
 	registerBuiltins(a, d)
 	a.registerExport(r)
+	personalexport.Register(r, personalexport.Deps{Exports: d.Exports, Accounts: d.Accounts, Inbox: d.Inbox, Notify: d.Notify, Scheduler: NewScheduler(d)})
 	uploadsapi.Register(r, d.Files)
 	emojiapi.Register(r, d.Files)
 	previewsapi.Register(r, d.Previews, d.Channels)
@@ -202,7 +210,11 @@ func Handler(d Deps) http.Handler {
 	importapi.Register(r, d.Roles, d.Accounts)
 	addressapi.Register(r, d.Accounts, d.Notify)
 	channelapi.Register(r, d.Roster)
+	scimapi.Register(r, provision.Deps{Cache: d.Roles, Accounts: d.Accounts, Roster: d.Roster, Bus: d.Bus})
+	ldapapi.Register(r, d.LDAP)
 	workspaceapi.Register(r)
+	erasure.Register(r, NewErasure(d, ""))
+	permissions.Register(r)
 	documentEdge(r)
 
 	document := sync.OnceValues(r.OpenAPI().MarshalJSON) // encoding takes about 60 ms

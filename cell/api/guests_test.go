@@ -31,7 +31,7 @@ func guestRules() map[string]int {
 			list-bookmarks list-channel-notices list-user-directory list-channel-users
 			get-channel leave-channel list-members list-files list-pins get-channel-retention get-channel-notifications set-channel-notifications
 			list-messages get-message list-replies edit-message delete-message add-reaction remove-reaction pin-message unpin-message
-			list-emoji list-user-groups list-apps
+			get-permissions get-topic-change list-emoji list-user-groups list-apps
 			get-link-previews remove-link-preview
 			mark-read mark-unread list-thread-participants get-thread-state follow-thread unfollow-thread mark-thread-read`,
 		201: `post-message create-link`,
@@ -54,6 +54,8 @@ func guestRules() map[string]int {
 	rules["send-interaction"], rules["get-modals"], rules["get-app-home"] = 200, 200, 403
 	rules["create-scheduled"], rules["list-scheduled"], rules["update-scheduled"], rules["cancel-scheduled"] = 201, 200, 404, 404
 	rules["send-scheduled"] = 404
+	rules["start-personal-export"], rules["download-personal-export"] = 201, edges
+	rules["get-personal-export"], rules["list-personal-export-section"] = 403, 403 // the guest has not started this export
 	return rules
 }
 

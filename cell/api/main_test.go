@@ -139,6 +139,7 @@ func newCellWith(t testing.TB, rows func(*celltest.Cell) directory.Rows) *cell {
 	c.addRoles(&deps)
 	c.addAccounts(&deps)
 	c.addSSO(&deps)
+	addLDAP(&deps)
 	c.addBots(&deps)
 	c.addBotEvents(&deps)
 	c.addExport(&deps)

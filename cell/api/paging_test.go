@@ -32,6 +32,7 @@ var boundedLists = map[string]string{
 	"/api/v1/notifications/settings":                      "50 keywords, and a level for up to chat.UserChannelsMax channels",
 	"/api/v1/notifications/why":                           "a delivery for each of chat.DevicesMax devices",
 	"/api/v1/sessions":                                    "100 sessions per user",
+	"/api/v1/users/me/exports/{export_id}":                "a fixed list of sections",
 	"/api/v1/sidebar":                                     "chat.SectionsMax and chat.SectionChannelsMax",
 
 	"/api/v1/channels/{channel_id}/messages/{message_id}/previews": "chat.PreviewsPerMessageMax",

@@ -39,7 +39,7 @@ func accountsRights() rights {
 		"POST /api/v1/admin/users/{user_id}/password_reset":     {`{}`, admins(200)},
 		"DELETE /api/v1/admin/users/{user_id}/second_factor":    {nil, admins(204)},
 		"GET /api/v1/admin/sign_in_policy":                      {nil, admins(200)},
-		"PUT /api/v1/admin/sign_in_policy":                      {`{"require_sso":false,"require_second_factor":false}`, [5]int{403, 403, 403, 200, 401}},
+		"PUT /api/v1/admin/sign_in_policy":                      {`{"require_sso":false,"require_second_factor":false}`, admins(200)},
 		"POST /api/v1/admin/invitations":                        {`{}`, admins(201)},
 		"POST /api/v1/admin/invitations/never_signed_in":        {`{}`, admins(200)},
 		"GET /api/v1/admin/invitations":                         {nil, admins(200)},

@@ -55,8 +55,8 @@ func allRights() rights {
 	for _, area := range []rights{
 		scheduledRights(),
 		messageRights(), readStateRights(), sidebarRights(), channelRights(), userRights(), fileRights(), notificationRights(), retentionRights(),
-		previewRights(), userGroupRights(),
-		rolesRights(), accountsRights(), ssoRights(), botsRights(), botEventsRights(), exportRights(), lockRights(),
+		previewRights(), erasureRights(), userGroupRights(), permissionRights(),
+		rolesRights(), accountsRights(), ssoRights(), ldapRights(), scimRights(), botsRights(), botEventsRights(), exportRights(), lockRights(),
 		bookmarkAndNoticeRights(), workspaceRights(),
 	} {
 		maps.Copy(rows, area)

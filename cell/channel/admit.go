@@ -61,10 +61,13 @@ const (
 	membersOnly    writers = iota
 	membersAndApps         // in a public channel, also the users for whom AppDirectory allows it
 	moderators             // need not be members, except in a direct conversation
+	erasureJob             // see Amendment.Erasure
 )
 
 func (a *Amendment) writers() writers {
 	switch {
+	case a.Erasure:
+		return erasureJob
 	case a.Admin:
 		return moderators
 	case a.Kind == change.Edited, a.Kind == change.MessageDeleted: // prepareContentChange requires the author
@@ -77,7 +80,7 @@ func (a *Amendment) writers() writers {
 // checkWriter returns an error unless u may write to the channel. publicOnly means that u is not a
 // member, and may write only while the channel is public.
 func (s *Server) checkWriter(ctx context.Context, sh *shard, ref topology.ChannelRef, info Info, u topology.UserID, who writers) (publicOnly bool, err error) {
-	if who == moderators && !info.Direct {
+	if who == erasureJob || who == moderators && !info.Direct {
 		return false, nil
 	}
 	refusal := sh.checkMember(ctx, ref, info, u)
@@ -110,6 +113,7 @@ func (s *Server) admitAmendment(ctx context.Context, sh *shard, ref topology.Cha
 	switch {
 	case err != nil:
 		return Info{}, err
+	case who == erasureJob:
 	case publicOnly && info.Private: // it was made private while the write waited
 		return Info{}, info.notMemberError()
 	case info.Importing:

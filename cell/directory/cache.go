@@ -438,8 +438,8 @@ func (c *Cache) invalidateNames(err error) {
 	}
 }
 
-// UsersByName resolves user names or IDs, omitting those without a match. Exact matches never
-// change and are not queried again. Inexact matches expire after the TTL. While the database is
+// UsersByName resolves user names or IDs, omitting those without a match. Exact matches stay
+// until a workspace row changes. Inexact matches expire after the TTL. While the database is
 // unavailable, uncached names are omitted, so that a post loses a mention instead of failing.
 func (c *Cache) UsersByName(ctx context.Context, p topology.Place, names []string) (map[string]topology.UserID, error) {
 	found := make(map[string]topology.UserID, len(names))

@@ -20,15 +20,17 @@ func Query[T any](ctx context.Context, c *Cache, p topology.Place, scan func(Sca
 
 // Tx is a transaction that holds a workspace's write lock.
 type Tx struct {
-	txn     *txn
-	place   topology.Place
-	changed []Invalidation // the cached rows to invalidate after the commit
+	dir          *Directory
+	txn          *txn
+	place        topology.Place
+	changed      []Invalidation // the cached rows to invalidate after the commit
+	createdUsers bool
 }
 
 // Update runs do in a transaction, and returns once the workspace's standby has the changes. It fails unless the cell serves
 // the workspace. It may retry, so do must reset its state on each run. Taking the lock is itself a write.
 func Update(ctx context.Context, c *Cache, p topology.Place, do func(*Tx) error) error {
-	tx := Tx{place: p}
+	tx := Tx{dir: c.Directory, place: p}
 	err := c.tx(ctx, func(inner *txn) error {
 		tx.txn = inner
 		if err := lockForWrite(ctx, inner, p); err != nil {
@@ -36,6 +38,9 @@ func Update(ctx context.Context, c *Cache, p topology.Place, do func(*Tx) error)
 		}
 		return do(&tx)
 	})
+	if tx.createdUsers {
+		c.invalidateNames(err)
+	}
 	for _, inv := range tx.changed {
 		c.invalidateAfter(err, inv)
 	}

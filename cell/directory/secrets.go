@@ -21,6 +21,8 @@ func secretColumns(table string) []string {
 		return []string{"totp_secret"}
 	case "sso_providers":
 		return []string{"client_secret"}
+	case "ldap_servers":
+		return []string{"bind_password"}
 	case "apps":
 		return []string{"signing_secret"}
 	case mailTable:

@@ -94,7 +94,11 @@ func tables() []table {
 		{"auth_tokens", "hash", "", replicated, revokeByDelete, withWorkspace | onExpiry},
 		{"auth_attempts", "subject, address", "", replicated, noCredentials, withWorkspace | onExpiry},
 		{"sso_providers", "name", "", replicated, keepCredentials, withWorkspace},
+		{"ldap_servers", "name", "", replicated, keepCredentials, withWorkspace},
+		{"ldap_schedules", "name", "", local, noCredentials, withWorkspace},
 		{"sso_identities", "issuer, subject", "", replicated, keepCredentials, withWorkspace},
+		{"provisioned_users", "person, source", "", replicated, keepCredentials, withWorkspace},
+		{"provisioned_groups", "user_group", "", replicated, noCredentials, withWorkspace},
 
 		{"bots", "id", "", replicated, keepCredentials, withWorkspace},
 		{"apps", "bot", "", replicated, keepCredentials, withWorkspace | withBot},

@@ -126,7 +126,7 @@ func TestScopes(t *testing.T) {
 			"user role ann admin", "workspace audit", "export slack acme.zip", "webhook create --channel general", "webhook list",
 			"bot create deploybot", "bot list", "bot scopes deploybot --set chat:write,commands", "bot rotate deploybot", "bot command list", "bot revoke deploybot",
 			"channel create plans --member ann", "channel list", "channel delete plans --yes",
-			"retention set 365d --yes", "retention show", "upload list", "cell search rebuild", "seed --users 2 --channels 1 --members-per-channel 2",
+			"permissions show", "permissions set --invite admins", "retention set 365d --yes", "retention show", "upload list", "cell search rebuild", "seed --users 2 --channels 1 --members-per-channel 2",
 			"import slack export.zip", "import check export.zip", "import list", "import drop imported --yes",
 		} {
 			o.can(line + " --workspace acme")

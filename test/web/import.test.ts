@@ -130,7 +130,7 @@ test('behind nginx, the owner imports a Slack export and invites everyone, who f
   await click(page, 'Create account')
   await inGeneral(page)
 
-  await click(page, 'Import from Slack or Mattermost')
+  await click(page, 'Import history')
   await page.getByRole('button', { name: 'Upload export' }).waitFor()
   expect(await defects(page, 'import-start')).toEqual([])
   const picker = page.locator('input[type=file]')

@@ -21,7 +21,8 @@ func classOf(r *http.Request) admission.Class {
 		return admission.Post
 	case path == "/api/v1/search":
 		return admission.Search
-	case strings.HasPrefix(path, cellapi.PathUploads), isDownload(r), strings.HasPrefix(path, "/api/v1/admin/exports/"),
+	case strings.HasPrefix(path, cellapi.PathUploads), isDownload(r), strings.HasPrefix(path, "/api/v1/admin/exports/"), strings.HasSuffix(path, "/erasure/preview"),
+		strings.HasPrefix(path, "/api/v1/users/me/exports"),
 		strings.HasPrefix(path, "/api/v1/admin/channels/") && strings.Contains(path, "/import"):
 		return admission.Bulk
 	default:

@@ -72,7 +72,8 @@ func (rt *Router) anonymous(next http.Handler) http.Handler {
 		c := Caller{Place: row.Place(), Address: r.Header.Get(cellapi.HeaderAddress)}
 		g := &guardedWriter{ResponseWriter: w, rt: rt, ctx: r.Context(), place: c.Place, epoch: epoch, recheck: needsRecheck(r), confirm: needsConfirmation(r)}
 		rt.admit(g, r, admission.SignIn, admission.Request{User: topology.UserID(c.Address)}, func() { // addresses take turns
-			next.ServeHTTP(g, r.WithContext(context.WithValue(directory.WithActor(r.Context(), "", c.Address), callerKey{}, c)))
+			ctx := context.WithValue(directory.WithActor(r.Context(), "", c.Address), admissionKey{}, g.finish)
+			next.ServeHTTP(g, r.WithContext(context.WithValue(ctx, callerKey{}, c)))
 		})
 	})
 }

@@ -1,5 +1,5 @@
 // Package exporter writes a workspace as a ZIP file in the format of a Slack export, which package
-// slack reads.
+// slack reads. It also writes one user's own data, in Parley's format.
 //
 // Messages and files are streamed. Memory grows only with the number of users, channels and ZIP
 // entries.
@@ -45,12 +45,13 @@ type Progress struct{ Done, Total, FileBytes atomic.Int64 }
 
 // writer holds the state of one Write call.
 type writer struct {
-	source   Source
-	export   chat.Export
-	zip      *zip.Writer
-	progress *Progress
-	totals   Totals
-	userIDs  map[string]topology.UserID // by folded name
+	source     Source
+	export     chat.Export
+	zip        *zip.Writer
+	compressor *flate.Writer // of the current entry
+	progress   *Progress
+	totals     Totals
+	userIDs    map[string]topology.UserID // by folded name
 }
 
 // Write writes the export to out. After an error, out lacks the ZIP directory, so no reader can
@@ -60,7 +61,8 @@ func Write(ctx context.Context, out io.Writer, export chat.Export, source Source
 		progress = &Progress{}
 	}
 	buffered := bufio.NewWriterSize(out, 64<<10)
-	w := &writer{source: source, export: export, zip: newZIP(buffered), progress: progress, userIDs: map[string]topology.UserID{}}
+	w := &writer{source: source, export: export, progress: progress, userIDs: map[string]topology.UserID{}}
+	w.openZIP(buffered)
 	if err := w.writeUsers(ctx); err != nil {
 		return Totals{}, fmt.Errorf("exporting the users: %w", err)
 	}
@@ -79,15 +81,14 @@ func Write(ctx context.Context, out io.Writer, export chat.Export, source Source
 	return w.totals, buffered.Flush()
 }
 
-// newZIP returns a ZIP writer that favors speed, because an edge shares its CPU with chat traffic.
-func newZIP(out io.Writer) *zip.Writer {
-	z := zip.NewWriter(out)
-	compressor, _ := flate.NewWriter(io.Discard, flate.BestSpeed) // fails only for an invalid level
-	z.RegisterCompressor(zip.Deflate, func(entry io.Writer) (io.WriteCloser, error) {
-		compressor.Reset(entry)
-		return compressor, nil
+// openZIP creates a ZIP writer that favors speed, because an edge shares its CPU with chat traffic.
+func (w *writer) openZIP(out io.Writer) {
+	w.zip = zip.NewWriter(out)
+	w.compressor, _ = flate.NewWriter(io.Discard, flate.BestSpeed) // fails only for an invalid level
+	w.zip.RegisterCompressor(zip.Deflate, func(entry io.Writer) (io.WriteCloser, error) {
+		w.compressor.Reset(entry)
+		return w.compressor, nil
 	})
-	return z
 }
 
 // create starts an entry and ends the previous one.

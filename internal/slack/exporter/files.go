@@ -20,9 +20,9 @@ type fileJSON struct {
 }
 
 // writeFile adds a file's content without compressing it, since large files usually are compressed.
-func (w *writer) writeFile(ctx context.Context, f chat.File) error {
-	entry := &fileEntry{w: w, name: "__uploads/" + string(f.ID) + "/" + safeName(f.Name)}
-	n, err := w.source.Download(ctx, f.ID, entry)
+func (w *writer) writeFile(ctx context.Context, download func(context.Context, topology.FileID, io.Writer) (int64, error), folder string, f chat.File) error {
+	entry := &fileEntry{w: w, name: folder + "/" + string(f.ID) + "/" + safeName(f.Name)}
+	n, err := download(ctx, f.ID, entry)
 	if n == 0 && problem.Is(err, problem.NotFound) {
 		w.totals.Removed++
 		return nil

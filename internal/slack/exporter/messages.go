@@ -108,7 +108,7 @@ func (w *channelWriter) endDay(ctx context.Context) error {
 		return err
 	}
 	for _, f := range w.files {
-		if err := w.writeFile(ctx, f); err != nil {
+		if err := w.writeFile(ctx, w.source.Download, "__uploads", f); err != nil {
 			return fmt.Errorf("file %s: %w", f.ID, err)
 		}
 	}

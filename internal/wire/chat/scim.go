@@ -8,7 +8,7 @@ const SCIMPath = "/scim/v2"
 // SCIMStatus is the response of GET /api/v1/admin/scim.
 type SCIMStatus struct {
 	Enabled   bool            `json:"enabled" doc:"the workspace has a valid SCIM token"`
-	CreatedTS Timestamp       `json:"created_ts,omitempty" doc:"when the token was created"`
+	CreatedTS Timestamp       `json:"created_ts,omitempty" format:"date-time" doc:"when the token was created"`
 	CreatedBy topology.UserID `json:"created_by,omitempty" doc:"the owner who created the token; absent for an operator"`
 	Users     int             `json:"users" doc:"the number of provisioned users, including deactivated ones"`
 	Groups    int             `json:"groups" doc:"the number of provisioned groups"`

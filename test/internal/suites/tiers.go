@@ -146,7 +146,7 @@ func binarySuites() []suite {
 		{"test-operations SHORT=1", 7 * time.Minute, whole("deploy docs/operations", binary(""), tests("e2e", "./test/operations", "./internal/testcluster"))},
 		{"test-tools test-adoption SHORT=1", 10 * time.Minute, whole("deploy examples tools/engines", binary(""), tests("e2e", "./test/adoption"))},
 		{"test-tools test-browser SHORT=1", 8 * time.Minute, whole(browser, binary(""))},
-		{"test-tools test-browser SLOW=1", 5 * time.Minute, whole(browser + " web/dist")},
+		{"test-tools test-browser SLOW=1", 7 * time.Minute, whole(browser + " web/dist cell/internal/ldapapi cell/internal/provision internal/mattermost")},
 		{"e2e-upgrade PUBLISH=", 4 * time.Minute, whole("bench/build.sh", binary("failpoints"))},
 		{"e2e-short", 33 * time.Minute, whole("chaos/drill chaos/inject chaos/swarm :!*_test.go")},
 	}

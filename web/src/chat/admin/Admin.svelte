@@ -2,6 +2,7 @@
   import {
     AtSign,
     Blocks,
+    BookUser,
     Download,
     Hash,
     KeyRound,
@@ -9,6 +10,7 @@
     MailPlus,
     ScrollText,
     Settings2,
+    ShieldCheck,
     Upload,
     Users,
   } from 'lucide'
@@ -16,18 +18,21 @@
   import Empty from '../../ui/Empty.svelte'
   import Icon from '../../ui/Icon.svelte'
   import BackButton from '../BackButton.svelte'
+  import { mayOpenPage } from '../model/permissions'
   import type { Workspace } from '../model/types'
   import { getNavigation } from '../navigation.svelte'
   import { adminPages, emptyRoute, formatRoute, type AdminPage } from '../route'
   import Status from '../Status.svelte'
   import Audit from './audit/Audit.svelte'
   import Channels from './channels/Channels.svelte'
+  import Directory from './directory/Directory.svelte'
   import Export from './Export.svelte'
   import Groups from './groups/Groups.svelte'
   import Import from './import/Import.svelte'
   import Integrations from './integrations/Integrations.svelte'
   import Invitations from './invitations/Invitations.svelte'
   import Members from './members/Members.svelte'
+  import Permissions from './permissions/Permissions.svelte'
   import Settings from './Settings.svelte'
   import SignIn from './sign-in/SignIn.svelte'
   import { a } from './strings'
@@ -48,13 +53,16 @@
     groups: { icon: AtSign, content: Groups },
     invitations: { icon: MailPlus, content: Invitations },
     channels: { icon: Hash, content: Channels },
+    permissions: { icon: ShieldCheck, content: Permissions },
     'sign-in': { icon: KeyRound, content: SignIn },
+    directory: { icon: BookUser, content: Directory },
     settings: { icon: Settings2, content: Settings },
     integrations: { icon: Blocks, content: Integrations },
     import: { icon: Upload, content: Import },
     export: { icon: Download, content: Export },
     audit: { icon: ScrollText, content: Audit },
   }
+  const allowed = $derived(adminPages.filter((name) => mayOpenPage(workspace, name)))
   const Content = $derived(pages[page].content)
 
   $effect(() => ontitle(a.pages[page]))
@@ -73,9 +81,9 @@
       <BackButton label={a.backToChat} onclick={() => nav.back()} />
       <bdi class="cut">{workspace.name}</bdi>
     </div>
-    {#if workspace.me.admin}
+    {#if allowed.length > 0}
       <nav aria-label={a.administration}>
-        {#each adminPages as name (name)}
+        {#each allowed as name (name)}
           <a
             href={formatRoute({ ...emptyRoute, slug: workspace.slug, admin: name })}
             aria-current={name === page ? 'page' : undefined}
@@ -95,7 +103,7 @@
       <div class="page">
         <!-- The heading takes focus, so that Tab continues in the page. -->
         <h1 tabindex="-1" {@attach (heading) => heading.focus()}>{a.pages[page]}</h1>
-        {#if workspace.me.admin}
+        {#if allowed.includes(page)}
           <Content {workspace} />
         {:else}
           <Empty icon={Lock} title={a.adminsOnly}><Button onclick={() => nav.back()}>{a.backToChat}</Button></Empty>

@@ -135,7 +135,7 @@
           <p class="explanation">{t.inviteHint}</p>
           {@render invite()}
           {#if workspace.me.owner}
-            <Button icon={Upload} onclick={() => nav.openAdmin('import')}>{t.importFromSlack}</Button>
+            <Button icon={Upload} onclick={() => nav.openAdmin('import')}>{t.importHistory}</Button>
           {/if}
         {/if}
       </div>

@@ -546,7 +546,7 @@ export const chat: typeof en.chat = {
     'Als Gast kannst du nur Kanäle nutzen, zu denen du hinzugefügt wurdest. Bitte einen Admin um Zugriff.',
   pageNotLoaded: 'Diese Seite konnte nicht geladen werden. Prüfe deine Verbindung und lade sie neu.',
   reload: 'Neu laden',
-  importHistory: 'Aus Slack oder Mattermost importieren',
+  importHistory: 'Verlauf importieren',
   workspaceSettings: 'Workspace-Einstellungen',
   hideText: 'Nachrichtentext verbergen',
   hideTextHint: 'Benachrichtigungen und E-Mails aller Mitglieder enthalten dann keinen Nachrichtentext.',

@@ -516,7 +516,7 @@ export const chat = {
   guestNoChannels: 'As a guest, you can use only the channels that you are added to. Ask an admin for access.',
   pageNotLoaded: 'Couldn’t load this page. Check your connection and reload.',
   reload: 'Reload',
-  importHistory: 'Import from Slack or Mattermost',
+  importHistory: 'Import history',
   workspaceSettings: 'Workspace settings',
   hideText: 'Hide message text',
   hideTextHint: 'Keeps the text of messages out of everyone’s notifications and email.',

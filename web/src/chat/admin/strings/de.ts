@@ -11,10 +11,12 @@ export const de: typeof en = {
     groups: 'Benutzergruppen',
     invitations: 'Einladungen',
     channels: 'Kanäle',
+    permissions: 'Berechtigungen',
     'sign-in': 'Anmeldung',
+    directory: 'Verzeichnis',
     settings: 'Einstellungen',
     integrations: 'Integrationen',
-    import: 'Import aus Slack',
+    import: 'Import',
     export: 'Export',
     audit: 'Audit-Log',
   },
@@ -134,6 +136,8 @@ export const de: typeof en = {
   createInvitations: 'Einladungen erstellen',
   invitationsCreated: (n) => `${plural(n, 'Einladung', 'Einladungen')} erstellt`,
   noneInvited: 'Keine dieser Adressen konnte eingeladen werden.',
+  memberInviteHint: 'Mit jeder Einladung kann eine Person als Mitglied beitreten.',
+  invitationsMailed: (n) => `Die ${n === 1 ? 'Einladung wird' : 'Einladungen werden'} per E-Mail gesendet.`,
   invitationsSent: (n) =>
     n === 1
       ? 'Die Einladung wird per E-Mail gesendet. Du kannst den Link auch jetzt kopieren; er wird nicht erneut angezeigt.'
@@ -147,6 +151,7 @@ export const de: typeof en = {
   allLinks: 'Alle Adressen und Links',
   allLinksHint: 'Eine Zeile pro Person, zum Einfügen in eine Tabelle.',
   skipped: {
+    already_invited: (email) => `${email} hat bereits eine Einladung.`,
     already_member: (email) => `${email} ist bereits Mitglied.`,
     deactivated: (email) => `${email} hat ein deaktiviertes Konto. Reaktiviere es unter „Mitglieder“.`,
     needs_owner: (email) => `${email} gehört einem Admin oder Inhaber. Bitte einen Inhaber um die Einladung.`,

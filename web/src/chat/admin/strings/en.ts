@@ -10,10 +10,12 @@ export const en = {
     groups: 'User groups',
     invitations: 'Invitations',
     channels: 'Channels',
+    permissions: 'Permissions',
     'sign-in': 'Sign-in',
+    directory: 'Directory',
     settings: 'Settings',
     integrations: 'Integrations',
-    import: 'Import from Slack',
+    import: 'Import',
     export: 'Export',
     audit: 'Audit log',
   },
@@ -133,6 +135,8 @@ export const en = {
   createInvitations: 'Create invitations',
   invitationsCreated: (n: number) => `${plural(n, 'invitation', 'invitations')} created`,
   noneInvited: 'None of these addresses could be invited.',
+  memberInviteHint: 'Each invitation lets one person join as a member.',
+  invitationsMailed: (n: number): string => `The ${n === 1 ? 'invitation is' : 'invitations are'} being sent by email.`,
   invitationsSent: (n: number): string =>
     n === 1
       ? 'The invitation is being sent by email. You can also copy its link now; it won’t be shown again.'
@@ -146,6 +150,7 @@ export const en = {
   allLinks: 'All addresses and links',
   allLinksHint: 'One line per person, to paste into a spreadsheet.',
   skipped: {
+    already_invited: (email: string) => `${email} already has an invitation.`,
     already_member: (email: string) => `${email} is already a member.`,
     deactivated: (email: string) => `${email} has a deactivated account. Restore it under Members.`,
     needs_owner: (email: string) => `${email} belongs to an admin or owner. Ask an owner to invite them.`,
