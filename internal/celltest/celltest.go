@@ -84,7 +84,7 @@ func (c *Cell) open() *Cell {
 	c.tb.Helper()
 	c.DB = openStore(c.tb, c.pebble)
 	if c.sqlite != "" {
-		rows, err := directory.Open(c.tb.Context(), c.sqlite, c.cfg.Now, c.Log)
+		rows, err := c.openDirectory()
 		c.Must(err)
 		testutil.CloseAtEnd(c.tb, rows)
 		c.Must(rows.UseSecretKeys(c.tb.Context(), directory.SecretKeys{Cell: c.key, Process: c.key}))

@@ -38,7 +38,7 @@ used='' whole_cell=''
 if [[ " ${packages[*]}" == *" ./test/"* ]]; then
   whole_cell=yes
 else
-  used=$(for package in "${packages[@]}"; do cat "$package"/*_test.go; done |
+  used=$(for package in "${packages[@]}"; do cat "$package"/*_test.go; done | sed 's/celltest\.OnPostgres/PARLEY_TEST_POSTGRES/' |
     grep -oP 'PARLEY_TEST_\K(CASSANDRA|KAFKA|REDIS_CLUSTER|REDIS|POSTGRES|ELASTICSEARCH|S3|MAILPIT)' |
     tr 'A-Z_' 'a-z-' | sed 's/^s3$/seaweedfs/' | sort -u | paste -sd,) || true
 fi
