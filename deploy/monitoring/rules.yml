@@ -266,6 +266,14 @@ groups:
         annotations:
           summary: "Backups of cell {{ $labels.cell }} are failing or incomplete."
           runbook_url: docs/runbooks/backup-fails.md
+      - alert: ParleyLDAPSyncFails
+        # At the default interval of 15 minutes, this takes two failures in a row.
+        expr: sum by (cell) (increase(parley_ldap_syncs_total{outcome!="succeeded"}[20m])) > 0
+        for: 25m
+        labels: {severity: ticket}
+        annotations:
+          summary: "An LDAP synchronization in cell {{ $labels.cell }} keeps failing, so disabled users stay signed in."
+          runbook_url: docs/runbooks/ldap-sync-fails.md
       - alert: ParleyEdgeRelaying
         # The gauge also counts dead gateways that the edge is still trying to reach.
         expr: max by (region) (parley_edge_relayed_gateways) > 0

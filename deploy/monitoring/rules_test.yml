@@ -342,7 +342,7 @@ tests:
         exp_alerts:
           - exp_labels: {severity: page}
             exp_annotations:
-              summary: "A cell returned with older data in the last hour. Its workspaces without a ready standby lost changes and are locked."
+              summary: "A cell returned with older data in the last hour. Its workspaces without a ready standby are locked if they may have lost changes."
               runbook_url: docs/runbooks/rolled-back.md
       - eval_time: 14m
         alertname: ParleyDataDamaged
@@ -490,3 +490,21 @@ tests:
         exp_samples:
           - {labels: '{cell="eu-1"}', value: 1}
           - {labels: '{cell="eu-2"}', value: 1}
+
+  - name: repeated LDAP failures alert, and a single one does not
+    interval: 1m
+    input_series:
+      - series: 'parley_ldap_syncs_total{cell="eu-1", outcome="needs_confirmation"}'
+        values: "0x4 1x14 2x14 3x14"
+      - series: 'parley_ldap_syncs_total{cell="eu-2", outcome="failed"}'
+        values: "0x4 1x44"
+      - series: 'parley_ldap_syncs_total{cell="eu-2", outcome="succeeded"}'
+        values: "0+1x49"
+    alert_rule_test:
+      - eval_time: 35m
+        alertname: ParleyLDAPSyncFails
+        exp_alerts:
+          - exp_labels: {severity: ticket, cell: eu-1}
+            exp_annotations:
+              summary: "An LDAP synchronization in cell eu-1 keeps failing, so disabled users stay signed in."
+              runbook_url: docs/runbooks/ldap-sync-fails.md

@@ -90,6 +90,9 @@ func (s *Service) runIfDue(ctx context.Context, p topology.Place) error {
 	result.FinishedTS = chat.Timestamp(s.deps.Now().UnixMicro())
 	if !j.DryRun {
 		s.logRetry(ctx, p.Workspace, err)
+		if result.Outcome == chat.LDAPNeedsConfirmation {
+			s.deps.Log.Warn("an LDAP synchronization would deactivate more than a fifth of the users and needs confirmation", "workspace", p.Workspace)
+		}
 		s.metrics.runs.WithLabelValues(result.Outcome).Inc()
 		s.metrics.runSeconds.Observe(s.deps.Now().Sub(j.began).Seconds())
 	}
