@@ -6,7 +6,6 @@ import (
 	"encoding/json"
 	"errors"
 	"os"
-	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -19,18 +18,14 @@ import (
 	"parley/internal/topology"
 )
 
-// documentedRole returns the role in the manual, for the prefix of c.
+// documentedRole returns the role that parley cell requirements prints.
 func documentedRole(tb testing.TB, c elastic.Config) string {
 	tb.Helper()
-	page, err := os.ReadFile("../../../docs/operations/engines.md")
+	role, err := c.Role()
 	if err != nil {
 		tb.Fatal(err)
 	}
-	role := regexp.MustCompile(`(?s)PUT /_security/role/parley\n(.*?)` + "```").FindSubmatch(page)
-	if role == nil {
-		tb.Fatal("the manual defines no role")
-	}
-	return strings.ReplaceAll(string(role[1]), "eu-1", c.Prefix)
+	return string(role)
 }
 
 // adminVariable holds the superuser's name and password if the server has security on.
