@@ -32,7 +32,7 @@ func TestPersonalExport_HasItsOwnSlotsAndAbortsOnFailure(t *testing.T) {
 		req, err := http.NewRequestWithContext(t.Context(), http.MethodGet, "http://"+e.Addr()+path, nil)
 		testutil.Must(t, err)
 		req.Header.Set("Authorization", "Bearer "+token)
-		res, err := client.Do(req) //nolint:bodyclose // the cleanup closes it
+		res, err := client.Do(req)
 		testutil.Must(t, err)
 		t.Cleanup(func() { _ = res.Body.Close() })
 		if res.StatusCode != want {

@@ -22,7 +22,7 @@ func workspaceMove() *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "move WORKSPACE", Short: "Move a workspace to another cell while users stay connected", Args: exactArgs("WORKSPACE"),
 		Long: "Copy a workspace to another cell while it is in use, then cut over to that cell. Connections stay\n" +
-			"open, and writes pause for milliseconds during cutover. Ctrl-C stops the progress display, not the\n" +
+			"open, and writes pause briefly during cutover. Ctrl-C stops the progress display, not the\n" +
 			"move.\n\n" +
 			"The source cell keeps its copy for one day. `parley migration finalize` deletes it sooner.\n\n" +
 			"With --precopy, the move copies all data and then waits for `parley migration switch`, which cuts\n" +

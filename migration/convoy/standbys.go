@@ -62,7 +62,7 @@ func (p *planner) planStandbys(ctx context.Context, rows []*controlv1.Workspace)
 }
 
 // replaceStandbys replaces the standbys that are now in the drained cells. Each worker waits until
-// its new standby is ready, so that at most Pace.AtOnce workspaces are unprotected at a time.
+// its new standby is ready, so that at most Pace.AtOnce standbys are seeded at a time.
 func (r *execution) replaceStandbys(ctx context.Context) {
 	if len(r.sources) == 0 || !r.shouldContinue(ctx) {
 		return

@@ -23,9 +23,9 @@ import (
 
 // leaver is the user whom the tests erase. Every part of the identity contains surname, and all text contains secret.
 const (
-	leaver  topology.UserID = "U7"
-	surname                 = "zelenka"
-	bobText                 = "bob wrote this"
+	leaver  = topology.UserID("U7")
+	surname = "zelenka"
+	bobText = "bob wrote this"
 )
 
 func TestErasure_LeavesNothingInThePrimaryOrTheStandby(t *testing.T) {

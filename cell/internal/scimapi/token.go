@@ -15,7 +15,7 @@ import (
 // The token is a row of auth_tokens that belongs to no user. The directory therefore deletes it like a reset link: when its
 // creator is signed out, demoted or deactivated, and after a forced failover or a restore, which may have lost a revocation.
 const (
-	fromToken = ` FROM auth_tokens WHERE workspace = $1 AND generation = $2 AND person = '' AND kind = 'scim'`
+	fromToken = ` FROM auth_tokens WHERE workspace = $1 AND generation = $2 AND person = '' AND kind = 'scim'` //nolint:gosec // a query, not a credential
 	// noExpiry is a time in the year 2255, in µs.
 	noExpiry int64 = 1<<53 - 1
 )
