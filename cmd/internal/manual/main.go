@@ -29,6 +29,7 @@ func layout() map[string]string {
 		"docs":                          "doc/parley",
 		"README.md":                     "doc/parley/overview.md", // docs has its own README.md
 		"CHANGELOG.md":                  "doc/parley/CHANGELOG.md",
+		"release-notes":                 "doc/parley/release-notes",
 		"SECURITY.md":                   "doc/parley/SECURITY.md",
 		"LICENSE":                       "doc/parley/copyright",
 		"deploy/examples":               "doc/parley/examples",
