@@ -12,12 +12,15 @@ import (
 
 	"parley/internal/testcluster"
 	"parley/internal/testutil"
+	"parley/internal/version"
 	"parley/test/workload"
 )
 
 const (
-	oldVersion, newVersion = "1.0.0", "1.0.1"
-	mtu                    = 1500
+	// build.sh builds these packages. The last two have the same code.
+	previousVersion, currentVersion, nextVersion = "0.1.0", version.Number, "99.0.0"
+
+	mtu = 1500
 	// handOverTimeout is how long a stopping machine may take to hand over its workspaces.
 	handOverTimeout = time.Minute
 )
@@ -36,6 +39,31 @@ type cluster struct {
 // growReplaceAndUpgrade takes a cluster through its life while users post. No post may fail or be lost.
 func growReplaceAndUpgrade(t *testing.T, regions ...string) {
 	t.Helper()
+	c := bootCluster(t, regions...)
+	c.startFirst(currentVersion)
+	c.joinAfterOutage(c.machines[1])
+	c.joinAfterWrongVersion(c.machines[2])
+	c.awaitProtected(currentVersion)
+	for i := range c.machines {
+		c.replace(i)
+	}
+	// These users start on all three machines, and their latencies include no failover.
+	duringUpgrade := c.startUsers("globex")
+	c.awaitProtected(currentVersion)
+	for _, m := range c.machines {
+		c.upgrade(m, currentVersion, nextVersion)
+	}
+	c.awaitProtected(nextVersion)
+	t.Log("during the upgrade:")
+	duringUpgrade.Verify()
+	t.Log("in total:")
+	c.users.Verify()
+	c.removeRunning(c.machines[2])
+}
+
+// bootCluster starts one machine without Parley for each of the regions.
+func bootCluster(t *testing.T, regions ...string) *cluster {
+	t.Helper()
 	network, err := testcluster.NewNetwork(t.Context())
 	testutil.Must(t, err)
 	t.Cleanup(func() { testutil.Must(t, network.Close()) })
@@ -43,25 +71,7 @@ func growReplaceAndUpgrade(t *testing.T, regions ...string) {
 	for _, region := range regions {
 		c.machines = append(c.machines, boot(t, c.addLink(), region))
 	}
-	c.startFirst()
-	c.joinAfterOutage(c.machines[1])
-	c.joinAfterWrongVersion(c.machines[2])
-	c.awaitProtected(oldVersion)
-	for i := range c.machines {
-		c.replace(i)
-	}
-	// These users start on all three machines, and their latencies include no failover.
-	duringUpgrade := c.startUsers("globex")
-	c.awaitProtected(oldVersion)
-	for _, m := range c.machines {
-		c.upgrade(m)
-	}
-	c.awaitProtected(newVersion)
-	t.Log("during the upgrade:")
-	duringUpgrade.Verify()
-	t.Log("in total:")
-	c.users.Verify()
-	c.removeRunning(c.machines[2])
+	return c
 }
 
 func (c *cluster) addLink() *testcluster.Machine {
@@ -70,9 +80,9 @@ func (c *cluster) addLink() *testcluster.Machine {
 	return link
 }
 
-func (c *cluster) startFirst() {
+func (c *cluster) startFirst(release string) {
 	m := c.machines[0]
-	m.install(oldVersion)
+	m.install(release)
 	m.configure("serve.yaml")
 	m.shell("systemctl enable --now parley-serve")
 	m.awaitReady()
@@ -100,7 +110,7 @@ func (m *machine) token() string { return strings.TrimSpace(m.Eventually("node",
 
 // joinAfterOutage checks that systemd retries a join until the cluster is reachable.
 func (c *cluster) joinAfterOutage(m *machine) {
-	m.install(oldVersion)
+	m.install(currentVersion)
 	testutil.Must(c.t, c.network.Partition(c.t.Context(), m.link))
 	m.startJoin(c.machines[0].token())
 	m.awaitLog("cannot reach the cluster")
@@ -112,10 +122,10 @@ func (c *cluster) joinAfterOutage(m *machine) {
 
 // joinAfterWrongVersion checks that another version is refused, and that the token remains valid.
 func (c *cluster) joinAfterWrongVersion(m *machine) {
-	m.install(newVersion)
+	m.install(nextVersion)
 	m.startJoin(c.machines[1].token())
-	m.expectStaysDown("this machine runs Parley " + newVersion + ", but the cluster runs " + oldVersion)
-	m.install(oldVersion)
+	m.expectStaysDown("this machine runs Parley " + nextVersion + ", but the cluster runs " + currentVersion)
+	m.install(currentVersion)
 	m.shell("systemctl start parley-serve")
 	m.awaitReady()
 }
@@ -159,23 +169,23 @@ func (c *cluster) replace(i int) {
 	m := boot(c.t, lost.link, lost.region)
 	c.machines[i] = m
 	testutil.Must(c.t, c.network.Heal(c.t.Context()))
-	m.runCloudInit(oldVersion, survivor.token())
+	m.runCloudInit(currentVersion, survivor.token())
 	m.awaitReady()
-	c.awaitProtected(oldVersion)
+	c.awaitProtected(currentVersion)
 	c.t.Logf("destroyed %s: removed after %s, replaced after %s", lost.link.IP, removed.Round(time.Second), time.Since(began).Round(time.Second))
 }
 
 // upgrade installs the new package, which must leave the restart to the operator.
-func (c *cluster) upgrade(m *machine) {
+func (c *cluster) upgrade(m *machine, from, to string) {
 	before := m.property("MainPID")
-	if out := m.install(newVersion); !strings.Contains(out, "parley node wait") || m.property("MainPID") != before {
+	if out := m.install(to); !strings.Contains(out, "parley node wait") || m.property("MainPID") != before {
 		c.t.Errorf("the package must keep the service running, and explain the restart:\n%s", out)
 	}
 	began := time.Now()
 	m.shell("systemctl restart parley-serve")
 	m.awaitLog("handed over the workspaces")
 	m.awaitReady()
-	c.awaitProtected(oldVersion, newVersion)
+	c.awaitProtected(from, to)
 	if restarts := m.property("NRestarts"); restarts != "0" {
 		c.t.Errorf("systemd restarted the service on %s %s times", m.link.IP, restarts)
 	}
