@@ -15,8 +15,6 @@ import (
 	"runtime"
 	"slices"
 	"strings"
-
-	"parley/internal/measurement"
 )
 
 // snapshot computes fingerprints in one working tree. It lists each module and reads each file once, so it
@@ -120,15 +118,6 @@ func readByTests(root string, files []string) ([]string, error) {
 		}
 	}
 	return paths, nil
-}
-
-// treeFingerprint hashes the whole working tree, except for docs/ and Markdown files.
-func treeFingerprint(ctx context.Context, root string) (string, error) {
-	files, err := sourceFiles(ctx, root, measurement.CodePaths()...)
-	if err != nil {
-		return "", err
-	}
-	return newSnapshot(root).hash(nil, files)
 }
 
 // sourceFiles returns the absolute paths of the files under paths that Git does not ignore.

@@ -4,7 +4,7 @@
 //	suites gate      run the checks that every change must pass
 //	suites changed   run the other suites whose inputs differ from those in the commit BASE
 //	suites ci        run the gate, and then the other suites that fit in the time budget
-//	suites all       run every suite at full length, and resume an unfinished run of the same code
+//	suites all       run every suite at full length, without the results of the other tiers
 //
 // It runs in the repository's root. UNCACHED=1 makes it ignore earlier results, which it keeps in
 // PARLEY_SUITE_RECORDS (default: parley/suites in the user's cache directory). DRY_RUN=1 makes changed run nothing.
@@ -90,9 +90,6 @@ func newRunner() (r runner, temp *tempDir, err error) {
 }
 
 func (r runner) runTier(ctx context.Context, tier string) ([]result, error) {
-	if tier == "all" {
-		return r.runAll(ctx, allSuites())
-	}
 	start := time.Now()
 	if seconds, err := strconv.ParseInt(os.Getenv("PARLEY_CI_START"), 10, 64); err == nil {
 		start = time.Unix(seconds, 0)
@@ -102,6 +99,8 @@ func (r runner) runTier(ctx context.Context, tier string) ([]result, error) {
 		return nil, err
 	}
 	switch tier {
+	case "all":
+		return r.runAll(ctx, allSuites(lists))
 	case "gate":
 		return r.runCI(ctx, gateSuites(lists), otherSuites(lists), budget{})
 	case "ci":

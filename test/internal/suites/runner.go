@@ -3,7 +3,6 @@ package main
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"io"
 	"slices"
@@ -43,6 +42,10 @@ func (r runner) runChanged(ctx context.Context, suites []suite, base *snapshot) 
 	if err != nil {
 		return nil, err
 	}
+	return r.runPlans(ctx, plans)
+}
+
+func (r runner) runPlans(ctx context.Context, plans []plan) ([]result, error) {
 	var results []result
 	for _, p := range plans {
 		res, err := r.runPlan(ctx, p)
@@ -122,47 +125,24 @@ func (p plan) describe() string {
 	return fmt.Sprintf("takes about %d min", minutes)
 }
 
-// runAll runs every suite without Go's result cache, and continues after a failure. Until all have
-// passed, another run on the same source tree repeats only the suites that have not.
+// runAll runs every suite without Go's result cache, and continues after a failure. It skips only what an earlier
+// call has passed with the same inputs.
 func (r runner) runAll(ctx context.Context, suites []suite) ([]result, error) {
-	tree, err := treeFingerprint(ctx, r.root)
+	suites = slices.Clone(suites)
+	for i := range suites {
+		suites[i].args += " UNCACHED=1" // fingerprints include the arguments, so the other tiers' passes do not match
+	}
+	plans, err := r.plan(ctx, suites, nil)
 	if err != nil {
 		return nil, err
 	}
-	reset := func() (err error) {
-		for _, s := range suites {
-			err = errors.Join(err, r.records.delete(tree+s.args))
-		}
-		return err
-	}
-	if r.uncached {
-		if err := reset(); err != nil {
-			return nil, err
+	// If a run that ignores earlier passes is interrupted, the run that resumes it must not find them.
+	for _, p := range plans {
+		for _, i := range p.due {
+			if err := r.records.delete(p.keys[i]); err != nil {
+				return nil, err
+			}
 		}
 	}
-	var results []result
-	for _, s := range suites {
-		res, err := r.runOnce(ctx, s, tree)
-		if results = append(results, res); err != nil {
-			return results, err
-		}
-	}
-	if !succeeded(results) {
-		return results, nil
-	}
-	return results, reset()
-}
-
-// runOnce runs a suite unless it has passed on the source tree.
-func (r runner) runOnce(ctx context.Context, s suite, tree string) (result, error) {
-	if earlier, ok := r.records.get(tree + s.args); ok {
-		return result{args: s.args, status: passed, took: earlier.took, note: "in an earlier run of this source tree"}, nil
-	}
-	res := r.runMake(ctx, s, "UNCACHED=1")
-	if now, err := treeFingerprint(context.WithoutCancel(ctx), r.root); err != nil || now != tree {
-		res.note = "not recorded, because the source tree has changed"
-	} else if res.status == passed {
-		return res, r.records.put(tree+s.args, res.took)
-	}
-	return res, nil
+	return r.runPlans(ctx, plans)
 }

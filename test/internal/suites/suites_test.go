@@ -198,22 +198,34 @@ func TestChanged_DoesNotRecordInputsThatChangedDuringTheRun(t *testing.T) {
 	clone.expect(clone.changed(suites), nil, "edit", "drivers ./a")
 }
 
-func TestAll_ResumesOnlyAnUnfinishedRunOfTheSameTree(t *testing.T) {
-	r, suites := newRepository(t, records(t.TempDir())), []suite{{args: "first"}, {args: "second"}}
-	fail := func() {
-		r.append("broken", "first")
-		r.expect(r.finish(r.runAll(t.Context(), suites)), errFailed, "first", "second")
+func TestAll_RepeatsOnlyWhatAFixCanAffect(t *testing.T) {
+	r := newRepository(t, records(t.TempDir()))
+	r.append("cmd/parley/main.go", "package main\n\nimport _ \"parley/a\"\n")
+	r.append("test/e2e/e2e_test.go", "package e2e\n")
+	all := allSuites(packageLists{tested: []string{"./a", "./b", "./test/e2e"}, engines: []string{"./b"}})
+	partsOf := func(args string) []part {
+		return all[slices.IndexFunc(all, func(s suite) bool { return s.args == args })].parts
 	}
-	fail()
-	for _, file := range []string{"docs/drills.md", "docs/data/drills.json", "README.md", "b/README.md"} {
-		r.append(file, "a result")
+	suites := []suite{
+		{args: "first", parts: partsOf("e2e-short")},
+		{args: "second", parts: partsOf("test-race")},
+		{args: "drivers", parts: partsOf("conformance-engines")},
 	}
-	r.expect(r.finish(r.runAll(t.Context(), suites)), nil, "first")
-	fail()
-	r.append("b/b.go", "\n")
-	fail()
-	r.uncached = true
-	fail()
+	everything := []string{"first", "second ./a ./b ./test/e2e", "drivers ./b"}
+	r.expect(r.changed(suites), nil, everything...) // these passes must not count
+	r.append("broken", "first")
+	r.expect(r.finish(r.runAll(t.Context(), suites)), errFailed, everything...)
+	for _, c := range [][]string{
+		{"README.md", "first"}, // it has failed
+		{"docs/drills.md"},
+		{"shared/shared.go", "first", "second ./a ./test/e2e"},
+		{"test/e2e/e2e_test.go", "second ./test/e2e"},
+		{"fixture/fixture.go", "drivers ./b"},
+	} {
+		t.Log("changing", c[0])
+		r.append(c[0], "\n")
+		r.expect(r.finish(r.runAll(t.Context(), suites)), nil, c[1:]...)
+	}
 }
 
 func TestChanged_DependsOnlyOnTheSuitesOwnCommands(t *testing.T) {
@@ -358,14 +370,15 @@ func (c cancelOn) Write(p []byte) (int, error) {
 }
 
 func TestAll_ResumesAfterAnInterrupt(t *testing.T) {
-	r, suites := newRepository(t, records(t.TempDir())), []suite{{args: "first"}, {args: "second"}, {args: "drivers"}}
+	r, suites := newRepository(t, records(t.TempDir())), []suite{{"first", 0, whole("a")}, {"second", 0, whole("a")}, {"drivers", 0, whole("a")}}
+	r.expect(r.finish(r.runAll(t.Context(), suites)), nil, "first", "second", "drivers")
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
 	stopped := r.runner
-	stopped.out = cancelOn{"== make second", cancel}
+	stopped.out, stopped.uncached = cancelOn{"== make second", cancel}, true
 	r.expect(r.finish(stopped.runAll(ctx, suites)), errFailed, "first")
 	r.expect(r.finish(r.runAll(t.Context(), suites)), nil, "second", "drivers")
-	if !strings.Contains(r.log.String(), "3 passed, 0 failed") {
+	if !strings.Contains(r.log.String(), "2 passed, 0 failed, 1 skipped") {
 		t.Errorf("the table leaves out the suite that passed before the interrupt:\n%s", r.log)
 	}
 }

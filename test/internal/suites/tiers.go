@@ -52,6 +52,9 @@ func ownFiles(tags string, patterns ...string) packages {
 
 func binary(tags string) packages { return packages{tags: tags, patterns: []string{"./cmd/parley"}} }
 
+// runsBinary reports whether the tests in a directory may run the parley binary.
+func runsBinary(dir string) bool { return strings.HasPrefix(dir, "./test/") }
+
 // whole returns the single part of a suite. files is separated by spaces.
 func whole(files string, selected ...packages) []part {
 	return []part{{packages: selected, files: strings.Fields(files)}}
@@ -100,7 +103,7 @@ func gateSuites(l packageLists) []suite {
 		{args: "lint-main", parts: whole(lintConfig + "*.go")},
 		{args: "lint-untagged", parts: whole(lintConfig + "internal/failpoint app/roles/drill_off.go cell/msglog/breakable_off.go")},
 		{args: "lint-modules", parts: whole(lintConfig+"terraform examples", packages{module: "terraform", patterns: []string{"./..."}}, code("./client"))},
-		{args: "lint-web test-web-unit check-web", parts: whole("web internal/mrkdwn/testdata")},
+		{args: "lint-web test-web-unit check-web", parts: whole("web internal/blockkit/testdata internal/mrkdwn/testdata")},
 	}
 }
 
@@ -160,13 +163,12 @@ func deploymentSuites() []suite {
 	return []suite{
 		{"terraform", 4 * time.Minute, whole("terraform", tests("e2e", "./test/terraform"), provider, code("./controlplane"))},
 		{"kubernetes", 12 * time.Minute, whole(chart+" terraform/modules", ownFiles("e2e", "./test/kubernetes", "./app/kubernetes"))},
-		{"test-package", 13 * time.Minute, whole("deploy :!deploy/helm :!deploy/monitoring", ownFiles("e2e", "./test/install", "./test/packaged", "./app/serve"))},
+		{"test-package", 20 * time.Minute, whole("deploy :!deploy/helm :!deploy/monitoring", ownFiles("e2e", "./test/install", "./test/packaged", "./app/serve"))},
 	}
 }
 
 // engineSuites returns the tests on real engines.
 func engineSuites(l packageLists) []suite {
-	runsBinary := func(pkg string) bool { return strings.HasPrefix(pkg, "./test/") }
 	drivers := code(slices.DeleteFunc(slices.Clone(l.engines), runsBinary)...)
 	var conformance []part
 	for _, pkg := range l.engines {
@@ -185,18 +187,4 @@ func engineSuites(l packageLists) []suite {
 		{"test-engines-three-nodes", 8 * time.Minute, whole(wiring, ownFiles("engines", l.threeNodes...))},
 		{"e2e-engines-short", 10 * time.Minute, whole(wiring + " cell/cassandra cell/kafka cell/redisdb cell/search/elastic :!*_test.go")},
 	}
-}
-
-// allSuites returns the suites of make test-all. Those that CI shortens or omits come first, because
-// they are the most likely to fail.
-func allSuites() []suite {
-	var all []suite
-	for _, args := range []string{
-		"e2e-short", "e2e-upgrade PUBLISH=", "test-package", "sim", "kubernetes", "test-engines-three-nodes", "test-engines-secure", "e2e-engines-short",
-		"test-guide-engines", "test-web", "test-race", "test", "test-tooling", "linters", "test-operations", "test-adoption",
-		"terraform", "conformance-engines",
-	} {
-		all = append(all, suite{args: args})
-	}
-	return all
 }

@@ -25,7 +25,7 @@ func TestTiers_NameExistingFiles(t *testing.T) {
 			t.Errorf("the Makefile lists %s, which has no tests", pkg)
 		}
 	}
-	for _, s := range slices.Concat(gateSuites(lists), otherSuites(lists)) {
+	for _, s := range slices.Concat(gateSuites(lists), otherSuites(lists), allSuites(lists)) {
 		for _, p := range s.parts {
 			for _, path := range p.files {
 				if files, err := sourceFiles(t.Context(), root, strings.TrimPrefix(path, ":!")); len(files) == 0 {
