@@ -27,7 +27,7 @@ func (c *Cluster) AdminToken(ctx context.Context, slug string) (string, error) {
 	var out struct {
 		Token string `json:"token"`
 	}
-	err := c.command(ctx, callTimeout, &out, "workspace", "token", slug, "--role", "admin")
+	err := c.operator.JSON(ctx, callTimeout, &out, "workspace", "token", slug, "--role", "admin")
 	return out.Token, err
 }
 

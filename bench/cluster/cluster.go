@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"parley/app/devcluster"
+	"parley/bench/internal/launch"
 	"parley/internal/problem"
 	"parley/internal/process"
 	"parley/internal/testcluster"
@@ -40,11 +41,12 @@ type Config struct {
 // Cluster is a running `parley dev` process.
 type Cluster struct {
 	*process.Process
-	dev     *testcluster.Dev
-	cfg     Config
-	info    devcluster.Info
-	standby topology.CellID  // of the first workspace; "" = none
-	second  *process.Process // see StartSecondCell; nil = none
+	dev       *testcluster.Dev
+	operator  launch.Operator
+	processes launch.Processes // `parley dev`, and then the cell of StartSecondCell
+	cfg       Config
+	info      devcluster.Info
+	standby   topology.CellID // of the first workspace; "" = none
 
 	mu        sync.Mutex
 	lagSeries int // highest number of lag series seen in one scrape
@@ -52,12 +54,10 @@ type Cluster struct {
 
 // Timeouts and poll interval of cluster operations.
 const (
-	seedTimeout    = 5 * time.Minute
-	importTimeout  = 10 * time.Minute
-	findTimeout    = time.Minute
-	findInterval   = 100 * time.Millisecond
-	profileTimeout = 2 * time.Minute
-	callTimeout    = 10 * time.Second
+	seedTimeout  = 5 * time.Minute
+	findTimeout  = time.Minute
+	findInterval = 100 * time.Millisecond
+	callTimeout  = 10 * time.Second
 )
 
 // Start starts the cluster and waits until it is ready.
@@ -73,8 +73,11 @@ func Start(ctx context.Context, cfg Config) (*Cluster, error) {
 	if err != nil {
 		return nil, err
 	}
-	c := &Cluster{Process: dev.Process, dev: dev, cfg: cfg}
-	if c.info, err = devcluster.LoadInfo(dev.InfoFile()); err != nil {
+	c := &Cluster{Process: dev.Process, dev: dev, operator: launch.Operator{Command: dev.CLI}, processes: launch.Processes{dev.Process}, cfg: cfg}
+	if c.info, err = devcluster.LoadInfo(dev.InfoFile()); err == nil && len(c.info.Workspaces) == 0 {
+		err = problem.New(problem.Internal, "the cluster has no workspace")
+	}
+	if err != nil {
 		c.Stop()
 		return nil, err
 	}
@@ -84,11 +87,15 @@ func Start(ctx context.Context, cfg Config) (*Cluster, error) {
 // Stop stops the cluster, killing it if necessary. Errors are ignored because its data is
 // disposable.
 func (c *Cluster) Stop() {
-	if c.second != nil {
-		_ = c.second.Kill()
-	}
+	c.processes[1:].Kill()
 	_ = c.Process.Stop()
 }
+
+// CPU returns the CPU time that the cluster's processes have used.
+func (c *Cluster) CPU() (time.Duration, error) { return c.processes.CPU() }
+
+// Alive returns an error if one of the cluster's processes has exited.
+func (c *Cluster) Alive() error { return c.processes.Alive() }
 
 // flags returns the flags for `parley dev`. The binary may be an older build with different
 // flags.
@@ -139,63 +146,15 @@ func (c *Cluster) Edges() ([]string, error) {
 }
 
 // People holds the seeded users, with their tokens, and their channels.
-type People struct {
-	Users []struct {
-		ID    topology.UserID `json:"id"`
-		Token string          `json:"token"`
-	} `json:"users"`
-	Channels []struct {
-		ID      topology.ChannelID `json:"id"`
-		Members []topology.UserID  `json:"members"`
-	} `json:"channels"`
-}
+type People = launch.People
 
-// Seed specifies how many users and channels to create. Prefix keeps the names of different seeds
-// distinct.
-type Seed struct {
-	Prefix                   string
-	Users, Channels, Members int
-}
-
-// Args returns the arguments for `parley seed`.
-func (s Seed) Args() []string {
-	return []string{
-		"--prefix", s.Prefix, "--users", strconv.Itoa(s.Users), "--channels", strconv.Itoa(s.Channels), "--members-per-channel", strconv.Itoa(s.Members),
-	}
-}
+// Seed specifies how many users and channels to create.
+type Seed = launch.Seed
 
 // Seed creates users and channels. Each channel gets the next consecutive range of users as
 // members.
 func (c *Cluster) Seed(ctx context.Context, s Seed) (People, error) {
-	var p People
-	err := c.workspaceCommand(ctx, seedTimeout, &p, append([]string{"seed"}, s.Args()...)...)
-	return p, err
-}
-
-// workspaceCommand runs a parley command on the first workspace and decodes its JSON output.
-func (c *Cluster) workspaceCommand(ctx context.Context, timeout time.Duration, into any, args ...string) error {
-	if len(c.info.Workspaces) == 0 {
-		return problem.New(problem.Internal, "the cluster has no workspace")
-	}
-	return c.command(ctx, timeout, into, append(args, "--workspace", c.info.Workspaces[0].Slug)...)
-}
-
-// command runs a parley command and decodes its JSON output.
-func (c *Cluster) command(ctx context.Context, timeout time.Duration, into any, args ...string) error {
-	return unavailable(c.dev.CLI.WithTimeout(timeout).JSON(ctx, into, args...))
-}
-
-func get(ctx context.Context, timeout time.Duration, url string) ([]byte, error) {
-	b, err := testcluster.Get(ctx, timeout, url)
-	return b, unavailable(err)
-}
-
-// unavailable gives an error the kind Unavailable, so that the CLI prints its text.
-func unavailable(err error) error {
-	if err == nil {
-		return nil
-	}
-	return problem.New(problem.Unavailable, "%v", err)
+	return c.operator.Seed(ctx, c.FirstWorkspace(), s)
 }
 
 // LinkPorts returns the UDP ports on which the gateways accept links from edges.

@@ -5,41 +5,31 @@ import (
 	"time"
 
 	"parley/bench/backlog"
+	"parley/bench/internal/launch"
 	"parley/client"
 	"parley/internal/problem"
 	"parley/internal/topology"
 )
 
 // Imported is a channel created by an import.
-type Imported struct {
-	Name string             `json:"channel"`
-	ID   topology.ChannelID `json:"id"`
-}
+type Imported = launch.Imported
 
 // Import imports a Slack export into the first workspace with the CLI.
 func (c *Cluster) Import(ctx context.Context, file string) ([]Imported, error) {
-	var made []Imported
-	err := c.workspaceCommand(ctx, importTimeout, &made, "import", "slack", file)
-	return made, err
+	return c.operator.Import(ctx, c.FirstWorkspace(), file)
 }
 
 // Behind returns the backlog of background work in the first workspace's cell and in its standby's.
 func (c *Cluster) Behind(ctx context.Context) (w backlog.Waiting, err error) {
-	var pages []byte
-	for _, a := range c.info.Admin {
-		if len(c.info.Workspaces) == 0 || a.Name != string(c.info.Workspaces[0].Cell) && a.Name != string(c.standby) {
-			continue
-		}
-		page, err := get(ctx, callTimeout, a.URL+"/metrics")
-		if err != nil {
-			return w, err
-		}
-		pages = append(pages, page...)
-	}
-	if pages == nil {
+	admins := c.admins(c.info.Workspaces[0].Cell, c.standby)
+	if admins == nil {
 		return w, problem.New(problem.Unsupported, "cannot read the backlog: this parley build has no admin listener for the cell")
 	}
-	w, err = backlog.Read(string(pages))
+	page, err := launch.Metrics(ctx, admins...)
+	if err != nil {
+		return w, err
+	}
+	w, err = backlog.Read(page)
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if err == nil && (w.Told == 0 || w.Told < c.lagSeries) {
@@ -62,10 +52,10 @@ func (c *Cluster) Settle(ctx context.Context, limit float64, progress func(behin
 func (c *Cluster) Find(ctx context.Context, ch topology.ChannelID, word string) error {
 	ctx, cancel := context.WithTimeout(ctx, findTimeout)
 	defer cancel()
-	if len(c.info.Edges) == 0 || len(c.info.Workspaces) == 0 || len(c.info.Workspaces[0].Users) == 0 {
-		return problem.New(problem.Internal, "cannot search: the cluster has no edge, workspace or user")
+	if len(c.info.Edges) == 0 || len(c.info.Workspaces[0].Users) == 0 {
+		return problem.New(problem.Internal, "cannot search: the cluster has no edge or user")
 	}
-	searcher, err := client.New(client.Config{URL: c.info.Edges[0].URL, Token: c.info.Workspaces[0].Users[0].Token})
+	searcher, err := c.ClientWithToken(c.info.Workspaces[0].Users[0].Token)
 	if err != nil {
 		return err
 	}

@@ -3,25 +3,29 @@ package cluster
 import (
 	"context"
 	"os"
-	"strconv"
+	"slices"
 	"time"
 
+	"parley/bench/internal/launch"
 	"parley/internal/problem"
+	"parley/internal/topology"
 )
 
-// admin returns the URL of the first admin listener, or "" if there is none. A development cluster
-// runs all roles in one process, so one profile covers them all.
-func (c *Cluster) admin() string {
-	if len(c.info.Admin) == 0 {
-		return ""
+// admins returns the URLs of the admin listeners of the given cells, or of all roles if no cell is given.
+// A development cluster runs all roles in one process, so a profile from the first covers them all.
+func (c *Cluster) admins(cells ...topology.CellID) (urls []string) {
+	for _, a := range c.info.Admin {
+		if len(cells) == 0 || slices.Contains(cells, topology.CellID(a.Name)) {
+			urls = append(urls, a.URL)
+		}
 	}
-	return c.info.Admin[0].URL
+	return urls
 }
 
 // Profile records a CPU profile for d and writes it to file. It returns false if this build has no
 // admin listener.
 func (c *Cluster) Profile(ctx context.Context, d time.Duration, file string) (bool, error) {
-	if c.admin() == "" {
+	if c.admins() == nil {
 		return false, nil
 	}
 	return true, c.record(ctx, "profile", d, file)
@@ -29,15 +33,14 @@ func (c *Cluster) Profile(ctx context.Context, d time.Duration, file string) (bo
 
 // Trace records an execution trace for d and writes it to file.
 func (c *Cluster) Trace(ctx context.Context, d time.Duration, file string) error {
-	if c.admin() == "" {
+	if c.admins() == nil {
 		return problem.New(problem.Unsupported, "cannot record a trace: this parley build has no admin listener")
 	}
 	return c.record(ctx, "trace", d, file)
 }
 
 func (c *Cluster) record(ctx context.Context, kind string, d time.Duration, file string) error {
-	seconds := strconv.Itoa(max(int(d.Seconds()), 1))
-	b, err := get(ctx, d+profileTimeout, c.admin()+"/debug/pprof/"+kind+"?seconds="+seconds)
+	b, err := launch.Profile(ctx, c.admins()[0], kind, d)
 	if err != nil {
 		return err
 	}
@@ -51,10 +54,10 @@ func (c *Cluster) record(ctx context.Context, kind string, d time.Duration, file
 // memory that was held for finalizers.
 func (c *Cluster) Collect(ctx context.Context) error {
 	for range 2 {
-		if c.admin() == "" {
+		if c.admins() == nil {
 			return nil
 		}
-		if _, err := get(ctx, callTimeout, c.admin()+"/debug/pprof/heap?gc=1"); err != nil {
+		if _, err := launch.Get(ctx, callTimeout, c.admins()[0]+"/debug/pprof/heap?gc=1"); err != nil {
 			return err
 		}
 	}

@@ -2,22 +2,16 @@ package cluster
 
 import (
 	"context"
-	"strconv"
-	"strings"
 	"time"
 
-	"parley/internal/problem"
+	"parley/bench/internal/launch"
 	"parley/internal/sleep"
 )
 
 // AddStandby gives the first workspace a standby in the other cell and waits until it is ready.
 func (c *Cluster) AddStandby(ctx context.Context) error {
-	w, to, err := c.moveTarget()
-	if err != nil {
-		return err
-	}
-	c.standby = to
-	return c.command(ctx, moveTimeout, &struct{}{}, "workspace", "update", w.Slug, "--standby", string(to))
+	c.standby = c.otherCell()
+	return c.operator.Run(ctx, launch.Timeout, "workspace", "update", c.FirstWorkspace(), "--standby", string(c.standby))
 }
 
 // WatchStandby waits until the first workspace's standby is ready, if it has one. degraded reports
@@ -55,13 +49,8 @@ const (
 func (c *Cluster) standbyReady(ctx context.Context) (bool, error) {
 	ctx, cancel := context.WithTimeout(ctx, statusTimeout)
 	defer cancel()
-	var w struct {
-		Standby struct {
-			Status string `json:"status"`
-		} `json:"standby"`
-	}
 	for {
-		err := c.command(ctx, callTimeout, &w, "workspace", "show", c.info.Workspaces[0].Slug)
+		w, err := c.operator.Placement(ctx, callTimeout, c.FirstWorkspace())
 		if err == nil || sleep.For(ctx, statusInterval) != nil {
 			return w.Standby.Status == "ready", err
 		}
@@ -71,25 +60,7 @@ func (c *Cluster) standbyReady(ctx context.Context) (bool, error) {
 // StandbyWaits returns how many writes a standby has confirmed, and how many stopped waiting for it because
 // it was degraded.
 func (c *Cluster) StandbyWaits(ctx context.Context) (confirmed, released float64, _ error) {
-	for _, admin := range c.info.Admin {
-		b, err := get(ctx, callTimeout, admin.URL+"/metrics")
-		if err != nil {
-			return 0, 0, err
-		}
-		for line := range strings.Lines(string(b)) {
-			if !strings.HasPrefix(line, "parley_standby_confirmations_total{") {
-				continue
-			}
-			n, err := strconv.ParseFloat(strings.TrimSpace(line[strings.LastIndexByte(line, ' '):]), 64)
-			switch {
-			case err != nil:
-				return 0, 0, problem.Wrap(err, problem.Internal, "cannot parse the metric %q", line)
-			case strings.Contains(line, `result="confirmed"`):
-				confirmed += n
-			case strings.Contains(line, `result="released"`):
-				released += n
-			}
-		}
-	}
-	return confirmed, released, nil
+	const name = "parley_standby_confirmations_total"
+	page, err := launch.Metrics(ctx, c.admins()...)
+	return launch.SumMetric(page, name, `result="confirmed"`), launch.SumMetric(page, name, `result="released"`), err
 }

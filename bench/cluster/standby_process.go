@@ -8,8 +8,7 @@ import (
 	"time"
 
 	"parley/app/devcluster"
-	"parley/internal/pki"
-	"parley/internal/process"
+	"parley/bench/internal/launch"
 	"parley/internal/sleep"
 	"parley/internal/testcluster"
 )
@@ -22,81 +21,25 @@ const secondCell = "eu-2"
 func (c *Cluster) StartSecondCell(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, testcluster.Timeout)
 	defer cancel()
-	admin, err := testcluster.FreeAddr(ctx)
-	if err != nil {
+	ports, portsErr := c.dev.Ports()
+	nodes, err := testcluster.New(testcluster.Config{Binary: c.cfg.Binary, Dir: filepath.Join(c.cfg.Dir, secondCell), CADir: filepath.Join(c.cfg.Dir, "ca"), Drain: time.Second})
+	if err := errors.Join(portsErr, err); err != nil {
 		return err
 	}
-	file, err := c.writeCellConfig(ctx, admin)
-	if err != nil {
+	if err := c.operator.Run(ctx, callTimeout, "cell", "create", secondCell, "--region", "eu"); err != nil {
 		return err
 	}
-	if err := c.command(ctx, callTimeout, &struct{}{}, "cell", "create", secondCell, "--region", "eu"); err != nil {
-		return err
-	}
-	c.second = process.New(process.Config{
-		Name: "cell " + secondCell, Binary: c.cfg.Binary, Args: []string{"cell", "--config", file}, LogFile: c.cfg.Dir + "-" + secondCell + ".log",
-		Ready: func(ctx context.Context) error {
-			_, err := get(ctx, callTimeout, "http://"+admin+"/readyz")
-			return err
-		},
-	})
-	c.info.Admin = append(c.info.Admin, devcluster.AdminInfo{Name: secondCell, URL: "http://" + admin})
-	if err := c.second.Start(ctx); err != nil {
-		return unavailable(err)
+	cell := nodes.AddCellProcess("eu", secondCell, secondCell, devcluster.Default().Servers)
+	cell.Config["etcd"] = []string{fmt.Sprintf("127.0.0.1:%d", ports["eu/etcd"])}
+	c.info.Admin = append(c.info.Admin, devcluster.AdminInfo{Name: secondCell, URL: launch.AdminURL(cell)})
+	c.processes = append(c.processes, cell.Process)
+	if err := cell.Start(ctx); err != nil {
+		return launch.Unavailable(err)
 	}
 	for { // placement refuses a cell until it has reported its load
-		err := c.command(ctx, callTimeout, &struct{}{}, "workspace", "update", c.info.Workspaces[0].Slug, "--standby", secondCell, "--dry-run")
+		err := c.operator.Run(ctx, callTimeout, "workspace", "update", c.info.Workspaces[0].Slug, "--standby", secondCell, "--dry-run")
 		if err == nil || sleep.For(ctx, statusInterval) != nil {
 			return err
 		}
 	}
-}
-
-// writeCellConfig configures the second cell like those of `parley dev`, and returns the file's path.
-func (c *Cluster) writeCellConfig(ctx context.Context, admin string) (string, error) {
-	files := testcluster.NewWorkdir(c.cfg.Dir)
-	certs, err := files.Certs(pki.Identity{Region: "eu", Cell: secondCell, Role: pki.RoleGateway, Name: secondCell})
-	if err != nil {
-		return "", err
-	}
-	ports, err := c.dev.Ports()
-	if err != nil {
-		return "", err
-	}
-	dev := devcluster.Default()
-	var servers []string
-	for i := range dev.Servers {
-		servers = append(servers, fmt.Sprintf("%s-cs-%d", secondCell, i+1))
-	}
-	var gateways []testcluster.Settings
-	for i := range dev.Gateways {
-		link, linkErr := testcluster.FreeAddr(ctx)
-		api, apiErr := testcluster.FreeAddr(ctx)
-		if err := errors.Join(linkErr, apiErr); err != nil {
-			return "", err
-		}
-		gateways = append(gateways, testcluster.Settings{"id": fmt.Sprintf("%s-gw-%d", secondCell, i+1), "link_addr": link, "api_addr": api})
-	}
-	return files.Write(secondCell, testcluster.Settings{
-		"id": secondCell, "region": "eu", "dir": filepath.Join(c.cfg.Dir, secondCell), "cert_dir": certs, "admin": admin, "drain_max": time.Second,
-		"etcd": []string{fmt.Sprintf("127.0.0.1:%d", ports["eu/etcd"])}, "servers": servers, "gateways": gateways,
-	})
-}
-
-// CPU returns the CPU time that the cluster's processes have used.
-func (c *Cluster) CPU() (time.Duration, error) {
-	used, err := c.Process.CPU()
-	if err != nil || c.second == nil {
-		return used, err
-	}
-	second, err := c.second.CPU()
-	return used + second, err
-}
-
-// Alive returns an error if one of the cluster's processes has exited.
-func (c *Cluster) Alive() error {
-	if c.second == nil {
-		return c.Process.Alive()
-	}
-	return errors.Join(c.Process.Alive(), c.second.Alive())
 }

@@ -2,10 +2,8 @@ package cluster
 
 import (
 	"crypto/tls"
-	"crypto/x509"
 
-	"parley/internal/problem"
-	"parley/internal/textfile"
+	"parley/bench/internal/launch"
 )
 
 // ClientTLS returns the TLS configuration for clients of the edges, or nil if they do not use TLS.
@@ -17,11 +15,4 @@ func (c *Cluster) ClientTLS() (*tls.Config, error) {
 }
 
 // TrustCA returns a client configuration that accepts certificates for localhost from one CA.
-func TrustCA(file string) (*tls.Config, error) {
-	pem, err := textfile.ReadCredential(file)
-	roots := x509.NewCertPool()
-	if err != nil || !roots.AppendCertsFromPEM(pem) {
-		return nil, problem.Wrap(err, problem.Invalid, "cannot read the CA certificate %s", file)
-	}
-	return &tls.Config{RootCAs: roots, ServerName: "localhost", MinVersion: tls.VersionTLS13}, nil
-}
+func TrustCA(file string) (*tls.Config, error) { return launch.TrustCA(file) }

@@ -31,11 +31,10 @@ func (c *Cluster) SeedWorkspaces(ctx context.Context, n int, s Seed) (all People
 
 // SeedWorkspace creates a workspace in the first region and seeds it.
 func (c *Cluster) SeedWorkspace(ctx context.Context, slug string, s Seed) (p People, err error) {
-	if err := c.command(ctx, seedTimeout, &struct{}{}, "workspace", "create", "--slug", slug, "--region", "eu"); err != nil {
+	if err := c.operator.CreateWorkspace(ctx, slug, "eu"); err != nil {
 		return p, err
 	}
-	err = c.command(ctx, seedTimeout, &p, append([]string{"seed", "--workspace", slug}, s.Args()...)...)
-	return p, err
+	return c.operator.Seed(ctx, slug, s)
 }
 
 // FirstWorkspace returns the slug of the workspace that Seed fills.

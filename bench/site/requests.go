@@ -14,6 +14,7 @@ import (
 	"strings"
 	"time"
 
+	"parley/bench/internal/launch"
 	"parley/internal/testcluster"
 )
 
@@ -35,8 +36,8 @@ func (s *Site) Requests(ctx context.Context) (r Requests, err error) {
 	if err != nil {
 		return r, err
 	}
-	page, err := s.metrics(ctx, 0)
-	r.Cassandra, r.Kafka = sumMetric(page, "parley_cassandra_attempt_seconds_count"), sumMetric(page, "parley_kafka_append_seconds_count")
+	page, err := launch.Metrics(ctx, launch.AdminURL(s.cells[0]))
+	r.Cassandra, r.Kafka = launch.SumMetric(page, "parley_cassandra_attempt_seconds_count", ""), launch.SumMetric(page, "parley_kafka_append_seconds_count", "")
 	if err == nil {
 		r.Redis, err = redisReads(ctx, vars["PARLEY_TEST_REDIS"])
 	}
@@ -47,22 +48,6 @@ func (s *Site) Requests(ctx context.Context) (r Requests, err error) {
 		r.Elasticsearch, err = searchRequests(ctx, vars["PARLEY_TEST_ELASTICSEARCH"])
 	}
 	return r, err
-}
-
-func (s *Site) metrics(ctx context.Context, cell int) (string, error) {
-	b, err := testcluster.Get(ctx, callTimeout, "http://"+s.cells[cell].Addr(testcluster.AdminPort)+"/metrics")
-	return string(b), err
-}
-
-func sumMetric(page, name string) (sum float64) {
-	for line := range strings.Lines(page) {
-		if strings.HasPrefix(line, name+"{") {
-			fields := strings.Fields(line)
-			v, _ := strconv.ParseFloat(fields[len(fields)-1], 64) // a sample ends with a number
-			sum += v
-		}
-	}
-	return sum
 }
 
 func redisReads(ctx context.Context, addr string) (_ float64, err error) {

@@ -4,19 +4,18 @@ package site
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"slices"
-	"sync"
 	"time"
+
+	"golang.org/x/sync/errgroup"
 
 	"parley/app/engineset"
 	"parley/app/roles"
 	"parley/bench/backlog"
-	"parley/bench/cluster"
+	"parley/bench/internal/launch"
 	"parley/cell/search/elastic"
-	"parley/internal/problem"
 	"parley/internal/testcluster"
 )
 
@@ -36,6 +35,8 @@ type Config struct {
 // Site is a running deployment.
 type Site struct {
 	testcluster.Workdir
+	launch.Operator
+	launch.Processes // without the engines
 	// Place is the embedded working directory.
 	//
 	// Deprecated: use the site's own fields and methods.
@@ -64,8 +65,6 @@ const (
 	engineStopTimeout = 2 * time.Minute
 	callTimeout       = 10 * time.Second
 	cliTimeout        = time.Minute
-	seedTimeout       = 10 * time.Minute
-	moveTimeout       = 10 * time.Minute
 )
 
 // Workspace returns the slug of the workspace pinned to the cell with the given index.
@@ -88,10 +87,11 @@ func Start(ctx context.Context, cfg Config) (s *Site, err error) {
 		}
 	}
 	began := time.Now()
-	if err := runConcurrently(
-		func() error { return s.startEngines(ctx) },
-		func() error { return s.cluster.BootControlPlane(ctx) },
-	); err != nil {
+	var starts errgroup.Group
+	for _, e := range cfg.Engines {
+		starts.Go(func() error { return s.startEngines(ctx, e) })
+	}
+	if err := errors.Join(s.cluster.BootControlPlane(ctx), starts.Wait()); err != nil {
 		return s, err
 	}
 	if err := s.startServing(ctx); err != nil {
@@ -99,7 +99,7 @@ func Start(ctx context.Context, cfg Config) (s *Site, err error) {
 	}
 	s.Took = time.Since(began)
 	for i, c := range s.cells {
-		if _, err := s.CLI(ctx, cliTimeout, "workspace", "create", "--slug", Workspace(i), "--region", region, "--pin", c.Name); err != nil {
+		if err := s.CreateWorkspace(ctx, Workspace(i), region, "--pin", c.Name); err != nil {
 			return s, err
 		}
 	}
@@ -123,31 +123,15 @@ func define(cfg Config) (*Site, error) {
 		}
 		s.cells = append(s.cells, cell)
 	}
+	s.Command, s.Processes = c.CLI(), launch.ProcessesOf(c)
 	return s, c.Err()
 }
 
-// runConcurrently runs the functions concurrently and joins their errors.
-func runConcurrently(do ...func() error) error {
-	errs := make([]error, len(do))
-	var all sync.WaitGroup
-	for i, f := range do {
-		all.Go(func() { errs[i] = f() })
+func (s *Site) startEngines(ctx context.Context, e engineset.Set) error {
+	if err := e.Up(ctx); err != nil || !s.cfg.Unsearched {
+		return err
 	}
-	all.Wait()
-	return errors.Join(errs...)
-}
-
-func (s *Site) startEngines(ctx context.Context) error {
-	var ups []func() error
-	for _, e := range s.cfg.Engines {
-		ups = append(ups, func() error {
-			if err := e.Up(ctx); err != nil || !s.cfg.Unsearched {
-				return err
-			}
-			return e.Down(ctx, "elasticsearch") // unused, and would compete for CPU
-		})
-	}
-	return runConcurrently(ups...)
+	return e.Down(ctx, "elasticsearch") // unused, and would compete for CPU
 }
 
 // startServing starts the cells concurrently, and then the edge.
@@ -190,11 +174,11 @@ func (s *Site) Stop() error {
 	errs := s.cluster.Stop()
 	ctx, cancel := context.WithTimeout(context.Background(), engineStopTimeout)
 	defer cancel()
-	var downs []func() error
+	var stops errgroup.Group
 	for _, e := range s.cfg.Engines {
-		downs = append(downs, func() error { return e.Down(ctx) })
+		stops.Go(func() error { return e.Down(ctx) })
 	}
-	return errors.Join(errs, runConcurrently(downs...))
+	return errors.Join(errs, stops.Wait())
 }
 
 // Edge returns the edge's host:port.
@@ -204,38 +188,18 @@ func (s *Site) Edge() string { return s.edge.Addr(testcluster.EdgePort) }
 func (s *Site) CellConfig(cell int) string { return s.ConfigFile(s.cells[cell].Name) }
 
 // Environ returns the environment variables that point the parley CLI at the site.
-func (s *Site) Environ() []string { return s.cluster.CLI().Env }
-
-// CLI runs a parley command with operator credentials and returns its standard output.
-func (s *Site) CLI(ctx context.Context, timeout time.Duration, args ...string) ([]byte, error) {
-	out, err := s.cluster.CLI().WithTimeout(timeout).Output(ctx, args...)
-	if err != nil {
-		return out, problem.Wrap(err, problem.Unavailable, "%v", err)
-	}
-	return out, nil
-}
-
-// Seed creates users and channels in a workspace.
-func (s *Site) Seed(ctx context.Context, slug string, seed cluster.Seed) (p cluster.People, err error) {
-	out, err := s.CLI(ctx, seedTimeout, append([]string{"seed", "--workspace", slug, "-o", "json"}, seed.Args()...)...)
-	if err == nil {
-		err = json.Unmarshal(out, &p)
-	}
-	return p, err
-}
+func (s *Site) Environ() []string { return s.Command.Env }
 
 // Free creates a workspace that is not pinned to a cell.
 func (s *Site) Free(ctx context.Context, slug string) error {
-	_, err := s.CLI(ctx, cliTimeout, "workspace", "create", "--slug", slug, "--region", region)
-	return err
+	return s.CreateWorkspace(ctx, slug, region)
 }
 
 // FreeInFirst creates unpinned workspaces in the first cell by temporarily cordoning the others.
 func (s *Site) FreeInFirst(ctx context.Context, slugs ...string) error {
 	others := func(how string) (err error) {
 		for _, c := range s.cells[1:] {
-			_, one := s.CLI(ctx, cliTimeout, "cell", how, c.Name)
-			err = errors.Join(err, one)
+			err = errors.Join(err, s.Run(ctx, cliTimeout, "cell", how, c.Name))
 		}
 		return err
 	}
@@ -253,28 +217,16 @@ func (s *Site) FreeInFirst(ctx context.Context, slugs ...string) error {
 // CopyAhead pre-copies a workspace to the other of two cells and returns the move number. The move
 // waits for Switch before cutting over.
 func (s *Site) CopyAhead(ctx context.Context, slug string) (number string, err error) {
-	out, err := s.CLI(ctx, cliTimeout, "workspace", "show", slug, "-o", "json")
+	current, err := s.Placement(ctx, cliTimeout, slug)
 	if err != nil {
-		return "", err
-	}
-	var current struct {
-		Cell string `json:"cell"`
-	}
-	if err := json.Unmarshal(out, &current); err != nil {
 		return "", err
 	}
 	to := s.cells[0].Name
 	if current.Cell == to {
 		to = s.cells[1].Name
 	}
-	copied, err := s.preCopy(ctx, slug, to)
+	copied, err := s.Precopy(ctx, slug, to)
 	return copied.Number, err
-}
-
-// Switch cuts over a pre-copied workspace and waits for completion.
-func (s *Site) Switch(ctx context.Context, number string) error {
-	_, err := s.CLI(ctx, moveTimeout, "migration", "switch", number)
-	return err
 }
 
 // Fenced returns the time from the start of a move's write pause to its commit.
@@ -283,76 +235,37 @@ func (s *Site) Fenced(ctx context.Context, number string) (time.Duration, error)
 		Switched int64 `json:"switched_us,string"`
 		Decided  int64 `json:"decided_us,string"`
 	}
-	err := s.cluster.CLI().WithTimeout(cliTimeout).JSON(ctx, &m, "migration", "show", number)
+	err := s.JSON(ctx, cliTimeout, &m, "migration", "show", number)
 	return time.Duration(m.Decided-m.Switched) * time.Microsecond, err
 }
 
 // MoveToLast moves a workspace to the last cell.
 func (s *Site) MoveToLast(ctx context.Context, slug string) error {
-	_, err := s.CLI(ctx, moveTimeout, "workspace", "move", slug, "--to", s.cells[len(s.cells)-1].Name)
-	return err
+	return s.Move(ctx, slug, s.cells[len(s.cells)-1].Name)
 }
 
 // Copy pre-copies a workspace to the cell with index to and then cancels the move, which deletes
 // the copy. It returns the number of changes copied and the duration of the copy.
 func (s *Site) Copy(ctx context.Context, slug string, to int) (changes int64, took time.Duration, err error) {
 	began := time.Now()
-	copied, err := s.preCopy(ctx, slug, s.cells[to].Name)
+	copied, err := s.Precopy(ctx, slug, s.cells[to].Name)
 	took = time.Since(began)
 	if err != nil {
 		return 0, 0, err
 	}
-	_, err = s.CLI(ctx, moveTimeout, "migration", "cancel", copied.Number)
-	return copied.Changes, took, err
-}
-
-// pendingMove is a pre-copied move that is waiting for cutover.
-type pendingMove struct {
-	Number  string `json:"number"`
-	Changes int64  `json:"changes,string"`
-}
-
-// preCopy copies a workspace to a cell without cutting over, and waits for the copy to finish.
-func (s *Site) preCopy(ctx context.Context, slug, to string) (c pendingMove, err error) {
-	out, err := s.CLI(ctx, moveTimeout, "workspace", "move", slug, "--to", to, "--ahead", "1h", "-o", "json")
-	if err != nil {
-		return c, err
-	}
-	return c, json.Unmarshal(out, &c)
+	return copied.Changes, took, s.Run(ctx, launch.Timeout, "migration", "cancel", copied.Number)
 }
 
 // Import imports a Slack export into a workspace.
 func (s *Site) Import(ctx context.Context, slug, file string) error {
-	_, err := s.CLI(ctx, seedTimeout, "import", "slack", file, "--workspace", slug)
+	_, err := s.Operator.Import(ctx, slug, file)
 	return err
-}
-
-// Alive returns an error if any of the site's processes has exited.
-func (s *Site) Alive() error {
-	for _, p := range s.cluster.Nodes() {
-		if err := p.Alive(); err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
-// CPU returns the total CPU time of the site's processes, excluding the engines.
-func (s *Site) CPU() (sum time.Duration, err error) {
-	for _, p := range s.cluster.Nodes() {
-		d, err := p.CPU()
-		if err != nil {
-			return 0, err
-		}
-		sum += d
-	}
-	return sum, nil
 }
 
 // Memory returns the resident memory, in bytes, of Parley's processes and of the engines. Pages
 // shared by Postgres processes are counted once per process.
 func (s *Site) Memory(ctx context.Context) (parley, engines int64, err error) {
-	for _, p := range s.cluster.Nodes() {
+	for _, p := range s.Processes {
 		n, err := p.RSS()
 		if err != nil {
 			return 0, 0, err
@@ -382,7 +295,7 @@ func (s *Site) expectedLagSeries() int { return 2*partsPerCell + len(s.cfg.worke
 
 // Behind returns the number of changes and events awaiting background processing in a cell.
 func (s *Site) Behind(ctx context.Context, cell int) (float64, error) {
-	page, err := s.metrics(ctx, cell)
+	page, err := launch.Metrics(ctx, launch.AdminURL(s.cells[cell]))
 	if err != nil {
 		return 0, err
 	}

@@ -3,20 +3,14 @@ package workday
 import (
 	"cmp"
 	"context"
-	"crypto/tls"
 	"errors"
 	"fmt"
 	"os"
-	"path/filepath"
-	"regexp"
 	"slices"
 	"time"
 
-	"golang.org/x/sync/errgroup"
-
 	"parley/bench/backlog"
-	"parley/bench/cluster"
-	"parley/internal/pki"
+	"parley/bench/internal/launch"
 	"parley/internal/problem"
 	"parley/internal/process"
 	"parley/internal/sleep"
@@ -27,61 +21,37 @@ import (
 const workspace = "workday"
 
 const (
-	// stopTimeout lets a machine hand its workspace over before it is killed.
-	stopTimeout = 2 * time.Minute
 	// copyTimeout limits the seeding of a standby, and a move.
 	copyTimeout   = time.Hour
 	statusTimeout = 10 * time.Second
 )
 
-// Site is a cluster of `parley serve` processes, each on its own loopback address, that serve clients over TLS.
+// Site is the joined machines that serve the company's workspace.
 type Site struct {
-	TLS *tls.Config // for clients
+	*launch.Machines
 
-	cluster *testcluster.Cluster
-	subnet  string
-	nodes   []*testcluster.Node
+	nodes []*testcluster.Node
 	// operator is the index of the machine that runs commands.
 	operator int
 }
 
 // newSite returns a site of machines that are not running. Their data is in dir, or will be created there.
 func newSite(binary, dir, subnet string, machines int) (*Site, error) {
-	c, err := testcluster.New(testcluster.Config{Binary: binary, Dir: dir, Grace: stopTimeout})
+	m, err := launch.NewMachines(binary, dir, subnet, machines)
 	if err != nil {
 		return nil, err
 	}
-	certs := filepath.Join(dir, "certs", "public")
-	if !exists(certs) {
-		if certs, err = c.Certs(pki.Identity{Role: pki.RoleEdge, Region: "main", Name: "public"}); err != nil {
-			return nil, err
-		}
-	}
-	s := &Site{cluster: c, subnet: subnet}
-	for range machines {
-		s.addMachine()
-	}
-	first := s.nodes[0].Config
-	first["url"], first["public_cert_dir"] = "https://localhost", certs
-	s.TLS, err = cluster.TrustCA(c.CAFile())
-	return s, err
+	return &Site{Machines: m, nodes: m.Nodes()}, nil
 }
 
-func (s *Site) addMachine() *testcluster.Node {
-	number := len(s.nodes) + 1
-	n := s.cluster.AddServe(fmt.Sprint("machine-", number), testcluster.LoopbackMachine(fmt.Sprint(s.subnet, ".", number)), "main")
-	s.nodes = append(s.nodes, n)
-	return n
+func (s *Site) operatorOn(machine int) launch.Operator {
+	return launch.Operator{Command: s.nodes[machine].LocalCLI(), MoveTimeout: copyTimeout}
 }
 
 // start starts the machines, and waits until the workspace is protected and has no background work left.
 func (s *Site) start(ctx context.Context, say func(string)) error {
 	say("starting the servers")
-	g, starting := errgroup.WithContext(ctx)
-	for _, n := range s.nodes {
-		g.Go(func() error { return n.Start(starting) })
-	}
-	if err := g.Wait(); err != nil {
+	if err := testcluster.Start(ctx, s.nodes...); err != nil {
 		return unavailable(err)
 	}
 	return s.settle(ctx, say)
@@ -111,35 +81,19 @@ func (s *Site) awaitStandby(ctx context.Context, say func(string)) error {
 	return nil
 }
 
-// copying matches the metrics of a standby that is comparing its read state, as it does after its primary starts.
-var copying = regexp.MustCompile(`(?m)^parley_standby_copying_workspaces\S* [1-9]`)
-
-func (s *Site) backlog(ctx context.Context) (total float64, _ error) {
+// backlog includes a standby that is comparing its read state, as it does after its primary starts.
+func (s *Site) backlog(ctx context.Context) (float64, error) {
+	var admins []string
 	for _, n := range s.nodes {
-		page, err := n.Get(ctx, "/metrics")
-		if err != nil {
-			return 0, unavailable(err)
-		}
-		waiting, err := backlog.Read(string(page.Body))
-		if err != nil {
-			return 0, err
-		}
-		total += waiting.All
-		if copying.Match(page.Body) {
-			total++
-		}
+		admins = append(admins, launch.AdminURL(n))
 	}
-	return total, nil
+	page, err := launch.Metrics(ctx, admins...)
+	waiting, readErr := backlog.Read(page)
+	return waiting.All + launch.SumMetric(page, "parley_standby_copying_workspaces", ""), cmp.Or(err, readErr)
 }
 
-type placement struct {
-	Cell    string
-	Standby struct{ Cell, Status string }
-}
-
-func (s *Site) placement(ctx context.Context) (p placement, err error) {
-	err = s.nodes[s.operator].LocalCLI().WithTimeout(statusTimeout).JSON(ctx, &p, "workspace", "show", workspace)
-	return p, unavailable(err)
+func (s *Site) placement(ctx context.Context) (launch.Placement, error) {
+	return s.operatorOn(s.operator).Placement(ctx, statusTimeout, workspace)
 }
 
 // roles returns the indexes of the machine that serves the workspace, and of one that has no copy of it, or -1.
@@ -155,14 +109,6 @@ func (s *Site) roles(ctx context.Context) (primary, spare int, _ error) {
 	return primary, slices.IndexFunc(names, func(name string) bool { return name != p.Cell && name != p.Standby.Cell }), err
 }
 
-// Edges returns the URL of each machine.
-func (s *Site) Edges() (urls []string) {
-	for _, n := range s.nodes {
-		urls = append(urls, "https://"+n.Addr(testcluster.EdgePort))
-	}
-	return urls
-}
-
 // Usage is what a site's machines and the caller's process have used until a time.
 type Usage struct {
 	At                time.Time
@@ -172,14 +118,11 @@ type Usage struct {
 
 // Usage returns the current usage. All machines must be running.
 func (s *Site) Usage() (Usage, error) {
-	own, err := process.CPUOf(os.Getpid())
-	u := Usage{At: time.Now(), OwnCPU: own}
-	for _, n := range s.nodes {
-		cpu, cpuErr := n.CPU()
-		rss, rssErr := n.PeakRSS()
-		u.ServerCPU, u.PeakRSS, err = u.ServerCPU+cpu, max(u.PeakRSS, rss), cmp.Or(err, cpuErr, rssErr)
-	}
-	return u, unavailable(err)
+	own, ownErr := process.CPUOf(os.Getpid())
+	at, servers := time.Now(), launch.ProcessesOf(s.Cluster)
+	cpu, cpuErr := servers.CPU()
+	rss, rssErr := servers.PeakRSS()
+	return Usage{At: at, ServerCPU: cpu, OwnCPU: own, PeakRSS: rss}, unavailable(cmp.Or(ownErr, cpuErr, rssErr))
 }
 
 // Profile returns a CPU profile of the machine that serves the workspace.
@@ -188,20 +131,17 @@ func (s *Site) Profile(ctx context.Context, d time.Duration) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	target := fmt.Sprintf("http://%s/debug/pprof/profile?seconds=%d", s.nodes[primary].Addr(testcluster.AdminPort), max(int(d.Seconds()), 1))
-	profile, err := testcluster.Get(ctx, d+time.Minute, target)
-	return profile, unavailable(err)
+	return launch.Profile(ctx, launch.AdminURL(s.nodes[primary]), "profile", d)
 }
 
 // SeedStandby adds two machines to a site of one, and returns the time until the workspace's standby is ready.
 func (s *Site) SeedStandby(ctx context.Context, say func(string)) (time.Duration, error) {
 	began := time.Now()
-	for len(s.nodes) < 3 {
-		if err := s.addMachine().Join(ctx, s.nodes[0]); err != nil {
-			return 0, unavailable(err)
-		}
+	err := s.Grow(ctx, 3)
+	if s.nodes = s.Nodes(); err != nil {
+		return 0, err
 	}
-	err := s.awaitStandby(ctx, say)
+	err = s.awaitStandby(ctx, say)
 	return time.Since(began), err
 }
 
@@ -246,8 +186,8 @@ func (s *Site) Reboot(ctx context.Context, g *Generator, say func(string)) (time
 // Scrub scrubs all cells, and returns how long that took.
 func (s *Site) Scrub(ctx context.Context) (time.Duration, error) {
 	began := time.Now()
-	_, err := s.nodes[s.operator].LocalCLI().WithTimeout(copyTimeout).Run(ctx, "scrub", "start")
-	return time.Since(began), unavailable(err)
+	err := s.operatorOn(s.operator).Run(ctx, copyTimeout, "scrub", "start")
+	return time.Since(began), err
 }
 
 // Disrupt causes an event, and returns when it is over. A lost machine stays lost.
@@ -271,15 +211,11 @@ func (s *Site) Disrupt(ctx context.Context, e Event, g *Generator) error {
 	case Move:
 		var to string
 		if to, err = s.nodes[spare].MachineName(); err == nil {
-			_, err = n.LocalCLI().WithTimeout(copyTimeout).Run(ctx, "workspace", "move", workspace, "--to", to)
+			return s.operatorOn(primary).Move(ctx, workspace, to)
 		}
 	}
 	return unavailable(err)
 }
 
 // Close kills the machines. Their data is a disposable copy.
-func (s *Site) Close() {
-	for _, n := range s.nodes {
-		_ = n.Kill() // it may have exited already
-	}
-}
+func (s *Site) Close() { launch.ProcessesOf(s.Cluster).Kill() }
