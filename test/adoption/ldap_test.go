@@ -191,6 +191,43 @@ func TestLDAP_ContinuesAfterAMove(t *testing.T) {
 	w.awaitDeactivation(user)
 }
 
+func TestRestore_KeepsProvisioningAndRules(t *testing.T) {
+	t.Parallel()
+	server, s := ldaptest.Slapd(t, ldapUsers(ldaptest.User, 8)), startServe(t)
+	s.createWorkspace("acme", "olga")
+	w, provider := connectLDAP(s, "acme", server, "--enabled"), s.connectSCIM()
+	w.sync()
+	annID := valueOf(w.signIn("ann").Account(t.Context())).UserID
+	mia := provider.call(201, "POST", "/Users", `{"userName":"mia"}`)
+	s.Parley("permissions", "set", "--workspace", "acme", "--archive-channels", "creator", "--edit-window", "15m")
+	s.Parley("sign-in-policy", "set", "--workspace", "acme", "--max-session-age", "12h")
+	rules := func() string {
+		return w.Parley("permissions", "show", "--workspace", "acme").Stdout + w.Parley("sign-in-policy", "show", "--workspace", "acme").Stdout
+	}
+	want, key, location := rules(), filepath.Join(t.TempDir(), "backup.key"), t.TempDir()
+	s.Parley("backup", "keygen", key)
+	s.Parley("backup", "create", "--workspace", "acme", "--to", location, "--key", key)
+	s.Kill()
+
+	w.installation = startServe(t)
+	w.Parley("backup", "restore", "--workspace", "acme", "--from", location, "--key", key)
+	w.Eventually("workspace", "unlock", "acme")
+	if got := rules(); got != want || !strings.Contains(got, "creator") {
+		t.Errorf("the restored rules are:\n%s\nwant:\n%s", got, want)
+	}
+	ann := w.signIn("ann")
+	if got := valueOf(ann.Account(t.Context())).UserID; got != annID {
+		t.Errorf("ann signed in as %s, want %s", got, annID)
+	}
+	server.Modify(t, ldaptest.Delete(ldaptest.UserDN("ann")))
+	w.sync()
+	w.awaitDeactivation(ann)
+
+	provider.URL = w.url + chat.SCIMPath
+	provider.call(401, "GET", "/Users", "") // the backup may lack the token's revocation
+	w.connectSCIM().deactivate(w.installation, mia.ID)
+}
+
 func TestLDAP_ActiveDirectory(t *testing.T) {
 	if testing.Short() {
 		t.Skip("provisioning a Samba domain is slow")
