@@ -1,17 +1,12 @@
 package report
 
 import (
-	"encoding/json"
-	"errors"
-	"io/fs"
-	"os"
 	"slices"
 	"strings"
 	"time"
 
 	"parley/bench/workload"
 	"parley/internal/measurement"
-	"parley/internal/problem"
 )
 
 // results holds everything that a page shows. It is also the format of the file Config.Rows.
@@ -68,58 +63,44 @@ func (r *results) remaining(selected []benchmark) []benchmark {
 	return append(untried, failed...)
 }
 
-// readResults returns the results in file.
-func readResults(file string) (*results, error) {
-	var stored results
-	b, err := os.ReadFile(file)
-	if err == nil {
-		err = json.Unmarshal(b, &stored)
-	}
-	if err != nil || stored.Workloads == nil {
-		return nil, problem.Wrap(err, problem.Invalid, "cannot read the results and their commit from %s; delete the file to start over", file)
-	}
-	return &stored, nil
+// resultStore returns the store in file. It compares all settings except the ignored ones.
+func resultStore(file string, ignored ...string) measurement.Store[results] {
+	return measurement.Store[results]{File: file, Settings: func(r *results) (settings []measurement.Setting) {
+		if r.Workloads == nil {
+			return nil
+		}
+		for _, s := range r.Setup {
+			if !slices.Contains(ignored, s.Name) {
+				settings = append(settings, measurement.Setting(s))
+			}
+		}
+		return settings
+	}}
 }
+
+// readResults returns the results in file.
+func readResults(file string) (*results, error) { return resultStore(file).Read() }
 
 // loadResults returns the results in file, or empty ones if file is "" or does not exist. It
 // refuses results that were measured with other settings, except that with replace it returns
 // empty ones if the commit or the hardware differs.
 func loadResults(file string, setup []setting, replace bool) (*results, error) {
 	empty := &results{Setup: setup, Began: time.Now(), Workloads: map[string]measured{}}
-	stored, err := readResults(file)
-	if file == "" || errors.Is(err, fs.ErrNotExist) {
-		return empty, nil
-	} else if err != nil {
+	if !replace {
+		return resultStore(file).Resume(empty)
+	}
+	r, err := resultStore(file, systemSetting).Resume(empty, commitSetting, cpuSetting, memorySetting)
+	if err != nil {
 		return nil, err
 	}
-	for _, now := range setup { // the commit and the hardware come first
-		then := &setting{Value: "not recorded"}
-		if i := slices.IndexFunc(stored.Setup, func(s setting) bool { return s.Name == now.Name }); i >= 0 {
-			then = &stored.Setup[i]
-		}
-		switch {
-		case *then == now:
-		case replace && slices.Contains([]string{commitSetting, cpuSetting, memorySetting}, now.Name):
-			return empty, nil
-		case replace && now.Name == systemSetting: // a kernel update does not discard hours of results
-			if !strings.Contains(then.Value, now.Value) {
-				then.Value += " and " + now.Value
-			}
-		default:
-			return nil, problem.New(problem.Conflict, "cannot add to the results in %s: %q was %q and is now %q; delete the file to start over", file, now.Name, then.Value, now.Value)
-		}
+	// A kernel update does not discard the results. The page names both systems.
+	isSystem := func(s setting) bool { return s.Name == systemSetting }
+	was, now := slices.IndexFunc(r.Setup, isSystem), slices.IndexFunc(setup, isSystem)
+	if was >= 0 && now >= 0 && !strings.Contains(r.Setup[was].Value, setup[now].Value) {
+		r.Setup[was].Value += " and " + setup[now].Value
 	}
-	return stored, nil
+	return r, nil
 }
 
 // save replaces file atomically, unless it is "".
-func (r *results) save(file string) error {
-	if file == "" {
-		return nil
-	}
-	b, err := json.MarshalIndent(r, "", "  ")
-	if err != nil {
-		return err
-	}
-	return measurement.Write(file, append(b, '\n'))
-}
+func (r *results) save(file string) error { return resultStore(file).Save(r) }

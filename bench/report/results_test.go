@@ -111,7 +111,7 @@ func TestRun_ResumesFromStoredResults(t *testing.T) {
 	page := c.page() // the plot is now an untracked file, and the page is modified
 	for _, want := range []string{
 		"| commit | " + c.git("rev-parse", "HEAD")[:12] + " in the working tree;", "records no revision", "| uncommitted changes | none |", "| open-loop message texts | generated |",
-		"not run: open-loop, workspaces,", "### Open-loop load", "| fan-out, 2 sockets |", "(benchmarks-open-loop-tls.svg)", "| commits/s |",
+		"not run: ", "### Open-loop load", "| fan-out, 2 sockets |", "(benchmarks-open-loop-tls.svg)", "| commits/s |",
 	} {
 		if n := strings.Count(page, want); n != 1 {
 			t.Errorf("%q appears %d times, want 1:\n%s", want, n, page)

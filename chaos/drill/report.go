@@ -68,7 +68,8 @@ func (r Result) summary() string {
 func (r Result) pause() check.Pause { return r.Report.Pauses[r.Drill.Name] }
 
 // WriteTable writes a Markdown table with one row per result. Drills without a new result keep
-// their rows from the earlier table.
+// their rows from the earlier table. It keeps the released format of `parley chaos run --table` without
+// --rows, which needs no Git checkout. The manual does not use it.
 func WriteTable(out io.Writer, earlier string, results []Result, command, commit string) error {
 	rows := map[string]string{}
 	for line := range strings.Lines(earlier) {

@@ -1,5 +1,5 @@
 // Package measurement holds what the pages of benchmark and drill results share: the identity of the
-// measured code and machine, and the axes of their plots.
+// measured code and machine, the store for their results, and the axes of their plots.
 package measurement
 
 import (
@@ -24,12 +24,10 @@ const (
 	unknown      = "unknown"
 )
 
-// CodePaths returns the Git pathspec of everything except docs/ and Markdown files.
-func CodePaths() []string { return []string{":/", ":(top,exclude)docs", ":(top,exclude)*.md"} }
-
-// MeasuredPaths returns CodePaths without the tests, so that correcting a test does not discard hours of results.
+// MeasuredPaths returns the Git pathspec of everything except documentation and tests, so that correcting those
+// does not discard results.
 func MeasuredPaths() []string {
-	return append(CodePaths(), ":(top,exclude)test", ":(top,exclude).ci", ":(top,exclude)*_test.go", ":(top,exclude)*.test.ts")
+	return []string{":/", ":(top,exclude)docs", ":(top,exclude)*.md", ":(top,exclude)test", ":(top,exclude).ci", ":(top,exclude)*_test.go", ":(top,exclude)*.test.ts"}
 }
 
 // Commit returns the newest commit that changed MeasuredPaths in the working directory's repository. It refuses

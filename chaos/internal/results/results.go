@@ -6,10 +6,7 @@ import (
 	"bytes"
 	"context"
 	"encoding/json"
-	"errors"
 	"fmt"
-	"io/fs"
-	"os"
 	"path/filepath"
 	"runtime"
 	"slices"
@@ -20,7 +17,6 @@ import (
 	"parley/chaos/drill"
 	"parley/chaos/report"
 	"parley/internal/measurement"
-	"parley/internal/problem"
 )
 
 // Set is the content of a data file.
@@ -31,9 +27,10 @@ type Set struct {
 
 // Setup identifies the measured code and the hardware.
 type Setup struct {
-	Commit string `json:"commit"`
-	CPU    string `json:"cpu"`
-	Memory string `json:"memory"`
+	Version string `json:"version,omitempty"` // older files have none
+	Commit  string `json:"commit"`
+	CPU     string `json:"cpu"`
+	Memory  string `json:"memory"`
 }
 
 // Key identifies the runs that measure the same thing.
@@ -58,7 +55,7 @@ type Run struct {
 	Notes  []string       `json:"notes,omitempty"`
 	Report *report.Result `json:"report,omitempty"`
 	// OutsideCause is written by hand. It names an event outside the cluster that explains why the run broke an invariant.
-	// The drill may then run again, and the page reports both runs.
+	// The drill may then run again, and the page shows the later run.
 	OutsideCause string `json:"outside_cause,omitempty"`
 }
 
@@ -113,39 +110,42 @@ func (r *Run) failure() string {
 	return ""
 }
 
-// Read returns the results in a data file.
-func Read(file string) (*Set, error) {
-	var s Set
-	b, err := os.ReadFile(file)
-	if err == nil {
-		err = json.Unmarshal(b, &s)
-	}
-	if err != nil || s.Setup.Commit == "" {
-		return nil, problem.Wrap(err, problem.Invalid, "cannot read the drill results and their commit from %s; delete the file to start over", file)
-	}
-	return &s, nil
+// Names of the settings that all runs in a data file share. The commit determines the version.
+const commitSetting, cpuSetting, memorySetting = "commit", "CPU", "memory"
+
+func store(file string) measurement.Store[Set] {
+	return measurement.Store[Set]{File: file, Settings: (*Set).settings, Marshal: (*Set).marshal}
 }
+
+func (s *Set) settings() []measurement.Setting {
+	if s.Setup.Commit == "" {
+		return nil
+	}
+	return []measurement.Setting{{Name: commitSetting, Value: s.Setup.Commit}, {Name: cpuSetting, Value: s.Setup.CPU}, {Name: memorySetting, Value: s.Setup.Memory}}
+}
+
+// Read returns the results in a data file.
+func Read(file string) (*Set, error) { return store(file).Read() }
 
 // Open returns the results in a data file if they have the same setup, and otherwise an empty set.
 func Open(file string, setup Setup) (*Set, error) {
-	s, err := Read(file)
-	if errors.Is(err, fs.ErrNotExist) || err == nil && s.Setup != setup {
-		return &Set{Setup: setup}, nil
-	}
-	return s, err
+	return store(file).Resume(&Set{Setup: setup}, commitSetting, cpuSetting, memorySetting)
 }
 
-// Save replaces a data file. Each run takes one line, because a report has thousands of values.
-func (s *Set) Save(file string) error {
+// Save replaces a data file.
+func (s *Set) Save(file string) error { return store(file).Save(s) }
+
+// marshal encodes each run on one line, because a report has thousands of values.
+func (s *Set) marshal() ([]byte, error) {
 	setup, err := json.Marshal(s.Setup)
 	runs := make([][]byte, len(s.Runs))
 	for i := 0; i < len(runs) && err == nil; i++ {
 		runs[i], err = json.Marshal(s.Runs[i])
 	}
 	if err != nil {
-		return err
+		return nil, err
 	}
-	return measurement.Write(file, fmt.Appendf(nil, "{\"setup\":%s,\"runs\":[\n%s\n]}\n", setup, bytes.Join(runs, []byte(",\n"))))
+	return fmt.Appendf(nil, "{\"setup\":%s,\"runs\":[\n%s\n]}", setup, bytes.Join(runs, []byte(",\n"))), nil
 }
 
 // Add appends a run. It makes the file names in the run's messages relative to dir, the directory of its histories.
