@@ -10,6 +10,7 @@ import (
 	"parley/chaos/internal/results"
 	"parley/internal/measurement"
 	"parley/internal/problem"
+	"parley/internal/version"
 )
 
 // savedResults adds the drills of one invocation to the file of --rows.
@@ -34,7 +35,7 @@ func (f *runFlags) openRows(ctx context.Context) (*savedResults, error) {
 	if err != nil {
 		return nil, err
 	}
-	set, err := results.Open(f.rows, results.Setup{Commit: commit, CPU: measurement.CPU(), Memory: measurement.Memory()})
+	set, err := results.Open(f.rows, results.Setup{Version: version.Number, Commit: commit, CPU: measurement.CPU(), Memory: measurement.Memory()})
 	return &savedResults{flags: f, set: set}, err
 }
 

@@ -2,10 +2,10 @@ package results
 
 import (
 	"bytes"
-	"cmp"
 	"fmt"
 	"maps"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"time"
@@ -13,31 +13,38 @@ import (
 	"parley/chaos/drill"
 	"parley/chaos/report"
 	"parley/internal/measurement"
+	"parley/internal/version"
 )
 
 const intro = `# Drill results
 
-A [drill](operations/drills.md) injects a fault into a cluster of real processes while simulated users chat. A checker then verifies the
-invariants: for example, that no acknowledged message was lost, duplicated or reordered. This page is generated from a [data file](%s),
-which holds the full reports.
+**%s.**
 
-A user's **pause** is their longest wait for an ack or for the delivery of a message during the drill. The tables give the median and the
-maximum pause of all users, in seconds.
+A [drill](operations/drills.md) injects a fault while simulated users chat. It fails if it exceeds a latency budget or breaks an invariant, for example by
+losing an acknowledged message. A user's **pause** is their longest wait for an ack or a delivery. The tables give its median and maximum over all users, in seconds.
+
+The cell isolation check (` + "`walls`" + ` in reports) watches a **control group** of users in another cell. They must see no error or closed socket, and their
+latency has its own budget, 2 s by default.
+`
+
+const enginesIntro = `
+## Engines
+
+Each cell has its own Cassandra, Kafka, Redis, Postgres and Elasticsearch. They compete with Parley for the CPU, so these pauses are not comparable with
+those above. ` + "`parley chaos list`" + ` describes each fault.
 `
 
 const method = `
 ## Method
 
-- The processes, the simulated users and any database servers share one machine.
-- Most drills use three control nodes, three etcd members per region, two cells and two edges. The users post to one cell through both
-  edges, and a control group uses the other cell. Failover drills use three sites.
-- On engines, each cell has its own Cassandra, Kafka, Redis, Postgres and Elasticsearch. The engines compete with Parley for the CPU,
-  so these pauses are not comparable with those on embedded stores.
-- The posts that saturate the machines are neither checked nor counted as acknowledged posts.
-- A drill is repeated if it ended without a result, or if it was slow while the whole machine stalled. The summary names every run
-  that broke an invariant.
-- ` + "`parley check --help`" + ` lists the invariants.
+All processes and simulated users share one machine. The posts that saturate the machines are neither checked nor counted.
+
+The [data file](%s) holds the full report of every run, including earlier failures. A drill is repeated if it ended without a result, or if the whole
+machine stalled. A run that broke an invariant is replaced only if that file records an outside cause.
 `
+
+// stepNote matches a note on one step of a drill. The page leaves those to the data file.
+var stepNote = regexp.MustCompile(`: longest wait | stopped in `)
 
 // noResult replaces the figures of a run that broke an invariant or failed.
 const noResult = "**no result**"
@@ -52,7 +59,7 @@ type page struct {
 // WritePage writes the page and, next to it, its plot. dataFile is where the set is stored.
 func (s *Set) WritePage(file, dataFile string) error {
 	p := &page{set: s}
-	fmt.Fprintf(p, intro, measurement.Link(file, dataFile))
+	fmt.Fprintf(p, intro, s.Setup.describeCode())
 	p.setup()
 	p.summary()
 	if svg := s.plot(); svg != nil {
@@ -63,13 +70,27 @@ func (s *Set) WritePage(file, dataFile string) error {
 		fmt.Fprintf(p, "\n![The maximum pause of each drill](%s)\n", filepath.Base(plotFile))
 	}
 	onMachines := func(d drill.Drill) bool { return strings.HasPrefix(d.Name, "machine") }
-	p.table("Joined machines", onMachines, false)
+	fmt.Fprint(p, "\n## Joined machines\n")
+	p.table(false, onMachines)
 	p.longRuns()
-	p.table("Embedded stores and engines", func(d drill.Drill) bool { return !d.Embedded && !d.Engines }, false, true)
-	p.table("Embedded stores only", func(d drill.Drill) bool { return d.Embedded && !onMachines(d) }, false)
-	p.table("Faults in the engines", func(d drill.Drill) bool { return d.Engines }, true)
-	fmt.Fprint(p, method)
+	fmt.Fprint(p, "\n## Separate roles on embedded stores\n")
+	p.table(false, func(d drill.Drill) bool { return !d.Engines && !onMachines(d) })
+	fmt.Fprint(p, enginesIntro)
+	p.table(true, func(d drill.Drill) bool { return !d.Embedded })
+	fmt.Fprintf(p, method, measurement.Link(file, dataFile))
 	return measurement.Write(file, p.Bytes())
+}
+
+// describeCode says which code was measured, and whether this program has another version.
+func (s Setup) describeCode() string {
+	if s.Version == "" {
+		return "These results were measured at commit " + s.Commit
+	}
+	text := fmt.Sprintf("These results were measured on Parley %s at commit %s", s.Version, s.Commit)
+	if s.Version != version.Number {
+		text += ", not on " + version.Number
+	}
+	return text
 }
 
 // label names a drill and its stores.
@@ -115,7 +136,7 @@ func (r *Run) hasResult() bool {
 
 func (p *page) setup() {
 	s := p.set.Setup
-	fmt.Fprintf(p, "\n| setup | |\n| --- | --- |\n| commit | %s |\n| CPU | %s |\n| memory | %s |\n", s.Commit, s.CPU, s.Memory)
+	fmt.Fprintf(p, "\n| setup | |\n| --- | --- |\n| CPU | %s |\n| memory | %s |\n", s.CPU, s.Memory)
 	row := func(name string, of func(*Run) string) {
 		values := map[string]bool{}
 		for _, r := range p.set.counted() {
@@ -142,13 +163,15 @@ func (p *page) setup() {
 func (p *page) summary() {
 	var runs, posts int64
 	var control *Run
-	var problems []string
+	fmt.Fprint(p, "\n## Summary\n\n")
+	p.verdicts(false)
+	p.verdicts(true)
 	for _, r := range p.set.counted() {
 		switch {
 		case len(r.violations()) > 0:
-			problems = append(problems, fmt.Sprintf("- **%s broke an invariant:** %s.\n", r.label(), strings.Join(r.violations(), ", ")))
+			fmt.Fprintf(p, "- **%s broke an invariant:** %s.\n", r.label(), strings.Join(r.violations(), ", "))
 		case r.failure() != "":
-			problems = append(problems, fmt.Sprintf("- **%s has no result:** %s.\n", r.label(), r.failure()))
+			fmt.Fprintf(p, "- **%s has no result:** %s.\n", r.label(), r.failure())
 		case r.hasResult():
 			runs, posts = runs+1, posts+r.Report.Posts.OK
 			if r.Report.ControlPosts.OK > 0 && (control == nil || r.Report.ControlPosts.MaxUS > control.Report.ControlPosts.MaxUS) {
@@ -156,53 +179,58 @@ func (p *page) summary() {
 			}
 		}
 	}
-	fmt.Fprintf(p, "\n## Summary\n\n%s- Runs that completed and kept every invariant: %d, with %d acknowledged posts.\n", strings.Join(problems, ""), runs, posts)
+	fmt.Fprintf(p, "- Runs that completed and kept every invariant: %d, with %d acknowledged posts.\n", runs, posts)
 	if control != nil {
-		fmt.Fprintf(p, "- Users of another cell (the control group) waited at most %s for an ack, in %s.\n", report.Duration(time.Duration(control.Report.ControlPosts.MaxUS)*time.Microsecond), control.label())
+		fmt.Fprintf(p, "- The control group waited at most %s for an ack, in %s.\n", report.Duration(time.Duration(control.Report.ControlPosts.MaxUS)*time.Microsecond), control.label())
 	}
 	if r := p.set.Find(Key{Drill: drill.ConsistencyCheck, Engines: true}); r != nil && r.OK {
 		fmt.Fprint(p, "- After the last drills on engines, the cell's stores were consistent with each other.\n")
 	}
-	for _, r := range p.set.Runs {
-		if r.Drill == drill.ConsistencyCheck && len(r.Notes) > 0 {
-			fmt.Fprintf(p, "- %s: %s.\n", r.label(), strings.Join(r.Notes, "; "))
-		}
-	}
-	p.repeats()
 	p.gaps()
 }
 
-// repeats names the drills that have a result only because they ran again.
-func (p *page) repeats() {
-	var names []string
-	for _, r := range p.set.Runs {
-		if found := p.set.Find(r.Key); r.failure() != "" && (found.OK || found.hasResult()) && !slices.Contains(names, r.label()) {
-			names = append(names, r.label())
+// verdicts counts the verdicts of the drills on one kind of stores.
+func (p *page) verdicts(engines bool) {
+	var total, pauses, isolation int
+	counts := map[report.Verdict]int{}
+	for _, r := range p.set.counted() {
+		if r.Engines != engines || r.Drill == drill.ConsistencyCheck {
+			continue
+		}
+		total++
+		counts[r.verdict()]++
+		switch {
+		case r.verdict() != report.Failed:
+		case r.violated(isolationCheck):
+			isolation++
+		case r.violated(pauseCheck):
+			pauses++
 		}
 	}
-	if len(names) > 0 {
-		fmt.Fprintf(p, "- Repeated after a run without a result: %s.\n", strings.Join(names, ", "))
+	if total == 0 {
+		return
 	}
-	for i, r := range p.set.Runs {
-		if r.OutsideCause != "" && len(r.violations()) > 0 && p.set.Find(r.Key) != &p.set.Runs[i] {
-			fmt.Fprintf(p, "- **An earlier run of %s broke an invariant:** %s. We attribute that to an outside cause: %s. The tables show the later run.\n",
-				r.label(), strings.Join(r.violations(), ", "), r.OutsideCause)
-		}
+	if failed := counts[report.Failed]; failed > 0 {
+		fmt.Fprintf(p, "- **On %s, %d of %d drills failed:** %d failed the cell isolation check, and another %d exceeded their pause budget.",
+			storesName(engines), failed, total, isolation, pauses)
+	} else {
+		fmt.Fprintf(p, "- On %s, %d of %d drills passed.", storesName(engines), counts[report.Passed], total)
 	}
+	if n := counts[report.Inconclusive] + counts[report.Aborted]; n > 0 {
+		fmt.Fprintf(p, " Inconclusive or aborted: %d.", n)
+	}
+	fmt.Fprint(p, "\n")
 }
 
 // gaps says what has not been measured.
 func (p *page) gaps() {
 	var gaps []string
 	for _, engines := range []bool{false, true} {
-		n := 0
 		for _, d := range drill.Drills() {
-			if applies := engines && !d.Embedded || !engines && !d.Engines; applies && p.set.Find(Key{Drill: d.Name, Engines: engines}) == nil {
-				n++
+			key := Key{Drill: d.Name, Engines: engines}
+			if applies := engines && !d.Embedded || !engines && !d.Engines; applies && p.set.Find(key) == nil {
+				gaps = append(gaps, key.label())
 			}
-		}
-		if n > 0 {
-			gaps = append(gaps, fmt.Sprintf("%d of the drills on %s (marked –)", n, storesName(engines)))
 		}
 	}
 	for _, g := range []struct {
@@ -222,27 +250,27 @@ func (p *page) gaps() {
 	}
 }
 
-// table writes the drills that match, with a column for each element of engines, and then their observations.
-func (p *page) table(title string, match func(drill.Drill) bool, engines ...bool) {
-	fmt.Fprintf(p, "\n## %s\n\n| drill | fault |", title)
-	for _, on := range engines {
-		fmt.Fprintf(p, " pause on %s, median / max |", storesName(on))
+// table writes the measured drills that match, and then their observations.
+func (p *page) table(engines bool, match func(drill.Drill) bool) {
+	row := func(name, fault, pauses, verdict string) {
+		if !engines { // on engines, the reasons for failures need the width
+			name += " | " + fault
+		}
+		fmt.Fprintf(p, "| %s | %s | %s |\n", name, pauses, verdict)
 	}
-	fmt.Fprintf(p, "\n|%s\n", strings.Repeat(" --- |", 2+len(engines)))
+	fmt.Fprint(p, "\n")
+	row("drill", "fault", "pause, median / max", "verdict")
+	row("---", "---", "---", "---")
 	var observed strings.Builder
 	for _, d := range drill.Drills() {
-		if !match(d) {
+		r := p.set.Find(Key{Drill: d.Name, Engines: engines})
+		if r == nil || !match(d) {
 			continue
 		}
-		fmt.Fprintf(p, "| %s | %s |", d.Name, d.Title)
-		for _, on := range engines {
-			r := p.set.Find(Key{Drill: d.Name, Engines: on})
-			fmt.Fprintf(p, " %s |", r.pauses())
-			if notes := r.observations(); len(notes) > 0 {
-				fmt.Fprintf(&observed, "- %s: %s.\n", r.label(), strings.Join(notes, "; "))
-			}
+		row(d.Name, d.Title, r.pauses(), r.verdictCell())
+		if notes := r.observations(); len(notes) > 0 {
+			fmt.Fprintf(&observed, "- `%s`: %s.\n", d.Name, strings.Join(notes, "; "))
 		}
-		fmt.Fprint(p, "\n")
 	}
 	if observed.Len() > 0 {
 		fmt.Fprint(p, "\n"+observed.String())
@@ -250,17 +278,13 @@ func (p *page) table(title string, match func(drill.Drill) bool, engines ...bool
 }
 
 func (r *Run) pauses() string {
-	switch {
-	case r == nil:
-		return "–"
-	case !r.hasResult():
+	if !r.hasResult() {
 		return noResult
-	default:
-		return fmt.Sprintf("%.2f / %.2f", r.Report.Pause.P50.Seconds(), r.Report.Pause.Max.Seconds())
 	}
+	return fmt.Sprintf("%.2f / %.2f", r.Report.Pause.P50.Seconds(), r.Report.Pause.Max.Seconds())
 }
 
-// observations returns the failed posts, the closed sockets and the drill's own measurements.
+// observations returns the failed posts and the drill's own measurements.
 func (r *Run) observations() (notes []string) {
 	if !r.hasResult() {
 		return nil
@@ -271,12 +295,11 @@ func (r *Run) observations() (notes []string) {
 	if n := r.Report.Posts.Unknown; n > 0 {
 		notes = append(notes, fmt.Sprintf("%d posts with an unknown outcome", n))
 	}
-	if n := r.Report.ClosedSockets; n > 0 {
-		notes = append(notes, fmt.Sprintf("%d sockets reopened", n))
-	}
 	for _, note := range r.Notes {
-		note, _, _ = strings.Cut(note, ", with a budget of ")
-		notes = append(notes, note)
+		if !stepNote.MatchString(note) {
+			note, _, _ = strings.Cut(note, ", with a budget of ")
+			notes = append(notes, note)
+		}
 	}
 	return notes
 }
@@ -287,15 +310,15 @@ func (p *page) longRuns() {
 	if len(runs) == 0 {
 		return
 	}
-	fmt.Fprint(p, "\n## Long runs\n\n| run | posts acked | longest wait | invariant violations |\n| --- | --- | --- | --- |\n")
+	fmt.Fprint(p, "\n## Long runs\n\n| run | posts acked | longest wait | verdict |\n| --- | --- | --- | --- |\n")
 	var details strings.Builder
 	for _, r := range runs {
 		name := r.longName()
 		if !r.hasResult() {
-			fmt.Fprintf(p, "| %s | %s | – | %s |\n", name, noResult, cmp.Or(strings.Join(r.violations(), ", "), "–"))
+			fmt.Fprintf(p, "| %s | %s | – | %s |\n", name, noResult, r.verdictCell())
 			continue
 		}
-		fmt.Fprintf(p, "| %s | %d | %s | 0 |\n", name, r.Report.Posts.OK, report.Duration(r.Report.Pause.Max))
+		fmt.Fprintf(p, "| %s | %d | %s | %s |\n", name, r.Report.Posts.OK, report.Duration(r.Report.Pause.Max), r.verdictCell())
 		notes := r.observations()
 		if r.Seed != nil {
 			notes = append([]string{describeFaults(r.Report.Faults), fmt.Sprintf("failovers: %d", len(r.Report.Failovers))}, notes...)

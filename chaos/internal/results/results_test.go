@@ -16,9 +16,10 @@ import (
 	"parley/chaos/report"
 	"parley/chaos/swarm"
 	"parley/internal/problem"
+	"parley/internal/version"
 )
 
-var setup = results.Setup{Commit: "c0ffee", CPU: "a CPU, 2 cores", Memory: "4 GiB"}
+var setup = results.Setup{Version: "0.0.1", Commit: "c0ffee", CPU: "a CPU, 2 cores", Memory: "4 GiB"}
 
 // run returns a run with a maximum pause, whose checks have the given results.
 func run(key results.Key, pause time.Duration, checks ...check.Result) results.Run {
@@ -26,6 +27,7 @@ func run(key results.Key, pause time.Duration, checks ...check.Result) results.R
 	for _, c := range checks {
 		out.Add("", c)
 	}
+	out.Decide()
 	return results.NewRun(key, drill.Result{Outcome: out, Report: check.Report{Checks: checks}})
 }
 
@@ -58,15 +60,16 @@ func expect(t *testing.T, page string, present bool, texts ...string) {
 	}
 }
 
-func TestWritePage_ShowsResultsWithoutBudgets(t *testing.T) {
+func TestWritePage_ShowsResultsAndTheMeasuredVersion(t *testing.T) {
 	slow := run(results.Key{Drill: "edge-kill", Engines: true}, 9*time.Second, check.Result{Name: "pause", Verdict: check.Violated, Late: true})
 	slow.Notes = []string{"new clients connected within 40 ms, with a budget of 2 s"}
 	random := run(results.Key{Drill: "random-7", Machines: true, Length: 30 * time.Minute}, 4*time.Second)
 	random.Seed, random.Report.Faults = new(uint64(7)), []report.Fault{{Action: "kill", Evidence: "exited"}, {Action: "kill", Evidence: "exited"}, {Action: "move"}}
 	page, plot := render(t, run(results.Key{Drill: "edge-kill"}, time.Second), slow, random)
-	expect(t, page, true, "(data/drills.json)", "| commit | c0ffee |", "| 0.50 / 1.00 | 4.50 / 9.00 |", "connected within 40 ms.", "(drills-pauses.svg)",
-		"for 30 min on three joined machines, seed 7 | 100 | 4.00 s | 0 |", "faults injected: 2 (2 kill)", "Not measured yet: ", "a long saturation run")
-	expect(t, page, false, "budget", "passed", "random faults on joined machines")
+	expect(t, page, true, "(data/drills.json)", "Parley 0.0.1 at commit c0ffee, not on "+version.Number,
+		"| 0.50 / 1.00 | passed |", "| 4.50 / 9.00 | **failed**", "connected within 40 ms.", "(drills-pauses.svg)",
+		"for 30 min on three joined machines, seed 7 | 100 | 4.00 s | passed |", "faults injected: 2 (2 kill)", "Not measured yet: ", "a long saturation run")
+	expect(t, page, false, "with a budget", "random faults on joined machines")
 	var svg struct {
 		Points []struct {
 			X float64 `xml:"cx,attr"`
@@ -75,6 +78,17 @@ func TestWritePage_ShowsResultsWithoutBudgets(t *testing.T) {
 	if err := xml.Unmarshal([]byte(plot), &svg); err != nil || len(svg.Points) != 2 || svg.Points[0].X >= svg.Points[1].X {
 		t.Errorf("want two points with the longer pause on the right: %v:\n%s", err, plot)
 	}
+}
+
+func TestWritePage_CountsFailuresAndGivesTheirReasons(t *testing.T) {
+	key := func(name string) results.Key { return results.Key{Drill: name, Engines: true} }
+	pause := check.Result{Name: "avail", Verdict: check.Violated, Late: true, First: "pause of p99 4s, max 4s exceeds the budget of p99 2s, max 5s; longest pause"}
+	isolation := check.Result{Name: "walls", Verdict: check.Violated, Late: true}
+	page, _ := render(t, run(key("wan"), time.Second), run(key("move"), 4*time.Second, pause), run(key("drain"), 4*time.Second, isolation, pause),
+		results.NewRun(key("removal"), drill.Result{Err: errors.New("a | b\nc")}), results.NewRun(key(drill.ConsistencyCheck), drill.Result{}))
+	expect(t, page, true, "On engines, 2 of 4 drills failed:** 1 failed the cell isolation check, and another 1 exceeded", "Inconclusive or aborted: 1.",
+		"| wan | 0.50 / 1.00 | passed |", "| move | 2.00 / 4.00 | **failed**: pause over 2s |",
+		"| drain | 2.00 / 4.00 | **failed**: control group latency; pause over 2s |", `| removal | **no result** | **inconclusive**: a \| b; c |`)
 }
 
 func TestWritePage_WithholdsTheFiguresOfFailedRuns(t *testing.T) {
@@ -109,10 +123,11 @@ func TestFinal_RepeatsOnlyDrillsWithoutAResult(t *testing.T) {
 		}
 	}
 	page, _ := render(t, failed, run(key, time.Second))
-	expect(t, page, true, "Repeated after a run without a result: `wan`.", "| 0.50 / 1.00 | – |")
+	expect(t, page, true, "1 of 1 drills passed", "| 0.50 / 1.00 | passed |")
+	expect(t, page, false, "no cluster")
 }
 
-func TestWritePage_ReportsBothRunsIfTheFirstHasAnOutsideCause(t *testing.T) {
+func TestWritePage_ShowsTheLaterRunOnlyIfTheFirstHasAnOutsideCause(t *testing.T) {
 	key := results.Key{Drill: "wan"}
 	broken := run(key, time.Minute, check.Result{Name: "walls", Verdict: check.Violated})
 	explained := broken
@@ -122,9 +137,9 @@ func TestWritePage_ReportsBothRunsIfTheFirstHasAnOutsideCause(t *testing.T) {
 	}
 	page, _ := render(t, explained)
 	expect(t, page, true, "**`wan` broke an invariant:** walls")
-	expect(t, page, false, "later run")
 	page, _ = render(t, explained, run(key, time.Second))
-	expect(t, page, true, "earlier run of `wan` broke an invariant:** walls", "the machine was suspended", "| 0.50 / 1.00 | – |")
+	expect(t, page, true, "| 0.50 / 1.00 | passed |")
+	expect(t, page, false, "broke an invariant:", explained.OutsideCause)
 	page, _ = render(t, explained, broken, run(key, time.Second))
 	expect(t, page, true, "**`wan` broke an invariant:** walls", "kept every invariant: 0,")
 }
@@ -137,7 +152,8 @@ func TestWritePage_DoesNotCountATimeoutAsAnInconsistency(t *testing.T) {
 	expect(t, page, false, "broke an invariant:", "were consistent")
 	timeout.Notes = []string{"a second check found no difference"}
 	page, _ = render(t, timeout, results.NewRun(key, drill.Result{}))
-	expect(t, page, true, "were consistent", "a second check found no difference", "Repeated after a run without a result: `store-consistency`")
+	expect(t, page, true, "were consistent")
+	expect(t, page, false, timeout.Notes...)
 }
 
 func TestAdd_RemovesTheDirectoryFromFileNames(t *testing.T) {
