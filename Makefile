@@ -60,12 +60,11 @@ check-package: ## Install the package on a clean Debian and run every role (need
 test-install: ## Clone the last commit, run parley serve from its binary and packages, and import the Go client by git URL
 	$(TEST) -v -tags e2e -timeout 40m ./test/install
 
-# test/packaged expects these two versions.
 .PHONY: test-package
 test-package: $(if $(RUN),,test-install) ## Grow, replace and upgrade three machines that run the package under systemd, while users post (needs root and terraform; RUN=pattern)
 	bash deploy/debian-root.sh
-	for version in 1.0.0 1.0.1; do VERSION=$$version bash deploy/package.sh --for-test || exit; done
-	$(TEST) -v -tags e2e -timeout 30m $(if $(RUN),-run '$(RUN)') ./test/packaged
+	bash test/packaged/build.sh
+	$(TEST) -v -tags e2e -timeout 45m $(if $(RUN),-run '$(RUN)') ./test/packaged
 
 ##@ Test (docs/contributing/testing.md)
 
@@ -97,7 +96,7 @@ test-changed: bin/suites ## Run every other suite whose inputs have changed; res
 	@exec bin/suites changed
 ci: bin/suites ## Run the gate, and then the suites without a current pass that fit in 45 minutes overall
 	@exec bin/suites ci
-test-all: bin/suites test-tools ## Run every suite at full length without cached results; resumes an unfinished run (UNCACHED=1: start again)
+test-all: bin/suites test-tools ## Run every suite at full length, except those that it has passed with the same inputs (UNCACHED=1: start again)
 	@exec bin/suites all
 
 .PHONY: bin/suites
@@ -343,18 +342,18 @@ monitoring: ## Test the alert rules, then scrape a local cluster with Prometheus
 
 # Results are saved as those of the drills are. QUICK and ONLY print their results and save nothing. TEXTS_CREDIT is a line
 # for the page that names the source and license of TEXTS. ROUNDS is the number of searches for each highest rate.
+# BEFORE is a commit with which the unpublished workloads compare this one. The working day keeps its data in BENCH_DIR/workday-*.
 BENCH_DIR ?= /var/tmp
-BEFORE    ?= 2ce65ee
 bench_files = --rows "$(RESULTS)/data/$(1).json" --write "$(RESULTS)/$(1).md"
 bench_flags = --parley bin/parley --dir "$(BENCH_DIR)" $(if $(ONLY),--only "$(ONLY)") \
 	$(if $(QUICK),--quick,$(if $(ONLY),,$(if $(PUBLISH),--publish --resume $(call bench_files,$(1)))))
 
 .PHONY: bench
-bench: build etcd ## Generate docs/benchmarks.md; two to four hours, resumable (TEXTS=export.zip TEXTS_CREDIT=text ROUNDS=1 BEFORE=commit BENCH_DIR=dir; QUICK=1 or ONLY=push,transfer: print only)
+bench: build etcd ## Generate docs/benchmarks.md; about 40 minutes, resumable (TEXTS=export.zip TEXTS_CREDIT=text ROUNDS=3 BEFORE=commit BENCH_DIR=dir; QUICK=1, ONLY=push,transfer or ONLY=all: print only)
 	$(GO) build -o bin/parley-bench ./bench/run
 	before=$(if $(BEFORE),$$(GO=$(GO) bash bench/build.sh $(BEFORE))) && \
 	bin/parley-bench bench report --compare-with "$$before" --texts "$(TEXTS)" --texts-credit "$$TEXTS_CREDIT" \
-		$(if $(ROUNDS),--rounds "$(ROUNDS)") --duration 4s --profile 4s $(call bench_flags,benchmarks)
+		$(if $(ROUNDS),--rounds "$(ROUNDS)",$(if $(QUICK),--rounds 1)) --duration 4s --profile 4s $(call bench_flags,benchmarks)
 
 # Engine benchmarks need parley, the benchmark runner, etcd and the installed engines.
 .PHONY: engine-binaries

@@ -7,14 +7,14 @@ import (
 	"parley/bench/workload"
 )
 
-// reportCommand returns the command that runs all workloads and writes the report.
+// reportCommand returns the command that runs the published workloads and writes the report.
 func reportCommand(e *workload.Env) *cobra.Command {
 	c := &report.Config{}
-	cmd := pageCommand(e, c, "comma-separated workloads to run, named as in the progress output (default: all)")
-	cmd.Use, cmd.Short = "report", "Run every workload and write the report"
+	cmd := pageCommand(e, c, "comma-separated workloads to run, or all; an unknown name lists them (default: the published ones)")
+	cmd.Use, cmd.Short = "report", "Run the published workloads and write the report"
 	cmd.Example = "  parley bench report --quick --write benchmarks.md\n" +
 		"  parley bench report --publish --rows docs/data/benchmarks.json --resume --write docs/benchmarks.md"
-	cmd.Flags().IntVar(&c.Rounds, "rounds", 1, "number of searches for the highest rate of each server")
+	cmd.Flags().IntVar(&c.Rounds, "rounds", 3, "number of searches for the highest rate of each server")
 	cmd.Flags().StringVar(&c.TextsCredit, "texts-credit", "", "source and license of --texts, which the report prints")
 	addEtcdFlag(cmd, e)
 	return cmd
@@ -41,7 +41,7 @@ func pageCommand(e *workload.Env, c *report.Config, onlyUsage string) *cobra.Com
 	f.StringVar(&c.Gobench, "gobench", "", "also write the results to this file in Go benchmark format, for benchstat")
 	f.StringSliceVar(&c.Only, "only", nil, onlyUsage)
 	f.StringVar(&c.Rows, "rows", "", "file to save results in after each workload; the report includes its results, which must be from the same commit, machine and options")
-	f.BoolVar(&c.Resume, "resume", false, "skip the workloads that have results without errors in --rows")
+	f.BoolVar(&c.Resume, "resume", false, "skip the workloads that have results in --rows; unpublished workloads and those on engines run again if they had errors")
 	f.BoolVar(&c.Publish, "publish", false, "write a page for the manual, without targets and trials; requires committed code, and replaces results in --rows from another commit or other hardware")
 	render := f.Bool("render", false, "write the page of --publish from the results in --rows, and measure nothing")
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {

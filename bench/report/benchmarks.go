@@ -14,8 +14,10 @@ import (
 type benchmark struct {
 	name string
 	runs int // 0 = Env.Runs
-	run  func(context.Context, *workload.Env) ([]workload.Row, error)
+	run  runFunc
 }
+
+type runFunc = func(context.Context, *workload.Env) ([]workload.Row, error)
 
 // section is one table of a page.
 type section struct {
@@ -23,6 +25,9 @@ type section struct {
 	notes      string // Markdown under the table; it must not contain measured values
 	benchmarks []benchmark
 	onRequest  bool // its workloads run only if Config.Only names them
+	// metrics, if not nil, selects the rows that the manual shows for each workload. They are shown even if a run had
+	// errors, and a resumed report does not measure them again.
+	metrics map[string][]string
 }
 
 // few limits the runs of workloads that are slow or whose results hardly vary.
@@ -60,7 +65,7 @@ type sizes struct {
 	scheduled            workload.Scheduled
 }
 
-func publishedSizes() *sizes {
+func fullSizes() *sizes {
 	return &sizes{
 		openLoop: workload.OpenLoopSize(), workspaces: workload.WorkspacesSize(), sockets: 1000, manySockets: 5000,
 		idle: workload.Idle{Sockets: 5000, Channels: 10, TLS: true}, quiet: workload.QuietSize(), beside: workload.BesideSize(), indexing: workload.IndexingSize(),
@@ -75,7 +80,7 @@ func publishedSizes() *sizes {
 
 // quickSizes returns sizes that are just large enough to exercise every step.
 func quickSizes() *sizes {
-	s := publishedSizes()
+	s := fullSizes()
 	typical := workload.Typical{Channels: 100, Members: 50, Online: 10, Sockets: 500}
 	search := workload.Search{Sustain: 2 * time.Second, Rounds: 1, Seed: 1}
 	s.openLoop.Typical, s.openLoop.Search, s.openLoop.ReferenceDuration = typical, search, quickDuration
@@ -98,8 +103,8 @@ func quickSizes() *sizes {
 	return s
 }
 
-// embeddedSections returns the sections of docs/benchmarks.md.
-func embeddedSections(s *sizes) []section {
+// optionalSections returns the workloads on embedded stores that run only on request.
+func optionalSections(s *sizes) []section {
 	openLoopTLS := s.openLoop
 	openLoopTLS.TLS, openLoopTLS.QUIC = true, true
 	return []section{
@@ -155,7 +160,7 @@ func embeddedSections(s *sizes) []section {
 			{"spreading", few, s.spreading.Run},
 			{"commit", 0, workload.CommitSize().Run},
 		}},
-		{title: "Other workloads", onRequest: true, benchmarks: []benchmark{
+		{title: "Other workloads", benchmarks: []benchmark{
 			{"builds", few, s.openLoop.CompareBuilds},
 		}},
 	}
@@ -187,22 +192,28 @@ func (c Config) sections() []section {
 	if c.Engines {
 		return engineSections(c.Quick)
 	}
-	s := publishedSizes()
+	s := fullSizes()
 	if c.Quick {
 		s = quickSizes()
 	}
 	s.openLoop.Rounds, s.workspaces.Rounds, s.standby.Rounds = c.rounds(), c.rounds(), c.rounds()
-	return embeddedSections(s)
+	sections := []section{newPublishedPlan(c.Quick, s.openLoop).section()}
+	for _, optional := range optionalSections(s) {
+		optional.onRequest = true
+		sections = append(sections, optional)
+	}
+	return sections
 }
 
 // selectBenchmarks returns the named workloads in page order, or those of a complete page if only is
 // empty.
 func selectBenchmarks(sections []section, only []string) (selected []benchmark, _ error) {
-	var known []string
+	const all = "all"
+	known := []string{all}
 	for _, s := range sections {
 		for _, b := range s.benchmarks {
 			known = append(known, b.name)
-			if slices.Contains(only, b.name) || len(only) == 0 && !s.onRequest {
+			if slices.Contains(only, b.name) || slices.Contains(only, all) || len(only) == 0 && !s.onRequest {
 				selected = append(selected, b)
 			}
 		}

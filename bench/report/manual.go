@@ -10,7 +10,7 @@ import (
 	"parley/internal/measurement"
 )
 
-// writeForManual writes docs/benchmarks.md or docs/benchmarks-engines.md, which have no targets and no trials.
+// writeForManual writes docs/benchmarks.md or docs/benchmarks-engines.md, which list no trials.
 func (p *page) writeForManual(w io.Writer) {
 	title, method := p.config.text()
 	fmt.Fprint(w, title)
@@ -35,7 +35,7 @@ func (p *page) gaps(w io.Writer) {
 				unfinished = append(unfinished, b.name)
 			case !stored && !s.onRequest:
 				untried = append(untried, b.name)
-			case failed && m.valid():
+			case failed && m.valid(), len(p.results.Failed[b.name]) > 1:
 				repeated = append(repeated, b.name)
 			}
 		}

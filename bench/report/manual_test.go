@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"parley/bench/report"
+	"parley/bench/workload"
 	"parley/internal/problem"
 )
 
@@ -41,7 +42,7 @@ func TestRender_ShowsOnlyValidResultsAndNoTargets(t *testing.T) {
 	}
 	page := c.read(c.cfg.Markdown)
 	c.expect(page, true, "(data/benchmarks.json)", "| 600 k (500 k–700 k) | raw hub: 1.00 M | 0.60 | 0 |", "(benchmarks-open-loop.svg)",
-		"had errors** | – | – | 3 |", "**: 3 lost, 0 duplicated,", "a run was aborted", "Not measured yet: open-loop TLS, fan-out,", " scheduled,")
+		"had errors** | – | – | 3 |", "**: 3 lost, 0 duplicated,", "a run was aborted", "Not measured yet: workday,", " post-rate.")
 	c.expect(page, false, "target", "required", " pass", " miss ", "invalid", "a note", "benchmarks-workspaces.svg")
 	if n := strings.Count(page, "600 k"); n != 1 {
 		t.Errorf("the page has the values of %d rows, want only those of the valid one", n)
@@ -98,4 +99,21 @@ func TestPublish_NamesAWorkloadThatFailed(t *testing.T) {
 	}
 	c.cfg.Only = []string{"commit"}
 	c.expect(c.page(), true, "ended with an error**: fan-out.", "| commits/s |")
+}
+
+func TestPublish_ShowsRunsThatMissedTheirLimitsAndDoesNotRepeatThem(t *testing.T) {
+	c := newPublishingCheckout(t)
+	r := workload.Row{
+		Workload: "move", Measure: "longest wait on a surviving edge, s", Targets: []workload.Target{{Value: 2, AtMost: true}},
+		Parley: workload.Stat{Median: 1, Min: 1, Max: 3, Runs: []float64{1, 3, 1}}, FailedRuns: []string{"run 4 failed: timeout"},
+		Timeline: &workload.Timeline{Samples: []workload.Sample{{AtS: 1, LatencyMs: 1000}}},
+	}
+	r.Counts.Broken = 2
+	c.store("move", r)
+	c.cfg.Only = []string{"move"} // measuring it would fail without a parley binary, and remove the row
+	if err := c.run(); err == nil {
+		t.Error("Run succeeded although sockets broke")
+	}
+	c.expect(c.read(c.cfg.Markdown), true, "| 1 (1–3) | 3 | 2, **missed in 1 of 3 runs** |", "2 broken sockets", "run 4 failed", "(benchmarks-latency.svg)")
+	c.expect(c.read("docs/benchmarks-latency.svg"), true, "<circle")
 }

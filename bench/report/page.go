@@ -39,7 +39,9 @@ func (p *page) write(w io.Writer) {
 func (p *page) setup(w io.Writer) {
 	fmt.Fprintf(w, "\n| setup | |\n| --- | --- |\n")
 	for _, s := range p.results.Setup {
-		fmt.Fprintf(w, "| %s | %s |\n", s.Name, s.Value)
+		if !p.config.Publish || p.config.Engines || affectsPublished(s) {
+			fmt.Fprintf(w, "| %s | %s |\n", s.Name, s.Value)
+		}
 	}
 	fmt.Fprintf(w, "| synced write of 4 KiB, median | %s |\n", workload.Short(p.results.SyncLatency))
 	fmt.Fprintf(w, "| date | %s |\n", measurement.Dates(p.results.Began, p.results.Ended))
@@ -99,10 +101,16 @@ func (p *page) section(w io.Writer, s section) {
 	if s.title != "" {
 		fmt.Fprintf(w, "\n### %s\n", s.title)
 	}
-	if p.config.Publish {
-		tableForManual(w, rows)
-	} else {
+	switch {
+	case !p.config.Publish:
 		tableWithTargets(w, rows)
+	case s.metrics != nil:
+		p.publishedTable(w, s)
+	default:
+		tableForManual(w, rows)
+	}
+	if file, panels := p.timelines(); s.metrics != nil && len(panels) > 0 {
+		fmt.Fprintf(w, "\n![Client latency across a machine's loss and a move](%s)\n\n%s", filepath.Base(file), timelineNotes)
 	}
 	if s.notes != "" {
 		fmt.Fprint(w, "\n"+s.notes)

@@ -42,11 +42,14 @@ func Table(w io.Writer, rows []workload.Row) error {
 }
 
 // Faults returns an error if any message was lost, duplicated, reordered or rejected, or if a
-// socket broke.
+// socket broke or a run failed.
 func Faults(rows []workload.Row) error {
 	for _, r := range rows {
 		if c := r.Counts; c.Faults() > 0 {
 			return problem.New(problem.Internal, "%s: %s; all must be 0", r.Workload, c.DescribeFaults())
+		}
+		if len(r.FailedRuns) > 0 {
+			return problem.New(problem.Internal, "%s: %s", r.Workload, r.FailedRuns[0])
 		}
 	}
 	return nil

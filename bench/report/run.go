@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"slices"
 	"time"
 
 	"parley/bench/workload"
@@ -18,7 +19,7 @@ type Config struct {
 	Quick    bool
 	Markdown string   // path of the Markdown report, next to which plots are written; "" = standard output
 	Gobench  string   // file in Go's benchmark format; "" = none
-	Only     []string // names of workloads; none = all
+	Only     []string // names of workloads; none = the published ones
 	Engines  bool     // run the workloads for external database servers instead
 	// Rows is an optional file that receives the results after each workload. The report includes
 	// the stored results of workloads that were not rerun. They must come from the same commit,
@@ -63,10 +64,11 @@ func Run(ctx context.Context, e *workload.Env, c Config, out io.Writer) error {
 	if err != nil {
 		return err
 	}
+	p := page{config: c, sections: sections, results: r}
 	if c.Resume {
+		selected = slices.DeleteFunc(selected, p.hasFinalResult)
 		selected = r.remaining(selected)
 	}
-	p := page{config: c, sections: sections, results: r}
 	var firstErr error
 	for _, b := range selected {
 		m, err := c.measure(ctx, env, b)
@@ -87,6 +89,12 @@ func Run(ctx context.Context, e *workload.Env, c Config, out io.Writer) error {
 		}
 	}
 	return p.conclude(out, firstErr)
+}
+
+// hasFinalResult reports whether a workload has a result that stands even if its runs had errors.
+func (p *page) hasFinalResult(b benchmark) bool {
+	_, stored := p.results.Workloads[b.name]
+	return stored && slices.ContainsFunc(p.sections, func(s section) bool { return s.metrics[b.name] != nil })
 }
 
 // saveProgress saves the results, and keeps a page of the manual consistent with them.
@@ -188,6 +196,9 @@ func (p *page) publish(out io.Writer) error {
 				return err
 			}
 		}
+	}
+	if err := p.writeTimelines(); err != nil {
+		return err
 	}
 	var lines, markdown bytes.Buffer
 	gobench(&lines, p.rows(p.sections...))

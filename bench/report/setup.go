@@ -17,6 +17,7 @@ import (
 	"parley/bench/workload"
 	"parley/internal/measurement"
 	"parley/internal/problem"
+	"parley/internal/version"
 )
 
 // setting is one fact about the code, the machine or the options. All results on a page have the
@@ -34,6 +35,29 @@ const (
 	systemSetting = "system"
 )
 
+// Names and values of the options.
+const (
+	earlierBuildSetting = "earlier build"
+	textsSetting        = "open-loop message texts"
+	searchesSetting     = "searches for each highest rate"
+	runsSetting         = "runs"
+	reducedSizes        = "**reduced sizes**"
+)
+
+// affectsPublished reports whether a setting says something about the published workloads that their table and method do not.
+func affectsPublished(s setting) bool {
+	switch s.Name {
+	case earlierBuildSetting, searchesSetting:
+		return false
+	case textsSetting:
+		return s.Value != describeTexts("")
+	case runsSetting:
+		return strings.Contains(s.Value, reducedSizes)
+	default:
+		return true
+	}
+}
+
 // describeCode returns the settings that identify the measured code.
 func describeCode(ctx context.Context, e *workload.Env, c Config) ([]setting, error) {
 	if c.Publish {
@@ -50,6 +74,7 @@ func describeSetup(e *workload.Env, c Config) []setting {
 		{cpuSetting, measurement.CPU()},
 		{memorySetting, measurement.Memory()},
 		{systemSetting, measurement.System()},
+		{"Parley version", version.Number},
 		{"Go", runtime.Version()},
 		{"data directory", workload.Disk(e.DataDir())},
 	}
@@ -57,18 +82,18 @@ func describeSetup(e *workload.Env, c Config) []setting {
 		setup = append(setup, setting{"engines' directory", workload.Disk(workload.EnginesDir())})
 	} else {
 		setup = append(setup,
-			setting{"earlier build", describeEarlierBuild(e.Before, c.Publish)},
-			setting{"open-loop message texts", describeTexts(e.Texts)},
-			setting{"searches for each highest rate", strconv.Itoa(c.rounds())})
+			setting{earlierBuildSetting, describeEarlierBuild(e.Before, c.Publish)},
+			setting{textsSetting, describeTexts(e.Texts)},
+			setting{searchesSetting, strconv.Itoa(c.rounds())})
 	}
 	runs := fmt.Sprintf("up to %d of %s each, after a warm-up of %s, unless the workload has its own duration", e.Runs, e.For, e.Warm)
 	if c.Quick {
-		runs += "; **reduced sizes**"
+		runs += "; " + reducedSizes
 	}
 	if !e.Floor {
 		runs += "; no baselines"
 	}
-	return append(setup, setting{"runs", runs})
+	return append(setup, setting{runsSetting, runs})
 }
 
 // describeEarlierBuild returns the commit of a binary. If the binary records none, it relies on the

@@ -5,14 +5,33 @@ func (c Config) text() (title, method string) {
 	if c.Engines {
 		return introEngines, methodEngines + methodValues
 	}
+	if c.Publish || len(c.Only) == 0 {
+		return intro, methodPublished
+	}
 	return intro, methodEmbedded + methodValues
 }
 
 const intro = `# Benchmarks
 
-` + "`make bench`" + ` measures Parley on embedded stores. Most results have a baseline: a program that performs only the raw operation, an
-earlier build, or another configuration. The server and the load generator share the machine's cores, so the ratios are more meaningful
-than the absolute values.
+` + "`make bench`" + ` measures Parley on embedded stores. The servers and the load generator are separate processes that share one
+host's cores and disk, and connect over loopback. ` + "`make bench ONLY=all`" + ` also runs the unpublished workloads, which takes hours.
+`
+
+const methodPublished = `- **The working day** runs on ` + "`parley serve`" + ` over TLS. Each second, 10,000 sockets send 100 posts with 10 recipients each, 1,000 read
+  marks and 1,000 heartbeats, and open 50 channels. A run starts new servers, warms up for 10 s and measures 30 s.
+- **One machine** has 10,000 users, all connected, and 100,000 earlier messages. A [larger company](operations/capacity.md#a-working-day) takes too long to create.
+- **Three machines**, with the default standby, get a fifth of those users, messages and rates, because the full load would measure four
+  processes competing for two cores. One machine also runs that size for comparison. CPU is the sum of all servers.
+- **Machine loss** suspends the primary of those three, so it closes no connections. Its idle users notice through a heartbeat, which they send every 10 s.
+  A **reboot** kills it and starts it 20 s later. A **move** goes to the machine without a copy, and its wait covers both copy and cutover.
+- A **wait** lasts from when a post was due until its ack or delivery. At 20 posts/s, the longest wait can understate a pause by about 50 ms.
+- **The highest post rate** uses one process, 1,000 channels with 10 online members, and 2,000 sockets without TLS. Posts arrive at random
+  times, regardless of the responses. Short trials, with one retry, choose where to start. One trial of 20 s then decides each rate: no post may be rejected, and background
+  work may lag by at most 3 % of the rate. A search has a resolution of 15 %. The baseline only syncs posts to disk and forwards them.
+- A run that misses a limit or has errors counts, and is not repeated.
+`
+
+const timelineNotes = `Each point is the slowest of the posts that were due within 250 ms, in the run with the median wait on a surviving edge.
 `
 
 const methodEmbedded = `- The server, the baseline and the load generator are separate processes that connect over loopback. Each user has one socket, and uses
@@ -43,7 +62,7 @@ const methodEngines = `- The cell, its edge, etcd, the control node and the load
 
 const openLoopNotes = `- Posts arrive at random times (a Poisson process) in random channels, regardless of the server's responses.
 - The highest rate is one at which a long trial keeps the delivery p99 below 200 ms, no post is rejected, and the backlog of background work
-  grows by at most 3 % of the post rate. The search retries a failed trial once, and is accurate to 15 %. A result of 0 means that it found no such rate.
+  grows by at most 3 % of the post rate. The search is accurate to 15 %. A result of 0 means that it found no such rate.
 - A stall of the machine can end a search early, so two searches can differ by far more than that. To compare builds, use the CPU time per delivery.
 - Server CPU time includes history writes and indexing. The users have no devices, so the server sends no push notifications.
 - A baseline without a name is the earlier build.

@@ -35,11 +35,11 @@ func newRateSearch() *rateSearch { return &rateSearch{rate: firstRate} }
 // result returns the highest rate that passed a sustained trial, or 0 if none did.
 func (s *rateSearch) result() int { return s.passed }
 
-// record takes the outcome of a trial and chooses the next one. A failed trial is repeated once,
-// because one stall of the machine can decide its p99. The exception is a short trial that
-// overloaded the server.
+// record takes the outcome of a trial and chooses the next one. A failed short trial is repeated once unless it
+// overloaded the server, because one stall of the machine can decide its p99. A sustained trial is never
+// repeated, because the result would be the better of two.
 func (s *rateSearch) record(passed, overloaded bool) {
-	if s.retrying = !passed && !s.retrying && (s.sustained || !overloaded); s.retrying {
+	if s.retrying = !passed && !s.retrying && !s.sustained && !overloaded; s.retrying {
 		return
 	}
 	if passed {

@@ -93,6 +93,9 @@ type Row struct {
 	Profile  []Share     `json:"profile,omitempty"`
 	Curves   []Curve     `json:"curves,omitempty"`
 	Aborted  bool        `json:"aborted,omitempty"` // a run of Parley or the baseline ended early
+	Timeline *Timeline   `json:"timeline,omitempty"`
+	// FailedRuns has the error of each run that yielded no values.
+	FailedRuns []string `json:"failed_runs,omitempty"`
 }
 
 // Held returns the value that is compared with the targets.

@@ -30,20 +30,19 @@ func TestRateSearch_FindsTheSustainedRate(t *testing.T) {
 	}
 }
 
-func TestRateSearch_RetriesAFailedSustainedTrial(t *testing.T) {
+func TestRateSearch_DoesNotRetryAFailedSustainedTrial(t *testing.T) {
 	for _, aborted := range []bool{false, true} {
 		s := &rateSearch{rate: 2000, sustained: true}
 		s.record(false, aborted)
-		s.record(true, false)
-		if !s.done || s.result() != 2000 {
-			t.Errorf("aborted %t: %+v, want a result of 2000", aborted, s)
+		if s.rate >= 2000 {
+			t.Errorf("aborted %t: %+v, want a lower rate", aborted, s)
 		}
 	}
 }
 
 // Short trials overestimate the sustained rate by a factor of up to 25.
 func TestRateSearch_ReachesItsPrecisionInBoundedTime(t *testing.T) {
-	const start, maxTrials = 10_000, 2 * (maxSustainedRates + 4)
+	const start, maxTrials = 10_000, maxSustainedRates + 4
 	for limit := start / 25; limit <= start; limit++ {
 		s, trials := &rateSearch{rate: start, sustained: true}, 0
 		for ; !s.done && trials < maxTrials; trials++ {

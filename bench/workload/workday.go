@@ -10,6 +10,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 	"time"
 
 	"parley/bench/archive"
@@ -29,6 +30,10 @@ type Workday struct {
 	Event                    string  // machine-loss, move, restart, reboot, scrub or seeding; "" = none
 	// Cluster, if not nil, receives the load instead of servers that the workload starts.
 	Cluster *RunningCluster
+	// BeforeEvent, if not 0, is how long a run measures before its event. The first row then has a timeline.
+	BeforeEvent time.Duration
+	// RunTimeout, if not 0, limits each run. A run that fails is then listed in the first row, and the others continue.
+	RunTimeout time.Duration
 }
 
 // RunningCluster is a workspace in an operator's cluster.
@@ -40,7 +45,7 @@ type RunningCluster struct {
 	Flags, Env []string
 }
 
-// WorkdaySize returns the workload at its published size.
+// WorkdaySize returns the workload at its full size.
 func WorkdaySize() Workday {
 	return Workday{Users: 50_000, Sockets: 10_000, Messages: 1_000_000, Machines: 1, Load: 1}
 }
@@ -88,6 +93,7 @@ type workdayRun struct {
 	seeding, idleSeeding        time.Duration // beside the load, and without it
 	recovery                    time.Duration // of a reboot, or the length of a scrub
 	plainDelivery               time.Duration // p99 without a scrub
+	eventBegan, eventEnded      time.Time
 	engines                     engineUsage
 }
 
@@ -113,23 +119,38 @@ func (w Workday) Run(ctx context.Context, e *Env) (_ []Row, err error) {
 	if r.prepared != nil {
 		defer func() { err = errors.Join(err, r.prepared.Close()) }()
 	}
-	binaries := []string{e.Parley}
-	if e.Before != "" {
-		binaries = append(binaries, e.Before)
-	}
-	var trials [2][][]workdayRun // by build and round
-	for range e.Runs {
-		for i, binary := range binaries {
-			runs, err := r.round(ctx, binary)
-			if err != nil {
-				return nil, err
-			}
-			trials[i] = append(trials[i], runs)
-		}
+	trials, failed, err := r.alternate(ctx)
+	if err != nil {
+		return nil, err
 	}
 	rows := r.rows(trials)
+	rows[0].FailedRuns, rows[0].Aborted = failed, len(failed) > 0
 	rows[0].Profile, err = r.profile(ctx)
 	return rows, err
+}
+
+// alternate returns the trials by build and round, and the errors of the rounds that failed.
+func (r *workdayRunner) alternate(ctx context.Context) (trials [2][][]workdayRun, failed []string, _ error) {
+	binaries := []string{r.env.Parley}
+	if r.env.Before != "" {
+		binaries = append(binaries, r.env.Before)
+	}
+	for n := range r.env.Runs {
+		for i, binary := range binaries {
+			switch runs, err := r.round(ctx, binary); {
+			case err == nil:
+				trials[i] = append(trials[i], runs)
+			case r.RunTimeout == 0 || ctx.Err() != nil:
+				return trials, nil, err
+			default:
+				failed = append(failed, fmt.Sprintf("run %d failed: %v", n+1, err))
+			}
+		}
+	}
+	if len(trials[0]) == 0 {
+		return trials, nil, problem.New(problem.Unavailable, "%s", strings.Join(failed, "; "))
+	}
+	return trials, failed, nil
 }
 
 func (r *workdayRunner) prepare(ctx context.Context) (err error) {
@@ -160,6 +181,11 @@ func (r *workdayRunner) prepare(ctx context.Context) (err error) {
 
 // round runs a build once, or searches for its highest passing multiple.
 func (r *workdayRunner) round(ctx context.Context, binary string) (runs []workdayRun, err error) {
+	if r.RunTimeout > 0 {
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithTimeout(ctx, r.RunTimeout)
+		defer cancel()
+	}
 	passes := func(multiple float64) (bool, error) {
 		run, err := r.trial(ctx, binary, multiple, r.observe)
 		runs = append(runs, run)
@@ -258,7 +284,11 @@ func (r *workdayRunner) observe(ctx context.Context, site *workday.Site, g *work
 	if site == nil {
 		return sleep.For(ctx, r.env.For)
 	}
-	var err error
+	err := sleep.For(ctx, r.BeforeEvent)
+	if err != nil {
+		return err
+	}
+	run.eventBegan = time.Now()
 	switch event := workday.Event(r.Event); event {
 	case workday.Seeding:
 		run.seeding, err = site.SeedStandby(ctx, r.env.Say)
@@ -274,6 +304,7 @@ func (r *workdayRunner) observe(ctx context.Context, site *workday.Site, g *work
 	if err != nil {
 		return err
 	}
+	run.eventEnded = time.Now()
 	before, err := site.Usage()
 	if err == nil {
 		err = sleep.For(ctx, r.env.For)

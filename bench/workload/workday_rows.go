@@ -63,6 +63,9 @@ func (r *workdayRunner) rows(trials [2][][]workdayRun) []Row {
 		t.addRun("peak memory of a server, MB", atMost(1000), func(run workdayRun) float64 { return float64(run.peakRSS) / 1e6 })
 	}
 	first := &t.rows[0]
+	if r.BeforeEvent > 0 {
+		first.Timeline = medianTimeline(slices.Concat(trials[0]...))
+	}
 	for _, run := range slices.Concat(trials[0]...) {
 		first.Counts = addCounts(first.Counts, r.faults(run))
 	}

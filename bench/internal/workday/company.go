@@ -14,6 +14,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"parley/bench/archive"
+	"parley/bench/internal/launch"
 	"parley/client"
 	"parley/internal/problem"
 	"parley/internal/testcluster"
@@ -115,7 +116,7 @@ func Populate(ctx context.Context, cli testcluster.CLI, edge client.Config, work
 	var seeded struct{ Users []User }
 	cli = cli.WithTimeout(populateTimeout)
 	if err := cli.JSON(ctx, &seeded, "seed", "--workspace", workspace, "--prefix", "workday", "--users", strconv.Itoa(p.Sockets), "--channels", "0", "--ttl", tokenLifetime.String()); err != nil {
-		return Company{}, unavailable(err)
+		return Company{}, launch.Unavailable(err)
 	}
 	admin, err := adminClient(ctx, cli, edge, workspace)
 	if err != nil {
@@ -151,18 +152,10 @@ func AddReaders(ctx context.Context, cli testcluster.CLI, edge client.Config, wo
 func adminClient(ctx context.Context, cli testcluster.CLI, edge client.Config, workspace string) (*client.Client, error) {
 	var issued struct{ Token string }
 	if err := cli.JSON(ctx, &issued, "workspace", "token", workspace, "--role", "admin", "--ttl", populateTimeout.String()); err != nil {
-		return nil, unavailable(err)
+		return nil, launch.Unavailable(err)
 	}
 	edge.Token = issued.Token
 	return client.New(edge)
-}
-
-// unavailable gives an error the kind Unavailable, so that the CLI prints its text.
-func unavailable(err error) error {
-	if err == nil {
-		return nil
-	}
-	return problem.New(problem.Unavailable, "%v", err)
 }
 
 type builder struct {

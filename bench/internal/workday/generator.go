@@ -179,6 +179,7 @@ func (g *Generator) missing() (n int64) {
 // EdgeStopping tells the generator that an edge is about to stop, so that its users count as displaced.
 // silent means that it will not close its sockets, like a machine that loses power.
 func (g *Generator) EdgeStopping(edge int, silent bool) {
+	g.recorder.update(func(r *recorder) { r.result.EdgeStopped = time.Now() })
 	g.silent.Store(silent)
 	g.down.Store(int64(edge))
 }

@@ -12,6 +12,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"parley/bench/internal/launch"
 	"parley/client"
 	"parley/internal/problem"
 	"parley/internal/testcluster"
@@ -97,7 +98,7 @@ func exists(path string) bool {
 func (p *Prepared) create(ctx context.Context, cfg PrepareConfig) (err error) {
 	for _, old := range []string{p.manifestFile(), p.workingCopy(), p.snapshot(1), p.snapshot(3)} {
 		if err := os.RemoveAll(old); err != nil {
-			return unavailable(err)
+			return launch.Unavailable(err)
 		}
 	}
 	p.Expires = time.Now().Add(tokenLifetime - 24*time.Hour)
@@ -110,14 +111,14 @@ func (p *Prepared) create(ctx context.Context, cfg PrepareConfig) (err error) {
 	}
 	defer s.Close()
 	if err := s.nodes[0].Start(ctx); err != nil {
-		return unavailable(err)
+		return launch.Unavailable(err)
 	}
 	cli := s.nodes[0].LocalCLI()
 	if _, err = cli.Run(ctx, "workspace", "create", "--slug", workspace, "--name", "Workday", "--region", "main"); err == nil {
 		_, err = cli.Retry(ctx, "user", "list", "--workspace", workspace)
 	}
 	if err != nil {
-		return unavailable(err)
+		return launch.Unavailable(err)
 	}
 	if p.Company, err = Populate(ctx, cli, client.Config{URL: s.Edges()[0], TLS: s.TLS}, workspace, cfg.Population, p.say); err != nil {
 		return err
@@ -127,9 +128,9 @@ func (p *Prepared) create(ctx context.Context, cfg PrepareConfig) (err error) {
 	}
 	text, err := json.Marshal(p.manifest)
 	if err = errors.Join(err, s.nodes[0].Stop(), os.Rename(p.workingCopy(), p.snapshot(1))); err != nil {
-		return unavailable(err)
+		return launch.Unavailable(err)
 	}
-	return unavailable(os.WriteFile(p.manifestFile(), text, 0o600))
+	return launch.Unavailable(os.WriteFile(p.manifestFile(), text, 0o600))
 }
 
 // addMachines creates the data of several machines from that of one.
@@ -146,7 +147,7 @@ func (p *Prepared) addMachines(ctx context.Context, binary string) error {
 		return err
 	}
 	s.Close() // in a graceful shutdown, the machines would hand the workspace to each other
-	return unavailable(os.Rename(p.workingCopy(), p.snapshot(p.machines)))
+	return launch.Unavailable(os.Rename(p.workingCopy(), p.snapshot(p.machines)))
 }
 
 // Start runs a build on a new copy of the data. The caller must close the site before it calls Start again.
@@ -157,14 +158,14 @@ func (p *Prepared) Start(ctx context.Context, binary string) (*Site, error) {
 func (p *Prepared) start(ctx context.Context, binary string, machines int) (*Site, error) {
 	p.say("copying the prepared data")
 	if err := os.RemoveAll(p.workingCopy()); err != nil {
-		return nil, unavailable(err)
+		return nil, launch.Unavailable(err)
 	}
 	if out, err := exec.CommandContext(ctx, "cp", "-a", p.snapshot(machines), p.workingCopy()).CombinedOutput(); err != nil { //nolint:gosec // both paths are absolute
 		return nil, problem.Wrap(err, problem.Unavailable, "cannot copy the prepared data: %s", out)
 	}
 	// The copy's writeback would otherwise delay the server's syncs.
 	if err := unix.Syncfs(int(p.lock.Fd())); err != nil {
-		return nil, unavailable(err)
+		return nil, launch.Unavailable(err)
 	}
 	s, err := newSite(binary, p.workingCopy(), p.Subnet, machines)
 	if err != nil {

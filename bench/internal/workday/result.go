@@ -3,6 +3,8 @@ package workday
 import (
 	"cmp"
 	"fmt"
+	"maps"
+	"slices"
 	"sync"
 	"time"
 
@@ -71,6 +73,23 @@ type Result struct {
 	Skipped, Duplicated, Undelivered int64
 	Broken                           int64  // sockets that closed although their edge stayed up
 	BrokenBy                         string // the error of one of them
+
+	Samples     []Sample  // by time
+	EdgeStopped time.Time // zero if no edge was stopped
+}
+
+// Sample is the slowest ack or delivery of the posts that were scheduled in one sampleInterval.
+type Sample struct {
+	Scheduled time.Time
+	Latency   time.Duration
+	Displaced bool
+}
+
+const sampleInterval = 250 * time.Millisecond
+
+type sampleKey struct {
+	interval  int64
+	displaced bool
 }
 
 // Failure returns why the run did not pass, or "" if it did.
@@ -102,6 +121,7 @@ type recorder struct {
 	mu          sync.Mutex
 	from, until time.Time // zero until the period has begun or ended
 	series      map[seriesKey]*series
+	samples     map[sampleKey]Sample
 	result      Result
 }
 
@@ -116,7 +136,9 @@ type series struct {
 	latencies *hdrhistogram.Histogram // µs
 }
 
-func newRecorder() *recorder { return &recorder{series: map[seriesKey]*series{}} }
+func newRecorder() *recorder {
+	return &recorder{series: map[seriesKey]*series{}, samples: map[sampleKey]Sample{}}
+}
 
 // update calls do with the recorder locked.
 func (r *recorder) update(do func(*recorder)) {
@@ -137,6 +159,10 @@ func (r *recorder) record(a Action, displaced bool, scheduled time.Time, end end
 	defer r.mu.Unlock()
 	if r.from.IsZero() || scheduled.Before(r.from) || !r.until.IsZero() && scheduled.After(r.until) {
 		return
+	}
+	key := sampleKey{int64(scheduled.Sub(r.from) / sampleInterval), displaced}
+	if (a == Post || a == Delivery) && latency > r.samples[key].Latency {
+		r.samples[key] = Sample{scheduled, latency, displaced}
 	}
 	s := r.series[seriesKey{a, displaced}]
 	if s == nil {
@@ -159,6 +185,7 @@ func (r *recorder) summarize() Result {
 	defer r.mu.Unlock()
 	out := r.result
 	out.Took, out.Steady, out.Displaced = r.until.Sub(r.from), Outcomes{}, Outcomes{}
+	out.Samples = slices.SortedFunc(maps.Values(r.samples), func(a, b Sample) int { return a.Scheduled.Compare(b.Scheduled) })
 	for key, s := range r.series {
 		at := func(percent float64) time.Duration {
 			return time.Duration(s.latencies.ValueAtPercentile(percent)) * time.Microsecond

@@ -52,7 +52,7 @@ func (s *Site) operatorOn(machine int) launch.Operator {
 func (s *Site) start(ctx context.Context, say func(string)) error {
 	say("starting the servers")
 	if err := testcluster.Start(ctx, s.nodes...); err != nil {
-		return unavailable(err)
+		return launch.Unavailable(err)
 	}
 	return s.settle(ctx, say)
 }
@@ -122,7 +122,7 @@ func (s *Site) Usage() (Usage, error) {
 	at, servers := time.Now(), launch.ProcessesOf(s.Cluster)
 	cpu, cpuErr := servers.CPU()
 	rss, rssErr := servers.PeakRSS()
-	return Usage{At: at, ServerCPU: cpu, OwnCPU: own, PeakRSS: rss}, unavailable(cmp.Or(ownErr, cpuErr, rssErr))
+	return Usage{At: at, ServerCPU: cpu, OwnCPU: own, PeakRSS: rss}, launch.Unavailable(cmp.Or(ownErr, cpuErr, rssErr))
 }
 
 // Profile returns a CPU profile of the machine that serves the workspace.
@@ -173,11 +173,11 @@ func (s *Site) Reboot(ctx context.Context, g *Generator, say func(string)) (time
 	s.operator = spare
 	g.EdgeStopping(primary, true)
 	if err := cmp.Or(n.Kill(), sleep.For(ctx, rebootDuration)); err != nil {
-		return 0, unavailable(err)
+		return 0, launch.Unavailable(err)
 	}
 	began := time.Now()
 	if err := n.Start(ctx); err != nil {
-		return 0, unavailable(err)
+		return 0, launch.Unavailable(err)
 	}
 	err = s.awaitStandby(ctx, say)
 	return time.Since(began), err
@@ -214,7 +214,7 @@ func (s *Site) Disrupt(ctx context.Context, e Event, g *Generator) error {
 			return s.operatorOn(primary).Move(ctx, workspace, to)
 		}
 	}
-	return unavailable(err)
+	return launch.Unavailable(err)
 }
 
 // Close kills the machines. Their data is a disposable copy.

@@ -1,0 +1,106 @@
+package report
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	"parley/bench/workload"
+)
+
+// Names of the published workloads.
+const (
+	oneMachine      = "workday"
+	oneMachineSmall = "small-workday"
+	threeMachines   = "three-machines"
+	machineLoss     = "machine-loss"
+	reboot          = "reboot"
+	move            = "move"
+	postRate        = "post-rate"
+)
+
+// publishedPlan holds the sizes and durations of the published workloads. Together they must take less than 45 minutes
+// on two cores. methodPublished repeats the values and gives the reasons.
+type publishedPlan struct {
+	large, small workload.Workday
+	posts        workload.OpenLoop
+
+	warmup, steady, shortTrial time.Duration
+	// afterLoss exceeds the time in which a heartbeat reveals a lost machine to its clients.
+	beforeEvent, afterEvent, afterLoss time.Duration
+}
+
+func newPublishedPlan(quick bool, posts workload.OpenLoop) publishedPlan {
+	if quick {
+		day := workload.Workday{Users: 200, Sockets: 200, Messages: 1000, Load: 10}
+		return publishedPlan{
+			large: day, small: day, posts: posts, warmup: time.Second, steady: 2 * time.Second, shortTrial: quickDuration,
+			beforeEvent: 2 * time.Second, afterEvent: 2 * time.Second, afterLoss: 15 * time.Second,
+		}
+	}
+	posts.Sustain = 20 * time.Second
+	return publishedPlan{
+		large: workload.Workday{Users: 10_000, Sockets: 10_000, Messages: 100_000, Load: 1},
+		small: workload.Workday{Users: 2000, Sockets: 2000, Messages: 20_000, Load: 1},
+		posts: posts, warmup: 10 * time.Second, steady: 30 * time.Second, shortTrial: 3 * time.Second,
+		beforeEvent: 5 * time.Second, afterEvent: 5 * time.Second, afterLoss: 20 * time.Second,
+	}
+}
+
+// section returns the workloads of `make bench`, and the metrics that docs/benchmarks.md shows.
+func (p publishedPlan) section() section {
+	const (
+		cpu, memory, delivery = "server CPU, cores", "peak memory of a server, MB", "delivery p99, ms"
+		wait                  = "longest wait on a surviving edge, s"
+	)
+	return section{
+		benchmarks: []benchmark{
+			{oneMachine, few, p.day("one machine", p.large, 1, "", p.steady)},
+			{oneMachineSmall, few, p.day("one machine", p.small, 1, "", p.steady)},
+			{threeMachines, few, p.day("three machines", p.small, 3, "", p.steady)},
+			{machineLoss, few, p.day("machine loss", p.small, 3, machineLoss, p.afterLoss)},
+			{reboot, few, p.day("reboot", p.small, 3, reboot, p.afterEvent)},
+			{move, few, p.day("move", p.small, 3, move, p.afterEvent)},
+			{postRate, few, p.searchPostRate},
+		},
+		metrics: map[string][]string{
+			oneMachine:      {delivery, "read mark p99, ms", "history page p99, ms", cpu, memory},
+			oneMachineSmall: {delivery, cpu},
+			threeMachines:   {delivery, cpu},
+			machineLoss:     {wait, "longest wait of a user who reconnects, s"},
+			reboot:          {"from the machine's start until the standby is ready, s"},
+			move:            {wait},
+			postRate:        {"posts/s, p99 < 200 ms"},
+		},
+	}
+}
+
+// dayTimeout is about three times the duration of a run, so that one that hangs cannot block the others.
+const dayTimeout = 5 * time.Minute
+
+// day returns a workload that measures a working day for d, after the event if there is one.
+func (p publishedPlan) day(name string, w workload.Workday, machines int, event string, d time.Duration) runFunc {
+	w.Machines, w.Event, w.RunTimeout = machines, event, dayTimeout
+	if event == machineLoss || event == move {
+		w.BeforeEvent = p.beforeEvent
+	}
+	return func(ctx context.Context, e *workload.Env) ([]workload.Row, error) {
+		env := *e
+		env.Warm, env.For, env.Before, env.Profile = p.warmup, d, "", 0
+		rows, err := w.Run(ctx, &env)
+		for i := range rows {
+			rows[i].Workload = fmt.Sprintf("%s, %d sockets", name, w.Sockets)
+		}
+		return rows, err
+	}
+}
+
+func (p publishedPlan) searchPostRate(ctx context.Context, e *workload.Env) ([]workload.Row, error) {
+	env := *e
+	env.For, env.Before, env.Profile = p.shortTrial, "", 0
+	rows, err := p.posts.Run(ctx, &env)
+	for i := range rows {
+		rows[i].Workload, rows[i].Curves = "highest post rate", nil
+	}
+	return rows, err
+}
