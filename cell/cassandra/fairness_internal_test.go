@@ -121,8 +121,13 @@ func TestSlowCassandra_ThrottlesOnlyTheFlood(t *testing.T) {
 		if u := c.TakeUsage(); u["flood"].Throttled < 15*time.Second || u["flood"].Requests < capacity*3/4 || u["quiet"].Throttled > 0 {
 			t.Errorf("usage at a capacity of %d posts: %+v", capacity, u)
 		}
-		if n := c.writing.Load(); n > int64(max(50, 4*admission.Cores())) {
-			t.Errorf("%d posts are in the driver", n)
+		var writing []int64 // the limit rises and falls, so a single sample may hit its peak
+		for range 25 {
+			c.probe(t, latency)
+			writing = append(writing, c.writing.Load())
+		}
+		if slices.Sort(writing); writing[len(writing)/2] > int64(max(50, 4*admission.Cores())) {
+			t.Errorf("the numbers of posts in the driver are %v", writing)
 		}
 		c.latency.Store(int64(time.Millisecond))
 		c.probe(t, 7*time.Second)
