@@ -32,6 +32,7 @@ type edge struct {
 	draining []frame.Draining
 	changed  []topology.ChannelID
 	closed   bool
+	orphans  []*client // members of closed groups; a Refused frame on the control lane must end each
 	faults   []string
 	nextID   topology.SessionID
 }
@@ -83,6 +84,11 @@ func (c *cell) edge(g *running, run topology.Incarnation) *edge {
 		e.conn.Wait()
 		e.mu.Lock()
 		defer e.mu.Unlock()
+		for _, cl := range e.orphans {
+			if cl.refused == nil {
+				e.fault("a group with members is closed")
+			}
+		}
 		for _, f := range e.faults {
 			c.tb.Error("protocol violation at the edge:", f)
 		}
@@ -163,8 +169,8 @@ func (e *edge) onLane(lane int, f frame.Frame) {
 	case frame.GroupFrame:
 		e.groupFrame(lane, f)
 	case frame.GroupClose:
-		if len(e.groups[f.Group].members) > 0 {
-			e.fault("a group with members is closed")
+		for c := range e.groups[f.Group].members {
+			e.orphans = append(e.orphans, c)
 		}
 		delete(e.groups, f.Group)
 	case frame.SessionFrame:
