@@ -101,6 +101,7 @@ func TestEveryTableIsBackedUp(t *testing.T) {
 	omitted := map[string]string{
 		"workspaces": "the manifest has the workspace's row", "counters": "belongs to the cell", "leases": "belongs to the cell",
 		"row_changes": "is the journal", "user_prefixes": "is derived from users", "copied_outbox": "holds the outbox of a copy until it opens",
+		"ldap_schedules": "holds a lease of the cell",
 	}
 	c := newCell(t)
 	c.backup()
