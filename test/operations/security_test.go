@@ -105,6 +105,13 @@ func (c *cluster) beginUpload(token string) string {
 	return path.Base(res.Header.Get("Location"))
 }
 
+const mattermostExport = `{"type":"version","version":1}
+{"type":"team","team":{"name":"yard","display_name":"Yard","type":"O"}}
+{"type":"channel","channel":{"team":"yard","name":"dock","display_name":"Dock","type":"O"}}
+{"type":"user","user":{"username":"ole","email":"ole@example.com","teams":[{"name":"yard","channels":[{"name":"dock"}]}]}}
+{"type":"post","post":{"team":"yard","channel":"dock","user":"ole","message":"hello","create_at":1767225600000}}
+`
+
 // TestScopes runs every command that security.md lists for a scope with a token that has only that
 // scope.
 func TestScopes(t *testing.T) {
@@ -113,6 +120,7 @@ func TestScopes(t *testing.T) {
 	c.createWorkspace("acme", "eu-1")
 	users := c.startUsers("acme")
 	writeSlackExport(c, "export.zip")
+	c.must(os.WriteFile(c.path("export.jsonl"), []byte(mattermostExport), 0o600))
 	spareEtcd := c.AddEtcd(region, "etcd-ap-1")
 	c.must(c.Remove(spareEtcd)) // it belongs to another region
 	spareEtcd.Config["initial-cluster"] = testcluster.InitialCluster(spareEtcd)
@@ -128,6 +136,7 @@ func TestScopes(t *testing.T) {
 			"channel create plans --member ann", "channel list", "channel delete plans --yes",
 			"permissions show", "permissions set --invite admins", "retention set 365d --yes", "retention show", "upload list", "cell search rebuild", "seed --users 2 --channels 1 --members-per-channel 2",
 			"import slack export.zip", "import check export.zip", "import list", "import drop imported --yes",
+			"import mattermost export.jsonl", "export personal ann.zip --user ann", "user erase kim --dry-run",
 		} {
 			o.can(line + " --workspace acme")
 		}
