@@ -1,6 +1,7 @@
 package main
 
 import (
+	"fmt"
 	"slices"
 	"strings"
 )
@@ -36,6 +37,26 @@ func allSuites(l packageLists) []suite {
 		{args: "terraform", parts: whole(programs+"terraform", binary(""), provider, tests("e2e", "./test/terraform"))},
 		{args: "conformance-engines", parts: eachPackage(programs, "engines", l.engines)},
 	}
+}
+
+// selectSuites returns the suites of the given make targets in that order, or all suites if there are no targets.
+func selectSuites(all []suite, targets []string) ([]suite, error) {
+	if len(targets) == 0 {
+		return all, nil
+	}
+	known := make([]string, len(all))
+	for i, s := range all {
+		known[i], _, _ = strings.Cut(s.args, " ")
+	}
+	selected := make([]suite, len(targets))
+	for i, target := range targets {
+		found := slices.Index(known, target)
+		if found < 0 {
+			return nil, fmt.Errorf("SUITES names the unknown suite %q; choose from: %s", target, strings.Join(known, " "))
+		}
+		selected[i] = all[found]
+	}
+	return selected, nil
 }
 
 // testsAndBinary selects the tests of packages, and the binary if one of them runs it.

@@ -8,6 +8,7 @@
 //
 // It runs in the repository's root. UNCACHED=1 makes it ignore earlier results, which it keeps in
 // PARLEY_SUITE_RECORDS (default: parley/suites in the user's cache directory). DRY_RUN=1 makes changed run nothing.
+// SUITES="sim terraform" restricts all to those suites.
 package main
 
 import (
@@ -19,6 +20,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strconv"
+	"strings"
 	"syscall"
 	"time"
 )
@@ -100,7 +102,11 @@ func (r runner) runTier(ctx context.Context, tier string) ([]result, error) {
 	}
 	switch tier {
 	case "all":
-		return r.runAll(ctx, allSuites(lists))
+		suites, err := selectSuites(allSuites(lists), strings.Fields(os.Getenv("SUITES")))
+		if err != nil {
+			return nil, err
+		}
+		return r.runAll(ctx, suites)
 	case "gate":
 		return r.runCI(ctx, gateSuites(lists), otherSuites(lists), budget{})
 	case "ci":

@@ -35,3 +35,16 @@ func TestTiers_NameExistingFiles(t *testing.T) {
 		}
 	}
 }
+
+func TestSelectSuites(t *testing.T) {
+	all := []suite{{args: "test-race"}, {args: "test"}, {args: "e2e-upgrade PUBLISH="}}
+	for targets, want := range map[string][]suite{"": all, "e2e-upgrade test": {all[2], all[1]}} {
+		got, err := selectSuites(all, strings.Fields(targets))
+		if err != nil || !slices.EqualFunc(got, want, func(a, b suite) bool { return a.args == b.args }) {
+			t.Errorf("SUITES=%q selects %v with the error %v, want %v", targets, got, err, want)
+		}
+	}
+	if _, err := selectSuites(all, []string{"test", "race"}); err == nil || !strings.Contains(err.Error(), "test-race test e2e-upgrade") {
+		t.Errorf("an unknown suite gives the error %v, want the list of suites", err)
+	}
+}
