@@ -185,7 +185,7 @@ test-race-core:
 
 .PHONY: sim
 sim: ## Simulate hours of cell, Raft, move and failover faults, and check protocol mutants (SEEDS=20; SHORT=1)
-	$(CACHED_TEST) -tags failpoints -timeout $(if $(SHORT),30m,5h) ./test/sim $(if $(SEEDS),-seeds $(SEEDS))
+	$(CACHED_TEST) -tags failpoints -timeout $(if $(SHORT),30m,$(if $(SEEDS),5h,1h)) ./test/sim $(if $(SEEDS),-seeds $(SEEDS))
 	$(if $(SHORT),,$(CACHED_TEST) -tags failpoints -run Mutant ./controlplane/failover ./controlplane/state)
 
 .PHONY: sim-moves

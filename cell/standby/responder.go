@@ -1,7 +1,6 @@
 package standby
 
 import (
-	"sync"
 	"time"
 
 	"parley/cell/channel"
@@ -21,7 +20,7 @@ type responder struct {
 	write func(results []byte, status replyStatus)
 	done  chan struct{} // closed after the last write
 
-	mu        sync.Mutex
+	mu        writeLock
 	remaining int
 	unsent    []byte
 	timer     *time.Timer
@@ -29,7 +28,7 @@ type responder struct {
 
 // newResponder returns a responder for n items, where n is at least 1.
 func newResponder(n int, write func(results []byte, status replyStatus)) *responder {
-	r := &responder{write: write, done: make(chan struct{}), remaining: n}
+	r := &responder{write: write, done: make(chan struct{}), mu: newWriteLock(), remaining: n}
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.timer = time.AfterFunc(keepaliveInterval, r.flush)

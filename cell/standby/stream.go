@@ -22,9 +22,10 @@ const (
 
 // stream carries many batches to one gateway, without waiting for the responses to earlier ones.
 type stream struct {
-	frames *io.PipeWriter  // the body of the request; concurrent writes do not interleave
-	ended  <-chan struct{} // closed by end
-	end    func()
+	frames  *io.PipeWriter  // the body of the request
+	writing writeLock       // keeps senders from waiting for the pipe's own mutex
+	ended   <-chan struct{} // closed by end
+	end     func()
 
 	mu      sync.Mutex
 	lastID  uint64
@@ -57,7 +58,7 @@ func (p *partner) runStream(addr string) {
 	ctx, cancel := context.WithCancel(p.s.ctx)
 	defer cancel()
 	body, frames := io.Pipe()
-	s := &stream{frames: frames, ended: ctx.Done(), end: cancel, replies: map[uint64]*reply{}}
+	s := &stream{frames: frames, writing: newWriteLock(), ended: ctx.Done(), end: cancel, replies: map[uint64]*reply{}}
 	context.AfterFunc(ctx, func() { _ = frames.CloseWithError(errStreamEnded()) }) // never fails
 	timeout, opened := time.AfterFunc(streamOpenTimeout, cancel), false
 	_ = p.request(ctx, addr, http.MethodPost, cellapi.PathConfirmationStream, body, "", func(response io.Reader) error { // the batches report failures
@@ -118,7 +119,7 @@ func (s *stream) send(ctx context.Context, claim string, body []byte, read func(
 		defer s.mu.Unlock()
 		delete(s.replies, id)
 	}()
-	if _, err := s.frames.Write(encodeBatchFrame(batchFrame{id, claim, body})); err != nil {
+	if err := s.write(encodeBatchFrame(batchFrame{id, claim, body})); err != nil {
 		return errStreamEnded()
 	}
 	if err := r.next(); err != nil {
@@ -128,6 +129,13 @@ func (s *stream) send(ctx context.Context, claim string, body []byte, read func(
 		return problem.Wrap(errClaimRefused, problem.Unavailable, "the standby's gateway refused this cell's checkpoint")
 	}
 	return read(r)
+}
+
+func (s *stream) write(frame []byte) error {
+	s.writing.Lock()
+	defer s.writing.Unlock()
+	_, err := s.frames.Write(frame)
+	return err
 }
 
 func (r *reply) next() error {

@@ -113,6 +113,26 @@ func TestStream_FailsOverWhenItEndsOrHangs(t *testing.T) {
 	}
 }
 
+func TestStream_TimeoutReleasesAllBlockedSenders(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		_, unread := io.Pipe()
+		s := &stream{frames: unread, writing: newWriteLock(), end: func() { _ = unread.Close() }, replies: map[uint64]*reply{}}
+		began, errs := time.Now(), make(chan error)
+		for _, timeout := range []time.Duration{time.Second, time.Hour} {
+			go func() {
+				ctx, cancel := context.WithTimeout(t.Context(), timeout)
+				defer cancel()
+				errs <- s.send(ctx, "", []byte("batch"), nil)
+			}()
+		}
+		for range 2 {
+			if err := <-errs; err == nil || time.Since(began) != time.Second {
+				t.Errorf("a send returned %v after %s, want an error after 1s", err, time.Since(began))
+			}
+		}
+	})
+}
+
 func TestStream_S5_RefusedClaimStoresNothing(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var stored atomic.Int32

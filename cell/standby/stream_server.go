@@ -59,7 +59,7 @@ func serveStream(ctx context.Context, w http.ResponseWriter, body io.Reader, h s
 		<-ctx.Done()
 		_, _ = control.SetReadDeadline(time.Now()), control.SetWriteDeadline(time.Now())
 	})
-	var writing sync.Mutex
+	writing := newWriteLock()
 	send := func(f replyFrame) {
 		writing.Lock()
 		defer writing.Unlock()
