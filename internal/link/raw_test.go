@@ -138,15 +138,9 @@ func TestTraces_RequireSupportOnBothSides(t *testing.T) {
 			t.Errorf("an older edge negotiated %q, want %q", got, earlier)
 		}
 	}
-	old, err := quic.ListenAddr("127.0.0.1:0", func() *tls.Config {
-		cfg := w.gateway.Server(pki.RoleEdge)
-		cfg.NextProtos = []string{link.ALPN}
-		return cfg
-	}(), nil)
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer func() { _ = old.Close() }()
+	tc := w.gateway.Server(pki.RoleEdge)
+	tc.NextProtos = []string{link.ALPN}
+	old := rawListen(t, tc)
 	welcome := encode(t, frame.Welcome{Version: frame.Version, Gateway: "gw-1", Cell: "eu-1"})
 	go func() {
 		q, err := old.Accept(t.Context())
@@ -270,13 +264,30 @@ func TestDial_GatewayOfAnotherVersion(t *testing.T) {
 	}
 }
 
-// rawServe accepts one connection and writes first to its control lane.
-func rawServe(t *testing.T, tc *tls.Config, first []byte) string {
+// rawListen listens until the test ends. It closes its own transport, because that of quic.ListenAddr
+// runs until the closed connections expire, which on a slow machine is after the goroutine leak check.
+func rawListen(t *testing.T, tc *tls.Config) *quic.Listener {
 	t.Helper()
-	l, err := quic.ListenAddr("127.0.0.1:0", tc, nil)
+	socket, err := net.ListenUDP("udp", &net.UDPAddr{IP: net.IPv4(127, 0, 0, 1)})
 	if err != nil {
 		t.Fatal(err)
 	}
+	transport := &quic.Transport{Conn: socket}
+	t.Cleanup(func() {
+		_ = transport.Close()
+		_ = socket.Close()
+	})
+	l, err := transport.Listen(tc, nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return l
+}
+
+// rawServe accepts one connection and writes first to its control lane.
+func rawServe(t *testing.T, tc *tls.Config, first []byte) string {
+	t.Helper()
+	l := rawListen(t, tc)
 	var work sync.WaitGroup
 	work.Go(func() {
 		q, err := l.Accept(context.Background())
