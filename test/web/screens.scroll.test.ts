@@ -30,16 +30,19 @@ async function open(path: string): Promise<Page> {
 
 const box = (page: Page) => page.getByRole('region', { name: /^Messages in/ })
 
-/** Returns the topmost visible message and its position. */
-const topmost = (page: Page) =>
-  box(page).evaluate((region) => {
-    const edge = region.getBoundingClientRect().top
-    const rows = [...region.querySelectorAll('article')]
-    const row = rows.find((article) => article.getBoundingClientRect().bottom > edge + 1)
+/** Observes the topmost visible message for 200 ms, and returns whether it remained and how far it moved. */
+const observeTopmost = (page: Page) =>
+  box(page).evaluate(async (region) => {
+    const rows = () => [...region.querySelectorAll('article')]
+    const edge = () => region.getBoundingClientRect().top
+    const row = rows().find((article) => article.getBoundingClientRect().bottom > edge() + 1)!
+    const top = () => Math.round(row.getBoundingClientRect().top - edge())
+    const before = { text: row.textContent, top: top() }
+    await new Promise((resolve) => setTimeout(resolve, 200))
     return {
-      text: row?.textContent,
-      top: Math.round((row?.getBoundingClientRect().top ?? 0) - edge),
-      rows: rows.length,
+      remained: row.isConnected && row.textContent === before.text,
+      movedPx: Math.abs(top() - before.top),
+      rows: rows().length,
     }
   })
 
@@ -51,12 +54,10 @@ test('the scroll position is stable while history loads, and only nearby rows ar
   for (let turn = 0; turn < 40; turn++) {
     // Simulate a wheel scroll, which loads older messages above the viewport.
     await box(page).evaluate((region) => region.scrollBy(0, -700))
-    const before = await topmost(page)
-    await page.waitForTimeout(200)
-    const after = await topmost(page)
-    expect(after.text).toBe(before.text)
-    expect(Math.abs(after.top - before.top)).toBeLessThanOrEqual(1)
-    expect(after.rows).toBeLessThan(200)
+    const { remained, movedPx, rows } = await observeTopmost(page)
+    expect(remained).toBe(true)
+    expect(movedPx).toBeLessThanOrEqual(1)
+    expect(rows).toBeLessThan(200)
   }
   await page.close()
 })
