@@ -80,7 +80,7 @@ describe('two users in different regions', () => {
     )
     await ann.open('general')
     await ann.messages.getByRole('button', { name: /1 reply/ }).click()
-    await ann.pane.getByText('@ann, I am').waitFor()
+    await ann.pane.getByRole('article').getByText('@ann, I am').waitFor()
     await until('the badge goes', 30_000, async () => !(await badge.getAttribute('aria-label'))?.includes('mention'))
     await until('the server has the read state', 30_000, async () => {
       const { channels } = await cluster.request<{ channels: { mention_count: number }[] }>('ann', 'unread')

@@ -194,7 +194,7 @@ test('behind nginx, the owner imports a Slack export and invites everyone, who f
   await max.page.keyboard.press('Enter')
   await inGeneral(max.page)
   await max.page.getByRole('link', { name: 'the reason' }).click()
-  await max.pane.getByText('rolled back').waitFor()
+  await max.pane.getByRole('article').getByText('rolled back').waitFor()
   await max.page.getByRole('navigation', { name: 'Direct messages' }).getByText('Ida Roth').click()
   await max.sees('lunch at noon?')
 
