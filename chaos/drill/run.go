@@ -4,13 +4,11 @@
 package drill
 
 import (
-	"bufio"
 	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"io"
-	"io/fs"
 	"log/slog"
 	"os"
 	"path/filepath"
@@ -390,15 +388,6 @@ func (w *cluster) checkBudgets(d Drill) {
 	}
 }
 
-// appendLogs returns a function that collects what the cells append from now on, or nil if they log nothing.
-func (w *cluster) appendLogs(name string) func() (string, error) {
-	if w.cfg.Release {
-		return nil
-	}
-	from := w.appendOffsets()
-	return func() (string, error) { return w.copyAppends(name, from) }
-}
-
 // waitForRecovery waits until the cells, edges and control nodes are ready, and verifies that there
 // is a Raft leader.
 func (w *cluster) waitForRecovery(ctx context.Context) error {
@@ -423,61 +412,4 @@ func (w *cluster) waitForReady(ctx context.Context, name string) error {
 			return fmt.Errorf("%s is not ready: %w", name, err)
 		}
 	}
-}
-
-// appendLogName is the file in which a build with failpoints records a cell's commits.
-const appendLogName = "append.jsonl"
-
-// appendFile returns the path of a cell process's append log.
-func (w *cluster) appendFile(name string) string { return filepath.Join(w.Dir, name, appendLogName) }
-
-// appendOffsets returns the current size of each cell process's append log by its path, or 0 for a
-// process that has never run.
-func (w *cluster) appendOffsets() map[string]int64 {
-	out := map[string]int64{}
-	for _, c := range w.cells() {
-		for _, name := range c.names() {
-			out[w.appendFile(name)] = 0
-			if info, err := os.Stat(w.appendFile(name)); err == nil {
-				out[w.appendFile(name)] = info.Size()
-			}
-		}
-	}
-	return out
-}
-
-// copyAppends copies the append logs, starting at the given offsets, into a single file for the
-// drill.
-func (w *cluster) copyAppends(name string, from map[string]int64) (file string, err error) {
-	file = filepath.Join(w.cfg.Dir, name+".append.jsonl")
-	out, err := os.Create(file)
-	if err != nil {
-		return "", err
-	}
-	defer func() { err = errors.Join(err, out.Close()) }()
-	buffered := bufio.NewWriter(out)
-	if w.machines != nil { // they belong to one drill, which may have added some
-		for _, m := range w.machines.all {
-			from[m.appendLog] = 0
-		}
-	}
-	for path, at := range from {
-		if err := copyFrom(buffered, path, at); err != nil && !errors.Is(err, fs.ErrNotExist) {
-			return "", err
-		}
-	}
-	return file, buffered.Flush()
-}
-
-func copyFrom(out io.Writer, file string, at int64) error {
-	in, err := os.Open(file)
-	if err != nil {
-		return err
-	}
-	defer func() { _ = in.Close() }() // read-only file
-	if _, err := in.Seek(at, io.SeekStart); err != nil {
-		return err
-	}
-	_, err = io.Copy(out, in)
-	return err
 }
