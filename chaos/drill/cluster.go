@@ -12,6 +12,7 @@ import (
 	"parley/chaos/check"
 	"parley/chaos/fault"
 	"parley/chaos/report"
+	"parley/chaos/runner"
 	"parley/internal/gen/parley/control/v1/controlv1connect"
 	"parley/internal/sleep"
 	"parley/internal/testcluster"
@@ -29,6 +30,8 @@ type cluster struct {
 	// machines is nil if the roles run as separate processes. Otherwise the layout has no regions.
 	machines *machineCluster
 	steps    []report.Fault // see step
+	// experiment belongs to the current drill, if that is written in Go.
+	experiment *runner.Experiment
 
 	mu         sync.Mutex
 	swarm      *workload      // the current drill's workload
@@ -199,7 +202,7 @@ func (w *cluster) restartPart(ctx context.Context, part, action string, after ti
 	if err := w.controlPart(ctx, part, action); err != nil {
 		return err
 	}
-	if err := sleep.For(ctx, after); err != nil {
+	if err := w.experiment.Wait(ctx, after); err != nil {
 		return err
 	}
 	return w.controlPart(ctx, part, "start")

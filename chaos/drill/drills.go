@@ -44,6 +44,8 @@ type Drill struct {
 	noFailedPosts bool
 	// lenient replaces the latency limits of File with hangThreshold.
 	lenient bool
+	// saturates means that the drill uses all processors, so no other may run beside it.
+	saturates bool
 	// sites, if set, gives the drill a cluster of its own with three sites.
 	sites *siteOptions
 }
@@ -268,7 +270,7 @@ func stepClocks(ctx context.Context, w *cluster) error {
 			return err
 		}
 	}
-	if err := sleep.For(ctx, 4*time.Second); err != nil {
+	if err := w.experiment.Wait(ctx, 4*time.Second); err != nil {
 		return err
 	}
 	return w.clearFailpoints(ctx)

@@ -105,7 +105,7 @@ func (w *cluster) loseAndFailOver(ctx context.Context, inject, revert func() err
 		f.record(f.promoted)
 		err = w.postThrough(ctx, w.regions[1].edge, opTimeout)
 	}
-	if err := errors.Join(err, sleep.For(ctx, w.scaled(outageTail)), revert()); err != nil {
+	if err := errors.Join(err, w.experiment.Wait(ctx, w.scaled(outageTail)), revert()); err != nil {
 		return err
 	}
 	return w.proveStandby(ctx)
@@ -173,7 +173,7 @@ func loseStandby(ctx context.Context, w *cluster) error {
 		}
 		err = w.postThrough(ctx, w.regions[0].edge, opTimeout)
 	}
-	if err := errors.Join(err, sleep.For(ctx, w.scaled(outageTail)), w.start(ctx, name)); err != nil {
+	if err := errors.Join(err, w.experiment.Wait(ctx, w.scaled(outageTail)), w.start(ctx, name)); err != nil {
 		return err
 	}
 	return w.proveStandby(ctx)

@@ -118,6 +118,7 @@ func (w *cluster) runFile(ctx context.Context, d Drill, name string) (*report.Re
 		defer dismiss()
 	}
 	o := runner.Options{Journal: journal, History: filepath.Join(w.cfg.Dir, name+".jsonl"), Script: w.cfg.Script, Speed: w.cfg.Speed, Progress: w.cfg.Progress}
+	o.Short = d.lenient
 	return plan.Run(ctx, o)
 }
 

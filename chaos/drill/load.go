@@ -33,7 +33,7 @@ func slowLink(ctx context.Context, w *cluster) error {
 func cutOneWay(ctx context.Context, w *cluster) error {
 	r := w.relays[gatewayOne]
 	r.Set(fault.Down, fault.Conditions{Cut: true})
-	err := sleep.For(ctx, 8*time.Second)
+	err := w.experiment.Wait(ctx, 8*time.Second)
 	r.Set(fault.Down, fault.Conditions{})
 	return err
 }

@@ -60,7 +60,7 @@ func machineDrills() []Drill {
 			Max: restartBudget, Do: restartEachMachine, sites: twoRegions, noFailedPosts: true,
 		}, {
 			Name: SaturationDrill, Title: "three machines are saturated and lose 1 % of all packets; nothing may fail over",
-			Max: hangThreshold, Speed: 0.2, Do: saturateMachines, sites: on(machineOptions{floods: true}, "main", "main", "main"),
+			Max: hangThreshold, Speed: 0.2, Do: saturateMachines, sites: on(machineOptions{floods: true}, "main", "main", "main"), saturates: true,
 		},
 	}
 	for i := range all {
@@ -75,7 +75,7 @@ func (w *cluster) runOnMachines(ctx context.Context, d Drill, name string) (*rep
 		return nil, err
 	}
 	out := &report.Result{}
-	e := runner.Experiment{Drill: d.settings(), Load: w.swarm.Load, Check: check.Options{KeepSockets: true, LostEdges: w.machines.edges(0)}}
+	e := w.newExperiment(d, check.Options{KeepSockets: true, LostEdges: w.machines.edges(0)})
 	if !w.machines.floods {
 		e.AppendLogs = w.appendLogs(name)
 	}
@@ -234,7 +234,7 @@ func (w *cluster) loseMachine(ctx context.Context, loss machineLoss) (*machine, 
 				return errors.Join(fmt.Errorf("the audit log has no entry %s", action), err)
 			}
 		}
-		return sleep.For(ctx, w.scaled(outageTail))
+		return w.experiment.Wait(ctx, w.scaled(outageTail))
 	})
 }
 

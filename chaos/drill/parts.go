@@ -136,7 +136,7 @@ func (w *cluster) pauseServer(ctx context.Context, freezeClock bool) error {
 	if err := w.setFailpoint(ctx, failpoint.Order{Name: failpoint.Everywhere, Of: serverOne, Do: "block"}); err != nil {
 		return err
 	}
-	if err := sleep.For(ctx, serverPauseDuration); err != nil {
+	if err := w.experiment.Wait(ctx, serverPauseDuration); err != nil {
 		return err
 	}
 	return errors.Join(w.waitForFailpointHit(ctx), w.clearFailpoints(ctx))

@@ -10,7 +10,6 @@ import (
 	"fmt"
 	"io"
 	"log/slog"
-	"os"
 	"path/filepath"
 	"slices"
 	"time"
@@ -67,13 +66,12 @@ type Config struct {
 // ConsistencyCheck names the comparison of a cell's stores that follows the drills on engines.
 const ConsistencyCheck = "store-consistency"
 
-// finish reports a result, which includes a later failure of its cluster. It returns that failure.
-func (c Config) finish(ctx context.Context, r Result, clusterErr error) error {
+// finish reports a result.
+func (c Config) finish(ctx context.Context, r Result) error {
 	if c.Finished == nil || ctx.Err() != nil { // the result of a canceled drill is meaningless
-		return clusterErr
+		return nil
 	}
-	r.Err = errors.Join(r.Err, clusterErr)
-	return errors.Join(clusterErr, c.Finished(ctx, r))
+	return c.Finished(ctx, r)
 }
 
 // firstBinary returns the binary that the cluster starts on.
@@ -103,118 +101,6 @@ const (
 	// JIT compilers saturate the machine for a minute or two.
 	warmUpDuration = 90 * time.Second
 )
-
-// Run runs the drills and returns their results. The error reports a failure of the cluster itself;
-// failed drills are reported in the results.
-func Run(ctx context.Context, cfg Config) (results []Result, err error) {
-	drills, err := cfg.drills()
-	if err != nil {
-		return nil, err
-	}
-	if cfg.Skip != nil {
-		drills = slices.DeleteFunc(drills, cfg.Skip)
-	}
-	shared := slices.DeleteFunc(slices.Clone(drills), func(d Drill) bool { return d.sites != nil })
-	if len(shared) > 0 {
-		if results, err = runOnSharedCluster(ctx, cfg, shared); err != nil {
-			return results, err
-		}
-	}
-	for _, d := range drills {
-		if d.sites == nil {
-			continue
-		}
-		if cfg.File != nil { // it is not retried, and has a report even if it is interrupted
-			r, err := runOnOwnCluster(ctx, cfg, d, d.Name)
-			if r.Err == nil && r.Outcome == nil {
-				return nil, err
-			}
-			return []Result{r}, err
-		}
-		r, err := attempt(ctx, cfg, d, func(name string) (Result, error) { return runOnOwnCluster(ctx, cfg, d, name) })
-		r.Drill = d // also if its cluster did not start
-		if err := cfg.finish(ctx, r, err); err != nil {
-			return results, err
-		}
-		results = append(results, r)
-	}
-	return results, nil
-}
-
-// runOnSharedCluster runs drills one after another on one cluster.
-func runOnSharedCluster(ctx context.Context, cfg Config, drills []Drill) (results []Result, err error) {
-	began := time.Now()
-	w, err := startCluster(ctx, cfg, "cluster", nil)
-	if err != nil {
-		return nil, err
-	}
-	defer func() { err = errors.Join(err, w.stop()) }()
-	fmt.Fprintf(cfg.Out, "cluster started in %.1f s\n", time.Since(began).Seconds())
-	if cfg.Engines != "" {
-		fmt.Fprintln(cfg.Out, "warming up the engines")
-		warm := Drill{Name: "warm-up", Do: func(ctx context.Context, w *cluster) error { return sleep.For(ctx, w.scaled(warmUpDuration)) }}
-		if r := w.run(ctx, warm, warm.Name); r.Err != nil {
-			return nil, fmt.Errorf("warm up engines: %w", r.Err)
-		}
-	}
-	for _, d := range drills {
-		r, err := attempt(ctx, cfg, d, func(name string) (Result, error) { return w.runWhenRecovered(ctx, d, name) })
-		if err != nil {
-			return results, err
-		}
-		results = append(results, r)
-		if err = w.waitForRecovery(ctx); err != nil {
-			err = fmt.Errorf("cluster did not recover after drill %s: %w", d.Name, err)
-		}
-		if err := cfg.finish(ctx, r, err); err != nil {
-			return results, err
-		}
-	}
-	if cfg.Engines != "" {
-		return results, cfg.finish(ctx, Result{Drill: Drill{Name: ConsistencyCheck}}, w.waitForConsistentStores(ctx))
-	}
-	return results, nil
-}
-
-// runWhenRecovered runs a drill. Before a retry, it waits until the cluster has recovered.
-func (w *cluster) runWhenRecovered(ctx context.Context, d Drill, name string) (Result, error) {
-	if name != d.Name {
-		if err := w.waitForRecovery(ctx); err != nil {
-			return Result{}, fmt.Errorf("cluster did not recover after drill %s: %w", d.Name, err)
-		}
-	}
-	return w.run(ctx, d, name), nil
-}
-
-// runOnOwnCluster runs a drill on a new cluster with three sites. In short mode, it deletes the cluster of a
-// built-in drill that passed, because the clusters of all drills together take 17 GB.
-func runOnOwnCluster(ctx context.Context, cfg Config, d Drill, name string) (Result, error) {
-	w, err := startCluster(ctx, cfg, name+"-cluster", d.sites)
-	if err != nil {
-		return Result{}, err
-	}
-	r := w.run(ctx, d, name)
-	if err := w.stop(); err != nil || !r.OK() || !cfg.Short || cfg.File != nil {
-		return r, err
-	}
-	return r, os.RemoveAll(filepath.Join(cfg.Dir, name+"-cluster"))
-}
-
-// attempt calls run, again if a machine stall explains its failure, and prints the result. Each attempt
-// has its own name.
-func attempt(ctx context.Context, cfg Config, d Drill, run func(name string) (Result, error)) (Result, error) {
-	fmt.Fprintf(cfg.Out, "%-23s %s … ", d.Name, d.Title)
-	r, err := run(d.Name)
-	for try := 2; try <= maxAttempts && err == nil && r.explainedByStall() && ctx.Err() == nil; try++ {
-		fmt.Fprintf(cfg.Out, "%s; the machine stalled for %s, retrying … ", r.summary(), report.Duration(r.Stood))
-		r, err = run(fmt.Sprintf("%s-%d", d.Name, try))
-	}
-	if err := cmp.Or(ctx.Err(), err); err != nil { // the result of a canceled drill is meaningless
-		return r, err
-	}
-	fmt.Fprintln(cfg.Out, r.summary())
-	return r, nil
-}
 
 // engineAckBaseline is the p99 ack latency without faults on a two-core machine that runs a dozen
 // database servers. It is added to the budgets, which cover only the latency caused by a fault.
@@ -272,7 +158,7 @@ func (c Config) selected() ([]Drill, error) {
 		}
 		return []Drill{d}, nil
 	case c.OldBinary == "" && slices.Contains(c.Only, UpgradeDrill):
-		return nil, errors.New("the upgrade drill needs --old-binary; `make e2e-upgrade` builds one")
+		return nil, errors.New("the upgrade drill needs --old-binary; `make drills-upgrade` builds one")
 	case c.OldBinary != "" && (c.Engines != "" || slices.ContainsFunc(c.Only, func(name string) bool { return name != UpgradeDrill })):
 		return nil, errors.New("--old-binary applies only to the upgrade drill, which runs on embedded stores")
 	}
@@ -330,7 +216,7 @@ func (w *cluster) runCode(ctx context.Context, d Drill, name string) (_ *report.
 		return nil, err
 	}
 	out := &report.Result{}
-	e := runner.Experiment{Drill: d.settings(), Load: w.swarm.Load, Check: check.Options{Quiet: d.Quiet, KeepSockets: d.sites != nil}}
+	e := w.newExperiment(d, check.Options{Quiet: d.Quiet, KeepSockets: d.sites != nil})
 	e.Faults = func(ctx context.Context) error {
 		f := report.Fault{Name: d.Name, Began: time.Now()}
 		err := d.Do(ctx, w)
@@ -356,6 +242,12 @@ func (w *cluster) runCode(ctx context.Context, d Drill, name string) (_ *report.
 	e.Run(ctx, out)
 	addFailovers(out)
 	return w.conclude(d, out), nil
+}
+
+// newExperiment prepares a drill that is written in Go, on the current workload.
+func (w *cluster) newExperiment(d Drill, o check.Options) *runner.Experiment {
+	w.experiment = &runner.Experiment{Drill: d.settings(), Load: w.swarm.Load, Check: o, Short: w.cfg.Short}
+	return w.experiment
 }
 
 // conclude adds the drill's own checks and measurements to its result, and decides the verdict.

@@ -103,10 +103,10 @@ func siteDrills() []Drill {
 			P99: 10 * time.Second, Max: 10 * time.Second, Do: relayThroughThirdRegion, sites: &siteOptions{relay: true},
 		}, {
 			Name: "failover-1000", Title: "a cell with 1,000 workspaces (50 in short mode) is killed and its data deleted",
-			P99: cellLossBudget, Max: cellLossBudget, Speed: 0.4, Do: failOverMany, sites: standby,
+			P99: cellLossBudget, Max: cellLossBudget, Speed: 0.4, Do: failOverMany, sites: standby, saturates: true,
 		}, {
 			Name: "overload", Title: "a workspace overloads the swarm's cell under a memory limit, until the rebalancer has moved it",
-			P99: 3 * time.Second, Max: 3 * time.Second, Speed: 0.4, Do: overloadAndRebalance, sites: &siteOptions{overload: true},
+			P99: 3 * time.Second, Max: 3 * time.Second, Speed: 0.4, Do: overloadAndRebalance, sites: &siteOptions{overload: true}, saturates: true,
 		}, {
 			Name: "backup-restore", Title: "a busy workspace is backed up continuously and restored into another cell", Short: true,
 			P99: 2 * time.Second, Max: 2 * time.Second, Speed: 0.4, Do: backUpAndRestore, sites: &siteOptions{backup: true},

@@ -9,6 +9,7 @@ import (
 	"fmt"
 	"slices"
 	"strconv"
+	"sync"
 	"time"
 
 	"parley/chaos/canary"
@@ -33,6 +34,8 @@ type Experiment struct {
 	AppendLogs func() (string, error)
 	Check      check.Options // its budgets come from Drill
 	Progress   func(text string)
+	// Short ends the waits before and after the faults as soon as the users make progress. See Wait.
+	Short bool
 
 	meter *meter
 }
@@ -43,6 +46,9 @@ const (
 	settleDuration  = 4 * time.Second
 	deliveryTimeout = 3 * time.Minute
 	maxSamples      = 600
+	// The users make progress if progressAcks of their posts are acknowledged, and none has waited for progressLatency.
+	progressAcks    = 50
+	progressLatency = 500 * time.Millisecond
 )
 
 // Run adds the outcome of the experiment to r, without deciding the verdict. When ctx is done, it stops
@@ -89,7 +95,7 @@ func (e *Experiment) runPhases(ctx context.Context, r *report.Result) error {
 		e.Progress("waiting for the cluster to recover")
 		e.Recover(ctx)
 	}
-	if sleep.For(ctx, settleDuration) != nil {
+	if e.Wait(ctx, settleDuration) != nil {
 		return err
 	}
 	e.Load.Recorder.Add(history.Record{Kind: history.Healed})
@@ -109,13 +115,40 @@ func (e *Experiment) runPhases(ctx context.Context, r *report.Result) error {
 	return err
 }
 
+// Wait lets the users work for d. With Short, it returns as soon as all are connected and have received a new
+// message, and their posts are acknowledged without delay. Faults may call it, but not concurrently.
+func (e *Experiment) Wait(ctx context.Context, d time.Duration) error {
+	e.meter.startWindow()
+	if !e.Short {
+		return sleep.For(ctx, d)
+	}
+	for until := time.Now().Add(d); time.Now().Before(until) && !e.makesProgress(); {
+		if err := sleep.For(ctx, pollInterval/4); err != nil {
+			return err
+		}
+	}
+	return ctx.Err()
+}
+
+func (e *Experiment) makesProgress() bool {
+	waiting, _ := e.meter.status()
+	connected := e.Load.Progress("").Open == int64(len(e.Load.People))
+	return connected && waiting < progressLatency && e.meter.window().acked >= progressAcks && e.meter.allReceived()
+}
+
 // checkSteady watches the users for the steady state's duration, and then runs its commands.
 func (e *Experiment) checkSteady(ctx context.Context, posting bool) error {
 	want := e.Drill.SteadyState
 	e.Progress("checking the steady state for " + want.For.String())
-	e.meter.startWindow()
-	if err := sleep.For(ctx, want.For); err != nil {
+	if err := e.Wait(ctx, want.For); err != nil {
 		return err
+	}
+	if e.Short { // the wait may have ended before the users' next periodic read mark
+		var marks sync.WaitGroup
+		for user := range e.Load.People {
+			marks.Go(func() { e.Load.MarkRead(ctx, user) })
+		}
+		marks.Wait()
 	}
 	w := e.meter.window()
 	for until := time.Now().Add(connectTimeout); posting && w == (window{longest: w.longest}) && time.Now().Before(until) && sleep.For(ctx, pollInterval) == nil; {

@@ -32,6 +32,7 @@ type Options struct {
 	Script   swarm.Script
 	Speed    float64
 	Progress func(text string) // optional; called concurrently
+	Short    bool              // see Experiment
 }
 
 // run is the state of Plan.Run.
@@ -168,6 +169,7 @@ func (r *run) createLoad(people []swarm.Person) (err error) {
 		cfg.Script = swarm.Chatter(1, scriptLines, r.drill.Load.PostsPerSecond)
 	}
 	r.trial = Experiment{Drill: r.drill, Faults: r.runTimeline, Recover: r.awaitRecovery, AppendLogs: r.target.AppendLogs, Progress: r.Progress}
+	r.trial.Short = r.Short
 	r.trial.Load, err = canary.NewLoad(r.History, cfg)
 	return err
 }
