@@ -31,9 +31,25 @@ MAKEFLAGS += --no-print-directory
 
 ##@ Build and run
 
-.PHONY: help
-help: ## List the targets
-	@awk -F':.*## ' '/^##@/ {printf "\n%s\n", substr($$0, 5)} /^[a-z0-9-]+:.*## / {printf "  %-20s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
+COMMON_TARGETS := help-all build dev unit test test-changed test-all drills-short bench web lint format generate
+
+# list-targets prints the targets whose names match a regular expression, and wraps their descriptions at 100 columns.
+list-targets = @awk -F':.*\#\# ' -v names='^($(1))$$' ' \
+	/^\#\#@/ { section = "\n" substr($$0, 5) "\n" } \
+	NF > 1 && $$1 ~ names { \
+		printf "%s", section; section = ""; line = sprintf("  %-24s", $$1); \
+		for (i = 1; i <= split($$2, words, " "); i++) { \
+			if (length(line " " words[i]) > 100) { print line; line = sprintf("%26s", "") } \
+			line = line " " words[i] \
+		} \
+		print line \
+	}' $(MAKEFILE_LIST)
+
+.PHONY: help help-all
+help:
+	$(call list-targets,$(subst $() ,|,$(COMMON_TARGETS)))
+help-all: ## List all targets
+	$(call list-targets,[a-z0-9-]+)
 
 .PHONY: build
 build: ## Build bin/parley (GO_LDFLAGS=: keep the symbols for a debugger)
@@ -72,7 +88,7 @@ test-package: $(if $(RUN),,test-install) ## Grow, replace and upgrade three mach
 # concurrent go commands would each compile the dependencies.
 .PHONY: test
 test: build ## Run the unit and conformance tests, the short simulation and the end-to-end tests (UNCACHED=1: ignore earlier results)
-	$(MAKE) -o build -j1 test-short test-clusters walk
+	$(MAKE) -o build -j1 test-short test-clusters test-e2e
 
 .PHONY: test-short sim-short test-clusters
 test-short:
@@ -83,8 +99,8 @@ test-clusters:
 	$(MAKE) unit-system SHORT=1 OMIT="$(TOOLING)"
 
 .PHONY: test-system
-test-system: ## Run the gate's tests on real clusters: packages with Raft or etcd, walk, three drills and one browser file (UNCACHED=1: ignore earlier results)
-	$(MAKE) -j1 test-clusters walk e2e-gate test-browser ONLY=chat.test
+test-system: ## Run the gate's tests on real clusters: packages with Raft or etcd, test-e2e, three drills and one browser file (UNCACHED=1: ignore earlier results)
+	$(MAKE) -j1 test-clusters test-e2e drills-gate test-browser ONLY=chat.test
 
 # The runner replaces the shell, so that it receives the signal that make forwards. go run would not pass it on.
 .PHONY: ci test-gate test-changed test-all
@@ -92,7 +108,7 @@ ci test-gate test-changed test-all: export PARLEY_TEST_PYTHON = $(shell tools/en
 ci test-gate test-changed test-all: export MAILPIT = $(shell tools/engines/engines path mailpit)
 test-gate: bin/suites ## Run the checks that every change must pass, skipping those that have passed with the same inputs (UNCACHED=1: skip none)
 	@exec bin/suites gate
-test-changed: bin/suites ## Run every other suite whose inputs have changed; resumable (BASE=commit or none; DRY_RUN=1: only list them)
+test-changed: bin/suites ## Run the slower suites that a change affects, the most relevant first; resumable (BUDGET=30m; BASE=commit or none; DRY_RUN=1: only list them)
 	@exec bin/suites changed
 ci: bin/suites ## Run the gate, and then the suites without a current pass that fit in 45 minutes overall
 	@exec bin/suites ci
@@ -177,10 +193,14 @@ RACE_SLOW := $(addprefix parley/,cell/api cell/backup cell/directory cell/pebble
 test-race: ## Run the tests of unit with the race detector, which needs a C compiler (SHORT=1 also omits six slow packages; PKG=./edge)
 	GORACE=atexit_sleep_ms=0 $(MAKE) unit CGO_ENABLED=1 UNIT_FLAGS="$(RACE)" LIGHT_LIMITS='-p 3' $(if $(SHORT),$(if $(PKG),,OMIT="$(RACE_SLOW)"))
 
-.PHONY: test-race-core
-test-race-core: export CGO_ENABLED := 1
-test-race-core:
+# The runner compiles these tests in the background, beside suites that mostly wait.
+.PHONY: compile-race compile-race-core test-race-core
+compile-race compile-race-core: export CGO_ENABLED := 1
+compile-race:
+	$(call compile-tests,$(RACE) $(PKG))
+compile-race-core:
 	$(call compile-tests,$(RACE) $(RACE_CORE))
+test-race-core: compile-race-core
 	$(MAKE) test-race SHORT=1 PKG="$(RACE_CORE)"
 
 .PHONY: sim
@@ -194,8 +214,8 @@ sim-moves: ## Test the move protocol in depth: random schedules (MOVES=1000000),
 	$(GO) test -tags failpoints -count=1 -timeout 5h -run TestMoves ./test/sim -seeds $(or $(SEEDS),50)
 	for m in members marks cells edge deltas rows blobs counts restore restore/standby failover; do $(GO) run ./migration/model/$$m || exit 1; done
 
-.PHONY: walk
-walk: build ## Run the end-to-end tests: import, posts through both edges, terminal chat, restart, full disk
+.PHONY: test-e2e
+test-e2e: build ## Run the end-to-end tests: import, posts through both edges, terminal chat, restart, full disk
 	$(TEST) -tags e2e $(TWO_CLUSTERS) -timeout 15m ./test/e2e
 
 .PHONY: test-operations
@@ -218,36 +238,55 @@ RESULTS    ?= docs
 drill-files = --rows "$(RESULTS)/data/drills.json" --table "$(RESULTS)/drills.md"
 drill-table = $(if $(PUBLISH),$(drill-files) $(if $(DRILLS),,--resume))
 
-.PHONY: e2e
-e2e: drill-binaries test-tools ## Run every fault drill under load and update docs/drills.md; resumable (DRILLS="names" REPLAY=export.zip; PUBLISH=: print only)
+.PHONY: drills
+drills: drill-binaries test-tools ## Run every fault drill under load and update docs/drills.md; resumable (DRILLS="names" REPLAY=export.zip; PUBLISH=: print only)
 	bin/parley-drill chaos run --mailpit "$$(tools/engines/engines path mailpit)" $(drill-table) $(if $(REPLAY),--replay $(REPLAY) --speed $(or $(SPEED),60)) $(DRILLS)
 
-.PHONY: e2e-random
-e2e-random: drill-binaries ## Inject random faults into three joined machines and update docs/drills.md (FOR=30m SEED=1)
+.PHONY: drills-random
+drills-random: drill-binaries ## Inject random faults into three joined machines and update docs/drills.md (FOR=30m SEED=1)
 	bin/parley-drill chaos run --random --machines --seed $(or $(SEED),1) --for $(or $(FOR),30m) $(drill-table)
 
-.PHONY: e2e-saturation
-e2e-saturation: drill-binaries ## Saturate three joined machines and update docs/drills.md (FOR=30m)
+.PHONY: drills-saturation
+drills-saturation: drill-binaries ## Saturate three joined machines and update docs/drills.md (FOR=30m)
 	bin/parley-drill chaos run machines-saturation --for $(or $(FOR),30m) $(drill-table)
 
-.PHONY: e2e-short
-e2e-short: drill-binaries ## Run every drill with short waits, checking invariants but not latency budgets (DRILLS="names"; MAILPIT=program)
+# The runner records a result for each of these drills. A test in chaos/drill fails if a list is incomplete.
+SHORT_DRILLS := gateway-crash gateway-drain server-crash server-handover server-pause server-pause-clock lost-publish lost-notice \
+	removal deactivation cell-kill edge-kill edge-drain raft-leader-kill raft-disk-stall control-gone etcd-gone all-gone wan \
+	one-way-cut reconnect-storm slow-readers noisy-workspace clock-steps move drain notify-files disk-full move-faults \
+	primary-wipe primary-pause primary-partition primary-rollback standby-loss region-loss move-cell-loss edge-relay \
+	failover-1000 overload backup-restore machines-grow machine-loss machines-replace machines-replace-local \
+	machines-replace-remote machines-restart machines-saturation
+ENGINE_DRILLS := server-crash cell-kill move notify-files redis-kill postgres-kill elasticsearch-kill primary-wipe backup-restore
+
+.PHONY: drills-short
+drills-short: drill-binaries ## Run every drill with short waits, checking invariants but not latency budgets (DRILLS="names"; MAILPIT=program)
 	bin/parley-drill chaos run --short $(if $(MAILPIT),--mailpit "$(MAILPIT)") $(DRILLS)
 
 # One drill per kind of fault: process crash, hang, lost event, control plane outage, network
 # partition, overload, clock step, full disk, live migration, failover and the loss of a machine, and one for notifications and files.
-.PHONY: e2e-smoke
-e2e-smoke: DRILLS = cell-kill server-pause lost-publish all-gone one-way-cut slow-readers clock-steps disk-full move notify-files primary-wipe machine-loss
-e2e-smoke: e2e-short ## Run one short drill per kind of fault
+GATE_DRILLS  := cell-kill move machine-loss
+SMOKE_DRILLS := $(GATE_DRILLS) server-pause lost-publish all-gone one-way-cut slow-readers clock-steps disk-full notify-files primary-wipe
 
-.PHONY: e2e-gate
-e2e-gate: DRILLS = cell-kill move machine-loss
-e2e-gate: e2e-short
+.PHONY: drills-smoke
+drills-smoke: DRILLS = $(SMOKE_DRILLS)
+drills-smoke: drills-short ## Run one short drill per kind of fault
 
-.PHONY: e2e-upgrade
-e2e-upgrade: drill-binaries ## Upgrade a cluster from an earlier release under load (OLD_BINARY=parley; default: built from git history)
+.PHONY: drills-gate
+drills-gate: DRILLS = $(GATE_DRILLS)
+drills-gate: drills-short
+
+.PHONY: drills-upgrade
+drills-upgrade: drill-binaries ## Upgrade a cluster from an earlier release under load (OLD_BINARY=parley; default: built from git history)
 	old="$(OLD_BINARY)"; [ -n "$$old" ] || old=$$(bash chaos/build-old.sh) || exit; \
 		bin/parley-drill chaos run upgrade --old-binary "$$old" $(if $(SHORT),--short,$(drill-table))
+
+# The earlier names of these targets keep working.
+E2E_ALIASES := $(addprefix e2e-,random saturation short smoke gate upgrade engines engines-short)
+.PHONY: walk e2e $(E2E_ALIASES)
+walk: test-e2e
+e2e: drills
+$(E2E_ALIASES): e2e-%: drills-%
 
 .PHONY: fuzz
 fuzz: ## Run every fuzz target for FUZZTIME (30s) each
@@ -278,13 +317,13 @@ cells-down: ## Stop the cells' engines, keeping their data and logs
 	tools/engines/engines down cell-1
 	tools/engines/engines down cell-2
 
-.PHONY: e2e-engines
-e2e-engines: drill-binaries ## Run every drill, including engine faults, and update docs/drills.md (DRILLS="names" REPLAY=export.zip AWAY=10m)
+.PHONY: drills-engines
+drills-engines: drill-binaries ## Run every drill, including engine faults, and update docs/drills.md (DRILLS="names" REPLAY=export.zip AWAY=10m)
 	bash tools/engines/drills.sh $(if $(REPLAY),--replay $(REPLAY) --speed $(or $(SPEED),10),--speed $(or $(SPEED),0.4)) $(if $(AWAY),--outage $(AWAY)) \
 		$(drill-table) $(DRILLS)
 
-.PHONY: e2e-engines-short
-e2e-engines-short: drill-binaries ## Run the short drills: kill a channel server, a cell and three engines, and move a workspace
+.PHONY: drills-engines-short
+drills-engines-short: drill-binaries ## Run the short drills: kill a channel server, a cell and three engines, and move a workspace
 	bash tools/engines/drills.sh --speed 0.4 --short $(DRILLS)
 
 .PHONY: conformance-engines
@@ -304,7 +343,7 @@ test-guide-engines: build ## Try engines on one machine as docs/guides/large-ins
 	$(TEST) -tags e2e,engines -timeout 30m -run TestGuide_TryEngines ./test/operations
 
 .PHONY: test-engines
-test-engines: conformance-engines test-engines-three-nodes test-engines-secure e2e-engines-short ## Run the three targets above and e2e-engines-short
+test-engines: conformance-engines test-engines-three-nodes test-engines-secure drills-engines-short ## Run the three targets above and drills-engines-short
 
 ##@ Terraform, Kubernetes and monitoring
 
@@ -416,9 +455,12 @@ test-web: ## Run the web unit tests, then the browser tests (ONLY=chat; SHORT=1 
 test-web-unit: web/node_modules/.stamp
 	cd web && npm run --silent test
 
+BROWSER_FILES      = $(patsubst test/web/%,%,$(shell find test/web -name node_modules -prune -o -name '*.test.ts' -print | sort))
+SLOW_BROWSER_FILES := balancer.test.ts company.test.ts screens.test.ts screens.scroll.test.ts
+
 .PHONY: test-browser
 test-browser: build browser ## Run the browser tests on a local cluster (ONLY=chat; SHORT=1 skips the slow files, and SLOW=1 the others)
-	cd test/web && node_modules/.bin/vitest run $(ONLY)
+	cd test/web && SLOW_FILES="$(SLOW_BROWSER_FILES)" node_modules/.bin/vitest run $(ONLY)
 
 .PHONY: measure-web
 measure-web: build browser ## Measure chat load time, sign-in time, input latency and channel switching
@@ -448,9 +490,14 @@ lint-modules: $(LINT_DIR)/bin/golangci-lint
 	cd terraform && $(LINT) run ./...
 	cd examples/dicebot && $(LINT) run ./...
 
+# TEST_FLAGS follows the package, because only its test knows the flag -update.
+.PHONY: check-api
+check-api: ## Check that the Go API is compatible with the last release (TEST_FLAGS=-update: generate the baseline)
+	$(GO) test -vet=off -count=1 -tags e2e -timeout 30m ./test/compat $(TEST_FLAGS)
+
 .PHONY: linters
 linters:
-	$(MAKE) -j1 lint lint-web check-web
+	$(MAKE) -j1 lint check-api lint-web check-web
 
 .PHONY: format
 format: $(LINT_DIR)/bin/golangci-lint ## Format the Go code

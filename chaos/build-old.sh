@@ -8,7 +8,7 @@ cd "$(dirname "$0")/.."
 commit=${1:-77a5384}
 if ! git rev-parse --quiet --verify "$commit^{commit}" >/dev/null 2>&1; then
 	echo "Cannot build the old release: commit $commit is not in this checkout's git history." >&2
-	echo "In a shallow clone, run 'git fetch --unshallow'. Or pass a binary: make e2e-upgrade OLD_BINARY=PATH" >&2
+	echo "In a shallow clone, run 'git fetch --unshallow'. Or pass a binary: make drills-upgrade OLD_BINARY=PATH" >&2
 	exit 1
 fi
 exec bash bench/build.sh "$commit"

@@ -1,8 +1,8 @@
 import { availableParallelism } from 'node:os'
 import { defaultExclude, defineConfig } from 'vitest/config'
 
-const { MEASURE, SHORT, SLOW } = process.env
-const slow = ['balancer.test.ts', 'company.test.ts', 'screens.test.ts', 'screens.scroll.test.ts']
+const { MEASURE, SHORT, SLOW, SLOW_FILES } = process.env
+const slow = SLOW_FILES?.split(' ') ?? []
 
 export default defineConfig({
   test: {

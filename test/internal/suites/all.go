@@ -8,34 +8,34 @@ import (
 
 // allSuites returns the suites of make test-all. Those that CI shortens or omits come first, because they are the most
 // likely to fail. Unlike in otherSuites, the inputs include all dependencies, and the whole binary if a suite runs it.
-func allSuites(l packageLists) []suite {
+func allSuites(l partLists) []suite {
 	const (
 		programs = "go.mod tools " // they determine etcd, the engines and the other outside programs
 		oldBuild = "chaos/build-old.sh bench/build.sh "
 		fixtures = "*/testdata/*" // the web tests share them with Go tests
 	)
 	provider := packages{module: "terraform", patterns: []string{"./..."}, tests: true}
-	drills := whole(programs, binary("failpoints"))
+	browser := each(l.browser, programs+"test/web web deploy/examples "+fixtures, binary(""))
 	return []suite{
-		{args: "e2e-short", parts: drills},
-		{args: "e2e-upgrade PUBLISH=", parts: whole(programs+oldBuild, binary("failpoints"))},
+		{args: "sim", background: true, parts: whole("go.mod", tests("failpoints", "./test/sim", "./controlplane/failover", "./controlplane/state"))},
+		{args: "drills-short", kind: drills(), parts: each(l.drills, programs, binary("failpoints"))},
+		{args: "drills-upgrade PUBLISH=", parts: whole(programs+oldBuild, binary("failpoints"))},
 		{args: "test-package", parts: whole(programs+"Makefile deploy terraform examples test/packaged",
 			code("./cmd/..."), provider, tests("e2e", "./test/install", "./test/packaged"))},
-		{args: "sim", parts: whole("go.mod", tests("failpoints", "./test/sim", "./controlplane/failover", "./controlplane/state"))},
 		{args: "kubernetes", parts: whole(programs+"deploy Dockerfile .dockerignore terraform", binary(""), provider, tests("e2e", "./test/kubernetes"))},
 		{args: "test-engines-three-nodes", parts: whole(programs, testsAndBinary("engines", l.threeNodes...)...)},
 		{args: "test-engines-secure", parts: whole(programs+"deploy docs/operations", testsAndBinary("engines,e2e", l.secure...)...)},
-		{args: "e2e-engines-short", parts: drills},
+		{args: "drills-engines-short", parts: whole(programs, binary("failpoints"))},
 		{args: "test-guide-engines", parts: whole(programs+"Makefile deploy docs/guides", testsAndBinary("engines,e2e", "./test/operations")...)},
-		{args: "test-web", parts: whole(programs+"test/web web deploy/examples "+fixtures, binary(""))},
-		{args: "test-race", parts: eachPackage(programs, "race", l.tested)},
+		{args: "test-web", kind: browserFiles(), parts: browser},
+		{args: "test-race", kind: goPackages(), parts: eachPackage(programs, "race", l.tested)},
 		{args: "test", parts: whole(".")}, // it also checks the manual
 		{args: "test-tooling", parts: whole(".")},
 		{args: "linters", parts: whole(". :!docs :!*.md")},
 		{args: "test-operations", parts: whole(programs+"deploy docs/operations docs/guides", testsAndBinary("e2e", "./test/operations", "./internal/testcluster")...)},
 		{args: "test-adoption", parts: whole(programs+oldBuild+"deploy examples docs/guides README.md", testsAndBinary("e2e", "./test/adoption")...)},
 		{args: "terraform", parts: whole(programs+"terraform", binary(""), provider, tests("e2e", "./test/terraform"))},
-		{args: "conformance-engines", parts: eachPackage(programs, "engines", l.engines)},
+		{args: "conformance-engines", kind: goPackages(), parts: eachPackage(programs, "engines", l.engines)},
 	}
 }
 
@@ -50,7 +50,7 @@ func selectSuites(all []suite, targets []string) ([]suite, error) {
 	}
 	selected := make([]suite, len(targets))
 	for i, target := range targets {
-		found := slices.Index(known, target)
+		found := slices.Index(known, strings.Replace(target, "e2e-", "drills-", 1)) // the drills' targets have both names
 		if found < 0 {
 			return nil, fmt.Errorf("SUITES names the unknown suite %q; choose from: %s", target, strings.Join(known, " "))
 		}

@@ -22,11 +22,12 @@ import (
 type snapshot struct {
 	root     string // an absolute path
 	listings map[listingKey]listing
-	hashes   map[string]string // by absolute path
+	hashes   map[string]string   // by absolute path
+	recipes  map[string][]string // by the suite's arguments
 }
 
 func newSnapshot(root string) *snapshot {
-	return &snapshot{root: root, listings: map[listingKey]listing{}, hashes: map[string]string{}}
+	return &snapshot{root: root, listings: map[listingKey]listing{}, hashes: map[string]string{}, recipes: map[string][]string{}}
 }
 
 // fingerprints returns a hash for each part of a suite. It covers the suite's commands and their scripts, the Go
@@ -43,7 +44,7 @@ func (s *snapshot) fingerprints(ctx context.Context, su suite) ([]string, error)
 		if err != nil {
 			return nil, err
 		}
-		facts := slices.Concat([]string{"make " + su.args, "package " + p.pkg}, commands, in.modules)
+		facts := slices.Concat([]string{"make " + su.args, "part " + p.name}, commands, in.modules)
 		if keys[i], err = s.hash(facts, in.files); err != nil {
 			return nil, err
 		}
@@ -54,10 +55,13 @@ func (s *snapshot) fingerprints(ctx context.Context, su suite) ([]string, error)
 // commands returns the commands that make would run for a suite, and the Makefile's exported variables. Other
 // edits of the Makefile therefore do not rerun the suite.
 func (s *snapshot) commands(ctx context.Context, su suite) ([]string, error) {
+	if lines, ok := s.recipes[su.args]; ok {
+		return lines, nil
+	}
 	// The empty variables do not affect what a suite checks.
 	args := append(strings.Fields(su.args), "--dry-run", "--always-make", "--no-print-directory", "UNCACHED=", "BASE=")
-	if su.perPackage() {
-		args = append(args, "PKG=./PACKAGES")
+	if su.kind.variable != "" {
+		args = append(args, su.kind.variable+"=./PARTS")
 	}
 	lines, err := output(ctx, s.root, "make", args...)
 	if err != nil {
@@ -71,6 +75,7 @@ func (s *snapshot) commands(ctx context.Context, su suite) ([]string, error) {
 	for i, line := range lines {
 		lines[i] = strings.Join(strings.Fields(strings.ReplaceAll(line, s.root, "")), " ")
 	}
+	s.recipes[su.args] = lines
 	return lines, nil
 }
 

@@ -2,7 +2,7 @@
 // after a failure, and skips what has passed with the same inputs.
 //
 //	suites gate      run the checks that every change must pass
-//	suites changed   run the other suites whose inputs differ from those in the commit BASE
+//	suites changed   run the other suites whose inputs differ from those in the commit BASE, for at most BUDGET (30m)
 //	suites ci        run the gate, and then the other suites that fit in the time budget
 //	suites all       run every suite at full length, without the results of the other tiers
 //
@@ -12,6 +12,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -25,10 +26,14 @@ import (
 	"time"
 )
 
-// Both count from the start of .ci/run, which is cut off after 90 minutes.
 const (
+	// Both count from the start of .ci/run, which is cut off after 90 minutes.
 	ciBudget   = 45 * time.Minute
 	ciDeadline = 80 * time.Minute
+
+	changedBudget = "30m"
+	// cleanupTime is the part of that budget in which the runner stops the suites and records their results.
+	cleanupTime = time.Minute
 )
 
 func main() {
@@ -49,8 +54,9 @@ func execute(run func(context.Context, runner) ([]result, error)) int {
 		return 1
 	}
 	defer func() { _ = temp.lock.Close() }() // it was only read
+	start := time.Now()
 	results, err := run(ctx, r)
-	stopDescendants()
+	r.children.stop(false)
 	if succeeded(results) || ctx.Err() != nil {
 		err = errors.Join(err, removeTree(temp.path))
 	} else {
@@ -59,7 +65,7 @@ func execute(run func(context.Context, runner) ([]result, error)) int {
 	if ctx.Err() != nil {
 		err = errors.Join(err, errors.New("interrupted; the next run resumes after the suites that passed"))
 	}
-	failure := report(r.out, results)
+	failure := report(r.out, results, time.Since(start))
 	if err != nil {
 		fmt.Fprintln(os.Stderr, "suites:", err)
 	}
@@ -78,7 +84,7 @@ func newRunner() (r runner, temp *tempDir, err error) {
 		}
 		dir = filepath.Join(cache, "parley", "suites")
 	}
-	r = runner{records: records(dir), uncached: os.Getenv("UNCACHED") != "", out: os.Stdout}
+	r = runner{records: records(dir), uncached: os.Getenv("UNCACHED") != "", out: os.Stdout, children: &children{}}
 	if r.root, err = syscall.Getwd(); err != nil { // without symbolic links, like make's CURDIR
 		return r, nil, err
 	}
@@ -96,7 +102,7 @@ func (r runner) runTier(ctx context.Context, tier string) ([]result, error) {
 	if seconds, err := strconv.ParseInt(os.Getenv("PARLEY_CI_START"), 10, 64); err == nil {
 		start = time.Unix(seconds, 0)
 	}
-	lists, err := readPackageLists(ctx, r.root)
+	lists, err := readPartLists(ctx, r.root)
 	if err != nil {
 		return nil, err
 	}
@@ -108,10 +114,15 @@ func (r runner) runTier(ctx context.Context, tier string) ([]result, error) {
 		}
 		return r.runAll(ctx, suites)
 	case "gate":
-		return r.runCI(ctx, gateSuites(lists), otherSuites(lists), budget{})
+		return r.runCI(ctx, gateSuites(lists), otherSuites(lists), budget{end: start, deadline: start})
 	case "ci":
-		return r.runCI(ctx, gateSuites(lists), otherSuites(lists), budget{start.Add(ciBudget), start.Add(ciDeadline)})
+		return r.runCI(ctx, gateSuites(lists), otherSuites(lists), budget{end: start.Add(ciBudget), deadline: start.Add(ciDeadline)})
 	}
+	available, err := time.ParseDuration(cmp.Or(os.Getenv("BUDGET"), changedBudget))
+	if err != nil || available <= cleanupTime {
+		return nil, fmt.Errorf("BUDGET=%s is not a duration of more than a minute; give one such as 10m or 3h", os.Getenv("BUDGET"))
+	}
+	end := start.Add(available - cleanupTime)
 	r.dryRun = os.Getenv("DRY_RUN") != ""
-	return r.runChangedSince(ctx, otherSuites(lists), os.Getenv("BASE"))
+	return r.runChangedSince(ctx, otherSuites(lists), os.Getenv("BASE"), budget{end: end, deadline: end, partial: true})
 }

@@ -10,6 +10,8 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync"
+	"syscall"
 	"time"
 
 	"golang.org/x/sys/unix"
@@ -34,37 +36,52 @@ func adoptOrphans() error {
 }
 
 type process struct {
-	pid, parent int
-	name        string
-	zombie      bool
+	pid, parent, group int
+	name               string
+	zombie             bool
 }
 
 // descendants returns the processes below this one.
 func descendants() []process {
 	files, _ := filepath.Glob("/proc/[0-9]*/stat") // the pattern is valid
-	children := map[int][]process{}
+	byParent := map[int][]process{}
 	for _, file := range files {
 		stat, _ := os.ReadFile(file) // empty if the process has exited
 		// The format is "pid (name) state parent …", and the name may contain any character; see proc(5).
 		open, end := bytes.IndexByte(stat, '('), bytes.LastIndexByte(stat, ')')
-		if fields := strings.Fields(string(stat[end+1:])); open > 0 && len(fields) > 1 {
+		if fields := strings.Fields(string(stat[end+1:])); open > 0 && len(fields) > 2 {
 			p := process{name: string(stat[open+1 : end]), zombie: fields[0] == "Z"}
 			p.pid, _ = strconv.Atoi(string(stat[:open-1]))
 			p.parent, _ = strconv.Atoi(fields[1])
-			children[p.parent] = append(children[p.parent], p)
+			p.group, _ = strconv.Atoi(fields[2])
+			byParent[p.parent] = append(byParent[p.parent], p)
 		}
 	}
-	found := children[os.Getpid()]
+	found := byParent[os.Getpid()]
 	for i := 0; i < len(found); i++ {
-		found = append(found, children[found[i].pid]...)
-		delete(children, found[i].pid) // a reused pid must not form a cycle
+		found = append(found, byParent[found[i].pid]...)
+		delete(byParent, found[i].pid) // a reused pid must not form a cycle
 	}
 	return found
 }
 
-// stopDescendants ends every process below this one, and returns the names of those that were running.
-func stopDescendants() []string {
-	running := func() []process { return slices.DeleteFunc(descendants(), func(p process) bool { return p.zombie }) }
+// children tells the processes of the foreground suite from those of the background suite, which form a process group.
+type children struct {
+	mu    sync.Mutex
+	group int // of the latest background suite, or 0
+}
+
+func (c *children) list(background bool) []process {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return slices.DeleteFunc(descendants(), func(p process) bool { return (c.group != 0 && p.group == c.group) != background })
+}
+
+// stop ends the processes of the foreground or the background suite, and returns the names of those that were running.
+func (c *children) stop(background bool) []string {
+	running := func() []process {
+		return slices.DeleteFunc(c.list(background), func(p process) bool { return p.zombie })
+	}
 	var names []string
 	for _, p := range running() {
 		names = append(names, p.name)
@@ -87,32 +104,50 @@ func stopDescendants() []string {
 	return names
 }
 
-// reapOrphans collects the exit status of the adopted processes that have ended. Until then they keep their pids, and a
-// test that waits for one to disappear would hang. except is a child for which os/exec waits.
-func reapOrphans(except int) {
-	for _, p := range descendants() {
+// reapOrphans collects the exit status of the adopted processes that have ended, and returns their CPU time. Until then
+// they keep their pids, and a test that waits for one to disappear would hang. except is a child for which os/exec waits.
+func (c *children) reapOrphans(except int) (cpu time.Duration) {
+	for _, p := range c.list(false) {
 		if p.zombie && p.parent == os.Getpid() && p.pid != except {
-			_, _ = unix.Wait4(p.pid, nil, unix.WNOHANG, nil) // nothing depends on the status
+			var usage unix.Rusage
+			_, _ = unix.Wait4(p.pid, nil, unix.WNOHANG, &usage) // nothing depends on the status
+			cpu += time.Duration(usage.Utime.Nano() + usage.Stime.Nano())
 		}
 	}
+	return cpu
 }
 
-// runAndReap runs a command, and reaps the orphans among its descendants in the meantime.
-func runAndReap(cmd *exec.Cmd) error {
+// runInBackground runs a command in a process group of its own.
+func (c *children) runInBackground(cmd *exec.Cmd) error {
+	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
+	c.mu.Lock()
+	err := cmd.Start()
+	if err == nil {
+		c.group = cmd.Process.Pid
+	}
+	c.mu.Unlock()
+	if err != nil {
+		return err
+	}
+	return cmd.Wait()
+}
+
+// runAndReap runs a command, and reaps the orphans among its descendants in the meantime. It returns their CPU time.
+func (c *children) runAndReap(cmd *exec.Cmd) (cpu time.Duration, _ error) {
 	exited := make(chan os.Signal, 1)
 	signal.Notify(exited, unix.SIGCHLD)
 	defer signal.Stop(exited)
 	if err := cmd.Start(); err != nil {
-		return err
+		return 0, err
 	}
 	done := make(chan error, 1)
 	go func() { done <- cmd.Wait() }()
 	for {
 		select {
 		case <-exited:
-			reapOrphans(cmd.Process.Pid)
+			cpu += c.reapOrphans(cmd.Process.Pid)
 		case err := <-done:
-			return err
+			return cpu, err
 		}
 	}
 }

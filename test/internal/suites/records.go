@@ -22,10 +22,14 @@ type record struct {
 	took time.Duration
 }
 
-// A pass is recorded under the fingerprint of its inputs. These keys record the other facts.
-func failureKey(fingerprint string) string { return "failure of " + fingerprint }
-func lastPassKey(s suite) string           { return "last pass of " + s.args }
-func fullPassKey(s suite) string           { return "last pass of all parts of " + s.args }
+// A pass is recorded under the fingerprint of its inputs. These keys record the other facts. The number of parts tells
+// a suite from the gate's selection of its parts.
+func failureKey(fingerprint string) string  { return "failure of " + fingerprint }
+func ownFilesKey(fingerprint string) string { return "pass with the own files " + fingerprint }
+func lastPassKey(s suite) string {
+	return fmt.Sprintf("last pass of %s, which has %d parts", s.args, len(s.parts))
+}
+func fullPassKey(s suite) string { return "all parts in the " + lastPassKey(s) }
 
 // prepare creates the directory and deletes its expired records.
 func (r records) prepare() error {

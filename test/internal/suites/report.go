@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"path"
 	"slices"
 	"strings"
 	"text/tabwriter"
@@ -29,18 +28,19 @@ const (
 )
 
 type result struct {
-	args     string
-	status   status
-	took     time.Duration
-	note     string
-	tests    []timing
-	packages []string // the import paths of the packages that passed
-	failures []string // the lines of output that name what failed
+	args      string
+	status    status
+	took      time.Duration
+	cpu       time.Duration // of all its processes
+	note      string
+	tests     []timing
+	parts     []string // the names of those that passed
+	remaining []string // the names of the parts that are left
+	failures  []string // the lines of output that name what failed
 }
 
-// passedPackage reports whether the package in a directory such as ./edge passed.
-func (r result) passedPackage(dir string) bool {
-	return dir != "" && slices.Contains(r.packages, path.Join(modulePath, dir))
+func (r result) passedPart(name string) bool {
+	return slices.Contains(r.parts, strings.TrimPrefix(name, "./"))
 }
 
 func succeeded(results []result) bool {
@@ -49,24 +49,30 @@ func succeeded(results []result) bool {
 
 // report prints the slowest tests, the table of results and the failures. It returns errFailed if a suite failed
 // or the run was interrupted.
-func report(out io.Writer, results []result) error {
+func report(out io.Writer, results []result, elapsed time.Duration) error {
 	reportSlowest(out, results)
-	var total time.Duration
+	var cpu time.Duration
 	count := map[status]int{}
 	table := tabwriter.NewWriter(out, 0, 0, 2, ' ', 0)
-	fmt.Fprintln(table, "\nSUITE\tRESULT\tTIME\tNOTE")
+	fmt.Fprintln(table, "\nSUITE\tRESULT\tTIME\tCPU\tNOTE")
 	for _, r := range results {
-		fmt.Fprintf(table, "make %s\t%s\t%s\t%s\n", r.args, r.status, r.took.Round(time.Second), r.note)
-		total += r.took
+		fmt.Fprintf(table, "make %s\t%s\t%s\t%s\t%s\n", r.args, r.status, r.took.Round(time.Second), r.cpu.Round(time.Second), r.note)
+		cpu += r.cpu
 		count[r.status]++
 	}
-	fmt.Fprintf(table, "total\t\t%s\t\n", total.Round(time.Second))
+	fmt.Fprintf(table, "total\t\t%s\t%s\t\n", elapsed.Round(time.Second), cpu.Round(time.Second))
 	if err := table.Flush(); err != nil {
 		return err
 	}
 	fmt.Fprintf(out, "\nsuites: %d passed, %d failed, %d skipped, %d left\n", count[passed], count[failed], count[skipped], count[left])
+	for _, r := range results {
+		if len(r.remaining) > 0 {
+			fmt.Fprintf(out, "left of make %s: %s\n", r.args, strings.Join(r.remaining, " "))
+		}
+	}
 	if count[left] > 0 {
-		fmt.Fprintln(out, "The suites marked \"left\" have not passed with their current inputs. make test-changed BASE=none runs them all.")
+		fmt.Fprintln(out, "The suites marked \"left\" have not passed with their current inputs. "+
+			"make test-changed continues with those that your change affects, and make test-all runs all.")
 	}
 	for _, r := range results {
 		if r.status == failed {

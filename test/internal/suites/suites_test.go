@@ -15,14 +15,14 @@ import (
 
 func TestMain(m *testing.M) {
 	// The tests' make must not inherit the variables of the make that runs the tests.
-	for _, name := range []string{"MAKEFLAGS", "PKG", "RUN", "SHORT", "TEST_FLAGS", "UNCACHED", "PARLEY_ENGINES_DIR"} {
+	for _, name := range []string{"MAKEFLAGS", "PKG", "DRILLS", "ONLY", "RUN", "SHORT", "TEST_FLAGS", "UNCACHED", "PARLEY_ENGINES_DIR"} {
 		if err := os.Unsetenv(name); err != nil {
 			panic(err)
 		}
 	}
 	if target := os.Getenv(runnerTarget); target != "" {
 		os.Exit(execute(func(ctx context.Context, r runner) ([]result, error) {
-			return r.runChanged(ctx, []suite{{args: target}, {args: "second"}}, nil)
+			return r.runChanged(ctx, []suite{{args: target}, {args: "second"}}, nil, budget{})
 		}))
 	}
 	m.Run()
@@ -44,7 +44,7 @@ func newRepository(t *testing.T, dir records) repository {
 		}
 	}
 	log := &strings.Builder{}
-	r := repository{runner{root: t.TempDir(), temp: t.TempDir(), records: dir, out: log}, t, log}
+	r := repository{runner{root: t.TempDir(), temp: t.TempDir(), records: dir, out: log, children: &children{}}, t, log}
 	for file, content := range map[string]string{
 		".gitignore": "ran\nbroken\n",
 		"Makefile": "first second drivers:\n\t@echo $@ $(PKG) >> ran\n\t@if grep -qs $@ broken; then echo '--- FAIL: TestBroken'; echo '    log output'; echo '    a_test.go:7: got 1'; echo '        want 2'; exit 1; fi\n" +
@@ -86,11 +86,11 @@ func (r repository) commit() {
 
 // finish prints the report, and returns the error of the run or of the report.
 func (r repository) finish(results []result, err error) error {
-	return errors.Join(err, report(r.log, results))
+	return errors.Join(err, report(r.log, results, 0))
 }
 
 func (r repository) changed(suites []suite) error {
-	return r.finish(r.runChanged(r.t.Context(), suites, nil))
+	return r.finish(r.runChanged(r.t.Context(), suites, nil, budget{}))
 }
 
 func (r repository) append(file, text string) {
@@ -115,7 +115,7 @@ func (r repository) expect(err, wantErr error, want ...string) {
 }
 
 func driverSuite(args string) []suite {
-	s := suite{args: args}
+	s := suite{args: args, kind: goPackages()}
 	for _, pkg := range []string{"./a", "./b"} {
 		s.parts = append(s.parts, part{pkg, []packages{{tags: "engines", patterns: []string{pkg}, tests: true}}, []string{"scripts"}})
 	}
@@ -145,7 +145,7 @@ func TestChanged_RunsThePackagesWhoseInputsChanged(t *testing.T) {
 }
 
 func TestChanged_RunsTheBrowserTestsAfterAChangeToTheBinaryOrTheClients(t *testing.T) {
-	r, all := newRepository(t, records(t.TempDir())), gateSuites(packageLists{})
+	r, all := newRepository(t, records(t.TempDir())), gateSuites(partLists{})
 	r.append("cmd/parley/main.go", "package main\n\nimport _ \"parley/shared\"\n")
 	web := all[slices.IndexFunc(all, func(s suite) bool { return strings.HasPrefix(s.args, "test-browser") })]
 	suites := []suite{{args: "first", parts: web.parts}}
@@ -202,14 +202,14 @@ func TestAll_RepeatsOnlyWhatAFixCanAffect(t *testing.T) {
 	r := newRepository(t, records(t.TempDir()))
 	r.append("cmd/parley/main.go", "package main\n\nimport _ \"parley/a\"\n")
 	r.append("test/e2e/e2e_test.go", "package e2e\n")
-	all := allSuites(packageLists{tested: []string{"./a", "./b", "./test/e2e"}, engines: []string{"./b"}})
+	all := allSuites(partLists{tested: []string{"./a", "./b", "./test/e2e"}, engines: []string{"./b"}, drills: []string{"move"}})
 	partsOf := func(args string) []part {
 		return all[slices.IndexFunc(all, func(s suite) bool { return s.args == args })].parts
 	}
 	suites := []suite{
-		{args: "first", parts: partsOf("e2e-short")},
-		{args: "second", parts: partsOf("test-race")},
-		{args: "drivers", parts: partsOf("conformance-engines")},
+		{args: "first", parts: partsOf("drills-short")},
+		{args: "second", kind: goPackages(), parts: partsOf("test-race")},
+		{args: "drivers", kind: goPackages(), parts: partsOf("conformance-engines")},
 	}
 	everything := []string{"first", "second ./a ./b ./test/e2e", "drivers ./b"}
 	r.expect(r.changed(suites), nil, everything...) // these passes must not count
@@ -261,23 +261,23 @@ func TestChanged_SkipsWhatIsTheSameInTheBaseCommit(t *testing.T) {
 	r, suites := newRepository(t, records(t.TempDir())), driverSuite("drivers")
 	since := func(base string) error {
 		r.temp = t.TempDir()
-		return r.finish(r.runChangedSince(t.Context(), suites, base))
+		return r.finish(r.runChangedSince(t.Context(), suites, base, budget{}))
 	}
 	r.commit()
 	r.expect(since(""), nil)
 
 	r.append("shared/schema.sql", "two")
 	r.append("c/c.go", "package c\n")
-	suites[0].parts = append(suites[0].parts, part{pkg: "./c", packages: []packages{code("./c")}})
+	suites[0].parts = append(suites[0].parts, part{name: "./c", packages: []packages{code("./c")}})
 	r.commit()
 	r.expect(since("HEAD"), nil)
 	r.dryRun = true
 	r.expect(since(""), nil)
-	if !strings.Contains(r.log.String(), "1 left") {
+	if !strings.Contains(r.log.String(), "2 left") {
 		t.Errorf("the dry run does not list the suite:\n%s", r.log)
 	}
 	r.dryRun = false
-	r.expect(since(""), nil, "drivers ./a ./c")
+	r.expect(since(""), nil, "drivers ./c", "drivers ./a")
 
 	r.append("broken", "drivers")
 	r.expect(since(noBase), errFailed, "drivers ./b")
@@ -323,11 +323,15 @@ func TestCI_FillsItsBudgetWithTheSuitesThatHaveWaitedLongest(t *testing.T) {
 	r := newRepository(t, records(t.TempDir()))
 	r.append("Makefile", "short medium long:\n\t@echo $@ >> ran\n")
 	gate := []suite{{args: "first", parts: whole("a")}, {args: "second", parts: whole("a")}}
-	others := []suite{{"short", time.Hour, whole("b")}, {"medium", 2 * time.Hour, whole("b")}, {"long", 4 * time.Hour, whole("b")}}
+	others := []suite{
+		{args: "short", estimate: time.Hour, parts: whole("b")},
+		{args: "medium", estimate: 2 * time.Hour, parts: whole("b")},
+		{args: "long", estimate: 4 * time.Hour, parts: whole("b")},
+	}
 	ci := func(available time.Duration) error {
 		r.log.Reset()
 		end := time.Now().Add(available)
-		return r.finish(r.runCI(t.Context(), gate, others, budget{end, end}))
+		return r.finish(r.runCI(t.Context(), gate, others, budget{end: end, deadline: end}))
 	}
 	r.append("broken", "first second")
 	r.expect(ci(3*time.Hour), errFailed, "first", "second")
@@ -350,7 +354,7 @@ func TestCI_FillsItsBudgetWithTheSuitesThatHaveWaitedLongest(t *testing.T) {
 
 func TestCI_LeavesASuiteThatRunsPastTheDeadline(t *testing.T) {
 	r := newRepository(t, records(t.TempDir()))
-	results, err := r.runCI(t.Context(), nil, []suite{{args: "hang"}}, budget{time.Now().Add(time.Hour), time.Now().Add(time.Second)})
+	results, err := r.runCI(t.Context(), nil, []suite{{args: "hang"}}, budget{end: time.Now().Add(time.Hour), deadline: time.Now().Add(time.Second)})
 	if err := r.finish(results, err); err != nil || results[0].status != left {
 		t.Errorf("the error is %v; output:\n%s", err, r.log)
 	}
@@ -370,7 +374,8 @@ func (c cancelOn) Write(p []byte) (int, error) {
 }
 
 func TestAll_ResumesAfterAnInterrupt(t *testing.T) {
-	r, suites := newRepository(t, records(t.TempDir())), []suite{{"first", 0, whole("a")}, {"second", 0, whole("a")}, {"drivers", 0, whole("a")}}
+	r := newRepository(t, records(t.TempDir()))
+	suites := []suite{{args: "first", parts: whole("a")}, {args: "second", parts: whole("a")}, {args: "drivers", parts: whole("a")}}
 	r.expect(r.finish(r.runAll(t.Context(), suites)), nil, "first", "second", "drivers")
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()

@@ -26,11 +26,18 @@ func (t *tail) Write(p []byte) (int, error) {
 	return len(p), nil
 }
 
-// passedPackages returns the import paths of the packages that go test reported as passed.
-func (t *tail) passedPackages() []string {
-	var names []string
-	for _, match := range regexp.MustCompile(`(?m)^ok  \t(\S+)\t`).FindAllSubmatch(*t, -1) {
-		names = append(names, string(match[1]))
+// plain returns the output without colors, which vitest uses even in a pipe.
+func (t *tail) plain() string {
+	return regexp.MustCompile(`\x1b\[[0-9;]*m`).ReplaceAllString(string(*t), "")
+}
+
+// passedParts returns the names of the parts that the output reports as passed.
+func (t *tail) passedParts(kind partKind) (names []string) {
+	if kind.passed == "" {
+		return nil
+	}
+	for _, match := range regexp.MustCompile(kind.passed).FindAllStringSubmatch(t.plain(), -1) {
+		names = append(names, match[1])
 	}
 	return names
 }
@@ -39,8 +46,7 @@ func (t *tail) passedPackages() []string {
 // the first message of the first failed test.
 func (t *tail) failures() []string {
 	failure := regexp.MustCompile(`(?m)^(?: *(?:--- FAIL|FAIL|panic:|\w*Error: |WARNING: DATA RACE|\S+\.go:\d+:\d+:)|.*(?:FAILED|\*\*\* )).*$`)
-	color := regexp.MustCompile(`\x1b\[[0-9;]*m`) // vitest colors its output even in a pipe
-	lines := failure.FindAllString(color.ReplaceAllString(string(*t), ""), -1)
+	lines := failure.FindAllString(t.plain(), -1)
 	lines = slices.CompactFunc(lines, func(a, b string) bool { return strings.HasPrefix(a, "make") && strings.HasPrefix(b, "make") })
 	return append(lines[max(0, len(lines)-failureLines):], t.firstMessage()...)
 }

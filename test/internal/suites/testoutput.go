@@ -7,8 +7,10 @@ import (
 	"fmt"
 	"io"
 	"maps"
+	"regexp"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"time"
 )
 
@@ -32,6 +34,8 @@ type testOutput struct {
 	partial  []byte
 	packages map[string]*packageRun
 	timings  []timing
+	failure  *regexp.Regexp // matches a line that reports a failed Go test, drill or browser file
+	failed   atomic.Bool
 }
 
 // packageRun holds a package's output until it ends, because packages and tests run concurrently.
@@ -44,7 +48,8 @@ type packageRun struct {
 }
 
 func newTestOutput(out io.Writer) *testOutput {
-	return &testOutput{out: out, packages: map[string]*packageRun{}}
+	failure := regexp.MustCompile(`"Action":"fail"|^ *--- FAIL|^FAIL\t|: FAILED: [^…]*$|❯.* \S+\.test\.ts .*\d failed`)
+	return &testOutput{out: out, packages: map[string]*packageRun{}, failure: failure}
 }
 
 func (o *testOutput) Write(p []byte) (int, error) {
@@ -61,6 +66,9 @@ func (o *testOutput) Write(p []byte) (int, error) {
 }
 
 func (o *testOutput) line(line []byte) {
+	if o.failure.Match(line) {
+		o.failed.Store(true)
+	}
 	var e testEvent
 	switch {
 	case !bytes.HasPrefix(line, []byte(`{"`)) || json.Unmarshal(line, &e) != nil || e.Action == "":

@@ -12,20 +12,45 @@ const modulePath = "parley"
 
 // suite is one call of make.
 type suite struct {
-	args string // the targets and variables, separated by spaces
-	// estimate is its duration on two cores, including what it installs and compiles after the gate. Once the
-	// suite has passed on a machine, the duration of that run replaces it.
+	args  string // the targets and variables, separated by spaces
+	setup string // a target that runs first, and does not affect what the suite checks
+	// estimate is the duration of all parts on two cores, including what they install and compile after the gate. Once
+	// they have passed together on a machine, the duration of that run replaces it.
 	estimate time.Duration
+	// background means that the suite is CPU-bound and does not depend on real time. It runs at idle priority, beside
+	// the suites that follow it.
+	background bool
 	// parts is empty for a suite that always runs. Otherwise the suite runs if the inputs of a part have changed.
 	parts []part
+	kind  partKind // unset if the only part is the whole suite
 }
 
-// perPackage reports whether make receives the packages that must run in PKG.
-func (s suite) perPackage() bool { return len(s.parts) > 0 && s.parts[0].pkg != "" }
+// partKind says how make selects the parts of a suite, and how it reports them.
+type partKind struct {
+	variable, plural string
+	// passed is a regular expression for the output that names a part that passed. If it is empty, the parts pass only together.
+	passed string
+}
 
-// part is a group of tests that is skipped while its inputs stay the same.
+func goPackages() partKind {
+	return partKind{"PKG", "packages", `(?m)^ok  \t` + modulePath + `/(\S+)\t`}
+}
+
+func drills() partKind {
+	return partKind{"DRILLS", "drills", `(?m)^([\w-]+) .* … (?:.*\n  )*.*: ok$`}
+}
+
+// engineDrills pass only together, because a comparison of the stores follows the last.
+func engineDrills() partKind { return partKind{variable: "DRILLS", plural: "drills"} }
+
+func browserFiles() partKind {
+	return partKind{"ONLY", "files", `(?m)^ ✓ (\S+\.test\.ts) \(\d+ tests?`}
+}
+
+// part is a group of tests that is skipped while its inputs stay the same. Suites with the same arguments share
+// the result of a part with the same name and inputs.
 type part struct {
-	pkg      string // a directory such as ./edge, or empty if the part is the whole suite
+	name     string // a directory such as ./edge, a drill or a file; empty if the part is the whole suite
 	packages []packages
 	files    []string // Git pathspecs of the inputs that go list cannot find
 }
@@ -60,14 +85,25 @@ func whole(files string, selected ...packages) []part {
 	return []part{{packages: selected, files: strings.Fields(files)}}
 }
 
-// packageLists has directories such as ./edge.
-type packageLists struct {
+// each returns parts that have the same inputs.
+func each(names []string, files string, selected ...packages) (parts []part) {
+	for _, name := range names {
+		parts = append(parts, part{name, selected, strings.Fields(files)})
+	}
+	return parts
+}
+
+// partLists has the names of parts. Those of packages are directories such as ./edge.
+type partLists struct {
 	tested                      []string // all packages with tests
 	tooling, raceCore, raceSlow []string // the Makefile's variables
 	engines, threeNodes, secure []string // the packages with tests on each set of engines
+	drills, engineDrills        []string // all that run in short mode
+	gateDrills, smokeDrills     []string
+	browser, slowBrowser        []string
 }
 
-func readPackageLists(ctx context.Context, root string) (l packageLists, err error) {
+func readPartLists(ctx context.Context, root string) (l partLists, err error) {
 	dirs := func(lines []string, listErr error) []string {
 		err = errors.Join(err, listErr)
 		names := strings.Fields(strings.Join(lines, " "))
@@ -87,71 +123,87 @@ func readPackageLists(ctx context.Context, root string) (l packageLists, err err
 	l.tested = dirs(newSnapshot(root).testedPackages(ctx))
 	l.tooling, l.raceCore, l.raceSlow = variable("TOOLING"), variable("RACE_CORE"), variable("RACE_SLOW")
 	l.engines, l.threeNodes, l.secure = set("suite"), set("suite3"), set("secure")
+	l.drills, l.engineDrills = variable("SHORT_DRILLS"), variable("ENGINE_DRILLS")
+	l.gateDrills, l.smokeDrills = variable("GATE_DRILLS"), variable("SMOKE_DRILLS")
+	l.browser, l.slowBrowser = variable("BROWSER_FILES"), variable("SLOW_BROWSER_FILES")
 	return l, err
 }
 
-// gateSuites returns the checks that every change must pass. They run one after another, so that nothing
-// CPU-bound runs beside a real cluster.
-func gateSuites(l packageLists) []suite {
+func without(names, omitted []string) []string {
+	return slices.DeleteFunc(slices.Clone(names), func(name string) bool { return slices.Contains(omitted, name) })
+}
+
+const (
+	drillFiles   = "chaos/drill chaos/inject chaos/runner chaos/swarm :!*_test.go"
+	browserTools = "test/web web/package-lock.json tools/engines"
+)
+
+// gateSuites returns the checks that every change must pass.
+func gateSuites(l partLists) []suite {
 	const lintConfig = ".golangci.yml go.mod go.sum "
+	race := whole("", tests("race", l.raceCore...))
+	modules := whole(lintConfig+"terraform examples", packages{module: "terraform", patterns: []string{"./..."}}, code("./client"))
+	untagged := whole(lintConfig + "internal/failpoint app/roles/drill_off.go cell/msglog/breakable_off.go")
 	return []suite{
 		{args: "compile"},
+		{args: "compile-race-core", background: true, parts: race},
+		{args: "lint-main", background: true, parts: whole(lintConfig + "*.go")},
+		{args: "lint-untagged", background: true, parts: untagged},
+		{args: "lint-modules", background: true, parts: modules},
+		{args: "check-api", background: true, parts: whole("*.go *go.mod test/compat")},
 		{args: "test", parts: whole(".")}, // it also checks the manual
-		{args: "e2e-gate", parts: whole("", binary("failpoints"))},
-		{args: "test-browser ONLY=chat.test", parts: whole("test/web web", binary(""))},
-		{args: "test-race-core", parts: whole("", tests("race", l.raceCore...))},
-		{args: "lint-main", parts: whole(lintConfig + "*.go")},
-		{args: "lint-untagged", parts: whole(lintConfig + "internal/failpoint app/roles/drill_off.go cell/msglog/breakable_off.go")},
-		{args: "lint-modules", parts: whole(lintConfig+"terraform examples", packages{module: "terraform", patterns: []string{"./..."}}, code("./client"))},
+		{args: "drills-short", kind: drills(), parts: each(l.gateDrills, drillFiles, binary("failpoints"))},
+		{args: "test-browser", kind: browserFiles(), parts: each([]string{"chat.test.ts"}, browserTools, binary(""))},
 		{args: "lint-web test-web-unit check-web", parts: whole("web internal/blockkit/testdata internal/mrkdwn/testdata")},
+		{args: "test-race-core", parts: race},
 	}
 }
 
-// otherSuites returns the suites of make test-changed, the cheapest first.
-func otherSuites(l packageLists) []suite {
-	return slices.Concat(packageSuites(l), binarySuites(), deploymentSuites(), engineSuites(l))
+// otherSuites returns the suites of make test-changed. Those that check the most per minute come first.
+func otherSuites(l partLists) []suite {
+	tooling, race := packageSuites(l)
+	raceBuild := suite{args: "compile-race", estimate: 8 * time.Minute, background: true, kind: partKind{"PKG", "packages", ""}, parts: race.parts}
+	protocols := code("./migration", "./controlplane/failover", "./cell/channel", "./cell/msglog", "./cell/replica", "./cell/standby")
+	protocols.shallow = true
+	sim := suite{args: "sim", estimate: 7 * time.Minute, background: true, parts: whole("", ownFiles("failpoints", "./test/sim"), protocols)}
+	return slices.Concat([]suite{sim, raceBuild, tooling}, binarySuites(l), []suite{race}, deploymentSuites(), engineSuites(l))
 }
 
-// packageSuites returns the Go tests that the gate omits or shortens.
-func packageSuites(l packageLists) []suite {
+// packageSuites returns the Go tests that the gate omits, and those that it runs without the race detector.
+func packageSuites(l partLists) (tooling, race suite) {
+	tooling = suite{args: "test-tooling", estimate: 2 * time.Minute, kind: goPackages()}
+	race = suite{args: "test-race SHORT=1", estimate: 25 * time.Minute, kind: goPackages()}
 	// These tests compare files of the repository with the package's output.
 	checked := map[string][]string{
 		"./app/roles/configdoc": {"app/roles"},
 		"./test/monitoring":     {"deploy/monitoring", "docs/runbooks", "*/metrics.go"},
 	}
-	var tooling, race []part
-	for _, pkg := range l.tested {
-		p := part{pkg: pkg, packages: []packages{tests("race", pkg)}}
+	for _, pkg := range without(l.tested, l.raceCore) {
+		p := part{name: pkg, packages: []packages{tests("race", pkg)}}
 		if slices.Contains(l.tooling, pkg) || slices.Contains(l.raceSlow, pkg) {
 			p.packages = []packages{ownFiles("race", pkg)}
 		}
-		if !slices.Contains(l.raceCore, pkg) {
-			race = append(race, p)
-		}
+		race.parts = append(race.parts, p)
 	}
 	for _, pkg := range l.tooling {
-		tooling = append(tooling, part{pkg, []packages{ownFiles("", pkg)}, checked[pkg]})
+		tooling.parts = append(tooling.parts, part{pkg, []packages{ownFiles("", pkg)}, checked[pkg]})
 	}
-	protocols := code("./migration", "./controlplane/failover", "./cell/channel", "./cell/msglog", "./cell/replica", "./cell/standby")
-	protocols.shallow = true
-	return []suite{
-		{"test-tooling", 2 * time.Minute, tooling},
-		{"test-race SHORT=1", 25 * time.Minute, race},
-		{"sim", 7 * time.Minute, whole("", ownFiles("failpoints", "./test/sim"), protocols)},
-	}
+	return tooling, race
 }
 
 // binarySuites returns the tests of the binary on embedded stores.
-func binarySuites() []suite {
-	const browser = "test/web web/package-lock.json tools/engines"
+func binarySuites(l partLists) []suite {
+	const imports = " web/dist cell/internal/ldapapi cell/internal/provision internal/mattermost"
+	short := append(each(l.smokeDrills, drillFiles, binary("failpoints")), each(without(l.drills, l.smokeDrills), drillFiles)...)
+	browser := append(each(without(l.browser, l.slowBrowser), browserTools, binary("")), each(l.slowBrowser, browserTools+imports)...)
+	operations := whole("deploy docs/operations", binary(""), tests("e2e", "./test/operations", "./internal/testcluster"))
+	adoption := whole("deploy examples tools/engines", binary(""), tests("e2e", "./test/adoption"))
 	return []suite{
-		{"e2e-smoke", 6 * time.Minute, whole("", binary("failpoints"))},
-		{"test-operations SHORT=1", 7 * time.Minute, whole("deploy docs/operations", binary(""), tests("e2e", "./test/operations", "./internal/testcluster"))},
-		{"test-tools test-adoption SHORT=1", 10 * time.Minute, whole("deploy examples tools/engines", binary(""), tests("e2e", "./test/adoption"))},
-		{"test-tools test-browser SHORT=1", 8 * time.Minute, whole(browser, binary(""))},
-		{"test-tools test-browser SLOW=1", 7 * time.Minute, whole(browser + " web/dist cell/internal/ldapapi cell/internal/provision internal/mattermost")},
-		{"e2e-upgrade PUBLISH=", 4 * time.Minute, whole("bench/build.sh", binary("failpoints"))},
-		{"e2e-short", 33 * time.Minute, whole("chaos/drill chaos/inject chaos/swarm :!*_test.go")},
+		{args: "drills-short", estimate: 16 * time.Minute, kind: drills(), parts: short},
+		{args: "test-operations SHORT=1", estimate: 7 * time.Minute, parts: operations},
+		{args: "test-adoption SHORT=1", setup: "test-tools", estimate: 10 * time.Minute, parts: adoption},
+		{args: "drills-upgrade PUBLISH=", estimate: 4 * time.Minute, parts: whole("bench/build.sh", binary("failpoints"))},
+		{args: "test-browser", setup: "test-tools", estimate: 15 * time.Minute, kind: browserFiles(), parts: browser},
 	}
 }
 
@@ -161,30 +213,32 @@ func deploymentSuites() []suite {
 	provider := packages{module: "terraform", patterns: []string{"./..."}, tests: true}
 	const chart = "deploy/helm Dockerfile tools/kubernetes.sh"
 	return []suite{
-		{"terraform", 4 * time.Minute, whole("terraform", tests("e2e", "./test/terraform"), provider, code("./controlplane"))},
-		{"kubernetes", 12 * time.Minute, whole(chart+" terraform/modules", ownFiles("e2e", "./test/kubernetes", "./app/kubernetes"))},
-		{"test-package", 20 * time.Minute, whole("deploy :!deploy/helm :!deploy/monitoring", ownFiles("e2e", "./test/install", "./test/packaged", "./app/serve"))},
+		{args: "terraform", estimate: 4 * time.Minute, parts: whole("terraform", tests("e2e", "./test/terraform"), provider, code("./controlplane"))},
+		{args: "kubernetes", estimate: 12 * time.Minute, parts: whole(chart+" terraform/modules", ownFiles("e2e", "./test/kubernetes", "./app/kubernetes"))},
+		{args: "test-package", estimate: 20 * time.Minute, parts: whole("deploy :!deploy/helm :!deploy/monitoring", ownFiles("e2e", "./test/install", "./test/packaged", "./app/serve"))},
 	}
 }
 
 // engineSuites returns the tests on real engines.
-func engineSuites(l packageLists) []suite {
+func engineSuites(l partLists) []suite {
 	drivers := code(slices.DeleteFunc(slices.Clone(l.engines), runsBinary)...)
 	var conformance []part
 	for _, pkg := range l.engines {
-		p := part{pkg: pkg, packages: []packages{tests("engines", pkg)}, files: []string{"tools/engines"}}
+		p := part{name: pkg, packages: []packages{tests("engines", pkg)}, files: []string{"tools/engines"}}
 		if runsBinary(pkg) {
 			p.packages, p.files = append(p.packages, drivers), append(p.files, "app/engineset")
 		}
 		conformance = append(conformance, p)
 	}
 	const wiring = "tools/engines app/engineset"
+	move := []string{"move"}
+	short := append(each(move, wiring+" chaos/drill", drivers, code("./migration")),
+		each(without(l.engineDrills, move), wiring+" cell/cassandra cell/kafka cell/redisdb cell/search/elastic :!*_test.go")...)
 	return []suite{
-		{"conformance-engines", 9 * time.Minute, conformance},
-		{"e2e-engines-short DRILLS=move", 6 * time.Minute, whole(wiring+" chaos/drill", drivers, code("./migration"))},
-		{"test-engines-secure", 3 * time.Minute, whole(wiring, ownFiles("engines,e2e", slices.Concat(l.secure, drivers.patterns)...))},
-		{"test-guide-engines", 3 * time.Minute, whole(wiring + " docs/guides/large-installation.md test/operations/guide*")},
-		{"test-engines-three-nodes", 8 * time.Minute, whole(wiring, ownFiles("engines", l.threeNodes...))},
-		{"e2e-engines-short", 10 * time.Minute, whole(wiring + " cell/cassandra cell/kafka cell/redisdb cell/search/elastic :!*_test.go")},
+		{args: "conformance-engines", estimate: 9 * time.Minute, kind: goPackages(), parts: conformance},
+		{args: "drills-engines-short", estimate: 10 * time.Minute, kind: engineDrills(), parts: short},
+		{args: "test-engines-secure", estimate: 3 * time.Minute, parts: whole(wiring, ownFiles("engines,e2e", slices.Concat(l.secure, drivers.patterns)...))},
+		{args: "test-guide-engines", estimate: 3 * time.Minute, parts: whole(wiring + " docs/guides/large-installation.md test/operations/guide*")},
+		{args: "test-engines-three-nodes", estimate: 8 * time.Minute, parts: whole(wiring, ownFiles("engines", l.threeNodes...))},
 	}
 }
