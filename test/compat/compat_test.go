@@ -1,0 +1,113 @@
+//go:build e2e
+
+// Package compat_test checks with apidiff that programs written for the last release's Go packages still compile.
+//
+// The baseline in testdata is the export data of that release's API, so the check needs neither the git history nor
+// the release's dependencies. To move the baseline, set baselineCommit, empty exceptions, and run the test with -update.
+// The same commit and versions of Go and golang.org/x/tools produce the same files.
+package compat_test
+
+import (
+	"flag"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"testing"
+)
+
+// baselineCommit is release 0.2.0.
+const baselineCommit = "0f7c5648"
+
+const (
+	root          = "../.."
+	updateCommand = "make check-api TEST_FLAGS=-update"
+)
+
+var update = flag.Bool("update", false, "generate the baseline from baselineCommit, which needs the git history")
+
+// module is a Go module with packages that other modules can import.
+type module struct {
+	name   string
+	dir    string // relative to the root
+	policy policy
+}
+
+func modules() []module {
+	const unread = "0.2.0 added the method, which broke implementations written for 0.1.0; a gateway accepts those of either release"
+	return []module{
+		{name: "parley", dir: ".", policy: policy{
+			versionCounters: []string{
+				"parley/cell/backup.Format",
+				"parley/cell/channel.LevelCurrent",
+				"parley/cell/channelnet.Version",
+				"parley/controlplane/state.SnapshotVersion",
+				"parley/controlplane/state.Version",
+			},
+			exceptions: map[string]string{
+				"parley/cell/gateway.Unread.Advance: removed":   unread,
+				"parley/cell/gateway.Unread.CheckMark: removed": unread,
+			},
+		}},
+		{name: "terraform", dir: "terraform"},
+	}
+}
+
+func (m module) baselineFile() string {
+	return filepath.Join("testdata", m.name+"-"+baselineCommit+".export")
+}
+
+func TestAPIIsCompatibleWithTheLastRelease(t *testing.T) {
+	if *update {
+		writeBaselines(t)
+	}
+	for _, m := range modules() {
+		t.Run(m.name, func(t *testing.T) {
+			data, err := os.ReadFile(m.baselineFile())
+			if err != nil {
+				t.Fatalf("read the baseline: %v; generate it with `%s`", err, updateCommand)
+			}
+			baseline, err := decodeAPI(data)
+			if err != nil {
+				t.Fatalf("decode %s: %v; generate it again with `%s`", m.baselineFile(), err, updateCommand)
+			}
+			current := loadAPI(t, filepath.Join(root, m.dir))
+			if err := m.policy.check(baseline, current); err != nil {
+				t.Errorf("compare the Go API with commit %s:\n%v", baselineCommit, err)
+			}
+		})
+	}
+}
+
+// writeBaselines replaces the files in testdata with the API of baselineCommit.
+func writeBaselines(t *testing.T) {
+	t.Helper()
+	tree := t.TempDir()
+	archive := filepath.Join(t.TempDir(), "release.tar")
+	git := exec.CommandContext(t.Context(), "git", "-C", root, "archive", "-o", archive, baselineCommit)
+	if out, err := git.CombinedOutput(); err != nil {
+		t.Fatalf("read commit %s: %v: %s\nIn a shallow clone, run `git fetch --unshallow`.", baselineCommit, err, out)
+	}
+	if out, err := exec.CommandContext(t.Context(), "tar", "-xf", archive, "-C", tree).CombinedOutput(); err != nil {
+		t.Fatalf("extract commit %s: %v: %s", baselineCommit, err, out)
+	}
+	files := map[string][]byte{}
+	for _, m := range modules() {
+		files[m.baselineFile()] = exportAPI(t, filepath.Join(tree, m.dir))
+	}
+	if err := os.RemoveAll("testdata"); err != nil {
+		t.Fatal(err)
+	}
+	for name, data := range files {
+		writeFile(t, name, data)
+	}
+}
+
+func writeFile(t *testing.T, name string, data []byte) {
+	t.Helper()
+	if err := os.MkdirAll(filepath.Dir(name), 0o755); err != nil {
+		t.Fatal(err)
+	}
+	if err := os.WriteFile(name, data, 0o644); err != nil {
+		t.Fatal(err)
+	}
+}
