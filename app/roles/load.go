@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"parley/cell/directory"
 	"parley/internal/admission"
 	"parley/internal/topology"
 	"parley/regions"
@@ -18,9 +19,6 @@ const (
 	// again. The control plane considers a cell unresponsive after 30 s without a report.
 	loadHeartbeatTicks = 4
 )
-
-// workspacesPage is the page size for listing workspaces.
-const workspacesPage = 1000
 
 // reportLoad publishes this process's load to the region's registry until ctx is done.
 func (w *cell) reportLoad(ctx context.Context, ready func()) error {
@@ -194,14 +192,10 @@ func (w *cell) collectDeliveries() map[topology.WorkspaceID]int64 {
 }
 
 func (w *cell) countWorkspaces(ctx context.Context) (n int) {
-	rows, err := w.directory.Workspaces(ctx, "", workspacesPage)
-	for err == nil && len(rows) > 0 {
-		for _, row := range rows {
-			if row.Open() {
-				n++
-			}
+	for row, err := range directory.AllWorkspaces(ctx, w.directory) {
+		if err == nil && row.Open() {
+			n++
 		}
-		rows, err = w.directory.Workspaces(ctx, rows[len(rows)-1].ID, workspacesPage)
 	}
 	return n
 }

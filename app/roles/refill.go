@@ -100,18 +100,15 @@ func (w *cell) reindexJob(name refill.JobName, index search.Index) *refill.Job {
 // placesWithData lists the workspace generations that are not deleted. That includes standbys and retained
 // copies, because a failover can open them.
 func (w *cell) placesWithData(ctx context.Context) (places []topology.Place, _ error) {
-	const pageSize = 1000
-	for after := topology.WorkspaceID(""); ; {
-		rows, err := w.directory.Workspaces(ctx, after, pageSize)
-		if err != nil || len(rows) == 0 {
-			return places, err
+	for row, err := range directory.AllWorkspaces(ctx, w.directory) {
+		if err != nil {
+			return nil, err
 		}
-		for i := range rows {
-			if after = rows[i].ID; rows[i].State != directory.StateDeleted {
-				places = append(places, rows[i].Place())
-			}
+		if row.State != directory.StateDeleted {
+			places = append(places, row.Place())
 		}
 	}
+	return places, nil
 }
 
 // versionedIndex is a search index that can lose data while the cell runs.

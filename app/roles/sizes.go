@@ -6,6 +6,7 @@ import (
 	"sync"
 	"time"
 
+	"parley/cell/directory"
 	"parley/cell/replica"
 	"parley/internal/sleep"
 	"parley/internal/topology"
@@ -70,19 +71,18 @@ func (w *cell) scanSizes(ctx context.Context, orders *replica.Orders) {
 // countBytes measures each open workspace in turn, sleeping in between.
 func (w *cell) countBytes(ctx context.Context, orders *replica.Orders) (map[topology.WorkspaceID]int64, error) {
 	out := map[topology.WorkspaceID]int64{}
-	rows, err := w.directory.Workspaces(ctx, "", workspacesPage)
-	for err == nil && len(rows) > 0 {
-		for _, row := range rows {
-			if !row.Open() {
-				continue
-			}
-			began := time.Now()
-			if out[row.ID], err = orders.StoredBytes(ctx, row); err != nil {
-				return nil, err
-			}
-			_ = sleep.For(ctx, sizeScanDelayFactor*time.Since(began))
+	for row, err := range directory.AllWorkspaces(ctx, w.directory) {
+		if err != nil {
+			return nil, err
 		}
-		rows, err = w.directory.Workspaces(ctx, rows[len(rows)-1].ID, workspacesPage)
+		if !row.Open() {
+			continue
+		}
+		began := time.Now()
+		if out[row.ID], err = orders.StoredBytes(ctx, row); err != nil {
+			return nil, err
+		}
+		_ = sleep.For(ctx, sizeScanDelayFactor*time.Since(began))
 	}
-	return out, err
+	return out, ctx.Err()
 }

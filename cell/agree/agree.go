@@ -127,28 +127,18 @@ func Compare(ctx context.Context, s Stores, progress func(Counts)) (Report, erro
 	if err := c.readEvents(ctx); err != nil {
 		return c.report, err
 	}
-	var after topology.WorkspaceID
-	for {
-		rows, err := c.Directory.Workspaces(ctx, after, pageSize)
+	for w, err := range directory.AllWorkspaces(ctx, c.Directory) {
+		if err == nil && shouldCheck(w) {
+			err = c.checkWorkspace(ctx, w.Place())
+		}
 		if err != nil {
 			return c.report, err
 		}
-		if len(rows) == 0 {
-			if err := c.findOrphans(ctx); err != nil {
-				return c.report, err
-			}
-			return c.report, c.awaitCheckpoints(ctx)
-		}
-		for _, w := range rows {
-			after = w.ID
-			if !shouldCheck(w) {
-				continue
-			}
-			if err := c.checkWorkspace(ctx, w.Place()); err != nil {
-				return c.report, err
-			}
-		}
 	}
+	if err := c.findOrphans(ctx); err != nil {
+		return c.report, err
+	}
+	return c.report, c.awaitCheckpoints(ctx)
 }
 
 func (c *checker) checkWorkspace(ctx context.Context, p topology.Place) error {

@@ -52,16 +52,13 @@ func (c *checker) loadPurges(ctx context.Context) error {
 
 // loadChannels records all channels of a workspace, including those being imported.
 func (c *checker) loadChannels(ctx context.Context, p topology.Place) error {
-	for after := topology.ChannelID(""); ; {
-		chs, err := c.Directory.ChannelIDs(ctx, p, after, pageSize)
-		if err != nil || len(chs) == 0 {
+	for ch, err := range directory.AllChannelIDs(ctx, c.Directory, p, "") {
+		if err != nil {
 			return err
 		}
-		for _, ch := range chs {
-			c.known.channels[topology.ChannelRef{Place: p, Channel: ch}] = struct{}{}
-			after = ch
-		}
+		c.known.channels[topology.ChannelRef{Place: p, Channel: ch}] = struct{}{}
 	}
+	return nil
 }
 
 // pendingPurge returns the index in Report.Waiting of the purge that covers a channel or its

@@ -138,20 +138,15 @@ func (s *Service) editIfUnchanged(ctx context.Context, due *directory.DueFile, c
 // DeleteOrphans deletes the old blobs of open workspaces that no chunk refers to. A crash leaves one
 // behind, and so does a file that is deleted while its workspace is being copied.
 func (s *Service) DeleteOrphans(ctx context.Context) error {
-	for after := topology.WorkspaceID(""); ; {
-		page, err := s.dir.Workspaces(ctx, after, pageSize)
-		if err != nil || len(page) == 0 {
+	for w, err := range directory.AllWorkspaces(ctx, s.dir) {
+		if err == nil && (w.State == directory.StateOpen || w.IsStandby()) { // on a standby, the blobs of deleted files are orphans
+			err = s.deleteOrphansOf(ctx, w.Place())
+		}
+		if err != nil {
 			return err
 		}
-		for _, w := range page {
-			if after = w.ID; w.State != directory.StateOpen && !w.IsStandby() { // on a standby, the blobs of deleted files are orphans
-				continue
-			}
-			if err := s.deleteOrphansOf(ctx, w.Place()); err != nil {
-				return err
-			}
-		}
 	}
+	return nil
 }
 
 func (s *Service) deleteOrphansOf(ctx context.Context, p topology.Place) error {

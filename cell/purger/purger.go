@@ -405,19 +405,12 @@ func (g *Purger) purgeWorkspace(ctx context.Context, p directory.Purge) error {
 	if !g.isDue(p) {
 		return nil
 	}
-	for after := topology.ChannelID(""); ; {
-		chs, err := g.dir.ChannelIDs(ctx, p.Place, after, pageSize)
+	for ch, err := range directory.AllChannelIDs(ctx, g.dir, p.Place, "") {
 		if err != nil {
 			return err
 		}
-		for _, ch := range chs {
-			if done, err := g.purgeLogs(ctx, p, topology.ChannelRef{Place: p.Place, Channel: ch}); !done {
-				return err
-			}
-			after = ch
-		}
-		if len(chs) < pageSize {
-			break
+		if done, err := g.purgeLogs(ctx, p, topology.ChannelRef{Place: p.Place, Channel: ch}); !done {
+			return err
 		}
 	}
 	if err := g.purgeReadState(ctx, p.Place, nil); err != nil {

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"parley/cell/channel"
+	"parley/cell/directory"
 	"parley/internal/problem"
 	"parley/internal/topology"
 	"parley/internal/wire/chat"
@@ -40,19 +41,22 @@ func (s *Service) Preview(ctx context.Context, p topology.Place, ch topology.Cha
 		err := s.count(ctx, topology.ChannelRef{Place: p, Channel: ch}, before, &out)
 		return out, err
 	}
-	err = s.eachChannel(ctx, p, after, func(id topology.ChannelID) (bool, error) {
+	for id, err := range directory.AllChannelIDs(ctx, s.deps.Directory, p, after) {
+		if err != nil {
+			return out, err
+		}
 		if isOwnPeriod(periods[id]) {
-			return true, nil
+			continue
 		}
 		if err := s.count(ctx, topology.ChannelRef{Place: p, Channel: id}, before, &out); err != nil {
-			return false, err
+			return out, err
 		}
 		if s.deps.Now().Sub(start) >= previewPageTime {
 			out.Next = string(id)
+			break
 		}
-		return out.Next == "", nil
-	})
-	return out, err
+	}
+	return out, nil
 }
 
 // count adds a channel's messages and files from before a time to sum.

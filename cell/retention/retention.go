@@ -140,25 +140,3 @@ func parseDays(v string) int {
 func cutoff(now time.Time, days int) int64 {
 	return now.Truncate(day).Add(-time.Duration(days) * day).UnixMicro()
 }
-
-// pageSize is the number of channel IDs read at a time.
-const pageSize = 500
-
-// eachChannel calls visit with the workspace's channel IDs above after, in order, until it returns
-// false or an error.
-func (s *Service) eachChannel(ctx context.Context, p topology.Place, after topology.ChannelID, visit func(topology.ChannelID) (bool, error)) error {
-	for {
-		page, err := s.deps.Directory.ChannelIDs(ctx, p, after, pageSize)
-		if err != nil {
-			return err
-		}
-		for _, after = range page {
-			if more, err := visit(after); err != nil || !more {
-				return err
-			}
-		}
-		if len(page) < pageSize {
-			return nil
-		}
-	}
-}

@@ -106,24 +106,29 @@ func (s *Service) stateOf(ctx context.Context, p topology.Place) (state sweepSta
 // the others; it returns the first.
 func (s *Service) sweep(ctx context.Context, p topology.Place, periods map[topology.ChannelID]string) error {
 	var first error
-	visit := func(id topology.ChannelID) (bool, error) {
+	visit := func(id topology.ChannelID) error {
 		err := s.sweepChannel(ctx, topology.ChannelRef{Place: p, Channel: id})
 		if stopsSweep(ctx, err) {
-			return false, err
+			return err
 		}
 		if first == nil && !problem.Is(err, problem.NotFound) { // a deleted channel is purged instead
 			first = err
 		}
-		return true, nil
+		return nil
 	}
-	if periods[""] != "" {
-		if err := s.eachChannel(ctx, p, "", visit); err != nil {
-			return err
+	if periods[""] == "" {
+		for _, id := range slices.Sorted(maps.Keys(periods)) {
+			if err := visit(id); err != nil {
+				return err
+			}
 		}
 		return first
 	}
-	for _, id := range slices.Sorted(maps.Keys(periods)) {
-		if _, err := visit(id); err != nil {
+	for id, err := range directory.AllChannelIDs(ctx, s.deps.Directory, p, "") {
+		if err == nil {
+			err = visit(id)
+		}
+		if err != nil {
 			return err
 		}
 	}

@@ -245,17 +245,13 @@ func (m *Manager) otherCopies(former []topology.CellID) files.ChunkSource {
 
 // eachWorkspace visits the rows of the primaries and standbys.
 func (m *Manager) eachWorkspace(ctx context.Context, visit func(directory.Workspace)) error {
-	const pageSize = 1000
-	for after := topology.WorkspaceID(""); ; {
-		rows, err := m.dir.Workspaces(ctx, after, pageSize)
-		if err != nil || len(rows) == 0 {
+	for row, err := range directory.AllWorkspaces(ctx, m.dir) {
+		if err != nil {
 			return err
 		}
-		for _, row := range rows {
-			if row.Open() || row.IsStandby() {
-				visit(row)
-			}
+		if row.Open() || row.IsStandby() {
+			visit(row)
 		}
-		after = rows[len(rows)-1].ID
 	}
+	return nil
 }
