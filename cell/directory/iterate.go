@@ -38,7 +38,8 @@ func paginate[T any](start T, pageAfter func(last T) ([]T, error)) iter.Seq2[T, 
 		for last, more := start, true; more; {
 			page, err := pageAfter(last)
 			if err != nil {
-				yield(*new(T), err)
+				var zero T
+				yield(zero, err)
 				return
 			}
 			for _, last = range page {

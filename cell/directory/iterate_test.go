@@ -42,7 +42,9 @@ func pageOfIDs[T any](d *sortedIDs, after string, limit int, row func(id string)
 }
 
 func (d *sortedIDs) Workspaces(_ context.Context, after topology.WorkspaceID, limit int) ([]directory.Workspace, error) {
-	return pageOfIDs(d, string(after), limit, func(id string) directory.Workspace { return directory.Workspace{ID: topology.WorkspaceID(id)} })
+	return pageOfIDs(d, string(after), limit, func(id string) directory.Workspace {
+		return directory.Workspace{ID: topology.WorkspaceID(id)}
+	})
 }
 
 func (d *sortedIDs) ChannelIDs(_ context.Context, _ topology.Place, after topology.ChannelID, limit int) ([]topology.ChannelID, error) {

@@ -123,6 +123,19 @@ func (p *Pacer) Acquire(ctx context.Context, k Kind) (done func(), err error) {
 	}, nil
 }
 
+// Do runs background work and then pauses for as long as Acquire would. It holds no slot, so the work may take
+// long, wait for a store or call Acquire without blocking other background work.
+func (p *Pacer) Do(ctx context.Context, work func() error) error {
+	if p == nil {
+		return work()
+	}
+	stop := p.measure()
+	err := work()
+	_ = sleep.For(ctx, min(time.Duration(p.monitor.Backoff()*float64(stop())), maxDelay)) // the work's result stands
+	p.monitor.WaitForUrgent(ctx, maxDelay)
+	return err
+}
+
 // measure starts timing a slice of work. The returned function reports its CPU time, which is less than its
 // duration if it waited for a disk or a remote store.
 func (p *Pacer) measure() (stop func() time.Duration) {
