@@ -1,6 +1,6 @@
 // Package purger removes deleted channels and workspaces from a cell's stores. The directory has
 // already marked them deleted, so no requests read them. One process per cell works through the
-// pending purges, with a delay after each step.
+// pending purges, and pauses between steps while it is busy.
 //
 // Invariants:
 //
@@ -19,7 +19,6 @@ import (
 	"context"
 	"errors"
 	"log/slog"
-	"sync"
 	"time"
 
 	"parley/cell/change"
@@ -27,8 +26,9 @@ import (
 	"parley/cell/history"
 	"parley/cell/msglog"
 	"parley/cell/purge"
+	"parley/internal/background"
+	"parley/internal/backoff"
 	"parley/internal/problem"
-	"parley/internal/sleep"
 	"parley/internal/topology"
 )
 
@@ -73,12 +73,8 @@ type Config struct {
 	Name string
 	// Every is the polling interval for pending purges. The default is 10 s.
 	Every time.Duration
-}
-
-func setDefault(v *time.Duration, def time.Duration) {
-	if *v <= 0 {
-		*v = def
-	}
+	// Jobs paces the purger and lists its state. It may be nil.
+	Jobs *background.Registry
 }
 
 // Purger removes deleted data from a cell's stores. Create it with New and call Run once.
@@ -91,7 +87,6 @@ type Purger struct {
 	log     *slog.Logger
 	metrics *metrics
 
-	leased   time.Time            // when the lease was last acquired or renewed
 	cleared  time.Time            // when expired links, sign-ins and keys were last deleted
 	warnedAt map[uint64]time.Time // when each overdue purge was last logged
 	dropped  map[uint64]struct{}  // purges whose channel has no members left
@@ -99,7 +94,9 @@ type Purger struct {
 
 // New returns a Purger.
 func New(cfg Config, d Directory, r Roster, s Stores, now func() time.Time, log *slog.Logger) *Purger {
-	setDefault(&cfg.Every, 10*time.Second)
+	if cfg.Every <= 0 {
+		cfg.Every = 10 * time.Second
+	}
 	return &Purger{cfg: cfg, dir: d, roster: r, stores: s, now: now, log: log, metrics: newMetrics(), warnedAt: map[uint64]time.Time{}, dropped: map[uint64]struct{}{}}
 }
 
@@ -118,97 +115,37 @@ const (
 	pageSize = 500
 	// leaseIntervals is the number of polls that a process may miss before another takes over.
 	leaseIntervals = 6
-	// After each step, the purger sleeps for stepDelayFactor times the step's duration, up to
-	// maxStepDelay.
-	stepDelayFactor = 4
-	maxStepDelay    = time.Second
 	// stepTimeout cancels a step that hangs. The longest steps take minutes: scanning a large
 	// cell's journal, or deleting a channel with a million threads.
 	stepTimeout = time.Hour
 )
 
-// errNotLeaseholder stops a process that does not hold the purge lease.
-var errNotLeaseholder = errors.New("another process holds the purge lease")
-
 // Run purges deleted data until ctx is done.
 func (g *Purger) Run(ctx context.Context, ready func()) error {
 	ready()
-	tick := time.NewTicker(g.cfg.Every)
-	defer tick.Stop()
-	for {
-		if err := g.runOnce(ctx); err != nil && ctx.Err() == nil && !errors.Is(err, errNotLeaseholder) {
-			g.log.Warn("failed to purge deleted data; will retry", "err", err)
-		}
-		select {
-		case <-ctx.Done():
-			return nil
-		case <-tick.C:
-		}
-	}
-}
-
-// step runs one purge step under the lease, then sleeps to limit the load.
-func (g *Purger) step(ctx context.Context, do func(ctx context.Context) error) error {
-	if err := g.ensureLease(ctx); err != nil {
-		return err
-	}
-	defer g.keepAlive(ctx)()
-	began := time.Now()
-	limited, cancel := context.WithTimeout(ctx, stepTimeout)
-	defer cancel()
-	if err := do(limited); err != nil {
-		return err
-	}
-	return sleep.For(ctx, min(stepDelayFactor*time.Since(began), maxStepDelay))
-}
-
-// keepAlive renews the lease until stop is called, because a step can outlast it. Otherwise another
-// process would take over, restart the purge and lose the lease in the same step, and neither would
-// make progress.
-func (g *Purger) keepAlive(ctx context.Context) (stop func()) {
-	if g.cfg.Name == "" {
-		return func() {}
-	}
-	ctx, cancel := context.WithCancel(ctx)
-	var work sync.WaitGroup
-	work.Go(func() {
-		tick := time.NewTicker(g.cfg.Every)
-		defer tick.Stop()
-		for {
-			select {
-			case <-ctx.Done():
-				return
-			case <-tick.C:
-				_ = g.ensureLease(ctx) // the next step checks the lease again
-			}
-		}
+	runner := background.New(background.Config{
+		Name: "purge", Interval: g.cfg.Every, Retry: backoff.Policy{First: g.cfg.Every, Max: 3 * g.cfg.Every},
+		Leases: g.dir, Holder: g.cfg.Name, LeaseTTL: leaseIntervals * g.cfg.Every, Registry: g.cfg.Jobs, Now: g.now, Log: g.log,
 	})
-	return func() { cancel(); work.Wait() }
+	runner.Run(ctx, func(ctx context.Context) error {
+		err := runner.WithLease(ctx, g.runOnce)
+		if errors.Is(err, background.ErrNotLeaseholder) {
+			g.metrics.setPending(nil, g.now()) // the leaseholder reports these
+		}
+		return err
+	})
+	return nil
 }
 
-// ensureLease acquires the lease or renews it when due. It returns errNotLeaseholder if another
-// process holds it.
-func (g *Purger) ensureLease(ctx context.Context) error {
-	now := g.now()
-	if g.cfg.Name == "" || now.Sub(g.leased) < g.cfg.Every/2 {
-		return nil
-	}
-	acquired, err := g.dir.Lease(ctx, "purge", g.cfg.Name, now, leaseIntervals*g.cfg.Every)
-	if err == nil && !acquired {
-		err = errNotLeaseholder
-	}
-	if err == nil {
-		g.leased = now
-	}
-	return err
+// step runs one purge step, and then pauses if the process is busy.
+func (g *Purger) step(ctx context.Context, do func(ctx context.Context) error) error {
+	ctx, cancel := context.WithTimeout(ctx, stepTimeout)
+	defer cancel()
+	return g.cfg.Jobs.Pace(ctx, func() error { return do(ctx) })
 }
 
 // runOnce processes all pending purges once.
 func (g *Purger) runOnce(ctx context.Context) (err error) {
-	if err := g.ensureLease(ctx); err != nil {
-		g.metrics.setPending(nil, g.now()) // the leaseholder reports these
-		return err
-	}
 	if now := g.now(); now.Sub(g.cleared) >= expiryInterval {
 		if err := g.dir.ForgetOver(ctx, now, pageSize); err != nil {
 			return err

@@ -13,6 +13,7 @@ import (
 
 	"parley/cell/channel"
 	"parley/cell/directory"
+	"parley/internal/background"
 	"parley/internal/problem"
 	"parley/internal/topology"
 	"parley/internal/wire/chat"
@@ -57,22 +58,24 @@ type Deps struct {
 	// DeletePreviews deletes the link previews of a channel's messages that are older than a time in
 	// µs. It may be nil.
 	DeletePreviews func(ctx context.Context, ch topology.ChannelRef, before int64) error
+	// Jobs paces the sweeps and lists their state. It may be nil.
+	Jobs *background.Registry
 }
 
 // Service stores retention periods and enforces them while Run is running.
 type Service struct {
 	deps    Deps
 	metrics metrics
-	changed chan struct{} // signals Run that this process has changed a period; never closed
-
-	// Only Run uses these fields.
-	swept  map[topology.Place]sweepState
-	leased time.Time
+	runner  *background.Runner
+	swept   map[topology.Place]sweepState // only Run uses it
 }
 
 // New returns a Service.
 func New(d Deps) *Service {
-	return &Service{deps: d, metrics: newMetrics(), changed: make(chan struct{}, 1)}
+	return &Service{deps: d, metrics: newMetrics(), runner: background.New(background.Config{
+		Name: "retention", Interval: pollInterval,
+		Leases: d.Directory, Holder: d.Process, LeaseTTL: leaseTTL, Registry: d.Jobs, Now: d.Now, Log: d.Log,
+	})}
 }
 
 // settingName names the setting that holds a period: a decimal number of days, or inherit. It is never
@@ -113,10 +116,7 @@ func (s *Service) Set(ctx context.Context, p topology.Place, ch topology.Channel
 	if err := s.deps.Directory.PutSetting(ctx, p, directory.SettingKey{Name: settingName, Channel: ch}, value); err != nil {
 		return chat.Retention{}, err
 	}
-	select {
-	case s.changed <- struct{}{}:
-	default:
-	}
+	s.runner.Wake()
 	return s.Period(ctx, p, ch)
 }
 

@@ -16,7 +16,9 @@ import (
 	"parley/cell/change"
 	"parley/cell/channel"
 	"parley/cell/directory"
+	"parley/cell/pace"
 	"parley/cell/retention"
+	"parley/internal/background"
 	"parley/internal/celltest/migrated"
 	"parley/internal/problem"
 	"parley/internal/testutil"
@@ -40,6 +42,7 @@ type fixture struct {
 	bounds   map[topology.ChannelID]change.Bound
 	broken   map[string]bool // "messages" or "files", followed by a channel ID
 	latency  time.Duration
+	jobs     *background.Registry
 	calls    atomic.Int64
 }
 
@@ -81,7 +84,7 @@ func (f *fixture) check(err error) {
 func (f *fixture) service(process string) *retention.Service {
 	return retention.New(retention.Deps{
 		Process: process, Directory: f.dir, Channels: f, Files: fileStore{f}, Now: time.Now, Log: slog.New(slog.DiscardHandler),
-		DeletePreviews: f.dir.DeleteLinkPreviewsBefore,
+		DeletePreviews: f.dir.DeleteLinkPreviewsBefore, Jobs: f.jobs,
 	})
 }
 
@@ -193,12 +196,19 @@ func TestSweep_AppliesEachChannelsPeriodOnceADay(t *testing.T) {
 func TestSweep_RetriesFailuresWithoutBlockingOtherChannels(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := newFixture(t, "C1", "C2", "C3")
+		f.jobs = background.NewRegistry(pace.New(nil))
 		f.fail("messagesC1", "filesC2")
 		s, _ := f.run("")
 		f.set(s, "", new(8))
 		f.expectAfter(time.Second, remaining{"C1": {10, 10}, "C2": {8, 10}, "C3": {8, 8}})
+		if state := f.jobs.States()[0]; state.Name != "retention" || state.Failures == 0 {
+			t.Errorf("state during the failure: %+v", state)
+		}
 		f.fail()
 		f.expectAfter(time.Minute, remaining{"C1": {8, 8}, "C2": {8, 8}, "C3": {8, 8}})
+		if state := f.jobs.States()[0]; state.Failures != 0 {
+			t.Errorf("state after the retry: %+v", state)
+		}
 	})
 }
 
@@ -223,8 +233,22 @@ func TestSweep_StopsWhenThePeriodIsCorrected(t *testing.T) {
 		f.set(s, "", new(1))
 		f.expectAfter(1500*time.Millisecond, remaining{"C1": {8, 8}, "C2": {10, 10}})
 		f.set(s, "", new(100))
-		f.expectAfter(time.Hour, remaining{"C1": {8, 8}, "C2": {10, 10}})
+		f.expectAfter(time.Hour, remaining{"C1": {6, 6}, "C2": {10, 10}}) // the batch in progress finishes
 	})
+}
+
+func TestSweep_PausesOnlyWhileTheProcessIsBusy(t *testing.T) {
+	for delay, left := range map[time.Duration]int{0: 2, 20 * time.Millisecond: 6} {
+		synctest.Test(t, func(t *testing.T) {
+			f, pacer := newFixture(t, "C1"), pace.New(nil)
+			f.latency, f.jobs = time.Second, background.NewRegistry(pacer)
+			pacer.Begin()
+			pacer.Monitor().RecordDelay(delay, time.Now())
+			s, _ := f.run("")
+			f.set(s, "", new(1))
+			f.expectAfter(4500*time.Millisecond, remaining{"C1": {left, left}})
+		})
+	}
 }
 
 func TestSweep_WaitsUntilTheCellServesTheWorkspace(t *testing.T) {
@@ -248,7 +272,7 @@ func TestSweep_AnotherProcessTakesOver(t *testing.T) {
 		f.expectAfter(1500*time.Millisecond, remaining{"C1": {8, 8}})
 		stop()
 		f.run("second")
-		f.expectAfter(time.Minute, remaining{"C1": {8, 8}})
+		f.expectAfter(time.Minute, remaining{"C1": {6, 6}}) // the batch in progress has finished
 		f.expectAfter(4*time.Minute, remaining{"C1": {1, 1}})
 	})
 }

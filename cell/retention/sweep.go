@@ -3,6 +3,7 @@ package retention
 import (
 	"context"
 	"errors"
+	"fmt"
 	"maps"
 	"math"
 	"slices"
@@ -10,8 +11,8 @@ import (
 
 	"parley/cell/channel"
 	"parley/cell/directory"
+	"parley/internal/background"
 	"parley/internal/problem"
-	"parley/internal/sleep"
 	"parley/internal/topology"
 )
 
@@ -21,16 +22,9 @@ const (
 	pollInterval = time.Minute
 	// stepTimeout limits one batch of a sweep.
 	stepTimeout = time.Minute
-	// leaseLength outlasts a step and the time between two renewals.
-	leaseLength = 3 * time.Minute
-	// After each batch, a sweep sleeps for delayFactor times the batch's duration, up to maxDelay, so
-	// that it uses a fraction of one core.
-	delayFactor = 4
-	maxDelay    = time.Second
+	// leaseTTL outlasts pollInterval, so that the process whose sweep failed also retries it.
+	leaseTTL = 3 * time.Minute
 )
-
-// errNotLeaseholder stops a sweep in a process that does not hold the retention lease.
-var errNotLeaseholder = errors.New("another process holds the retention lease")
 
 // sweepState identifies a completed sweep. Another one is needed only when the state differs.
 type sweepState struct {
@@ -42,20 +36,14 @@ type sweepState struct {
 // Every step is idempotent, so the lease only avoids duplicate work.
 func (s *Service) Run(ctx context.Context, ready func()) error {
 	ready()
-	tick := time.NewTicker(pollInterval)
-	defer tick.Stop()
-	for {
-		if err := s.sweepAll(ctx); err != nil && ctx.Err() == nil && !errors.Is(err, errNotLeaseholder) {
+	s.runner.Run(ctx, func(ctx context.Context) error {
+		err := s.sweepAll(ctx)
+		if background.IsFailure(ctx, err) {
 			s.metrics.failures.Inc()
-			s.deps.Log.Warn("failed to remove expired messages; will retry", "err", err)
 		}
-		select {
-		case <-ctx.Done():
-			return nil
-		case <-tick.C:
-		case <-s.changed:
-		}
-	}
+		return err
+	})
+	return nil
 }
 
 // sweepAll sweeps the workspaces that are due. A failure in one does not stop the others; it returns
@@ -72,15 +60,15 @@ func (s *Service) sweepAll(ctx context.Context) (first error) {
 	for _, p := range places {
 		state, served, err := s.stateOf(ctx, p)
 		if last := previous[p]; served && (!state.day.Equal(last.day) || !maps.Equal(state.periods, last.periods)) {
-			err = s.sweep(ctx, p, state.periods)
+			err = s.runner.WithLease(ctx, func(ctx context.Context) error { return s.sweep(ctx, p, state.periods) })
 		}
 		switch {
 		case stopsSweep(ctx, err) && !problem.Is(err, problem.Moved):
 			return err
 		case err == nil && served:
 			s.swept[p] = state
-		case first == nil && !problem.Is(err, problem.Moved): // the owner of the workspace sweeps it after the move
-			first = err
+		case err != nil && first == nil && !problem.Is(err, problem.Moved): // the owner of the workspace sweeps it after the move
+			first = fmt.Errorf("workspace %s: %w", p.Workspace, err)
 		}
 	}
 	return first
@@ -137,20 +125,17 @@ func (s *Service) sweep(ctx context.Context, p topology.Place, periods map[topol
 
 // stopsSweep reports whether err would also occur in the workspace's other channels.
 func stopsSweep(ctx context.Context, err error) bool {
-	return err != nil && (ctx.Err() != nil || errors.Is(err, errNotLeaseholder) || problem.Is(err, problem.Moved))
+	return err != nil && (ctx.Err() != nil || errors.Is(err, background.ErrNotLeaseholder) || problem.Is(err, problem.Moved))
 }
 
-func (s *Service) sweepChannel(ctx context.Context, ch topology.ChannelRef) error {
-	for {
-		began := time.Now()
-		more, err := s.expireBatch(ctx, ch)
-		if err != nil {
+func (s *Service) sweepChannel(ctx context.Context, ch topology.ChannelRef) (err error) {
+	for more := true; more && err == nil; {
+		err = s.deps.Jobs.Pace(ctx, func() (err error) {
+			more, err = s.expireBatch(ctx, ch)
 			return err
-		}
-		if err := sleep.For(ctx, min(delayFactor*time.Since(began), maxDelay)); err != nil || !more {
-			return err
-		}
+		})
 	}
+	return err
 }
 
 // expireBatch removes a channel's oldest expired messages and their files, and reports whether more
@@ -158,9 +143,6 @@ func (s *Service) sweepChannel(ctx context.Context, ch topology.ChannelRef) erro
 func (s *Service) expireBatch(ctx context.Context, ch topology.ChannelRef) (more bool, err error) {
 	ctx, cancel := context.WithTimeout(ctx, stepTimeout)
 	defer cancel()
-	if err := s.holdLease(ctx); err != nil {
-		return false, err
-	}
 	period, err := s.Period(ctx, ch.Place, ch.Channel)
 	if err != nil {
 		return false, err
@@ -182,22 +164,4 @@ func (s *Service) expireBatch(ctx context.Context, ch topology.ChannelRef) (more
 		err = s.deps.DeletePreviews(directory.WithoutWaiting(ctx), ch, done.Bound.TS+1)
 	}
 	return done.More, err
-}
-
-// holdLease acquires the lease or renews it when due. It returns errNotLeaseholder if another process
-// holds it.
-func (s *Service) holdLease(ctx context.Context) error {
-	now := s.deps.Now()
-	if s.deps.Process == "" || now.Sub(s.leased) < pollInterval {
-		return nil
-	}
-	acquired, err := s.deps.Directory.Lease(ctx, "retention", s.deps.Process, now, leaseLength)
-	if err != nil {
-		return err
-	}
-	if !acquired {
-		return errNotLeaseholder
-	}
-	s.leased = now
-	return nil
 }
