@@ -46,6 +46,7 @@ import (
 	"parley/cell/router"
 	"parley/cell/sso"
 	"parley/internal/admission"
+	"parley/internal/background"
 	"parley/internal/problem"
 	"parley/internal/token"
 	"parley/internal/topology"
@@ -128,6 +129,7 @@ type Deps struct {
 	Log       *slog.Logger
 	Tracer    *tracing.Tracer       // nil disables tracing
 	Admission *admission.Controller // nil admits every request
+	Jobs      *background.Registry  // of NewErasure's and NewLDAP's background jobs; may be nil
 	PublicURL string                // the web client's address, for links in reminders; may be empty
 }
 

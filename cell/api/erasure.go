@@ -6,6 +6,7 @@ import "parley/cell/internal/erasure"
 // name if the cell has several. All of its state is in the directory.
 func NewErasure(d Deps, process string) *erasure.Service {
 	return erasure.New(erasure.Deps{
-		Process: process, Directory: d.Roles, Channels: d.Channels, Files: d.Files, Records: d.Marks, Admission: d.Admission, Now: d.Now, Log: d.Log,
+		Process: process, Directory: d.Roles, Channels: d.Channels, Files: d.Files, Records: d.Marks,
+		Admission: d.Admission, Jobs: d.Jobs, Now: d.Now, Log: d.Log,
 	})
 }

@@ -13,7 +13,7 @@ type LDAP = ldapapi.Service
 // workspace's owner may not choose.
 func NewLDAP(d Deps, dialer outbound.Dialer) *LDAP {
 	users := provision.New(provision.LDAP, provision.Deps{Cache: d.Roles, Accounts: d.Accounts, Roster: d.Roster, Bus: d.Bus})
-	s := ldapapi.New(ldapapi.Deps{Directory: d.Roles, Provision: users, Dialer: dialer, Now: d.Now, Log: d.Log})
+	s := ldapapi.New(ldapapi.Deps{Directory: d.Roles, Provision: users, Dialer: dialer, Jobs: d.Jobs, Now: d.Now, Log: d.Log})
 	d.Accounts.UseLDAP(s)
 	return s
 }

@@ -20,6 +20,7 @@ import (
 	"parley/cell/readstate"
 	"parley/cell/replica"
 	"parley/cell/worker"
+	"parley/internal/background"
 	"parley/internal/celltest"
 	"parley/internal/ids"
 	"parley/internal/testutil"
@@ -92,6 +93,7 @@ type cell struct {
 	location   *backup.Location
 	keys       backup.Keys
 	recipients backup.Recipients
+	jobs       *background.Registry // may be nil
 }
 
 func newKey(t *testing.T) (backup.Keys, backup.Recipients) {

@@ -2,6 +2,8 @@ package backup
 
 import (
 	"context"
+	"errors"
+	"fmt"
 	"log/slog"
 	"sync"
 	"sync/atomic"
@@ -11,6 +13,7 @@ import (
 	"parley/cell/pace"
 	"parley/cell/replica"
 	"parley/cell/router"
+	"parley/internal/background"
 	"parley/internal/problem"
 	"parley/internal/topology"
 )
@@ -37,6 +40,7 @@ type Deps struct {
 	Bus        router.Bus
 	Activity   *Activity
 	Pacer      *pace.Pacer
+	Jobs       *background.Registry // lists the service's state; may be nil
 	Now        func() time.Time
 	Log        *slog.Logger
 }
@@ -49,6 +53,7 @@ type Service struct {
 	policy  Policy
 	deps    Deps
 	metrics metrics
+	runner  *background.Runner
 	// Bases and verifications can take hours, so each kind of job has slots of its own.
 	increments, bases, expiries, listings, verifications chan struct{}
 
@@ -75,7 +80,6 @@ const (
 	verificationSlots = 2
 
 	pollIntervalMax = 10 * time.Second
-	leaseName       = "backup"
 	leaseMin        = 5 * time.Second
 	rowsPage        = 1000
 	// recheckInterval is how often an idle workspace is read anyway. That finds a change whose report
@@ -85,11 +89,16 @@ const (
 
 // NewService returns a Service.
 func NewService(p Policy, d Deps) *Service {
-	return &Service{
+	s := &Service{
 		policy: p, deps: d, metrics: newMetrics(),
 		increments: make(chan struct{}, incrementSlots), bases: make(chan struct{}, baseSlots), expiries: make(chan struct{}, expirySlots),
 		listings: make(chan struct{}, listingSlots), verifications: make(chan struct{}, verificationSlots),
 	}
+	s.runner = background.New(background.Config{
+		Name: "backup", Delay: s.pollInterval(), Interval: s.pollInterval(),
+		Leases: d.Directory, Holder: d.Process, LeaseTTL: max(3*s.pollInterval(), leaseMin), Registry: d.Jobs, Now: d.Now, Log: d.Log,
+	})
+	return s
 }
 
 func (s *Service) pollInterval() time.Duration { return min(s.policy.Interval/4, pollIntervalMax) }
@@ -102,34 +111,17 @@ func (s *Service) Run(ctx context.Context, ready func()) error {
 	attachment.Follow(usersTopic)
 	defer s.endTerm()
 	ready()
-	ticker := time.NewTicker(s.pollInterval())
-	defer ticker.Stop()
-	for {
-		select {
-		case <-ctx.Done():
-			return nil
-		case <-ticker.C:
-		}
+	s.runner.Run(ctx, func(context.Context) error {
 		s.deps.Activity.announce(s.deps.Bus)
-		switch held, err := s.holdLease(ctx); {
-		case err != nil: // running jobs may continue, because two writers do not harm each other
-			s.deps.Log.Debug("failed to renew the backup lease", "err", err)
-		case held:
-			s.poll(ctx, s.beginTerm(ctx))
-		default:
+		// A term outlasts the poll, and also a failed renewal, because two writers do not harm each other.
+		err := s.runner.WithLease(ctx, func(leased context.Context) error { return s.poll(leased, s.beginTerm(ctx)) })
+		if errors.Is(err, background.ErrNotLeaseholder) {
 			s.endTerm()
 			s.deps.Activity.take() // a new term reads every workspace
 		}
-	}
-}
-
-func (s *Service) holdLease(ctx context.Context) (bool, error) {
-	if s.deps.Process == "" {
-		return true, nil
-	}
-	ctx, cancel := context.WithTimeout(ctx, pollIntervalMax)
-	defer cancel()
-	return s.deps.Directory.Lease(ctx, leaseName, s.deps.Process, s.deps.Now(), max(3*s.pollInterval(), leaseMin))
+		return err
+	})
+	return nil
 }
 
 // beginTerm returns the current term, which it starts if there is none.
@@ -156,15 +148,15 @@ func (s *Service) endTerm() {
 	}
 }
 
-// poll finds out which workspaces have changed, and starts the jobs that are due.
-func (s *Service) poll(ctx context.Context, t *term) {
+// poll finds out which workspaces have changed, and starts the jobs that are due. It returns
+// background.ErrRetryPending while a workspace's backup is failing.
+func (s *Service) poll(ctx context.Context, t *term) (pending error) {
 	now := s.deps.Now()
 	rows, err := s.rows(ctx)
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if t.pollErr = err; err != nil {
-		s.deps.Log.Warn("failed to list the workspaces to back up", "err", err)
-		return
+		return fmt.Errorf("listing the workspaces to back up: %w", err)
 	}
 	changed, missed := s.deps.Activity.take()
 	t.served = 0
@@ -184,8 +176,12 @@ func (s *Service) poll(ctx context.Context, t *term) {
 		}
 		w.row, w.changedAt = row, earliest(w.changedAt, changed[row.ID])
 		s.schedule(t, w, now)
+		if state := w.report(); state.Error != "" || state.Warning != "" {
+			pending = background.ErrRetryPending
+		}
 	}
 	t.polledAt = now
+	return pending
 }
 
 // served reports whether the cell is the workspace's primary.

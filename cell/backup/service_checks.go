@@ -3,6 +3,7 @@ package backup
 import (
 	"context"
 	"errors"
+	"fmt"
 	"slices"
 	"strings"
 	"time"
@@ -99,7 +100,7 @@ func (s *Service) runListing(ctx context.Context, w *tracked) error {
 			c.inventory = found
 		}
 	}
-	return s.finishCheck(w, c, err, func() { c.usable, c.listedAt = true, began })
+	return s.finishCheck(ctx, w, c, err, func() { c.usable, c.listedAt = true, began })
 }
 
 // runVerification reads the current chain, unless an earlier process has done so within delay. After
@@ -115,13 +116,13 @@ func (s *Service) runVerification(ctx context.Context, w *tracked, delay time.Du
 	l, path, now := s.deps.Location, c.chain.path(), s.deps.Now()
 	if first && c.pending == nil {
 		if at := l.verifiedTime(ctx, path); !at.After(now) && now.Before(at.Add(delay)) {
-			return s.finishCheck(w, c, nil, func() { c.verifiedAt = at })
+			return s.finishCheck(ctx, w, c, nil, func() { c.verifiedAt = at })
 		}
 	}
 	if c.pending == nil {
 		_, segments, err := l.checkListed(ctx, path, last, inventory{})
 		if err != nil {
-			return s.finishCheck(w, c, err, nil)
+			return s.finishCheck(ctx, w, c, err, nil)
 		}
 		if first && !c.reusedAt.IsZero() {
 			now, segments = c.reusedAt, slices.DeleteFunc(segments, func(s Segment) bool { return s.Origin != "" && s.Origin != path.chain })
@@ -134,12 +135,12 @@ func (s *Service) runVerification(ctx context.Context, w *tracked, delay time.Du
 			_ = l.putVerifiedTime(ctx, path, v.began) // without it, a restart repeats the verification
 		}
 	}
-	return s.finishCheck(w, c, err, func() { c.usable, c.verifiedAt, c.suspect, w.damages = true, v.began, c.suspect && !suspect, 0 })
+	return s.finishCheck(ctx, w, c, err, func() { c.usable, c.verifiedAt, c.suspect, w.damages = true, v.began, c.suspect && !suspect, 0 })
 }
 
 // finishCheck acts on the result of a check, and calls passed with s.mu held if err is nil. It returns
 // the error if the check must be retried.
-func (s *Service) finishCheck(w *tracked, c *chainChecks, err error, passed func()) error {
+func (s *Service) finishCheck(ctx context.Context, w *tracked, c *chainChecks, err error, passed func()) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	switch {
@@ -149,7 +150,7 @@ func (s *Service) finishCheck(w *tracked, c *chainChecks, err error, passed func
 	case errors.Is(err, errChainReplaced): // the next increment switches to the new chain
 		w.changedAt = earliest(w.changedAt, s.deps.Now())
 	case IsDamaged(err):
-		s.abandonChain(w, err)
+		s.abandonChain(ctx, w, err)
 	default:
 		return problem.Wrap(err, problem.KindOf(err), "cannot verify the backup: %s", problem.Show(err))
 	}
@@ -157,7 +158,7 @@ func (s *Service) finishCheck(w *tracked, c *chainChecks, err error, passed func
 }
 
 // abandonChain ends a damaged chain, so that a new base follows. The caller must hold s.mu.
-func (s *Service) abandonChain(w *tracked, cause error) {
+func (s *Service) abandonChain(ctx context.Context, w *tracked, cause error) {
 	if w.damage != nil {
 		return
 	}
@@ -165,6 +166,7 @@ func (s *Service) abandonChain(w *tracked, cause error) {
 	s.metrics.damaged.Inc()
 	what, _, _ := strings.Cut(problem.Show(cause), ";") // without the advice for a restore
 	w.needsBase, w.damage = true, problem.New(problem.Internal, "%s; the cell is replacing it with a full backup", what)
+	s.runner.Record(ctx, fmt.Errorf("workspace %s: %w", w.row.ID, w.damage))
 	if w.damages > 0 { // a location that damages every chain must not cause continuous uploads
 		w.base.retryAt = s.deps.Now().Add(s.slowRetries().Delay(w.damages - 1))
 	}

@@ -3,6 +3,7 @@ package backup
 import (
 	"context"
 	"errors"
+	"fmt"
 	"time"
 
 	"parley/cell/directory"
@@ -93,6 +94,7 @@ func (s *Service) startJob(t *term, w *tracked, j *jobState, slots chan struct{}
 				s.deps.Log.Warn("backup failed; retrying", "workspace", w.row.ID, "err", err)
 			}
 			s.metrics.failures.Inc()
+			s.runner.Record(ctx, fmt.Errorf("workspace %s: %w", w.row.ID, err))
 			j.err, j.retryAt = err, s.deps.Now().Add(delays.Delay(j.failures))
 			j.failures++
 		}
@@ -144,7 +146,7 @@ func (s *Service) runIncrement(ctx context.Context, w *tracked) error {
 	switch {
 	case w.writer != writer: // a new base has replaced the chain meanwhile
 	case IsDamaged(err):
-		s.abandonChain(w, err)
+		s.abandonChain(ctx, w, err)
 	case errors.Is(err, ErrNeedsBase):
 		w.needsBase = true
 	case used != nil:

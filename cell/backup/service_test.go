@@ -9,6 +9,7 @@ import (
 
 	"parley/cell/backup"
 	"parley/cell/directory"
+	"parley/internal/background"
 	"parley/internal/problem"
 	"parley/internal/sleep"
 	"parley/internal/testutil"
@@ -22,7 +23,7 @@ const (
 func (c *cell) startService(process string, activity *backup.Activity) (s *backup.Service, stop func()) {
 	s = backup.NewService(backup.Policy{Interval: testInterval, BaseInterval: 7 * day, Retention: 30 * day}, backup.Deps{
 		Process: process, Region: "eu", Location: c.location, Recipients: c.recipients, Directory: c.Cache, Client: c.source.BackupClient,
-		Bus: c.Bus, Activity: activity, Now: c.now, Log: slog.New(slog.DiscardHandler),
+		Bus: c.Bus, Activity: activity, Jobs: c.jobs, Now: c.now, Log: slog.New(slog.DiscardHandler),
 	})
 	return s, testutil.Run(c.t, s.Run)
 }
@@ -47,6 +48,7 @@ func (c *cell) awaitQuiet(s *backup.Service) {
 func TestServiceBacksUpEachKindOfChangeAndNothingElse(t *testing.T) {
 	t.Parallel()
 	c := newCell(t)
+	c.jobs = background.NewRegistry(nil)
 	s, stop := c.startService("", c.activity)
 	c.awaitQuiet(s)
 	c.post("hello")
@@ -67,7 +69,9 @@ func TestServiceBacksUpEachKindOfChangeAndNothingElse(t *testing.T) {
 	c.store.intercept(func(string, string) error { return problem.New(problem.Full, "file storage is full") })
 	c.post("during the outage")
 	testutil.Eventually(t, "the failure is reported", func() bool { w := s.Report().Workspaces[0]; return w.Error != "" && w.LagUS > 0 })
+	testutil.Eventually(t, "polls do not reset the job's failures", func() bool { return c.jobs.States()[0].Failures > 2 })
 	c.store.intercept(nil)
+	testutil.Eventually(t, "the job has recovered", func() bool { return c.jobs.States()[0].Failures == 0 })
 	c.await("the later message", func(got contents) bool { return len(got.texts) == 2 })
 	want(t, "chains", len(c.chains()), 1)
 }

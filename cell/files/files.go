@@ -32,6 +32,7 @@ import (
 	"parley/cell/directory"
 	"parley/cell/files/media"
 	"parley/cell/history"
+	"parley/internal/background"
 	"parley/internal/problem"
 	"parley/internal/throttle"
 	"parley/internal/topology"
@@ -82,6 +83,7 @@ type Deps struct {
 	Now       func() time.Time
 	Log       *slog.Logger
 	Metrics   prometheus.Registerer // nil disables metrics
+	Jobs      *background.Registry  // paces the cleanup and lists its state; may be nil
 }
 
 // Service manages a cell's files.
@@ -95,6 +97,7 @@ type Service struct {
 	now        func() time.Time
 	log        *slog.Logger
 	metrics    *metrics
+	jobs       *background.Registry
 	thumbnails *media.Thumbnailer
 
 	otherCopy       atomic.Pointer[ChunkSource]
@@ -110,6 +113,7 @@ func New(cfg Config, d Deps) *Service {
 	return &Service{
 		cfg: cfg, dir: d.Directory, blobs: d.Blobs, channels: d.Channels, changes: d.Changes, limiter: d.Limiter, now: d.Now, log: d.Log,
 		metrics: newMetrics(d.Metrics), thumbnails: media.NewThumbnailer(), readAheadMemory: semaphore.NewWeighted(readAheadBytesMax),
+		jobs: d.Jobs,
 	}
 }
 

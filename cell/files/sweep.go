@@ -9,8 +9,9 @@ import (
 	"time"
 
 	"parley/cell/directory"
+	"parley/internal/background"
+	"parley/internal/backoff"
 	"parley/internal/problem"
-	"parley/internal/sleep"
 	"parley/internal/topology"
 )
 
@@ -42,19 +43,14 @@ func (s *Service) Run(ctx context.Context, ready func()) error {
 	return nil
 }
 
-func (s *Service) repeat(ctx context.Context, task string, delay, interval time.Duration, do func(context.Context) error) {
-	for ; sleep.For(ctx, delay) == nil; delay = interval {
-		leased, err := true, error(nil)
-		if s.cfg.Name != "" {
-			leased, err = s.dir.Lease(ctx, task, s.cfg.Name, s.now(), interval+time.Minute)
-		}
-		if leased {
-			err = do(ctx)
-		}
-		if err != nil && ctx.Err() == nil {
-			s.log.Warn("failed to clean up files; will retry", "step", task, "err", err)
-		}
-	}
+// repeat runs a cleanup job. Its retries back off from the initial delay to the interval.
+func (s *Service) repeat(ctx context.Context, name string, delay, interval time.Duration, do func(context.Context) error) {
+	runner := background.New(background.Config{
+		Name: name, Delay: delay, Interval: interval, Retry: backoff.Policy{First: delay, Max: interval},
+		RetryWindow: settleDelay + 2*sweepInterval, // Sweep postpones a file that fails
+		Leases:      s.dir, Holder: s.cfg.Name, LeaseTTL: interval + time.Minute, Registry: s.jobs, Now: s.now, Log: s.log,
+	})
+	runner.Run(ctx, func(ctx context.Context) error { return runner.WithLease(ctx, do) })
 }
 
 // Sweep processes the files that are due (F3) in all open workspaces. It returns the first error.
@@ -69,7 +65,7 @@ func (s *Service) Sweep(ctx context.Context) (first error) {
 		for i := range due {
 			f := &due[i]
 			cursor = directory.FileCursor{Time: f.Due, ID: f.ID}
-			if err := s.sweepFile(ctx, f); err != nil && !problem.Is(err, problem.Moved) {
+			if err := s.jobs.Pace(ctx, func() error { return s.sweepFile(ctx, f) }); err != nil && !problem.Is(err, problem.Moved) {
 				if failures++; failures == 1 {
 					first = err
 				}
@@ -158,18 +154,21 @@ func (s *Service) deleteOrphansOf(ctx context.Context, p topology.Place) error {
 		if !ok || s.now().Sub(b.Modified) < orphanAge {
 			continue
 		}
-		recorded, err := s.dir.HasBlob(ctx, p, c.File, c.Start, c.Blob)
-		if err != nil {
+		if err := s.jobs.Pace(ctx, func() error { return s.deleteIfOrphan(ctx, p, c) }); err != nil {
 			return err
 		}
-		if recorded {
-			continue
-		}
-		if err := s.blobs.Delete(ctx, b.Key); err != nil {
-			return s.metrics.countStoreError(ctx, err)
-		}
-		s.metrics.orphans.Inc()
 	}
+	return nil
+}
+
+func (s *Service) deleteIfOrphan(ctx context.Context, p topology.Place, c directory.Chunk) error {
+	if recorded, err := s.dir.HasBlob(ctx, p, c.File, c.Start, c.Blob); err != nil || recorded {
+		return err
+	}
+	if err := s.blobs.Delete(ctx, blobKey(p, c)); err != nil {
+		return s.metrics.countStoreError(ctx, err)
+	}
+	s.metrics.orphans.Inc()
 	return nil
 }
 

@@ -27,6 +27,7 @@ import (
 	"parley/cell/channel"
 	"parley/cell/directory"
 	"parley/cell/router"
+	"parley/internal/background"
 	"parley/internal/failpoint"
 	"parley/internal/problem"
 	"parley/internal/topology"
@@ -72,6 +73,8 @@ type Config struct {
 	// Name identifies this process among those that share the directory. One of them holds the
 	// sweep lease for as long as it runs. Leave it empty for a single process.
 	Name string
+	// Jobs lists the state of the sweeps. It may be nil.
+	Jobs *background.Registry
 }
 
 // Roster changes memberships.

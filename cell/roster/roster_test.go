@@ -19,6 +19,7 @@ import (
 	"parley/cell/directory"
 	"parley/cell/roster"
 	"parley/cell/router"
+	"parley/internal/background"
 	"parley/internal/celltest/migrated"
 	"parley/internal/problem"
 	"parley/internal/testutil"
@@ -152,6 +153,7 @@ type world struct {
 	logs  *logs
 	bus   *router.Local
 	clock *clock
+	jobs  *background.Registry
 }
 
 const every = 5 * time.Millisecond
@@ -185,7 +187,8 @@ func newWorld(t *testing.T) *world {
 
 // restart simulates a new process on the same stores.
 func (w *world) restart() {
-	w.Roster = roster.New(roster.Config{Every: every}, w.dir, w.logs, w.bus, w.clock.now, slog.New(slog.DiscardHandler))
+	w.jobs = background.NewRegistry(nil)
+	w.Roster = roster.New(roster.Config{Every: every, Jobs: w.jobs}, w.dir, w.logs, w.bus, w.clock.now, slog.New(slog.DiscardHandler))
 }
 
 func (w *world) create(ch topology.ChannelID, us ...topology.UserID) {
@@ -491,6 +494,9 @@ func refusalsBlockNobody(t *testing.T) {
 		t.Errorf("the bad channel was tried %d times, want 1", asked)
 	}
 	mu.Unlock()
+	if state := w.jobs.States()[0]; state.Failures != 1 {
+		t.Errorf("state while the bad channel backs off: %+v, want one failure", state)
+	}
 	// The retry after the backoff succeeds once the channel is fixed.
 	w.logs.hooks(nil, nil)
 	w.clock.add(time.Hour)

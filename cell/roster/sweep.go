@@ -1,10 +1,13 @@
 package roster
 
 import (
+	"cmp"
 	"context"
+	"errors"
 	"sync"
 	"time"
 
+	"parley/internal/background"
 	"parley/internal/backoff"
 	"parley/internal/problem"
 	"parley/internal/topology"
@@ -37,38 +40,25 @@ type channelRetry struct {
 func (r *Roster) Run(ctx context.Context, ready func()) error {
 	defer r.startAutoClose(ctx)()
 	ready()
-	tick := time.NewTicker(r.cfg.Every)
-	defer tick.Stop()
-	for {
-		if err := r.sweep(ctx); err != nil && ctx.Err() == nil {
-			r.log.Warn("failed to apply outbox entries; will retry", "err", err)
-		}
-		select {
-		case <-ctx.Done():
-			return nil
-		case <-tick.C:
-		}
-	}
-}
-
-// acquireSweepLease reports whether this process should sweep. Concurrent sweeps are safe (R1), but
-// would multiply the load exactly when the cell has a problem.
-func (r *Roster) acquireSweepLease(ctx context.Context, now time.Time) (bool, error) {
-	if r.cfg.Name == "" {
-		return true, nil
-	}
-	acquired, err := r.dir.Lease(ctx, "outbox", r.cfg.Name, now, leaseSweeps*r.cfg.Every)
-	r.standby.Store(!acquired && err == nil)
-	return acquired, err
+	// Users wait for the entries, so sweeps are not paced, and only a failing channel backs off (R3).
+	runner := background.New(background.Config{
+		Name: "outbox", Interval: r.cfg.Every,
+		Leases: r.dir, Holder: r.cfg.Name, LeaseTTL: leaseSweeps * r.cfg.Every, Registry: r.cfg.Jobs, Now: r.now, Log: r.log,
+	})
+	runner.Run(ctx, func(ctx context.Context) error {
+		// Concurrent sweeps are safe (R1), but would multiply the load exactly when the cell has a problem.
+		err := runner.WithLease(ctx, r.sweep)
+		r.standby.Store(errors.Is(err, background.ErrNotLeaseholder))
+		return err
+	})
+	return nil
 }
 
 // sweep makes one pass over the whole outbox.
 func (r *Roster) sweep(ctx context.Context) error {
+	r.standby.Store(false)
 	now := r.now()
-	if acquired, err := r.acquireSweepLease(ctx, now); err != nil || !acquired {
-		return err
-	}
-	var first error
+	var first, pending error
 	var after uint64
 	for {
 		es, err := r.dir.OutboxPending(ctx, after, outboxBatch)
@@ -79,18 +69,18 @@ func (r *Roster) sweep(ctx context.Context) error {
 		for _, e := range es {
 			after = e.ID
 			ref := topology.ChannelRef{Place: e.Place, Channel: e.Channel}
-			if now.Sub(e.At) >= r.cfg.Every && !now.Before(r.backoffs[ref].next) {
+			if now.Before(r.backoffs[ref].next) {
+				pending = background.ErrRetryPending
+			} else if now.Sub(e.At) >= r.cfg.Every {
 				upTo[ref] = e.ID
 			}
 		}
 		for ref, err := range r.sweepChannels(ctx, upTo) {
 			r.updateBackoff(ref, err, now)
-			if err != nil && first == nil {
-				first = err
-			}
+			first = cmp.Or(first, err)
 		}
 		if len(es) < outboxBatch || ctx.Err() != nil {
-			return first
+			return cmp.Or(first, pending)
 		}
 	}
 }

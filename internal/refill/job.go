@@ -10,6 +10,8 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"parley/internal/background"
+	"parley/internal/backoff"
 	"parley/internal/sleep"
 	"parley/internal/topology"
 )
@@ -54,6 +56,7 @@ type Job struct {
 	Name      JobName
 	Process   string // unique within the cell
 	Directory Directory
+	Jobs      *background.Registry // lists the job's state; may be nil
 	Log       *slog.Logger
 	// Places lists the workspace generations that have data in the cell.
 	Places func(ctx context.Context) ([]topology.Place, error)
@@ -65,36 +68,37 @@ type Job struct {
 // Run serves requests until ctx is done.
 func (j *Job) Run(ctx context.Context, ready func()) error {
 	ready()
-	for sleep.For(ctx, checkInterval) == nil {
-		s, err := load(ctx, j.Directory, checkTimeout)
-		if err != nil || s[j.Name.key("request")] == 0 { // the monitors log an unavailable directory
-			continue
-		}
-		if err := j.serve(ctx, s); err != nil && ctx.Err() == nil {
-			j.Log.Warn("cannot start a refill; retrying", "job", j.Name, "err", err)
-		}
-	}
+	j.run(ctx, checkInterval, func(ctx context.Context) (state, error) { return load(ctx, j.Directory, checkTimeout) })
 	return nil
 }
 
-func (j *Job) lease(ctx context.Context) (bool, error) {
-	return j.Directory.Lease(ctx, "refill/"+string(j.Name), j.Process, time.Now(), leaseTTL)
+// run polls for the state, first after delay, and serves the job's requests until ctx is done.
+func (j *Job) run(ctx context.Context, delay time.Duration, poll func(context.Context) (state, error)) {
+	runner := background.New(background.Config{
+		Name: "refill/" + string(j.Name), Delay: delay, Interval: checkInterval,
+		Retry:  backoff.Policy{First: checkInterval, Max: leaseTTL / 2},
+		Leases: j.Directory, Holder: j.Process, LeaseTTL: leaseTTL, Registry: j.Jobs, Now: time.Now, Log: j.Log,
+	})
+	runner.Run(ctx, func(ctx context.Context) error {
+		s, err := poll(ctx)
+		if err != nil || s[j.Name.key("request")] == 0 {
+			return err
+		}
+		return runner.WithLease(ctx, func(ctx context.Context) error { return j.serve(ctx, runner, s) })
+	})
 }
 
-// serve works on the request in s until it is finished or replaced, or another process takes over.
-func (j *Job) serve(ctx context.Context, s state) error {
+// serve works on the request in s until it is finished or replaced, or ctx is done.
+func (j *Job) serve(ctx context.Context, runner *background.Runner, s state) error {
 	starting, cancel := context.WithTimeout(ctx, checkTimeout)
 	defer cancel()
-	if held, err := j.lease(starting); err != nil || !held {
-		return err
-	}
 	places, err := j.Places(starting)
 	if err != nil {
 		return err
 	}
 	places = slices.DeleteFunc(places, func(p topology.Place) bool { return s[j.Name.doneKey(p)] != 0 })
 	j.Log.Info("refill started", "job", j.Name, "workspaces", len(places))
-	r := &jobRun{Job: j, request: s[j.Name.key("request")], total: len(places)}
+	r := &jobRun{Job: j, runner: runner, request: s[j.Name.key("request")], total: len(places)}
 	var working sync.WaitGroup
 	defer working.Wait()
 	ctx, stop := context.WithCancel(ctx)
@@ -103,6 +107,7 @@ func (j *Job) serve(ctx context.Context, s state) error {
 	for sleep.For(ctx, checkInterval) == nil {
 		if more, err := r.save(ctx); err != nil {
 			j.Log.Warn("cannot store the progress of a refill; retrying", "job", j.Name, "err", err)
+			runner.Record(ctx, err)
 		} else if !more {
 			break
 		}
@@ -114,6 +119,7 @@ func (j *Job) serve(ctx context.Context, s state) error {
 type jobRun struct {
 	*Job
 
+	runner  *background.Runner
 	request int64
 	total   int
 
@@ -142,7 +148,9 @@ func (r *jobRun) work(ctx context.Context, places []topology.Place) {
 		for _, t := range tasks {
 			round.Go(func() error { return r.step(ctx, t) })
 		}
-		if err := round.Wait(); err != nil && ctx.Err() == nil {
+		err := round.Wait()
+		r.runner.Record(ctx, err)
+		if background.IsFailure(ctx, err) {
 			r.Log.Warn("refill step failed; retrying", "job", r.Name, "err", err)
 			_ = sleep.For(ctx, checkInterval)
 		}
@@ -165,7 +173,7 @@ func (r *jobRun) step(ctx context.Context, t *task) error {
 	return nil
 }
 
-// save stores the progress and renews the lease. It reports whether this process should continue.
+// save stores the progress. It reports whether this process should continue.
 func (r *jobRun) save(ctx context.Context) (more bool, err error) {
 	ctx, cancel := context.WithTimeout(ctx, checkTimeout)
 	defer cancel()
@@ -188,7 +196,6 @@ func (r *jobRun) save(ctx context.Context) (more bool, err error) {
 	}
 	if finished {
 		r.Log.Info("refill finished", "job", r.Name, "workspaces", r.total)
-		return false, nil
 	}
-	return r.lease(ctx)
+	return !finished, nil
 }

@@ -1,30 +1,22 @@
 package refill
 
-import (
-	"context"
-
-	"parley/internal/sleep"
-)
+import "context"
 
 // RunOnce runs a job that an upgrade needs, once in the life of a cell, and then waits until ctx is done.
 // A new cell skips the job. Otherwise it starts when upgraded reports that no process of an earlier release
 // can undo its work. The stores count as complete meanwhile.
 func (j *Job) RunOnce(ctx context.Context, ready func(), upgraded func() bool) error {
 	ready()
-	for mayStart := false; ctx.Err() == nil; mayStart = upgraded() { // at first, the peers have not connected yet
-		s, err := j.requestOnce(ctx, mayStart)
-		switch {
-		case err != nil:
-		case s[j.Name.key("request")] != 0:
-			err = j.serve(ctx, s)
-		case s[j.Name.onceKey()] != 0:
-			<-ctx.Done()
+	var polled, finished bool
+	j.run(ctx, 0, func(ctx context.Context) (state, error) {
+		if finished {
+			return state{}, nil
 		}
-		if err != nil && ctx.Err() == nil {
-			j.Log.Warn("cannot start a refill; retrying", "job", j.Name, "err", err)
-		}
-		_ = sleep.For(ctx, checkInterval)
-	}
+		s, err := j.requestOnce(ctx, polled && upgraded()) // at first, the peers have not connected yet
+		polled = true
+		finished = err == nil && s[j.Name.onceKey()] != 0 && s[j.Name.key("request")] == 0
+		return s, err
+	})
 	return nil
 }
 

@@ -16,6 +16,8 @@ import (
 	"parley/cell/history"
 	"parley/cell/readstate"
 	"parley/internal/admission"
+	"parley/internal/background"
+	"parley/internal/backoff"
 	"parley/internal/problem"
 	"parley/internal/topology"
 	"parley/internal/wire/chat"
@@ -43,6 +45,7 @@ type Deps struct {
 	Files     *files.Service // nil if the cell has no files
 	Records   readstate.RecordStore
 	Admission *admission.Controller // nil admits every step
+	Jobs      *background.Registry  // paces the steps and lists their state; may be nil
 	Now       func() time.Time
 	Log       *slog.Logger
 }
@@ -51,10 +54,16 @@ type Deps struct {
 type Service struct {
 	deps    Deps
 	metrics metrics
+	runner  *background.Runner
 }
 
 // New returns a Service. One process of the cell must call Run.
-func New(d Deps) *Service { return &Service{deps: d, metrics: newMetrics()} }
+func New(d Deps) *Service {
+	return &Service{deps: d, metrics: newMetrics(), runner: background.New(background.Config{
+		Name: "erasure", Delay: pollInterval, Interval: pollInterval, Retry: backoff.Policy{First: minRetryDelay, Max: maxRetryDelay},
+		Leases: d.Directory, Holder: d.Process, LeaseTTL: leaseTTL, Registry: d.Jobs, Now: d.Now, Log: d.Log,
+	})}
+}
 
 // Order describes an erasure.
 type Order struct {

@@ -15,7 +15,9 @@ import (
 	"parley/cell/files"
 	"parley/cell/history"
 	"parley/cell/internal/erasure"
+	"parley/cell/pace"
 	"parley/cell/worker"
+	"parley/internal/background"
 	"parley/internal/celltest"
 	"parley/internal/ids"
 	"parley/internal/problem"
@@ -167,6 +169,27 @@ func TestJob_RetriesAFailedStepAndLetsAnImportContinue(t *testing.T) {
 	for from := range uint64(2) {
 		next := []channel.Imported{{Author: "bob", TS: int64(2000 + from), Text: "text"}}
 		f.ok(f.Servers.Import(t.Context(), channel.Import{Channel: topology.ChannelRef{Place: place, Channel: "old"}, From: 1000 + from, Messages: next}))
+	}
+}
+
+func TestRun_FinishesAJobAndReportsItsFailure(t *testing.T) {
+	t.Parallel()
+	f := newFixture(t)
+	f.importHistory(1000)
+	f.untilFailure.Store(10)
+	f.Must(f.service().Start(t.Context(), place, erasure.Order{User: "ann", Content: true}))
+	jobs := background.NewRegistry(pace.New(nil))
+	s := erasure.New(erasure.Deps{
+		Process: "gw", Directory: f.Cache, Channels: f, Records: f.DB.ReadState(), Jobs: jobs, Log: f.Log,
+		Now: func() time.Time { return time.Now().Add(time.Hour) },
+	})
+	testutil.Run(t, s.Run)
+	testutil.Eventually(t, "the job is done", func() bool {
+		status, err := s.Status(t.Context(), place, "ann")
+		return err == nil && status.Done && jobs.States()[0].Failures == 0
+	})
+	if state := jobs.States()[0]; !errors.Is(state.LastError, errInjected) {
+		t.Errorf("state: %+v, want the injected error", state)
 	}
 }
 

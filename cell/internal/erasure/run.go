@@ -1,55 +1,56 @@
 package erasure
 
 import (
-	"cmp"
 	"context"
+	"errors"
+	"fmt"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
 
 	"parley/internal/admission"
+	"parley/internal/background"
 	"parley/internal/problem"
-	"parley/internal/sleep"
 	"parley/internal/topology"
 )
 
 const (
-	pollInterval, retryDelay = time.Second, 5 * time.Second
-	stepTimeout              = 30 * time.Second
+	pollInterval                 = time.Second
+	minRetryDelay, maxRetryDelay = 5 * time.Second, 15 * time.Second
+	stepTimeout, leaseTTL        = 30 * time.Second, 30 * time.Second
 )
 
 // Run advances the jobs of the cell's workspaces until ctx is done.
 func (s *Service) Run(ctx context.Context, ready func()) error {
 	ready()
-	for delay := pollInterval; sleep.For(ctx, delay) == nil; {
-		began := time.Now()
-		switch advanced, err := s.Advance(ctx); {
-		case advanced: // jobs run at most half of the time, even if admission control does not throttle them
-			delay = min(time.Since(began), pollInterval)
-		case err != nil:
-			delay = retryDelay
-		default:
-			delay = pollInterval
+	s.runner.Run(ctx, func(ctx context.Context) error {
+		advanced, err := s.Advance(ctx)
+		if advanced {
+			s.runner.Wake()
 		}
-	}
+		return err
+	})
 	return nil
 }
 
 // Advance runs one step in each workspace that has a due job, and reports whether any succeeded. A failure
-// in one workspace does not stop the others; it returns the first.
-func (s *Service) Advance(ctx context.Context) (advanced bool, first error) {
+// in one workspace does not stop the others; it returns all of them.
+func (s *Service) Advance(ctx context.Context) (advanced bool, failures error) {
 	listing, cancel := context.WithTimeout(ctx, stepTimeout)
 	defer cancel()
-	places, first := s.deps.Directory.PlacesWithSetting(listing, queueName)
+	places, failures := s.deps.Directory.PlacesWithSetting(listing, queueName)
 	for _, p := range places {
-		ran, err := s.advanceWorkspace(ctx, p)
-		advanced, first = advanced || ran && err == nil, cmp.Or(first, err)
-		if err != nil && ctx.Err() == nil && !problem.Is(err, problem.Moved) && !problem.Is(err, problem.Exhausted) {
+		switch ran, err := s.advanceWorkspace(ctx, p); {
+		case err == nil:
+			advanced = advanced || ran
+		case !background.IsFailure(ctx, err): // a shutdown or another process's lease also stops the other workspaces
+			return advanced, err
+		case !problem.Is(err, problem.Moved) && !problem.Is(err, problem.Exhausted):
 			s.metrics.failures.Inc()
-			s.deps.Log.Warn("failed to erase a user's data; will retry", "workspace", p.Workspace, "err", err)
+			failures = errors.Join(failures, fmt.Errorf("workspace %s: %w", p.Workspace, err))
 		}
 	}
-	return advanced, first
+	return advanced, failures
 }
 
 func (s *Service) advanceWorkspace(ctx context.Context, p topology.Place) (ran bool, _ error) {
@@ -62,26 +63,22 @@ func (s *Service) advanceWorkspace(ctx context.Context, p topology.Place) (ran b
 	q, err := load[queue](ctx, s.deps.Directory, p, queueName)
 	for u, e := range q { // the random order keeps a failing job from blocking the others
 		if restart := e.Timeline != w.Timeline; restart || e.Due <= s.deps.Now().UnixMicro() {
-			return s.admitStep(ctx, p, u, restart)
+			return true, s.runner.WithLease(ctx, func(ctx context.Context) error { // steps may run concurrently
+				return s.deps.Jobs.Pace(ctx, func() error { return s.admitStep(ctx, p, u, restart) })
+			})
 		}
 	}
 	return false, err
 }
 
-// admitStep runs a step as bulk work, so that admission control throttles it before users' requests. Steps
-// may run concurrently, so the lease only avoids duplicate work.
-func (s *Service) admitStep(ctx context.Context, p topology.Place, u topology.UserID, restart bool) (ran bool, _ error) {
-	if s.deps.Process != "" {
-		if leased, err := s.deps.Directory.Lease(ctx, "erasure", s.deps.Process, s.deps.Now(), stepTimeout); !leased {
-			return false, err
-		}
-	}
+// admitStep runs a step as bulk work, so that admission control throttles it before users' requests.
+func (s *Service) admitStep(ctx context.Context, p topology.Place, u topology.UserID, restart bool) error {
 	ticket, err := s.deps.Admission.Admit(ctx, admission.Bulk, admission.Request{Workspace: p.Workspace, User: "erasure", Followup: true})
 	if err != nil {
-		return false, err
+		return err
 	}
 	defer ticket.Done(0)
-	return true, s.runStep(ctx, p, u, restart)
+	return s.runStep(ctx, p, u, restart)
 }
 
 type metrics struct{ messages, failures prometheus.Counter }

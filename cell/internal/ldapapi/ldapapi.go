@@ -15,16 +15,19 @@ import (
 	"parley/cell/directory"
 	"parley/cell/internal/provision"
 	"parley/cell/internal/route"
+	"parley/internal/background"
+	"parley/internal/backoff"
 	"parley/internal/outbound"
 	"parley/internal/topology"
 	"parley/internal/wire/chat"
 )
 
-// Deps holds the dependencies of a Service. All are required.
+// Deps holds the dependencies of a Service. All but Jobs are required.
 type Deps struct {
 	Directory *directory.Cache
 	Provision *provision.Service
-	Dialer    outbound.Dialer // must refuse the addresses that owners may not choose
+	Dialer    outbound.Dialer      // must refuse the addresses that owners may not choose
+	Jobs      *background.Registry // lists the state of the synchronization
 	Now       func() time.Time
 	Log       *slog.Logger
 }
@@ -33,6 +36,7 @@ type Deps struct {
 type Service struct {
 	deps    Deps
 	metrics metrics
+	runner  *background.Runner
 	// requestTimeout limits the LDAP operations of a sign-in or a test, so that the API can report a timeout before its own.
 	requestTimeout time.Duration
 
@@ -42,7 +46,13 @@ type Service struct {
 
 // New returns a Service. It synchronizes only while Run is running.
 func New(d Deps) *Service {
-	return &Service{deps: d, metrics: newMetrics(), requestTimeout: 6 * time.Second, requests: map[topology.WorkspaceID]int{}}
+	return &Service{
+		deps: d, metrics: newMetrics(), requestTimeout: 6 * time.Second, requests: map[topology.WorkspaceID]int{},
+		runner: background.New(background.Config{ // each workspace has its own lease; see claim
+			Name: "ldap", Delay: pollInterval, Interval: pollInterval, Retry: backoff.Policy{First: pollInterval, Max: storeTimeout},
+			RetryWindow: retryInterval + time.Minute, Registry: d.Jobs, Now: d.Now, Log: d.Log,
+		}),
+	}
 }
 
 // Register adds the routes, unless s is nil.

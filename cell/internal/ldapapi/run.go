@@ -6,15 +6,14 @@ import (
 	"crypto/rand"
 	"errors"
 	"fmt"
-	"sync"
 	"time"
 
 	"golang.org/x/sync/errgroup"
 
 	"parley/cell/directory"
 	"parley/cell/internal/provision"
+	"parley/internal/background"
 	"parley/internal/problem"
-	"parley/internal/sleep"
 	"parley/internal/topology"
 	"parley/internal/wire/chat"
 )
@@ -29,6 +28,7 @@ const (
 	// retryInterval replaces a longer interval after a failed run.
 	retryInterval = 5 * time.Minute
 	// idleFactor is the shortest delay before the next run, as a multiple of the last one's duration, up to retryInterval.
+	// It protects the LDAP server.
 	idleFactor = 4
 )
 
@@ -39,18 +39,18 @@ func (s *Service) Run(ctx context.Context, ready func()) error {
 	ready()
 	var runs errgroup.Group
 	runs.SetLimit(maxRuns)
-	for sleep.For(ctx, pollInterval) == nil {
+	s.runner.Run(ctx, func(ctx context.Context) error {
 		query, cancel := context.WithTimeout(ctx, storeTimeout)
+		defer cancel()
 		places, err := s.deps.Directory.PlacesWithDueLDAPSync(query, s.deps.Now())
-		cancel()
-		s.logRetry(ctx, "", err)
 		for _, p := range places {
 			runs.TryGo(func() error { // otherwise the next poll finds the workspace again
-				s.logRetry(ctx, p.Workspace, s.runIfDue(ctx, p))
+				s.reportFailure(ctx, p.Workspace, s.runIfDue(ctx, p))
 				return nil
 			})
 		}
-	}
+		return err
+	})
 	return runs.Wait()
 }
 
@@ -59,9 +59,10 @@ func isInterruption(err error) bool {
 	return problem.Is(err, problem.Moved) || problem.Is(err, problem.Unavailable) || problem.Is(err, problem.Unknown)
 }
 
-func (s *Service) logRetry(ctx context.Context, ws topology.WorkspaceID, err error) {
-	if err != nil && ctx.Err() == nil && !isInterruption(err) {
+func (s *Service) reportFailure(ctx context.Context, ws topology.WorkspaceID, err error) {
+	if background.IsFailure(ctx, err) && !isInterruption(err) {
 		s.deps.Log.Warn("failed to synchronize with an LDAP server; will retry", "workspace", ws, "err", err)
+		s.runner.Record(ctx, fmt.Errorf("workspace %s: %w", ws, err))
 	}
 }
 
@@ -89,7 +90,7 @@ func (s *Service) runIfDue(ctx context.Context, p topology.Place) error {
 	}
 	result.FinishedTS = chat.Timestamp(s.deps.Now().UnixMicro())
 	if !j.DryRun {
-		s.logRetry(ctx, p.Workspace, err)
+		s.reportFailure(ctx, p.Workspace, err)
 		if result.Outcome == chat.LDAPNeedsConfirmation {
 			s.deps.Log.Warn("an LDAP synchronization would deactivate more than a fifth of the users and needs confirmation", "workspace", p.Workspace)
 		}
@@ -137,18 +138,14 @@ func (j *job) checkCurrent(st state) error {
 	return nil
 }
 
-// keepLease renews the lease until that fails or ctx is done.
-func (s *Service) keepLease(ctx context.Context, j *job) (err error) {
-	for err == nil && sleep.For(ctx, renewInterval) == nil {
-		err = s.updateSchedule(ctx, j.place, func(ctx context.Context, tx *directory.Tx, st state) error {
-			if err := j.checkCurrent(st); err != nil {
-				return err
-			}
-			st.expires = s.deps.Now().Add(leaseTTL).UnixMicro()
-			return putSchedule(ctx, tx, st)
-		})
-	}
-	return err
+func (s *Service) renew(ctx context.Context, j *job) error {
+	return s.updateSchedule(ctx, j.place, func(ctx context.Context, tx *directory.Tx, st state) error {
+		if err := j.checkCurrent(st); err != nil {
+			return err
+		}
+		st.expires = s.deps.Now().Add(leaseTTL).UnixMicro()
+		return putSchedule(ctx, tx, st)
+	})
 }
 
 func (s *Service) release(ctx context.Context, tx *directory.Tx, j *job) error {
@@ -160,10 +157,7 @@ func (s *Service) release(ctx context.Context, tx *directory.Tx, j *job) error {
 func (s *Service) synchronize(ctx context.Context, j *job) (chat.LDAPRun, error) {
 	ctx, cancel := context.WithTimeoutCause(ctx, runTimeout, errServer("the run took longer than %v; the next one continues it", runTimeout))
 	defer cancel()
-	ctx, stop := context.WithCancelCause(ctx)
-	var renewal sync.WaitGroup
-	renewal.Go(func() { stop(s.keepLease(ctx, j)) })
-	defer renewal.Wait()
+	ctx, stop := background.KeepAlive(ctx, renewInterval, func(ctx context.Context) error { return s.renew(ctx, j) })
 	defer stop(nil)
 	stopIfSuperseded := func() {
 		st, err := s.load(ctx, j.place)

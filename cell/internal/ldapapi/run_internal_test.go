@@ -59,6 +59,17 @@ func TestSync_IncompleteResponseDeactivatesNobody(t *testing.T) {
 	f.want("audit log", f.audited(), "ldap.sync ldap.sync_stopped ldap.update")
 }
 
+func TestRun_ReportsAFailedSynchronizationUntilItsRetry(t *testing.T) {
+	f := newFixture(t, staff()...)
+	f.server.fail(faults{down: true})
+	testutil.Run(t, f.Run)
+	testutil.Eventually(t, "the job is failing", func() bool { return f.runner.State().Failures == 1 })
+	testutil.Eventually(t, "the result is stored", func() bool { return must(f.status(f.ctx, place)).LastRun != nil })
+	f.server.fail(faults{})
+	f.advance(2 * retryInterval)
+	testutil.Eventually(t, "the job has recovered", func() bool { return f.runner.State().Failures == 0 })
+}
+
 func TestSync_DryRunAndConfirmation(t *testing.T) {
 	f := newFixture(t, staff()...)
 	f.config.Enabled = false
