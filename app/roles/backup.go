@@ -160,8 +160,8 @@ func (w *cell) wireBackup(source *replica.Source) (*backup.Service, error) {
 	}
 	w.closers = append(w.closers, func() error { location.Close(); return nil })
 	s := backup.NewService(w.Backup.policy(), backup.Deps{
-		Process: w.rosterConfig().Name, Region: w.Region, Location: location, Recipients: recipients, Directory: w.cached, Client: source.BackupClient,
-		Bus: w.bus, Activity: w.backupActivity(), Pacer: w.pacer, Now: time.Now, Log: w.log,
+		Process: w.leaseHolder(), Region: w.Region, Location: location, Recipients: recipients, Directory: w.cached,
+		Client: source.BackupClient, Bus: w.bus, Activity: w.backupActivity(), Pacer: w.pacer, Jobs: w.jobs, Now: time.Now, Log: w.log,
 	})
 	w.metrics.newRegistry("backup").MustRegister(s.Collectors()...)
 	w.add(lifecycle.Part{Name: "backup", Run: s.Run})

@@ -31,6 +31,7 @@ import (
 	"parley/cell/unread"
 	"parley/internal/admin"
 	"parley/internal/admission"
+	"parley/internal/background"
 	"parley/internal/checkpoint"
 	"parley/internal/failpoint"
 	"parley/internal/h3"
@@ -156,6 +157,7 @@ type cell struct {
 	metrics  *metricSet
 	tracer   *tracing.Tracer
 	pacer    *pace.Pacer
+	jobs     *background.Registry
 	activity *backup.Activity // nil without continuous backup
 
 	storeID   regions.StoreID
@@ -173,7 +175,7 @@ type cell struct {
 
 	admission    *admission.Controller // nil without gateways
 	usageMetrics *usageMetrics         // nil without gateways
-	cores        int                   // GOMAXPROCS at startup, because the pacer raises it during bulk work
+	cores        int                   // GOMAXPROCS at startup, because processorBoost raises it while the process is saturated
 
 	*stores
 	cached    *directory.Cache
@@ -314,8 +316,9 @@ func (w *cell) prepare(ctx context.Context) (err error) {
 // serveStores runs the cell's components. It returns a *storeFault if the stores are not the cell's.
 func (w *cell) serveStores(ctx context.Context, ready func()) error {
 	for _, wire := range []func() error{
-		w.wireRegistry, w.wireAdmission, w.wireStoreCheck, w.wireCheckpoints, w.wireReadStateMonitor, w.wireCluster, w.wireCacheMetrics, w.wireSender,
-		w.wireLossMonitors, w.wireServers, func() error { return w.wireFiles(ctx) }, w.wireNotifications, w.wireServices, w.wireWorkers, w.wireGateways,
+		w.wireRegistry, w.wireAdmission, w.wireJobs, w.wireStoreCheck, w.wireCheckpoints, w.wireReadStateMonitor, w.wireCluster,
+		w.wireCacheMetrics, w.wireSender, w.wireLossMonitors, w.wireServers, func() error { return w.wireFiles(ctx) },
+		w.wireNotifications, w.wireServices, w.wireWorkers, w.wireGateways,
 	} {
 		if err := wire(); err != nil {
 			return err
@@ -350,13 +353,19 @@ func (w *cell) wireServers() error {
 	return nil
 }
 
-// rosterConfig returns the roster configuration. With shared stores it includes the process name,
-// so that only one process handles leftover outbox entries.
-func (w *cell) rosterConfig() roster.Config {
+// wireJobs sets up the registry of the process's background jobs.
+func (w *cell) wireJobs() error {
+	w.jobs = background.NewRegistry(w.pacer)
+	return w.metrics.newRegistry("background jobs").Register(w.jobs)
+}
+
+// leaseHolder returns the name under which this process leases background jobs. It is empty unless processes
+// share the stores.
+func (w *cell) leaseHolder() string {
 	if !w.sharedStores() {
-		return roster.Config{}
+		return ""
 	}
-	return roster.Config{Name: w.name()}
+	return w.name()
 }
 
 func (w *cell) addSwitch(name string, parts func() ([]lifecycle.Part, error)) {
@@ -428,7 +437,7 @@ func (w *cell) wireServices() error {
 	marks := w.forwardedMarks()
 	w.unread = unread.New(w.cached, w.servers, marks, w.bus)
 	w.inbox = &inbox.Service{Directory: w.cached, Channels: w.servers, Store: marks, Unread: w.unread, Bus: w.bus, Now: time.Now}
-	w.roster = roster.New(w.rosterConfig(), w.cached, w.servers, w.bus, time.Now, w.log)
+	w.roster = roster.New(roster.Config{Name: w.leaseHolder(), Jobs: w.jobs}, w.cached, w.servers, w.bus, time.Now, w.log)
 	w.add(lifecycle.Part{Name: "roster", Run: w.roster.Run})
 	moves, source := w.wireMoves(w.trackedMarks(), w.readers)
 	standbys, err := w.wireStandbys(moves.Target())
@@ -441,7 +450,7 @@ func (w *cell) wireServices() error {
 		Files: w.files, Notify: w.notify, Retention: w.wireRetention(),
 		Roles: w.cached, Exports: &export.Service{Directory: w.cached, Channels: w.servers, Now: time.Now},
 		Marks: marks, Search: &w.searches, Rebuild: w.rebuilder(w.index), Keys: w.registry.Keys, Now: time.Now, Log: w.log,
-		Moves: moves, Source: source, Standbys: standbys, Presence: w.presence, Tracer: w.tracer, Admission: w.admission,
+		Moves: moves, Source: source, Standbys: standbys, Presence: w.presence, Tracer: w.tracer, Admission: w.admission, Jobs: w.jobs,
 	}
 	for _, add := range []func(*api.Deps) error{w.addAccounts, w.addSSO, w.addLDAP, w.addLinkPreviews, w.addBots, w.addBotEvents, w.addBackup(source)} {
 		if err := add(&deps); err != nil {

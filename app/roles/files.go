@@ -98,14 +98,14 @@ func (w *cell) openBlobs() (blob.Store, error) { //nolint:ireturn // the configu
 func (w *cell) wireFiles(context.Context) (err error) {
 	deps := files.Deps{
 		Directory: w.cached, Channels: w.servers, Changes: worker.FromLog(w.messages), Limiter: throttle.New(w.pacer.Idle),
-		Now: time.Now, Log: w.log, Metrics: w.metrics.newRegistry("files"),
+		Jobs: w.jobs, Now: time.Now, Log: w.log, Metrics: w.metrics.newRegistry("files"),
 	}
 	if len(w.Gateways) > 0 {
 		if deps.Blobs, err = w.openBlobs(); err != nil {
 			return err
 		}
 	}
-	w.files = files.New(files.Config{FileBytesMax: w.Files.FileBytesMax, QuotaBytes: w.Files.QuotaBytes, Name: w.rosterConfig().Name}, deps)
+	w.files = files.New(files.Config{FileBytesMax: w.Files.FileBytesMax, QuotaBytes: w.Files.QuotaBytes, Name: w.leaseHolder()}, deps)
 	w.add(lifecycle.Part{Name: "files", Run: w.files.Run})
 	if w.Files.usesS3() && len(w.Gateways) > 0 {
 		w.add(lifecycle.Part{Name: "file store check", Run: func(ctx context.Context, ready func()) error {

@@ -33,7 +33,7 @@ func (w *cell) wirePurger() error {
 		return err
 	}
 	s.Files = w.files
-	cfg := purger.Config{Name: w.rosterConfig().Name}
+	cfg := purger.Config{Name: w.leaseHolder(), Jobs: w.jobs}
 	p := purger.New(cfg, w.cached, w.roster, s, time.Now, w.log)
 	if err := w.metrics.newRegistry("purge").Register(p); err != nil {
 		return err

@@ -86,7 +86,9 @@ func (w *cell) addTokenizerUpgrade() {
 }
 
 func (w *cell) refillJob(name refill.JobName, step func(context.Context, topology.Place, string) (string, error)) *refill.Job {
-	return &refill.Job{Name: name, Step: step, Process: w.name(), Directory: w.directory, Log: w.log, Places: w.placesWithData}
+	return &refill.Job{
+		Name: name, Step: step, Process: w.name(), Directory: w.directory, Jobs: w.jobs, Log: w.log, Places: w.placesWithData,
+	}
 }
 
 func (w *cell) reindexJob(name refill.JobName, index search.Index) *refill.Job {

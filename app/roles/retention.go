@@ -11,8 +11,8 @@ import (
 // gateways runs one, but only one of them sweeps at a time.
 func (w *cell) wireRetention() *retention.Service {
 	s := retention.New(retention.Deps{
-		Process: w.rosterConfig().Name, Directory: w.cached, Channels: w.servers, Files: w.files, Now: time.Now, Log: w.log,
-		DeletePreviews: w.cached.DeleteLinkPreviewsBefore,
+		Process: w.leaseHolder(), Directory: w.cached, Channels: w.servers, Files: w.files, Now: time.Now, Log: w.log,
+		DeletePreviews: w.cached.DeleteLinkPreviewsBefore, Jobs: w.jobs,
 	})
 	w.metrics.newRegistry("retention").MustRegister(s.Collectors()...)
 	w.add(lifecycle.Part{Name: "retention", Run: s.Run})
