@@ -192,6 +192,10 @@ func tryEnqueue[K any](queue chan K, k K) {
 // current data whenever it is available.
 func (c *Cache) Fresh() *Fresh { return &Fresh{Cache: c} }
 
+// Uncached returns the directory behind the cache. Unlike those of Fresh, its reads fail during a database outage. Use it
+// only to read, because its writes may not invalidate this cache.
+func (c *Cache) Uncached() *Directory { return c.Directory }
+
 // Workspace returns the workspace's row.
 func (c *Cache) Workspace(ctx context.Context, ws topology.WorkspaceID) (Workspace, error) {
 	return c.workspaces.get(ws, func() (Workspace, error) { return c.Directory.Workspace(ctx, ws) })
