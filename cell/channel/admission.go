@@ -23,9 +23,8 @@ const KnownMax = time.Minute
 // new member can post immediately. No entry that all posts to a channel depend on has a TTL,
 // because its expiry would block every post to a busy channel on a slow directory.
 type admissionCache struct {
-	dir      Directory
-	mutable  MutableDirectory // dir, or nil if its channels have no rules
-	embedded bool             // see EmbeddedDirectory
+	dir      completeDirectory
+	embedded bool // see EmbeddedDirectory
 	now      func() time.Time
 
 	mu              sync.Mutex
@@ -49,11 +48,9 @@ type memberID struct {
 	user topology.UserID
 }
 
-func newAdmissionCache(d Directory, now func() time.Time) *admissionCache {
-	mutable, _ := d.(MutableDirectory)
-	local, ok := d.(EmbeddedDirectory)
+func newAdmissionCache(d completeDirectory, now func() time.Time) *admissionCache {
 	return &admissionCache{
-		dir: d, mutable: mutable, embedded: ok && local.IsEmbedded(), now: now, openPlaces: map[topology.Place]struct{}{}, infos: map[topology.ChannelRef]Info{},
+		dir: d, embedded: d.IsEmbedded(), now: now, openPlaces: map[topology.Place]struct{}{}, infos: map[topology.ChannelRef]Info{},
 		members: map[memberID]time.Time{}, channelVersions: map[topology.ChannelRef]uint64{},
 		unreplicated: map[topology.Place]struct{}{}, copies: map[topology.Place]struct{}{},
 	}

@@ -25,7 +25,7 @@ const (
 func (s *Server) admit(ctx context.Context, sh *shard, p Post) (Info, error) {
 	info, err := s.admitAmendment(ctx, sh, p.Channel, p.Author, membersAndApps)
 	switch {
-	case err != nil || info.refusal != nil || s.admission.mutable == nil:
+	case err != nil || info.refusal != nil:
 	case s.recipientDeactivated(ctx, p, info):
 		info.refusal = problem.New(problem.Conflict, "the conversation is read-only because the other user is deactivated; an admin can restore the account")
 	case info.Closed:
@@ -34,7 +34,7 @@ func (s *Server) admit(ctx context.Context, sh *shard, p Post) (Info, error) {
 		}
 	case info.Announcement && (p.Root == "" || p.Broadcast) && !slices.Contains(strings.Fields(info.Posters), string(p.Author)):
 		var allowed bool
-		if allowed, err = s.admission.mutable.IsAdmin(ctx, p.Channel.Place, p.Author); !allowed {
+		if allowed, err = s.dir.IsAdmin(ctx, p.Channel.Place, p.Author); !allowed {
 			info.refusal = problem.New(problem.Denied, "only admins and designated users can post in this announcement channel; reply in a thread instead")
 		}
 	}
@@ -47,11 +47,7 @@ func (s *Server) recipientDeactivated(ctx context.Context, p Post, info Info) bo
 	if other == p.Author {
 		other = info.Pair[1]
 	}
-	if other == "" {
-		return false
-	}
-	accounts, ok := s.admission.mutable.(AccountDirectory)
-	return ok && accounts.IsDeactivated(ctx, p.Channel.Place, other)
+	return other != "" && s.dir.IsDeactivated(ctx, p.Channel.Place, other)
 }
 
 // writers states who may make a write.
@@ -84,11 +80,10 @@ func (s *Server) checkWriter(ctx context.Context, sh *shard, ref topology.Channe
 		return false, nil
 	}
 	refusal := sh.checkMember(ctx, ref, info, u)
-	apps, ok := s.admission.mutable.(AppDirectory)
-	if !ok || who != membersAndApps || info.Private || info.Direct || !problem.Is(refusal, problem.Denied) {
+	if who != membersAndApps || info.Private || info.Direct || !problem.Is(refusal, problem.Denied) {
 		return false, refusal
 	}
-	if allowed, err := apps.PostsWithoutJoining(ctx, ref.Place, u); allowed || err != nil {
+	if allowed, err := s.dir.PostsWithoutJoining(ctx, ref.Place, u); allowed || err != nil {
 		return allowed, err
 	}
 	return false, refusal
@@ -127,7 +122,7 @@ func (s *Server) admitAmendment(ctx context.Context, sh *shard, ref topology.Cha
 // reopen opens a direct conversation for all members. It runs before the post commits, so a crash
 // can leave a conversation open without a new message, but never closed with one.
 func (s *Server) reopen(ctx context.Context, p Post) error {
-	opened, err := s.admission.mutable.Reopen(ctx, p.Channel, p.Author)
+	opened, err := s.dir.Reopen(ctx, p.Channel, p.Author)
 	for _, u := range opened {
 		s.deps.Bus.Publish(router.UserTopic(u), router.Notice{Kind: router.NoticeURev, Channel: p.Channel.Channel}.Encode())
 	}

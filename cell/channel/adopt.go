@@ -119,11 +119,7 @@ func (c *admissionCache) checkCopying(ctx context.Context, p topology.Place) err
 			return err
 		}
 	}
-	copying := c.dir.Copying
-	if fresh, ok := c.dir.(FreshCopyChecker); ok {
-		copying = fresh.CopyingNow
-	}
-	ok, err := copying(ctx, p)
+	ok, err := c.dir.CopyingNow(ctx, p)
 	if err != nil {
 		return err
 	}

@@ -170,6 +170,18 @@ type Directory interface {
 	UsersByName(ctx context.Context, p topology.Place, names []string) (map[string]topology.UserID, error)
 }
 
+// completeDirectory is everything that a server calls. Directory is released and cannot grow, so new methods go here.
+type completeDirectory interface {
+	Directory
+	MutableDirectory
+	AccountDirectory
+	AppDirectory
+	EmbeddedDirectory
+	FreshCopyChecker
+	GroupDirectory
+	PermissionDirectory
+}
+
 // Info holds the fields of a channel's directory row that a channel server needs.
 type Info struct {
 	Number    uint64 // 40 bits, unique in the workspace

@@ -40,6 +40,8 @@ type Expirer interface {
 	Expire(ctx context.Context, e Expiration) (Expired, error)
 }
 
+var _ Expirer = (*Server)(nil)
+
 // Expire removes about 500 of the oldest posts that are due. It writes nothing if there are none, or
 // while the channel is hidden for an import. After a failover, Messages may omit a batch.
 func (c *Cluster) Expire(ctx context.Context, e Expiration) (Expired, error) {

@@ -76,9 +76,7 @@ func (sh *shard) invalidateBefore(m Member) {
 		sh.members.invalidate(m.Channel)
 		fallthrough
 	case change.Updated:
-		if admission.mutable != nil {
-			admission.mutable.Invalidate(m.Channel)
-		}
+		sh.s.dir.Invalidate(m.Channel)
 		admission.invalidate(m.Channel, "")
 	default:
 	}

@@ -317,9 +317,7 @@ const maxPrefetchDelay = 5 * time.Millisecond
 // memberLoadLoop loads member lists one at a time until ctx is canceled. Each load also caches
 // everything else needed to admit a post during a directory outage.
 func (s *Server) memberLoadLoop(ctx context.Context) {
-	if dir := s.admission.mutable; dir != nil {
-		defer dir.Watch(s.directoryChanged)()
-	}
+	defer s.dir.Watch(s.directoryChanged)()
 	for {
 		select {
 		case w := <-s.memberLoads:
@@ -359,7 +357,7 @@ func (s *Server) fetchMembers(ctx context.Context, ref topology.ChannelRef) (us 
 	if s.deps.Standby != nil {
 		_, _ = s.waitsForStandby(ctx, ref.Place) // only warms the cache
 	}
-	return s.deps.Directory.Members(ctx, ref, maxListMembers)
+	return s.dir.Members(ctx, ref, maxListMembers)
 }
 
 // checkMember returns an error unless u is a member of the channel.

@@ -26,16 +26,15 @@ const maxKeywordAudiences = 50
 // resolveMentions returns the Mentions of a change with p's text; see package mention. Keywords do
 // not apply in direct conversations, where every message has a badge.
 func (sh *shard) resolveMentions(ctx context.Context, p Post, direct bool) ([]topology.UserID, error) {
-	named, index, err := namedMentions(ctx, sh.s.deps.Directory, p)
-	groups, ok := sh.s.deps.Directory.(GroupDirectory)
-	if err != nil || !ok {
-		return named, err
+	named, index, err := namedMentions(ctx, sh.s.dir, p)
+	if err != nil {
+		return nil, err
 	}
 	e := expansion{members: &sh.members, channel: p.Channel, author: p.Author, room: mention.ExpandedMax}
 	e.entries = slices.DeleteFunc(slices.Clone(named), mention.IsAudience)
 	for _, entry := range named {
 		if id, ok := mention.GroupID(entry); ok {
-			if err := e.addGroup(ctx, groups, index, id); err != nil {
+			if err := e.addGroup(ctx, sh.s.dir, index, id); err != nil {
 				return nil, err
 			}
 		}
@@ -46,9 +45,8 @@ func (sh *shard) resolveMentions(ctx context.Context, p Post, direct bool) ([]to
 	return e.entries, nil
 }
 
-// namedMentions returns the entries for the users, groups and channel that p's text names. The index is nil
-// unless dir is a GroupDirectory.
-func namedMentions(ctx context.Context, dir Directory, p Post) (_ []topology.UserID, index *mention.Index, err error) {
+// namedMentions returns the entries for the users, groups and channel that p's text names.
+func namedMentions(ctx context.Context, dir completeDirectory, p Post) (_ []topology.UserID, index *mention.Index, err error) {
 	m := findMentions(p.Text)
 	var found map[string]topology.UserID
 	if len(m.names) > 0 {
@@ -56,13 +54,10 @@ func namedMentions(ctx context.Context, dir Directory, p Post) (_ []topology.Use
 			return nil, nil, err
 		}
 	}
-	if groups, ok := dir.(GroupDirectory); ok {
-		if index, err = groups.MentionIndex(ctx, p.Channel.Place); err != nil {
-			return nil, nil, err
-		}
-		found = m.withGroups(found, index)
+	if index, err = dir.MentionIndex(ctx, p.Channel.Place); err != nil {
+		return nil, nil, err
 	}
-	return m.resolve(found), index, nil
+	return m.resolve(m.withGroups(found, index)), index, nil
 }
 
 // withGroups adds the audiences of the user groups that m names to found, which may be nil.

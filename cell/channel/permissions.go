@@ -27,24 +27,24 @@ type PermissionDirectory interface {
 // CheckMentions returns the error with which a server would now refuse the mentions in p, if p does not
 // go to a direct conversation. It is for callers that accept text and post it later.
 func CheckMentions(ctx context.Context, dir Directory, p Post) error {
-	named, _, err := namedMentions(ctx, dir, p)
+	complete := adaptDirectory(dir)
+	named, _, err := namedMentions(ctx, complete, p)
 	if err != nil {
 		return err
 	}
-	return checkMayNotify(ctx, dir, p.Channel.Place, p.Author, named)
+	return checkMayNotify(ctx, complete, p.Channel.Place, p.Author, named)
 }
 
 // checkMayNotify returns an error if mentions include the whole channel and u may not notify it.
-func checkMayNotify(ctx context.Context, dir Directory, p topology.Place, u topology.UserID, mentions []topology.UserID) error {
-	source, ok := dir.(PermissionDirectory)
-	if !ok || !slices.Contains(mentions, change.MentionAll) {
+func checkMayNotify(ctx context.Context, dir completeDirectory, p topology.Place, u topology.UserID, mentions []topology.UserID) error {
+	if !slices.Contains(mentions, change.MentionAll) {
 		return nil
 	}
-	rules, err := source.Permissions(ctx, p)
+	rules, err := dir.Permissions(ctx, p)
 	if err != nil || rules.NotifyEveryone == chat.AllowEveryone {
 		return err
 	}
-	if allowed, err := source.HasLevel(ctx, p, u, rules.NotifyEveryone); allowed || err != nil {
+	if allowed, err := dir.HasLevel(ctx, p, u, rules.NotifyEveryone); allowed || err != nil {
 		return err
 	}
 	who := "only admins can"
@@ -64,11 +64,10 @@ type editRefusals struct {
 func (op *amendOp) prepareEdit(ctx context.Context) (err error) {
 	sh := op.channel.sh
 	op.mentions, err = sh.resolveMentions(ctx, Post{Channel: op.Channel, Author: op.User, Text: op.Text}, op.info.Direct)
-	source, ok := sh.s.deps.Directory.(PermissionDirectory)
-	if err != nil || !ok {
+	if err != nil {
 		return err
 	}
-	rules, err := source.Permissions(ctx, op.Channel.Place)
+	rules, err := sh.s.dir.Permissions(ctx, op.Channel.Place)
 	if err != nil {
 		return err
 	}
@@ -79,7 +78,7 @@ func (op *amendOp) prepareEdit(ctx context.Context) (err error) {
 		}
 	}
 	if !op.info.Direct {
-		op.refusals.mention = checkMayNotify(ctx, sh.s.deps.Directory, op.Channel.Place, op.User, op.mentions)
+		op.refusals.mention = checkMayNotify(ctx, sh.s.dir, op.Channel.Place, op.User, op.mentions)
 	}
 	return nil
 }

@@ -17,6 +17,8 @@ type BarrierPeer interface {
 	Barrier(ctx context.Context, places []topology.Place) ([]topology.Shard, error)
 }
 
+var _ BarrierPeer = (*Server)(nil)
+
 // Barrier makes all channel servers act on the stored rows of the given workspaces. Call it after
 // storing a change of role or of the standby's status. When it returns nil:
 //

@@ -77,7 +77,7 @@ func (cp *commitPipeline) park(ds []*parkedDraft) {
 // groupForStandby groups drafts by workspace, so that a slow standby delays no other. A draft with files is alone,
 // because the standby must fetch their content first.
 func (cp *commitPipeline) groupForStandby(ds []*parkedDraft) (groups [][]*parkedDraft) {
-	_, canBatch := cp.s.deps.Standby.(BatchStandby)
+	canBatch := cp.s.batchStandby != nil
 	indexes := map[topology.Place]int{}
 	for _, d := range ds {
 		place := d.channel.ref.Place
