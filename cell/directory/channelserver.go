@@ -21,14 +21,35 @@ type Rows interface {
 	OpenConversation(ctx context.Context, ref topology.ChannelRef, u, by topology.UserID) ([]topology.UserID, error)
 }
 
-// channelAdapter implements channel.Directory on top of Rows.
-type channelAdapter struct{ Rows }
+// botReader is the part of the directory that stores bots.
+type botReader interface {
+	Bot(ctx context.Context, p topology.Place, id topology.UserID) (Bot, error)
+}
 
-var (
-	_ channel.MutableDirectory = channelAdapter{}
-	_ channel.AccountDirectory = channelAdapter{}
-	_ channel.AppDirectory     = channelAdapter{}
-)
+// channelAdapter implements channel.Directory on top of Rows.
+type channelAdapter struct {
+	Rows
+
+	bots botReader // nil if Rows has no bots
+}
+
+// cachedChannelAdapter is the channelAdapter of a Fresh. It adds user groups, keywords and permissions.
+type cachedChannelAdapter struct {
+	channelAdapter
+
+	cache *Cache
+	fresh *Fresh // the same value as Rows
+}
+
+var _ interface {
+	channel.MutableDirectory
+	channel.AccountDirectory
+	channel.AppDirectory
+	channel.EmbeddedDirectory
+	channel.FreshCopyChecker
+	channel.GroupDirectory
+	channel.PermissionDirectory
+} = cachedChannelAdapter{}
 
 // ForChannels adapts r for channel servers. They cache results themselves for the maximum allowed
 // time, so calls go to the database, except for checking whether a workspace is open. During an
@@ -37,16 +58,22 @@ var (
 //nolint:ireturn // the consumer defines this interface
 func ForChannels(r Rows) channel.Directory {
 	if f, ok := r.(*Fresh); ok {
-		return cachedChannelAdapter{channelAdapter{&Fresh{Cache: f.Cache, callerTTL: channel.KnownMax}}, f.Cache}
+		fresh := &Fresh{Cache: f.Cache, callerTTL: channel.KnownMax}
+		return cachedChannelAdapter{channelAdapter{fresh, fresh}, f.Cache, fresh}
 	}
-	return channelAdapter{r}
+	bots, _ := r.(botReader)
+	return channelAdapter{r, bots}
 }
 
-// Open reports whether the workspace is open at p's generation. Unless fresh is set, a true result
-// may come from the cache. A false result always comes from the database.
-func (f channelAdapter) Open(ctx context.Context, p topology.Place, fresh bool) (bool, error) {
-	if known, ok := f.Rows.(*Fresh); ok && !fresh {
-		if open, err := openAt(p)(known.Cache.Workspace(ctx, p.Workspace)); open || err != nil {
+// Open reports whether the workspace is open at p's generation.
+func (f channelAdapter) Open(ctx context.Context, p topology.Place, _ bool) (bool, error) {
+	return openAt(p)(f.Workspace(ctx, p.Workspace))
+}
+
+// Open may return a true result from the cache, unless fresh is set. A false result always comes from the database.
+func (f cachedChannelAdapter) Open(ctx context.Context, p topology.Place, fresh bool) (bool, error) {
+	if !fresh {
+		if open, err := openAt(p)(f.cache.Workspace(ctx, p.Workspace)); open || err != nil {
 			return open, err
 		}
 	}
@@ -61,6 +88,11 @@ func (f channelAdapter) Copying(ctx context.Context, p topology.Place) (bool, er
 		return false, nil
 	}
 	return err == nil && w.State == StateCopy && w.Generation == p.Generation, err
+}
+
+// CopyingNow implements channel.FreshCopyChecker.
+func (f cachedChannelAdapter) CopyingNow(ctx context.Context, p topology.Place) (bool, error) {
+	return channelAdapter{Rows: f.cache.Uncached()}.Copying(ctx, p)
 }
 
 func openAt(p topology.Place) func(Workspace, error) (bool, error) {
@@ -107,27 +139,30 @@ func (f channelAdapter) IsAdmin(ctx context.Context, p topology.Place, u topolog
 	return user.Admin, err
 }
 
-// IsDeactivated implements channel.AccountDirectory from the user cache, which a change of status
-// invalidates. It returns false if the user cannot be read, so that an outage does not block posts.
+// IsDeactivated implements channel.AccountDirectory. It returns false if the user cannot be read, so
+// that an outage does not block posts.
 func (f channelAdapter) IsDeactivated(ctx context.Context, p topology.Place, u topology.UserID) bool {
-	lookup := f.User
-	if fresh, ok := f.Rows.(*Fresh); ok {
-		lookup = fresh.Cache.User
-	}
-	user, err := lookup(ctx, p, u)
+	user, err := f.User(ctx, p, u)
 	return err == nil && user.Inactive
+}
+
+// IsDeactivated reads the user cache, which a change of status invalidates.
+func (f cachedChannelAdapter) IsDeactivated(ctx context.Context, p topology.Place, u topology.UserID) bool {
+	return channelAdapter{Rows: f.cache}.IsDeactivated(ctx, p, u)
+}
+
+// PostsWithoutJoining reports whether u is an app that may post in public channels without being a member.
+func (c *Cache) PostsWithoutJoining(ctx context.Context, p topology.Place, u topology.UserID) (bool, error) {
+	return channelAdapter{bots: c}.PostsWithoutJoining(ctx, p, u)
 }
 
 // PostsWithoutJoining implements channel.AppDirectory. It reads a bot from the database, so that a
 // change of scopes applies to the next write.
 func (f channelAdapter) PostsWithoutJoining(ctx context.Context, p topology.Place, u topology.UserID) (bool, error) {
-	bots, ok := f.Rows.(interface {
-		Bot(ctx context.Context, p topology.Place, id topology.UserID) (Bot, error)
-	})
-	if !ok {
+	if f.bots == nil {
 		return false, nil
 	}
-	bot, err := bots.Bot(ctx, p, u)
+	bot, err := f.bots.Bot(ctx, p, u)
 	if problem.Is(err, problem.NotFound) {
 		return false, nil
 	}
@@ -139,20 +174,18 @@ func (f channelAdapter) Reopen(ctx context.Context, ch topology.ChannelRef, by t
 	return f.OpenConversation(ctx, ch, "", by)
 }
 
+// Invalidate and Watch do nothing without a cache.
+func (channelAdapter) Invalidate(topology.ChannelRef)                          {}
+func (channelAdapter) Watch(func(topology.ChannelRef, topology.UserID)) func() { return func() {} }
+
 // Invalidate implements channel.MutableDirectory.
-func (f channelAdapter) Invalidate(ch topology.ChannelRef) {
-	if cache, ok := f.Rows.(*Fresh); ok {
-		cache.Invalidate(channelChanged(ch.Place, ch.Channel))
-	}
+func (f cachedChannelAdapter) Invalidate(ch topology.ChannelRef) {
+	f.cache.Invalidate(channelChanged(ch.Place, ch.Channel))
 }
 
 // Watch implements channel.MutableDirectory.
-func (f channelAdapter) Watch(changed func(topology.ChannelRef, topology.UserID)) (stop func()) {
-	cache, ok := f.Rows.(*Fresh)
-	if !ok {
-		return func() {}
-	}
-	return cache.OnChange(func(inv Invalidation) {
+func (f cachedChannelAdapter) Watch(changed func(topology.ChannelRef, topology.UserID)) (stop func()) {
+	return f.cache.OnChange(func(inv Invalidation) {
 		if inv.All {
 			changed(topology.ChannelRef{}, "")
 		}
@@ -165,15 +198,18 @@ func (f channelAdapter) Watch(changed func(topology.ChannelRef, topology.UserID)
 	})
 }
 
-// IsMember reports whether the user is a member. The first call for a user caches their whole
-// channel list, so that a user who has posted in one channel can post in all of their channels
-// during a database outage, even through a process that serves no sessions.
+// IsMember reports whether the user is a member.
 func (f channelAdapter) IsMember(ctx context.Context, ch topology.ChannelRef, u topology.UserID) (bool, error) {
-	if fresh, ok := f.Rows.(*Fresh); ok {
-		fresh.ensureListCached(ctx, ch.Place, u)
-	}
 	_, ok, err := f.Member(ctx, ch.Place, ch.Channel, u)
 	return ok, err
+}
+
+// IsMember caches a user's whole channel list at the first call, so that a user who has posted in one
+// channel can post in all of their channels during a database outage, even through a process that
+// serves no sessions.
+func (f cachedChannelAdapter) IsMember(ctx context.Context, ch topology.ChannelRef, u topology.UserID) (bool, error) {
+	f.fresh.ensureListCached(ctx, ch.Place, u)
+	return f.channelAdapter.IsMember(ctx, ch, u)
 }
 
 // Members returns the channel's members, uncached. If there are more than limit, it returns none

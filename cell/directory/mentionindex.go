@@ -4,7 +4,6 @@ import (
 	"context"
 	"strings"
 
-	"parley/cell/channel"
 	"parley/cell/internal/keywords"
 	"parley/cell/internal/mention"
 	"parley/internal/cache"
@@ -135,15 +134,6 @@ func (d *Directory) AudiencesOf(ctx context.Context, p topology.Place, u topolog
 	}
 	return out, err
 }
-
-// cachedChannelAdapter adds user groups and keywords to a channelAdapter that has a cache.
-type cachedChannelAdapter struct {
-	channelAdapter
-
-	cache *Cache
-}
-
-var _ channel.GroupDirectory = cachedChannelAdapter{}
 
 // IsEmbedded implements channel.EmbeddedDirectory.
 func (f cachedChannelAdapter) IsEmbedded() bool { return f.cache.watcher == nil }

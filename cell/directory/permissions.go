@@ -4,7 +4,6 @@ import (
 	"context"
 	"encoding/json"
 
-	"parley/cell/channel"
 	"parley/internal/problem"
 	"parley/internal/topology"
 	"parley/internal/wire/chat"
@@ -48,8 +47,6 @@ func (c *Cache) CachedPermissions(ctx context.Context, p topology.Place) (chat.P
 	x, err := c.mentionIndex(ctx, p)
 	return x.permissions, err
 }
-
-var _ channel.PermissionDirectory = cachedChannelAdapter{}
 
 // Permissions implements channel.PermissionDirectory.
 func (f cachedChannelAdapter) Permissions(ctx context.Context, p topology.Place) (chat.Permissions, error) {

@@ -49,12 +49,17 @@ func Readable(ctx context.Context, channels Channels, p topology.Place, u topolo
 	return row, nil
 }
 
+// userReader is the part of the directory that isGuest needs.
+type userReader interface {
+	User(ctx context.Context, p topology.Place, u topology.UserID) (User, error)
+}
+
+var _ userReader = (*Cache)(nil)
+
 // isGuest reports whether u is a guest. Directory, Cache and Fresh can all look up users; any other
 // implementation of Channels that cannot has no guests.
 func isGuest(ctx context.Context, channels Channels, p topology.Place, u topology.UserID) (bool, error) {
-	users, ok := channels.(interface {
-		User(ctx context.Context, p topology.Place, u topology.UserID) (User, error)
-	})
+	users, ok := channels.(userReader)
 	if !ok || u == "" {
 		return false, nil
 	}

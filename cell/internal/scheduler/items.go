@@ -141,8 +141,8 @@ func (s *Service) checkMayPost(ctx context.Context, p topology.Place, author dir
 		return err
 	}
 	_, member, err := s.deps.Directory.Member(ctx, p, row.ID, author.ID)
-	if apps, ok := directory.ForChannels(s.deps.Directory.Directory).(channel.AppDirectory); ok && err == nil && !member && author.Bot && !row.Private {
-		member, err = apps.PostsWithoutJoining(ctx, p, author.ID)
+	if err == nil && !member && author.Bot && !row.Private {
+		member, err = s.deps.Directory.PostsWithoutJoining(ctx, p, author.ID)
 	}
 	switch {
 	case err != nil:

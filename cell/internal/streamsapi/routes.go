@@ -6,7 +6,6 @@ import (
 	"crypto/rand"
 	"net/http"
 
-	"parley/cell/channel"
 	"parley/cell/directory"
 	"parley/cell/internal/route"
 	"parley/cell/router"
@@ -79,7 +78,7 @@ func (h *handlers) checkWriter(ctx context.Context, c route.Caller, ch topology.
 	}
 	_, member, err := h.router.Cache.Member(ctx, c.Place, ch, c.User)
 	if err == nil && !member && !row.Private {
-		member, err = h.postsWithoutJoining(ctx, c)
+		member, err = h.router.Cache.PostsWithoutJoining(ctx, c.Place, c.User)
 	}
 	switch {
 	case err != nil:
@@ -90,12 +89,4 @@ func (h *handlers) checkWriter(ctx context.Context, c route.Caller, ch topology.
 		return problem.New(problem.Conflict, "the channel is archived and read-only; unarchive it first")
 	}
 	return nil
-}
-
-func (h *handlers) postsWithoutJoining(ctx context.Context, c route.Caller) (bool, error) {
-	apps, ok := directory.ForChannels(h.router.Cache).(channel.AppDirectory)
-	if !ok {
-		return false, nil
-	}
-	return apps.PostsWithoutJoining(ctx, c.Place, c.User)
 }
