@@ -137,11 +137,10 @@ type Inbox interface {
 	ThreadState(ctx context.Context, u readstate.User, ch topology.ChannelID, root topology.MessageID) (chat.ThreadState, error)
 }
 
-// Unread derives read states; see package unread.
+// Unread derives read states; see package unread. If it also has CheckMark and Advance, as unread.Counter does, the
+// gateway stores read marks in batches. Otherwise it calls MarkRead for each, which must notify the user's sessions.
 type Unread interface {
 	MarkRead(ctx context.Context, p topology.Place, u topology.UserID, ch topology.ChannelID, m topology.MessageID) (chat.ReadState, error)
-	CheckMark(ctx context.Context, u readstate.User, ch topology.ChannelID, m topology.MessageID) (readstate.Position, error)
-	Advance(ctx context.Context, us []readstate.Update) ([]readstate.Position, error)
 	State(ctx context.Context, p topology.Place, u topology.UserID, ch topology.ChannelID) (chat.ReadState, error)
 	All(ctx context.Context, p topology.Place, u topology.UserID) ([]chat.ReadState, error)
 }
