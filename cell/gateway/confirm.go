@@ -3,7 +3,6 @@ package gateway
 import (
 	"context"
 
-	"parley/cell/directory"
 	"parley/internal/failpoint"
 	"parley/internal/topology"
 )
@@ -13,18 +12,12 @@ type confirmer interface {
 	AwaitConfirmed(ctx context.Context, p topology.Place) error
 }
 
-var (
-	_ confirmer = (*directory.Cache)(nil)
-	_ confirmer = (*directory.Fresh)(nil)
-)
-
 // awaitConfirmed waits until the workspace's standby has the urevs that have been read so far (G6).
 // After an automatic failover, another change would reuse an unconfirmed urev, and a client that had
 // received it would skip that change. The caller must not hold anything that other workspaces need.
-func awaitConfirmed(ctx context.Context, dir Directory, p topology.Place) error {
-	c, ok := dir.(confirmer)
-	if !ok || failpoint.Mutant(failpoint.EarlyURev) {
+func awaitConfirmed(ctx context.Context, dir confirmer, p topology.Place) error {
+	if failpoint.Mutant(failpoint.EarlyURev) {
 		return nil
 	}
-	return c.AwaitConfirmed(ctx, p)
+	return dir.AwaitConfirmed(ctx, p)
 }

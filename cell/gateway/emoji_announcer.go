@@ -9,7 +9,7 @@ import (
 	"parley/internal/wire/frame"
 )
 
-// changeFeed is the optional part of a Directory that reports changed rows.
+// changeFeed is the part of a Directory that reports changed rows.
 type changeFeed interface {
 	OnChange(do func(directory.Invalidation)) (stop func())
 }
@@ -17,6 +17,7 @@ type changeFeed interface {
 // emojiAnnouncer tells sessions that their workspace's custom emoji have changed. It sends at most one
 // event per tick, because an import adds thousands.
 type emojiAnnouncer struct {
+	feed  changeFeed
 	users *userRegistry
 	peers *peerSet
 
@@ -24,13 +25,9 @@ type emojiAnnouncer struct {
 	changed map[topology.Place]bool
 }
 
-// watch records the changes that dir reports until stop is called.
-func (a *emojiAnnouncer) watch(dir Directory) (stop func()) {
-	feed, ok := dir.(changeFeed)
-	if !ok {
-		return func() {}
-	}
-	return feed.OnChange(func(inv directory.Invalidation) {
+// watch records the changes that the directory reports until stop is called.
+func (a *emojiAnnouncer) watch() (stop func()) {
+	return a.feed.OnChange(func(inv directory.Invalidation) {
 		for _, p := range inv.Emoji {
 			a.mu.Lock()
 			if a.changed == nil {

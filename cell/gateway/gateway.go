@@ -131,6 +131,19 @@ type Directory interface { //nolint:interfacebloat // lists exactly the methods 
 	OnStanding(do func(p topology.Place, u topology.UserID)) (stop func())
 }
 
+// completeDirectory is everything that a gateway calls. Directory is released and cannot grow, so new methods go here.
+type completeDirectory interface {
+	Directory
+	changeFeed
+	confirmer
+	currentChecker
+	guestDirectory
+	modalsReader
+	sessionPreloader
+}
+
+var _ completeDirectory = (*directory.Fresh)(nil)
+
 // Inbox provides thread states and other per-user state; see package inbox.
 type Inbox interface {
 	Inbox(ctx context.Context, u readstate.User) (chat.Inbox, error)
@@ -233,7 +246,7 @@ func (g *Gateway) Run(ctx context.Context, ready func()) error {
 	g.topics.Follow(router.ArrivalsTopic)
 	g.gaps.beacons.start(g.deps.Now())
 	defer g.deps.Directory.OnStanding(g.accounts.onChange)()
-	defer g.emoji.watch(g.deps.Directory)()
+	defer g.emoji.watch()()
 	g.tasks.Go(g.maintenanceLoop)
 	g.tasks.Go(g.presence.run)
 	g.tasks.Go(g.presence.watcher.run)

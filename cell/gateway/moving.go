@@ -9,6 +9,11 @@ import (
 	"parley/internal/topology"
 )
 
+// currentChecker is the part of a Directory that checks the read lease.
+type currentChecker interface {
+	CheckCurrent(w directory.Workspace) error
+}
+
 // errCutoverPending means that the session's workspace is moving to or from this cell and the
 // outcome is not known yet.
 var errCutoverPending = errors.New("the workspace is moving between cells and cutover has not finished")
@@ -30,7 +35,7 @@ func (s *session) servedWorkspace(ctx context.Context, read func(context.Context
 	case !w.Serves(s.open.Epoch):
 		return w, errMoved()
 	}
-	return w, directory.CheckCurrent(s.deps.dir, w)
+	return w, s.deps.dir.CheckCurrent(w)
 }
 
 // waitForCutover waits until the workspace's move is committed or aborted. It then returns cause so

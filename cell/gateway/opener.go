@@ -21,13 +21,11 @@ type sessionPreloader interface {
 	PreloadSessions(ctx context.Context, p topology.Place, us []topology.UserID) (map[topology.UserID]directory.User, []topology.ChannelID, error)
 }
 
-var _ sessionPreloader = (*directory.Fresh)(nil)
-
 // opener opens sessions in bulk where that is bound by the CPU, as it is with embedded stores. A worker loads
 // the data of a batch, and then runs one session at a time, so that posts do not queue behind hundreds of them.
 type opener struct {
 	maxWorkers int // 0 runs all sessions concurrently
-	dir        Directory
+	dir        completeDirectory
 	tasks      *taskGroup
 	accounts   *accountChecker
 	followers  *followerSet
@@ -106,10 +104,6 @@ func (o *opener) work(ctx context.Context) {
 // preload reads the accounts of a batch, and caches its channel lists and the heads of its channels. After a failure,
 // each session reads what it needs.
 func (o *opener) preload(ctx context.Context, batch []openRequest) {
-	dir, ok := o.dir.(sessionPreloader)
-	if !ok {
-		return
-	}
 	ctx, cancel := context.WithTimeout(ctx, preloadTimeout)
 	defer cancel()
 	users := map[topology.WorkspaceID][]topology.UserID{}
@@ -122,7 +116,7 @@ func (o *opener) preload(ctx context.Context, batch []openRequest) {
 		if err != nil || !w.Open() {
 			continue
 		}
-		accounts, channels, err := dir.PreloadSessions(ctx, w.Place(), us)
+		accounts, channels, err := o.dir.PreloadSessions(ctx, w.Place(), us)
 		if err != nil {
 			continue
 		}

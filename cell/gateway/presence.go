@@ -35,16 +35,18 @@ type presenceService struct {
 	watcher  *presenceWatcher
 }
 
-func newPresenceService(cfg Config, deps Deps, topics router.Attachment, users *userRegistry, followers *followerSet, peers *peerSet) *presenceService {
+func newPresenceService(cfg Config, deps Deps, dir completeDirectory, topics router.Attachment,
+	users *userRegistry, followers *followerSet, peers *peerSet,
+) *presenceService {
 	health := &storeHealth{}
-	watcher := newPresenceWatcher(deps, health, users, peers)
+	watcher := newPresenceWatcher(deps, dir, health, users, peers)
 	writer := &presenceWriter{
 		id: cfg.ID, offlineGrace: cfg.OfflineGrace, now: deps.Now, log: deps.Log, store: deps.Presence, health: health,
 		bus: deps.Bus, topics: topics, users: users, watcher: watcher,
 		written: map[userKey]presence.Status{}, dirty: map[userKey]time.Time{}, present: map[topology.WorkspaceID]int{},
 	}
 	notifier := &presenceNotifier{
-		now: deps.Now, log: deps.Log, dir: deps.Directory, store: deps.Presence, health: health,
+		now: deps.Now, log: deps.Log, dir: dir, store: deps.Presence, health: health,
 		users: users, followers: followers, peers: peers, watcher: watcher,
 		updates: map[userKey]struct{}{}, needSnapshot: map[*session]struct{}{}, snapshots: map[*session]*presenceSnapshot{},
 	}

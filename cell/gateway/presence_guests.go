@@ -2,7 +2,6 @@ package gateway
 
 import (
 	"context"
-	"errors"
 
 	"parley/cell/directory"
 	"parley/cell/presence"
@@ -87,10 +86,6 @@ func absentStatus(u *watchedUser) presence.Status {
 }
 
 func (w *presenceWatcher) visibleUsers(ctx context.Context, sub *subscriber) (map[topology.UserID]bool, error) {
-	dir, ok := w.dir.(guestDirectory)
-	if !ok {
-		return nil, errors.New("the directory does not support guests")
-	}
 	if sub.hidden == nil {
 		sub.hidden = map[*watchedUser]presence.Status{}
 	}
@@ -100,7 +95,7 @@ func (w *presenceWatcher) visibleUsers(ctx context.Context, sub *subscriber) (ma
 	}
 	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
-	return dir.VisibleUsers(ctx, sub.session.place, sub.session.open.User, ids)
+	return w.dir.VisibleUsers(ctx, sub.session.place, sub.session.open.User, ids)
 }
 
 // recheckVisibility schedules a check of every user that a guest or former guest subscribes to, which

@@ -27,7 +27,7 @@ const (
 type presenceWatcher struct {
 	now       func() time.Time
 	log       *slog.Logger
-	dir       Directory
+	dir       completeDirectory
 	store     presence.Store
 	health    *storeHealth
 	connected *userRegistry
@@ -53,9 +53,9 @@ const (
 	staleProfile                       // from the directory
 )
 
-func newPresenceWatcher(deps Deps, health *storeHealth, connected *userRegistry, peers *peerSet) *presenceWatcher {
+func newPresenceWatcher(deps Deps, dir completeDirectory, health *storeHealth, connected *userRegistry, peers *peerSet) *presenceWatcher {
 	return &presenceWatcher{
-		now: deps.Now, log: deps.Log, dir: deps.Directory, store: deps.Presence, health: health, connected: connected, peers: peers,
+		now: deps.Now, log: deps.Log, dir: dir, store: deps.Presence, health: health, connected: connected, peers: peers,
 		wake: make(chan struct{}, 1), requests: map[*session][]topology.UserID{}, invalid: map[userKey]staleness{},
 		users: map[userKey]*watchedUser{}, subscribers: map[*session]*subscriber{}, unsent: map[*subscriber]struct{}{},
 		unsettled: map[*watchedUser]struct{}{},

@@ -63,7 +63,7 @@ type sessionDeps struct {
 	now       func() time.Time
 	log       *slog.Logger
 	metrics   *metrics
-	dir       Directory
+	dir       completeDirectory
 	followers *followerSet
 	lists     *listReader
 	states    *stateSender

@@ -7,7 +7,7 @@ import (
 // newGateway creates the parts of a gateway and connects them. Each part gets only the parts that it
 // calls, and none refers to the Gateway.
 func newGateway(cfg Config, deps Deps, m *metrics) *Gateway {
-	now, log, dir := deps.Now, deps.Log, deps.Directory
+	now, log, dir := deps.Now, deps.Log, adaptDirectory(deps.Directory)
 	tasks, topics, peers := &taskGroup{log: log}, &routerTopics{}, &peerSet{}
 	admitted, limiter := newSessionCounter(cfg.SessionsMax, m.sessions), newSetupLimiter()
 	logs, lists, states := newLogReader(deps.Servers), &listReader{dir: dir}, newStateSender(deps)
@@ -22,7 +22,7 @@ func newGateway(cfg Config, deps Deps, m *metrics) *Gateway {
 		leaveGrace: cfg.LeaveGrace, log: log, dir: dir, tasks: tasks, limiter: limiter, lists: lists, users: users, followers: followers, peers: peers,
 	}
 
-	presence := newPresenceService(cfg, deps, topics, users, followers, peers)
+	presence := newPresenceService(cfg, deps, dir, topics, users, followers, peers)
 	hints := &changeHints{workspaces: map[topology.WorkspaceID]*hintedWorkspace{}}
 	gaps := &gapDetector{hints: hints, cfg: cfg, now: now, tasks: tasks, followers: followers}
 	urevs := &urevChecker{log: log, dir: dir, users: users}
@@ -43,7 +43,7 @@ func newGateway(cfg Config, deps Deps, m *metrics) *Gateway {
 	return &Gateway{
 		cfg: cfg, deps: deps, metrics: m, tasks: tasks, topics: topics, peers: peers, admission: admitted,
 		users: users, followers: followers, gaps: gaps, urevs: urevs, accounts: accounts, moves: moves, presence: presence,
-		emoji: &emojiAnnouncer{users: users, peers: peers}, hints: hints,
+		emoji: &emojiAnnouncer{feed: dir, users: users, peers: peers}, hints: hints,
 		receiver: &receiver{
 			log: log, lost: m.lost, tasks: tasks, peers: peers, users: users, followers: followers, gaps: gaps, urevs: urevs, moves: moves, presence: presence,
 			prewarmer: &prewarmer{log: log, dir: dir, topics: topics, users: users, followers: followers},
