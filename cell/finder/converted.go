@@ -18,15 +18,14 @@ type conversionDirectory interface {
 // a member. The index still has its messages as public. verify would drop them, but the cursor would
 // reveal those hits.
 func (f *Finder) excludeConverted(ctx context.Context, p *plan) error {
-	dir, ok := f.Directory.(conversionDirectory)
-	if !ok || p.empty || p.caller.Admin || len(p.query.Channels) > 0 {
+	if p.empty || p.caller.Admin || len(p.query.Channels) > 0 {
 		return nil
 	}
-	converted, err := dir.ConvertedChannels(ctx, p.caller.Place)
+	converted, err := f.dir.ConvertedChannels(ctx, p.caller.Place)
 	if err != nil || !slices.ContainsFunc(converted, func(ch topology.ChannelID) bool { return !slices.Contains(p.query.Mine, ch) }) {
 		return err
 	}
-	public, err := dir.PublicChannels(ctx, p.caller.Place, search.ChannelsMax-len(p.query.Mine))
+	public, err := f.dir.PublicChannels(ctx, p.caller.Place, search.ChannelsMax-len(p.query.Mine))
 	p.readable = slices.Compact(slices.Sorted(slices.Values(slices.Concat(p.query.Mine, public))))
 	p.empty = len(p.readable) == 0
 	return err

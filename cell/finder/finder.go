@@ -31,6 +31,16 @@ type Directory interface {
 	UsersByName(ctx context.Context, p topology.Place, names []string) (map[string]topology.UserID, error)
 }
 
+// completeDirectory is everything that a Finder calls. Directory is released and cannot grow, so new methods go here.
+type completeDirectory interface {
+	Directory
+	conversionDirectory
+	guestDirectory
+	userSearch
+}
+
+var _ completeDirectory = (*directory.Cache)(nil)
+
 // Messages reads messages and recent changes. channel.Servers implements it.
 type Messages interface {
 	Get(ctx context.Context, ch topology.ChannelRef, id topology.MessageID) (history.Message, error)
@@ -70,12 +80,13 @@ type Deps struct {
 // Finder executes searches. It is safe for concurrent use.
 type Finder struct {
 	Deps
+	dir      completeDirectory
 	breakers *cache.Cache[topology.WorkspaceID, *breaker] // one each, because a workspace's own queries can time out
 }
 
 // New returns a Finder. It starts no goroutines.
 func New(d Deps) *Finder {
-	return &Finder{Deps: d, breakers: cache.New[topology.WorkspaceID, *breaker](breakersMax)}
+	return &Finder{Deps: d, dir: adaptDirectory(d.Directory), breakers: cache.New[topology.WorkspaceID, *breaker](breakersMax)}
 }
 
 // Caller identifies the caller of a search.

@@ -155,11 +155,7 @@ func (f *Finder) usersByName(ctx context.Context, a Caller, names []string) (map
 	if err != nil || !a.Guest {
 		return found, err
 	}
-	dir, ok := f.Directory.(guestDirectory)
-	if !ok {
-		return nil, problem.New(problem.Unsupported, "this cell's directory does not support guests")
-	}
-	visible, err := dir.VisibleUsers(ctx, a.Place, a.User, slices.Collect(maps.Values(found)))
+	visible, err := f.dir.VisibleUsers(ctx, a.Place, a.User, slices.Collect(maps.Values(found)))
 	maps.DeleteFunc(found, func(_ string, u topology.UserID) bool { return !visible[u] })
 	return found, err
 }
@@ -175,15 +171,11 @@ const candidatesMax = 1_000
 // usersByDisplayName returns the visible users with a display name. It also accepts "Alex (alex.kim)",
 // as clients show a name that several users share. If there are none, it matches the parts of display names.
 func (f *Finder) usersByDisplayName(ctx context.Context, a Caller, name string) (out []topology.UserID, err error) {
-	dir, ok := f.Directory.(userSearch)
-	if !ok {
-		return nil, nil
-	}
 	var guest topology.UserID
 	if a.Guest {
 		guest = a.User
 	}
-	users, err := dir.FindUsersAs(ctx, a.Place, guest, name, candidatesMax)
+	users, err := f.dir.FindUsersAs(ctx, a.Place, guest, name, candidatesMax)
 	name = markup.Fold(strings.TrimSpace(name))
 	var byPart []topology.UserID
 	for i := range users {
