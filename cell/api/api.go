@@ -28,6 +28,7 @@ import (
 	"parley/cell/internal/groupsapi"
 	"parley/cell/internal/importapi"
 	"parley/cell/internal/ldapapi"
+	"parley/cell/internal/levels"
 	"parley/cell/internal/notifyapi"
 	"parley/cell/internal/permissions"
 	"parley/cell/internal/personalexport"
@@ -141,6 +142,7 @@ type API struct {
 	directory Directory
 	roster    Roster
 	channels  channel.Servers
+	levels    levels.Checker
 	unread    Unread
 	inbox     *inbox.Service
 	files     *files.Service
@@ -169,11 +171,13 @@ type API struct {
 // Handler returns the API's HTTP handler. It starts no goroutines.
 func Handler(d Deps) http.Handler {
 	root := http.NewServeMux()
-	r := route.New(root, route.Deps{Cell: d.Cell, Directory: d.Directory, Cache: d.Roles, Now: d.Now, Log: d.Log, Admission: d.Admission})
+	dir := adaptDirectory(d.Directory)
+	r := route.New(root, route.Deps{Cell: d.Cell, Directory: dir, Cache: d.Roles, Now: d.Now, Log: d.Log, Admission: d.Admission})
 	a := &API{
 		router: r, cell: d.Cell, directory: d.Directory, roster: d.Roster, channels: d.Channels, presence: d.Presence, previews: d.Previews, streams: NewStreams(d),
 		files: d.Files, retention: d.Retention, accounts: d.Accounts, sso: d.SSO, botEvents: d.BotEvents, exports: d.Exports, roles: d.Roles,
 		unread: d.Unread, inbox: d.Inbox, marks: d.Marks, search: d.Search, rebuild: d.Rebuild, keys: d.Keys, now: d.Now, log: d.Log, tracer: d.Tracer,
+		levels: levels.Of(d.Channels),
 	}
 	if a.keys == nil {
 		a.keys = func() []token.Key { return nil }

@@ -12,8 +12,8 @@ import (
 // checkRoleEnforced refuses the guest role while the cell has a process of an earlier release, which
 // would treat a guest as a member. Guests were introduced together with channel.LevelRich.
 func (a *API) checkRoleEnforced(role chat.Role) error {
-	if cluster, ok := a.channels.(interface{ CheckLevel(channel.Level) error }); ok && role == chat.RoleGuest {
-		return cluster.CheckLevel(channel.LevelRich)
+	if role == chat.RoleGuest {
+		return a.levels.CheckLevel(channel.LevelRich)
 	}
 	return nil
 }

@@ -171,10 +171,8 @@ func (a *API) finishDirectImport(ctx context.Context, in *finishDirectIn) (*stru
 		return nil, problem.Field("user_ids", "must contain 1 to %d users", chat.DMUsersMax)
 	}
 	// An older process would serve the conversation as a private channel, which admins can join.
-	if cluster, ok := a.channels.(interface{ CheckUpgraded() error }); ok {
-		if err := cluster.CheckUpgraded(); err != nil {
-			return nil, err
-		}
+	if err := a.levels.CheckUpgraded(); err != nil {
+		return nil, err
 	}
 	staged, err := a.directory.Channel(ctx, c.Place, in.Channel)
 	if err != nil {

@@ -11,11 +11,3 @@ func (d *Directory) CheckCurrent(w Workspace) error {
 	}
 	return nil
 }
-
-// CheckCurrent calls that method of dir, if it has it. The interfaces that consumers have released cannot require it.
-func CheckCurrent(dir any, w Workspace) error {
-	if d, ok := dir.(interface{ CheckCurrent(w Workspace) error }); ok {
-		return d.CheckCurrent(w)
-	}
-	return nil
-}

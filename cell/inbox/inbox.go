@@ -35,6 +35,7 @@ import (
 	"parley/cell/channel"
 	"parley/cell/directory"
 	"parley/cell/history"
+	"parley/cell/internal/levels"
 	"parley/cell/readstate"
 	"parley/cell/router"
 	"parley/cell/unread"
@@ -130,11 +131,12 @@ func (s *Service) put(ctx context.Context, u readstate.User, n router.Notice, rs
 
 // checkLevel fails unless every process of the cell knows the kinds of rs.
 func (s *Service) checkLevel(rs []readstate.Record) error {
-	cluster, ok := s.Channels.(interface{ CheckLevel(channel.Level) error })
-	if ok && slices.ContainsFunc(rs, func(r readstate.Record) bool { return r.Kind == readstate.KindSidebar || r.Kind == readstate.KindDraft }) {
-		return cluster.CheckLevel(channel.LevelRemovals) // the first level that has these kinds
+	err := s.Channels.CheckUpgraded()
+	isNewKind := func(r readstate.Record) bool { return r.Kind == readstate.KindSidebar || r.Kind == readstate.KindDraft }
+	if err == nil && slices.ContainsFunc(rs, isNewKind) {
+		return levels.Of(s.Channels).CheckLevel(channel.LevelRemovals) // the first level that has these kinds
 	}
-	return s.Channels.CheckUpgraded()
+	return err
 }
 
 func (s *Service) requireMember(ctx context.Context, u readstate.User, ch topology.ChannelID) (directory.Membership, error) {

@@ -9,6 +9,7 @@ import (
 
 	"parley/cell/channel"
 	"parley/cell/directory"
+	"parley/cell/internal/levels"
 	"parley/internal/failpoint"
 	"parley/internal/problem"
 	"parley/internal/wire/cellapi"
@@ -42,18 +43,15 @@ func (c *copier) copyDirectory(ctx context.Context, source cellapi.CopySource) (
 // format. It would treat guests as members, drop attachments, or serve direct conversations as
 // ordinary private channels.
 func (c *copier) hasOutdatedProcess(format int) bool {
-	if cluster, ok := c.Channels.(*channel.Cluster); ok && format > 1 {
-		level := channel.LevelStandby
-		switch format {
-		case 2:
-			level = channel.LevelFiles
-		case 3:
-			level = channel.LevelRich
-		}
-		return cluster.CheckLevel(level) != nil
+	level := channel.LevelStandby
+	switch format {
+	case 2:
+		level = channel.LevelFiles
+	case 3:
+		level = channel.LevelRich
 	}
-	cluster, ok := c.Channels.(interface{ CheckUpgraded() error })
-	return ok && cluster.CheckUpgraded() != nil
+	cluster := levels.Of(c.Channels)
+	return cluster.CheckUpgraded() != nil || format > 1 && cluster.CheckLevel(level) != nil
 }
 
 // errPartlyUpgraded returns the error for a source process that is older than its cell's data, and

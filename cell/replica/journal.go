@@ -11,6 +11,7 @@ import (
 
 	"parley/cell/channel"
 	"parley/cell/directory"
+	"parley/cell/internal/levels"
 	"parley/internal/checkpoint"
 	"parley/internal/problem"
 	"parley/internal/wire/cellapi"
@@ -45,10 +46,9 @@ func (s *Source) startJournal(ctx context.Context, row grant, r *http.Request) (
 	if err != nil || keep < 0 {
 		return nil, problem.Field("keep", "must be a duration")
 	}
-	if cluster, ok := s.Channels.(*channel.Cluster); ok { // an older process would clear the journal when a move is aborted
-		if err := cluster.CheckLevel(channel.LevelStandby); err != nil {
-			return nil, err
-		}
+	// An older process would clear the journal when a move is aborted.
+	if err := levels.Of(s.Channels).CheckLevel(channel.LevelStandby); err != nil {
+		return nil, err
 	}
 	at, err := s.Directory.StartJournal(ctx, row.Place(), keep)
 	if err != nil {

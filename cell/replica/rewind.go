@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"parley/cell/change"
+	"parley/cell/channel"
 	"parley/cell/directory"
 	"parley/cell/history"
 	"parley/internal/problem"
@@ -21,6 +22,8 @@ type Rewinder interface {
 	CanRewind() bool
 	Rewind(ctx context.Context, keep map[topology.ChannelRef]topology.Rev) error
 }
+
+var _ Rewinder = (*channel.Cluster)(nil)
 
 // CanRewind reports whether a former primary in these stores can become the standby.
 func (t Target) CanRewind() bool {

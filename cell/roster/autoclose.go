@@ -31,12 +31,16 @@ type headReader interface {
 	Heads(ctx context.Context, chs []topology.ChannelRef) ([]channel.Head, error)
 }
 
+var (
+	_ changeFeed = (*directory.Cache)(nil)
+	_ headReader = (*channel.Cluster)(nil)
+)
+
 // autoCloser limits each user to chat.OpenDMsMax open conversations, which bounds the cost of a
 // connection. It runs in the process that holds the sweep lease.
 type autoCloser struct {
 	*Roster
 
-	heads  headReader
 	queue  chan directory.UserRef
 	queued sync.Map // the users in queue
 }
@@ -44,13 +48,11 @@ type autoCloser struct {
 // startAutoClose runs an autoCloser until ctx is done, and returns a function that waits for it. It
 // needs a directory.Cache and a channel.Cluster.
 func (r *Roster) startAutoClose(ctx context.Context) (wait func()) {
-	feed, hasFeed := r.dir.(changeFeed)
-	heads, hasHeads := r.channels.(headReader)
-	if !hasFeed || !hasHeads {
+	if r.feed == nil || r.heads == nil {
 		return func() {}
 	}
-	a := &autoCloser{Roster: r, heads: heads, queue: make(chan directory.UserRef, autoCloseQueueSize)}
-	stop := feed.OnChange(func(inv directory.Invalidation) {
+	a := &autoCloser{Roster: r, queue: make(chan directory.UserRef, autoCloseQueueSize)}
+	stop := r.feed.OnChange(func(inv directory.Invalidation) {
 		for _, m := range inv.Members {
 			if m.Opened && !r.standby.Load() {
 				a.enqueue(directory.UserRef{Place: m.Place, User: m.User})

@@ -26,6 +26,7 @@ import (
 	"parley/cell/change"
 	"parley/cell/channel"
 	"parley/cell/directory"
+	"parley/cell/internal/levels"
 	"parley/cell/router"
 	"parley/internal/background"
 	"parley/internal/failpoint"
@@ -82,6 +83,9 @@ type Roster struct {
 	cfg      Config
 	dir      Directory
 	channels Members
+	levels   levels.Checker // an earlier release would ignore posting rules and closed conversations
+	feed     changeFeed     // nil unless dir is one
+	heads    headReader     // nil unless channels is one
 	bus      router.Bus
 	now      func() time.Time
 	log      *slog.Logger
@@ -95,7 +99,11 @@ func New(cfg Config, d Directory, m Members, b router.Bus, now func() time.Time,
 	if cfg.Every <= 0 {
 		cfg.Every = 5 * time.Second
 	}
-	return &Roster{cfg: cfg, dir: d, channels: m, bus: b, now: now, log: log, backoffs: map[topology.ChannelRef]channelRetry{}}
+	r := &Roster{cfg: cfg, dir: d, channels: m, bus: b, now: now, log: log, backoffs: map[topology.ChannelRef]channelRetry{}}
+	r.levels = levels.Of(m)
+	r.feed, _ = d.(changeFeed)
+	r.heads, _ = m.(headReader)
+	return r
 }
 
 // Create creates a channel with its initial members.

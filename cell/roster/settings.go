@@ -15,7 +15,7 @@ type Settings interface {
 
 // Update changes a channel's settings and returns its row once the change is in the channel's log.
 func (r *Roster) Update(ctx context.Context, ref topology.ChannelRef, by topology.UserID, edit directory.ChannelEdit) (directory.Channel, error) {
-	if err := r.checkUpgraded(); err != nil {
+	if err := r.levels.CheckUpgraded(); err != nil {
 		return directory.Channel{}, err
 	}
 	row, e, err := r.dir.UpdateChannel(ctx, ref, by, edit)
@@ -35,13 +35,4 @@ func (r *Roster) LogDefaultJoins(ctx context.Context, p topology.Place) {
 	if err != nil {
 		r.log.Warn("failed to log joins of default channels; will retry", "workspace", p.Workspace, "err", err)
 	}
-}
-
-// checkUpgraded returns an error while a channel server runs a release that would ignore posting
-// rules and closed conversations.
-func (r *Roster) checkUpgraded() error {
-	if cluster, ok := r.channels.(interface{ CheckUpgraded() error }); ok {
-		return cluster.CheckUpgraded()
-	}
-	return nil
 }

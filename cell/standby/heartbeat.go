@@ -42,8 +42,7 @@ func (m *Manager) Report() cellapi.ReplicationReport {
 
 // supportsRepairs reports whether all of the cell's processes know what cellapi.ReplicationReport.Repairs promises.
 func (m *Manager) supportsRepairs() bool {
-	cluster, ok := m.deps.Channels.(*channel.Cluster)
-	return !ok || cluster.CheckLevel(channel.LevelRepairs) == nil
+	return m.levels.CheckLevel(channel.LevelRepairs) == nil
 }
 
 // changedRows collects the workspace rows that may have changed.

@@ -12,6 +12,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"parley/cell/directory"
+	"parley/cell/internal/levels"
 	"parley/cell/replica"
 	"parley/cell/router"
 	"parley/internal/checkpoint"
@@ -55,6 +56,8 @@ type Deps struct {
 type Manager struct {
 	deps    Deps
 	dir     *directory.Cache
+	levels  levels.Checker
+	adopter batchAdopter // nil unless deps.Channels is one
 	metrics *managerMetrics
 	probe   probe
 	lanes   lanes
@@ -82,8 +85,9 @@ func NewManager(d Deps) *Manager {
 		d.Witness = &checkpoint.Witness{}
 	}
 	stopping, stop := context.WithCancel(context.Background())
+	adopter, _ := d.Channels.(batchAdopter)
 	return &Manager{
-		stopping: stopping, stop: stop,
+		stopping: stopping, stop: stop, levels: levels.Of(d.Channels), adopter: adopter,
 		deps: d, dir: d.Target.Directory, metrics: newManagerMetrics(d.Metrics), lanes: newLanes(), slots: make(chan struct{}, maxRecoveries),
 		applied: map[topology.WorkspaceID]uint64{}, copies: map[topology.WorkspaceID]*standbyCopy{},
 		recoveries: map[topology.WorkspaceID]*recovery{}, partners: map[topology.CellID]context.CancelFunc{}, scrubs: map[uint64]*scrub{},

@@ -74,6 +74,8 @@ type batchAdopter interface {
 	StartAdoptions(ctx context.Context, cs []channel.Copied) []channel.Adoption
 }
 
+var _ batchAdopter = (*channel.Cluster)(nil)
+
 // storeBatch adds the result of every item to out, possibly after it has returned. The changes that need
 // nothing but a commit share one. Every other item gets a goroutine, so that it delays no other.
 func (m *Manager) storeBatch(ctx context.Context, from topology.CellID, items []item, out *responder) {
@@ -84,10 +86,9 @@ func (m *Manager) storeBatch(ctx context.Context, from topology.CellID, items []
 			out.add(resultOf(i, m.store(ctx, from, items[i])))
 		})
 	}
-	adopter, canShare := m.deps.Channels.(batchAdopter)
 	indexes, copied := make([]int, 0, len(items)), make([]channel.Copied, 0, len(items))
 	for i, it := range items {
-		if c, ready := m.readyChanges(ctx, from, it); ready && canShare {
+		if c, ready := m.readyChanges(ctx, from, it); ready && m.adopter != nil {
 			indexes, copied = append(indexes, i), append(copied, c)
 		} else {
 			storeAlone(i)
@@ -96,7 +97,7 @@ func (m *Manager) storeBatch(ctx context.Context, from topology.CellID, items []
 	if len(copied) == 0 {
 		return
 	}
-	adoptions := adopter.StartAdoptions(ctx, copied)
+	adoptions := m.adopter.StartAdoptions(ctx, copied)
 	for k, a := range adoptions {
 		if !a.Started() {
 			storeAlone(indexes[k])

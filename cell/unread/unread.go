@@ -51,22 +51,25 @@ type Channels interface {
 // Counter updates read positions and computes unread and mention counts.
 type Counter struct {
 	members  Members
+	mentions mention.Directory // nil unless members is one
 	channels Channels
 	store    readstate.Store
 	bus      router.Bus
 	authors  authorCache
 }
 
+var _ mention.Directory = (*directory.Cache)(nil)
+
 // New returns a Counter.
 func New(m Members, c Channels, s readstate.Store, b router.Bus) *Counter {
-	return &Counter{members: m, channels: c, store: s, bus: b, authors: newAuthorCache(c)}
+	mentions, _ := m.(mention.Directory)
+	return &Counter{members: m, mentions: mentions, channels: c, store: s, bus: b, authors: newAuthorCache(c)}
 }
 
 // MentionReader returns a reader for a user's mentions. It knows large user groups and common keywords
 // if the Counter's Members implements mention.Directory.
 func (c *Counter) MentionReader(u readstate.User) *mention.Reader {
-	dir, _ := c.members.(mention.Directory)
-	return &mention.Reader{Directory: dir, Place: u.Place, User: u.ID}
+	return &mention.Reader{Directory: c.mentions, Place: u.Place, User: u.ID}
 }
 
 // MarkRead advances the user's read position in a channel to a message or reply, notifies all of

@@ -110,7 +110,7 @@ func (rt *Router) servedWorkspace(w http.ResponseWriter, r *http.Request) (direc
 	if err != nil || !row.Serves(epoch) {
 		return directory.Workspace{}, 0, errMoved()
 	}
-	return row, epoch, directory.CheckCurrent(rt.Directory, row)
+	return row, epoch, rt.Directory.CheckCurrent(row)
 }
 
 // setOwnerHeaders reports the workspace's owning cell and epoch to the edge.

@@ -23,11 +23,12 @@ import (
 )
 
 // Directory is the subset of the directory store that authorization needs.
-type Directory interface {
+type Directory interface { //nolint:interfacebloat // lists exactly the methods that routes call
 	directory.Channels
 	Workspace(ctx context.Context, ws topology.WorkspaceID) (directory.Workspace, error)
 	Serving(ctx context.Context, ws topology.WorkspaceID) (directory.Workspace, error)
 	Settled(ctx context.Context, ws topology.WorkspaceID) (directory.Workspace, error)
+	CheckCurrent(w directory.Workspace) error
 	User(ctx context.Context, p topology.Place, u topology.UserID) (directory.User, error)
 	UsersByID(ctx context.Context, p topology.Place, us []topology.UserID) (map[topology.UserID]directory.User, error)
 	PutLook(ctx context.Context, p topology.Place, l directory.AdminAccess) error
