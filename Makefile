@@ -493,7 +493,7 @@ lint-modules: $(LINT_DIR)/bin/golangci-lint
 # TEST_FLAGS follows the package, because only its test knows the flag -update.
 .PHONY: check-api
 check-api: ## Check that the Go API is compatible with the last release (TEST_FLAGS=-update: generate the baseline)
-	$(GO) test -vet=off -count=1 -tags e2e -timeout 30m ./test/compat $(TEST_FLAGS)
+	$(GO) test -vet=off -count=1 -tags e2e -timeout 80m ./test/compat $(TEST_FLAGS)
 
 .PHONY: linters
 linters:

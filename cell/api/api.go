@@ -171,8 +171,9 @@ type API struct {
 // Handler returns the API's HTTP handler. It starts no goroutines.
 func Handler(d Deps) http.Handler {
 	root := http.NewServeMux()
-	dir := adaptDirectory(d.Directory)
-	r := route.New(root, route.Deps{Cell: d.Cell, Directory: dir, Cache: d.Roles, Now: d.Now, Log: d.Log, Admission: d.Admission})
+	r := route.New(root, route.Deps{
+		Cell: d.Cell, Directory: adaptDirectory(d.Directory), Cache: d.Roles, Now: d.Now, Log: d.Log, Admission: d.Admission,
+	})
 	a := &API{
 		router: r, cell: d.Cell, directory: d.Directory, roster: d.Roster, channels: d.Channels, presence: d.Presence, previews: d.Previews, streams: NewStreams(d),
 		files: d.Files, retention: d.Retention, accounts: d.Accounts, sso: d.SSO, botEvents: d.BotEvents, exports: d.Exports, roles: d.Roles,

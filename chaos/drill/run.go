@@ -68,10 +68,10 @@ const ConsistencyCheck = "store-consistency"
 
 // finish reports a result.
 func (c Config) finish(ctx context.Context, r Result) error {
-	if c.Finished == nil || ctx.Err() != nil { // the result of a canceled drill is meaningless
-		return nil
+	if c.Finished != nil && ctx.Err() == nil { // the result of a canceled drill is meaningless
+		return c.Finished(ctx, r)
 	}
-	return c.Finished(ctx, r)
+	return nil
 }
 
 // firstBinary returns the binary that the cluster starts on.
