@@ -17,9 +17,9 @@ func allSuites(l partLists) []suite {
 	provider := packages{module: "terraform", patterns: []string{"./..."}, tests: true}
 	browser := each(l.browser, programs+"test/web web deploy/examples "+fixtures, binary(""))
 	return []suite{
-		{args: "sim", background: true, parts: whole("go.mod", tests("failpoints", "./test/sim", "./controlplane/failover", "./controlplane/state"))},
 		{args: "drills-short", kind: drills(), parts: each(l.drills, programs, binary("failpoints"))},
 		{args: "drills-upgrade PUBLISH=", parts: whole(programs+oldBuild, binary("failpoints"))},
+		{args: "sim", background: true, parts: whole("go.mod", tests("failpoints", "./test/sim", "./controlplane/failover", "./controlplane/state"))},
 		{args: "test-package", parts: whole(programs+"Makefile deploy terraform examples test/packaged",
 			code("./cmd/..."), provider, tests("e2e", "./test/install", "./test/packaged"))},
 		{args: "kubernetes", parts: whole(programs+"deploy Dockerfile .dockerignore terraform", binary(""), provider, tests("e2e", "./test/kubernetes"))},

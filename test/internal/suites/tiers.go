@@ -165,7 +165,8 @@ func otherSuites(l partLists) []suite {
 	raceBuild := suite{args: "compile-race", estimate: 8 * time.Minute, background: true, kind: partKind{"PKG", "packages", ""}, parts: race.parts}
 	protocols := code("./migration", "./controlplane/failover", "./cell/channel", "./cell/msglog", "./cell/replica", "./cell/standby")
 	protocols.shallow = true
-	sim := suite{args: "sim", estimate: 7 * time.Minute, background: true, parts: whole("", ownFiles("failpoints", "./test/sim"), protocols)}
+	// The simulation is the main check of a change to a protocol. In the background, the drills would leave it no CPU time.
+	sim := suite{args: "sim", estimate: 7 * time.Minute, parts: whole("", ownFiles("failpoints", "./test/sim"), protocols)}
 	return slices.Concat([]suite{sim, raceBuild, tooling}, binarySuites(l), []suite{race}, deploymentSuites(), engineSuites(l))
 }
 
@@ -199,7 +200,7 @@ func binarySuites(l partLists) []suite {
 	operations := whole("deploy docs/operations", binary(""), tests("e2e", "./test/operations", "./internal/testcluster"))
 	adoption := whole("deploy examples tools/engines", binary(""), tests("e2e", "./test/adoption"))
 	return []suite{
-		{args: "drills-short", estimate: 16 * time.Minute, kind: drills(), parts: short},
+		{args: "drills-short", estimate: 19 * time.Minute, kind: drills(), parts: short},
 		{args: "test-operations SHORT=1", estimate: 7 * time.Minute, parts: operations},
 		{args: "test-adoption SHORT=1", setup: "test-tools", estimate: 10 * time.Minute, parts: adoption},
 		{args: "drills-upgrade PUBLISH=", estimate: 4 * time.Minute, parts: whole("bench/build.sh", binary("failpoints"))},
