@@ -138,6 +138,12 @@ const (
 	browserTools = "test/web web/package-lock.json tools/engines"
 )
 
+const gateBrowserFile = "chat.test.ts"
+
+func gateBrowserPart() []part {
+	return each([]string{gateBrowserFile}, browserTools+" web", binary(""))
+}
+
 // gateSuites returns the checks that every change must pass.
 func gateSuites(l partLists) []suite {
 	const lintConfig = ".golangci.yml go.mod go.sum "
@@ -153,7 +159,7 @@ func gateSuites(l partLists) []suite {
 		{args: "check-api", background: true, parts: whole("*.go *go.mod test/compat")},
 		{args: "test", parts: whole(".")}, // it also checks the manual
 		{args: "drills-short", kind: drills(), parts: each(l.gateDrills, drillFiles, binary("failpoints"))},
-		{args: "test-browser", kind: browserFiles(), parts: each([]string{"chat.test.ts"}, browserTools, binary(""))},
+		{args: "test-browser", kind: browserFiles(), parts: gateBrowserPart()},
 		{args: "lint-web test-web-unit check-web", parts: whole("web internal/blockkit/testdata internal/mrkdwn/testdata")},
 		{args: "test-race-core", parts: race},
 	}
@@ -196,7 +202,8 @@ func packageSuites(l partLists) (tooling, race suite) {
 func binarySuites(l partLists) []suite {
 	const imports = " web/dist cell/internal/ldapapi cell/internal/provision internal/mattermost"
 	short := append(each(l.smokeDrills, drillFiles, binary("failpoints")), each(without(l.drills, l.smokeDrills), drillFiles)...)
-	browser := append(each(without(l.browser, l.slowBrowser), browserTools, binary("")), each(l.slowBrowser, browserTools+imports)...)
+	quick := without(l.browser, append([]string{gateBrowserFile}, l.slowBrowser...))
+	browser := slices.Concat(gateBrowserPart(), each(quick, browserTools, binary("")), each(l.slowBrowser, browserTools+imports))
 	operations := whole("deploy docs/operations", binary(""), tests("e2e", "./test/operations", "./internal/testcluster"))
 	adoption := whole("deploy examples tools/engines", binary(""), tests("e2e", "./test/adoption"))
 	return []suite{
