@@ -14,7 +14,7 @@ func (m *model) accepts(c *cell, from, id uint8) bool {
 func (m *model) apply(s *state, i uint8, id uint32) bool {
 	c := &s.Cell[i]
 	r, was, role, standbyID, tail := m.records[id], m.records[c.Record], c.Role, c.StandbyID, c.Tail
-	if r.Version <= was.Version && m.flaw != lateOrders || s.stopped(i) {
+	if r.Version <= was.Version && m.flaw != lateOrders || s.stopped(i) || r.Epoch < c.MinEpoch {
 		return false
 	}
 	for j := range s.Batch {
@@ -23,9 +23,10 @@ func (m *model) apply(s *state, i uint8, id uint32) bool {
 		}
 	}
 	m.takeRole(c, i, r, was)
-	c.Record = id
+	c.Record, c.MinEpoch = id, 0
+	s.trackDamage(i)
 	// Assignments are sent only to the cells that they concern.
-	return c.serves() || c.Role != role || c.Tail != tail || c.Role == target && r.Move != was.Move ||
+	return c.serves() || r.keeps(i) && m.allows&compares != 0 || c.Role != role || c.Tail != tail || c.Role == target && r.Move != was.Move ||
 		c.Role == standby && (c.StandbyID != standbyID || r.Primary != was.Primary || r.Move != was.Move)
 }
 
@@ -52,9 +53,13 @@ func (m *model) takeRole(c *cell, i uint8, r, was *record) {
 		if *c = (cell{Role: standby, StandbyID: id, Log: c.Log, Dir: c.Dir, Seeded: c.Seeded || c.serves()}); !same {
 			*c = cell{Role: standby, StandbyID: id}
 		}
+	case r.keeps(i) && c.Role == standby && !c.Tail:
+		*c = cell{Role: deposed, Log: c.Log, Dir: c.Dir, Shown: c.Log.len(), Tail: c.Seeded, Adopted: true}
+	case r.keeps(i) && !c.hasCopy():
+		*c = cell{}
 	case r.keeps(i):
 		tail := c.Tail || c.serves() && m.waits(c)
-		*c = cell{Role: deposed, Log: c.Log, Dir: c.Dir, Shown: c.Shown, Tail: tail && r.Timeline == was.Timeline}
+		*c = cell{Role: deposed, Log: c.Log, Dir: c.Dir, Shown: c.Shown, Tail: tail && r.Timeline == was.Timeline, Adopted: c.Adopted}
 	case r.retains(i):
 		*c = cell{Role: deposed, Log: c.Log, Dir: c.Dir}
 	case r.To == i:
@@ -100,6 +105,9 @@ func (m *model) pass(s *state, i uint8) bool {
 	}
 	if m.flaw != bareJournal && !m.witness(s, m.checkpoint(s, r.Primary)) {
 		return false
+	}
+	if !c.Seeded && s.corrupt(r.Primary) {
+		s.Corrupt |= 1 << i
 	}
 	c.Log, c.Dir, c.Seeded = c.Log.extend(p.Log.prefix(p.Shown)), c.Dir.extend(p.Dir), true
 	joins := now.Status == joining && m.accepts(c, now.Primary, now.StandbyID) || now.NextStatus == joining && m.accepts(c, now.Primary, now.NextID)

@@ -32,7 +32,9 @@ func (m *model) addControlPlane() {
 	})
 	m.entry(0, "ready", func(s *state, r *record) bool {
 		ok := r.Status == joining && s.Report != 0
-		r.Status, r.Kept = ready, 0
+		if r.Status = ready; m.allows&compares == 0 {
+			r.Kept = 0
+		}
 		return ok
 	})
 	m.entry(0, "automatic failover", func(s *state, r *record) bool {
@@ -57,8 +59,9 @@ func (m *model) addControlPlane() {
 
 func (m *model) addEntriesFor(c uint8) {
 	m.entry(attaches, name(c)+" is the new standby", func(_ *state, r *record) bool {
-		ok := c != r.Primary && c != r.Standby && r.Move == 0 && !r.retains(c)
-		r.Standby, r.StandbyID = c, r.Version+1
+		ok := c != r.Primary && c != r.Standby && r.Move == 0 && !r.retains(c) && !r.keeps(c)
+		m.keepStandby(r)
+		r.Standby, r.StandbyID, r.Rewound = c, r.Version+1, false
 		if m.flaw != inheritReady {
 			r.Status = degraded
 		}
@@ -84,7 +87,7 @@ func (m *model) seeded(s *state, r *record) bool {
 
 // promote makes the standby the primary. The timeline stays, so that clients keep their cursors.
 func (m *model) promote(r *record) {
-	r.Primary = r.Standby
+	r.Primary, r.Epoch = r.Standby, r.Epoch+1
 	r.Standby, r.StandbyID, r.Status, r.Rewound = nobody, 0, degraded, false
 	r.endReplacement()
 	if m.flaw != moveSurvives {
@@ -122,7 +125,7 @@ func (m *model) commitMove(s *state, r *record) bool {
 	if r.To == r.Standby { // the two cells swap roles
 		r.Standby = r.From
 	}
-	r.Primary = r.To
+	r.Primary, r.Epoch = r.To, r.Epoch+1
 	r.endMove()
 	return true
 }

@@ -6,12 +6,13 @@
 // cell at any time, or never. Batches and confirmations are delayed, lost and repeated. Each
 // scenario limits the Raft entries and the kinds of event.
 //
-// Run: go run ./migration/model/failover
+// Run: go run ./migration/model/failover [SCENARIO...]
 package main
 
 import (
 	"fmt"
 	"os"
+	"slices"
 
 	"parley/migration/model/bfs"
 )
@@ -31,6 +32,10 @@ const (
 	rewinds
 	replaces
 	witnesses
+	compares
+	tears
+	corrupts
+	leases
 )
 
 type scenario struct {
@@ -78,6 +83,12 @@ const (
 	rewindsAll      flaw = "rewind discards what history lacks"
 	skipReplacement flaw = "primary does not wait for a replacement"
 	skipReplaced    flaw = "primary waits only for the replacement"
+	noComparison    flaw = "former copy catches up without a comparison"
+	trustsRestart   flaw = "comparison ignores the successor's restart"
+	verifiesShown   flaw = "restarted standby verifies only visible changes"
+	comparesClone   flaw = "survivor is compared with its clone"
+	anyResponse     flaw = "any response renews the lease"
+	deposesSource   flaw = "refusal ends the role of a move's source"
 )
 
 const stateLimit = 3_000_000
@@ -99,9 +110,21 @@ func main() {
 		returnDir = scenario{"it returns with directory writes", 4, revokes | rewinds}
 		anyCopy   = scenario{"forced failover to a former primary", 4, twoPosts | degrades | forces | rewinds}
 		gradual   = scenario{"replacement of a ready standby", 4, twoPosts | degrades | replaces}
+		torn      = scenario{"standby loses its last change", 5, twoPosts | rewinds | compares | tears}
+		lateBoot  = scenario{"former primary boots late", 5, attaches | rewinds | compares | tears}
+		badFile   = scenario{"damaged file", 5, attaches | rewinds | compares | corrupts}
+		reused    = scenario{"former standby catches up", 5, attaches | rewinds | compares}
+		refused   = scenario{"leases", 4, rewinds | leases}
+		refusedIn = scenario{"leases during moves", 3, moves | leases}
 	)
 	ok := true
-	for _, sc := range []scenario{rejoin, directory, replace, clients, moving, movingDir, failback, reverted, idle, cursors, quorum, returns, returnDir, anyCopy, gradual} {
+	for _, sc := range []scenario{
+		rejoin, directory, replace, clients, moving, movingDir, failback, reverted, idle, cursors, quorum, returns, returnDir, anyCopy, gradual,
+		torn, lateBoot, badFile, reused, refused, refusedIn,
+	} {
+		if !selected(sc) {
+			continue
+		}
 		r := search(sc, "")
 		bfs.Print(sc.name, "holds", r)
 		ok = ok && r.Bad == "" && !r.Cut
@@ -145,7 +168,16 @@ func main() {
 		{rewindsAll, returns},
 		{skipReplacement, gradual},
 		{skipReplaced, gradual},
+		{noComparison, torn},
+		{trustsRestart, lateBoot},
+		{verifiesShown, torn},
+		{comparesClone, badFile},
+		{anyResponse, refused},
+		{deposesSource, refusedIn},
 	} {
+		if !selected(v.in) {
+			continue
+		}
 		r := search(v.in, v.flaw)
 		bfs.Print(string(v.flaw), "broken", r)
 		ok = ok && r.Bad != ""
@@ -155,6 +187,8 @@ func main() {
 		os.Exit(1)
 	}
 }
+
+func selected(sc scenario) bool { return len(os.Args) == 1 || slices.Contains(os.Args[1:], sc.name) }
 
 type action struct {
 	label string
@@ -191,11 +225,14 @@ func search(sc scenario, f flaw) bfs.Result {
 	m.addRollback()
 	m.addWitness()
 	m.addReplacement()
+	m.addDamage()
 	for i := range uint8(cells) {
 		m.addOrders(i)
 		m.addRequests(i)
 		m.addStream(i)
 		m.addRewind(i)
+		m.addGate(i)
+		m.addLease(i)
 	}
 	id := m.intern(record{Primary: 0, Standby: 1, StandbyID: 1, Status: ready, From: nobody, To: nobody, Next: nobody})
 	start := state{Raft: id, Cell: [cells]cell{{Role: primary, Record: id}, {Role: standby, StandbyID: 1, Record: id, Seeded: true}, {Record: id}}}

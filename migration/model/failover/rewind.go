@@ -1,11 +1,12 @@
 package main
 
-// A former primary keeps its copy until a standby is ready. It can become that standby by discarding the changes that
-// the new primary lacks, and an operator can force a failover to it.
+// A former primary or standby keeps its copy until a standby is ready. It can become that standby by discarding the changes
+// that the primary lacks, and an operator can force a failover to it.
 
 func (m *model) addRewind(i uint8) {
 	m.entry(rewinds, name(i)+" is the standby with its former copy", func(s *state, r *record) bool {
-		ok := r.keeps(i) && r.Status == degraded && s.Cell[i].Tail
+		ok := r.keeps(i) && r.Status == degraded && s.Cell[i].Tail && m.mayCatchUp(s, r, i)
+		m.keepStandby(r)
 		r.Standby, r.StandbyID, r.Rewound = i, r.Version+1, true
 		r.Kept &^= 1 << i
 		return ok
@@ -37,17 +38,27 @@ func (m *model) rewind(s *state, c *cell) bool {
 	if m.flaw != keepsTail {
 		c.Log, c.Dir = c.Log.shared(p.Log.prefix(p.Shown)), p.Dir
 	}
+	if was.Adopted {
+		c.Log = was.Log
+	}
 	if m.flaw == rewindsAll { // as if history lagged
 		c.Log, c.Shown = 0, 0
 	}
 	if c.Log.len() < c.Shown {
-		s.BadRewind = "a rewind discarded a change that the cell had applied to its history"
+		s.Bad = "a rewind discarded a change that the cell had applied to its history"
 	}
 	if x := was.Log.at(c.Log.len()); x != 0 && x == p.Log.at(c.Log.len()) && s.Acked>>x&1 == 1 {
-		s.BadRewind = describe(x) + " was acknowledged, and a rewind discarded it"
+		s.Bad = describe(x) + " was acknowledged, and a rewind discarded it"
 	}
-	c.Tail, c.Shown = false, 0
+	c.Tail, c.Adopted, c.Shown = false, false, 0
 	return true
+}
+
+// keepStandby makes a standby that is being replaced a former copy.
+func (m *model) keepStandby(r *record) {
+	if m.allows&compares != 0 && r.Standby != nobody {
+		r.Kept |= 1 << r.Standby
+	}
 }
 
 // shared returns the longest common prefix.

@@ -52,13 +52,13 @@ const (
 // record is the workspace's assignment in Raft. Parent is the previous one.
 type record struct {
 	Parent             uint32
-	Version            uint8
+	Version, Epoch     uint8
 	Primary, Timeline  uint8
 	Standby, StandbyID uint8
 	Status             uint8
 	From, To, Move     uint8 // a move that is switching; Move is 0 if there is none
 	Retained           uint8 // a bit for each former primary whose copy is kept
-	Kept               uint8 // a bit for each former primary that keeps its copy until a standby is ready
+	Kept               uint8 // a bit for each former copy that is kept until it has been compared
 	Rewound            bool  // the standby is such a copy
 	Next, NextID       uint8 // the replacement of a ready standby; NextID is 0 if there is none
 	NextStatus         uint8
@@ -103,7 +103,9 @@ type cell struct {
 	Shown             uint8 // clients can see the log up to here
 	Released, DirDone uint8 // changes up to here no longer wait for the standby
 	Seeded            bool
-	Tail              bool // it was the primary, and may have changes that were never acknowledged
+	Tail              bool  // it is a former copy, and may have changes that were never acknowledged
+	Adopted           bool  // it was a standby, whose history has such changes too
+	MinEpoch          uint8 // it has learned of this epoch from a refusal
 }
 
 func (c *cell) serves() bool       { return c.Role == primary || c.Role == fenced }
@@ -117,12 +119,13 @@ type state struct {
 	ViewTimeline  uint8
 	Acked         uint8 // a bit for each acknowledged change
 	Gap           bool
-	BadRewind     string
+	Bad           string // a violation that a step has found
 	rollback
+	damage
 }
 
 func (m *model) invariant(s state) string {
-	for _, check := range []func(*state) string{m.checkDurability, m.checkPrimaries, m.checkStandby, m.checkWitness} {
+	for _, check := range []func(*state) string{m.checkDurability, m.checkPrimaries, m.checkStandby, m.checkWitness, m.checkDamage} {
 		if bad := check(&s); bad != "" {
 			return bad
 		}
@@ -130,7 +133,7 @@ func (m *model) invariant(s state) string {
 	if s.Gap && !s.hidden() { // a hidden rollback ends with a reset
 		return "the client's history differs, and it got no reset"
 	}
-	return s.BadRewind
+	return s.Bad
 }
 
 func (m *model) checkDurability(s *state) string {
@@ -142,12 +145,12 @@ func (m *model) checkDurability(s *state) string {
 		if s.hidden() && r.Primary == 0 && s.Cell[r.Standby].holds(x) {
 			continue
 		}
-		if !r.Forced {
+		if !r.Forced && !s.Doubted && s.Restarted == 0 {
 			return describe(x) + " was acknowledged, and the primary lacks it"
 		}
 		kept := false
 		for c := range uint8(cells) {
-			kept = kept || r.retains(c) && s.Cell[c].holds(x)
+			kept = kept || (r.retains(c) || r.keeps(c) && s.Struck) && s.Cell[c].holds(x)
 		}
 		if !kept {
 			return describe(x) + " was acknowledged, and no retained copy has it"
