@@ -53,19 +53,22 @@ func (w *cluster) isolateFirstRegion() (heal func() error) {
 	}
 }
 
-// formerPrimaryWait is how long the drill offers a post to a partitioned former primary.
-const formerPrimaryWait = 3 * time.Second
+const (
+	formerPrimaryWait = 3 * time.Second  // how long the drill offers a request to a partitioned former primary
+	promisedLease     = 10 * time.Second // how long the manual allows such a primary to serve reads
+)
 
 // partitionPrimary isolates the primary together with an edge. After the failover, users of the other edge
-// can post. Users of the isolated edge still read from the former primary, which must acknowledge nothing.
+// can post. The former primary must acknowledge nothing, and must refuse reads once its lease has expired.
 func partitionPrimary(ctx context.Context, w *cluster) error {
 	f, err := w.beginFailover(ctx)
 	if err != nil {
 		return err
 	}
 	heal := w.isolateFirstRegion()
+	leaseEnds := time.Now().Add(promisedLease)
 	if err = f.waitAndNote(ctx); err == nil {
-		err = w.useBothSides(ctx)
+		err = w.useBothSides(ctx, leaseEnds)
 	}
 	if err := errors.Join(err, heal()); err != nil {
 		return err
@@ -77,9 +80,15 @@ func partitionPrimary(ctx context.Context, w *cluster) error {
 	return w.proveStandby(ctx)
 }
 
-// useBothSides posts on both sides of the partition, and verifies that only the new primary acknowledges.
-func (w *cluster) useBothSides(ctx context.Context) error {
+// useBothSides sends requests to both sides of the partition, and verifies that only the new primary serves them.
+func (w *cluster) useBothSides(ctx context.Context, leaseEnds time.Time) error {
 	if err := w.postThrough(ctx, w.regions[1].edge, opTimeout); err != nil {
+		return err
+	}
+	if w.postThrough(ctx, w.regions[0].edge, formerPrimaryWait) == nil {
+		w.reportViolation("fence", false, "a post through %s was acked, although that edge can reach only the former primary", targetEdge)
+	}
+	if err := sleep.For(ctx, time.Until(leaseEnds)); err != nil {
 		return err
 	}
 	c, p, err := w.client(0)
@@ -87,13 +96,10 @@ func (w *cluster) useBothSides(ctx context.Context) error {
 		return err
 	}
 	defer c.Close()
-	limited, cancel := context.WithTimeout(ctx, adminTimeout)
+	limited, cancel := context.WithTimeout(ctx, formerPrimaryWait)
 	defer cancel()
-	if _, err := c.Before(limited, p.Channels[0], "", 1); err != nil {
-		return fmt.Errorf("read from the former primary through %s: %w", targetEdge, err)
-	}
-	if w.postThrough(ctx, w.regions[0].edge, formerPrimaryWait) == nil {
-		w.reportViolation("fence", false, "a post through %s was acked, although that edge can reach only the former primary", targetEdge)
+	if _, err := c.Before(limited, p.Channels[0], "", 1); err == nil {
+		w.reportViolation("fence", false, "the former primary served a read through %s after its lease had expired", targetEdge)
 	}
 	return ctx.Err()
 }
