@@ -56,6 +56,9 @@ func recordedCopies(s *state.State, w state.Workspace) (out []*controlv1.Workspa
 		} else {
 			v.Differs = ""
 		}
+		if d := s.DisputeOf(w.ID); role == "former" && slices.Contains(d.Cells[:], cell) {
+			v.Differs = d.Text
+		}
 		if v.Error != "" {
 			v.At = 0
 		}

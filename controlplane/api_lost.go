@@ -38,12 +38,7 @@ func (a *api) ExportLostChanges(ctx context.Context, r *connect.Request[controlv
 	}
 	var w state.Workspace
 	var former state.FormerCopy
-	if a.n.fsm.read(func(s *state.State) { w, former, err = exportableCopy(s, r.Msg.GetWorkspace(), r.Msg.GetCell()) }); err != nil {
-		return err
-	}
-	totals := &controlv1.ExportLostChangesResponse{Cell: former.Cell}
-	note := state.NoteBody{Action: "workspace.export_lost", Object: w.ID + " from " + former.Cell}
-	if totals.AuditId, _, err = a.n.propose(state.Note, callerOf(ctx), note); err != nil {
+	if a.n.fsm.read(func(s *state.State) { w, former, err = exportableCopy(s, r.Msg.GetWorkspace(), r.Msg.GetCell()) }); w.ID == "" {
 		return err
 	}
 	requests := link.NewRequests(a.n.deps.Identity.Client(pki.RoleGateway), a.n.deps.Net)
@@ -52,6 +47,21 @@ func (a *api) ExportLostChanges(ctx context.Context, r *connect.Request[controlv
 		_, gateways, _, _ := a.n.lead.liveEndpoints()
 		return gateways
 	})
+	run := (*lost.Export).Run
+	if err != nil {
+		if former.Retained {
+			return err
+		}
+		if former.Cell = a.findRewound(ctx, cells, w, r.Msg.GetCell()); former.Cell == "" {
+			return err
+		}
+		run = (*lost.Export).RunRewound
+	}
+	totals := &controlv1.ExportLostChangesResponse{Cell: former.Cell}
+	note := state.NoteBody{Action: "workspace.export_lost", Object: w.ID + " from " + former.Cell}
+	if totals.AuditId, _, err = a.n.propose(state.Note, callerOf(ctx), note); err != nil {
+		return err
+	}
 	export := lost.Export{
 		Retained: cells.lostCopy(w.ID, former.Cell, former.Generation), Primary: cells.lostCopy(w.ID, w.Cell, w.Generation), Since: former.Loss.From,
 		Emit: func(changes []cellapi.LostChange, channels int64) error {
@@ -65,7 +75,22 @@ func (a *api) ExportLostChanges(ctx context.Context, r *connect.Request[controlv
 	if err := export.Emit(nil, 0); err != nil {
 		return err
 	}
-	return export.Run(ctx)
+	return run(&export, ctx)
+}
+
+// findRewound returns a cell that keeps changes which it removed from its copy to become the standby, or "". If only is
+// set, it asks no other cell.
+func (a *api) findRewound(ctx context.Context, cells *MoveOrders, w state.Workspace, only string) string {
+	var copies []*controlv1.WorkspaceCopy
+	a.n.fsm.read(func(s *state.State) { copies = recordedCopies(s, w) })
+	for _, c := range copies {
+		if cell := c.GetCell(); only == "" || only == cell {
+			if page, _ := cells.lostCopy(w.ID, cell, 0)(ctx, cellapi.LostRewound, cellapi.LostRequest{}); len(page.Changes) > 0 { // an earlier release keeps none
+				return cell
+			}
+		}
+	}
+	return ""
 }
 
 // exportableCopy returns a workspace and its copy in a cell, or its only retained copy if cell is empty.
@@ -85,7 +110,7 @@ func exportableCopy(s *state.State, name, cell string) (w state.Workspace, found
 	}
 	switch {
 	case len(retaining) == 0:
-		err = problem.New(problem.NotFound, "workspace %s has no retained copy; only a forced failover or a restore into another cell leaves one", w.Slug)
+		err = problem.New(problem.NotFound, "workspace %s has no retained copy, and no running cell has discarded unacknowledged changes in the last week", w.Slug)
 	case found.Cell == "", cell == "" && len(retaining) > 1:
 		err = problem.Field("cell", "must be a cell that retains a copy of workspace %s: %s", w.Slug, strings.Join(retaining, ", "))
 	case !found.Told:

@@ -93,6 +93,7 @@ func (a *api) addMachineHealth(out *controlv1.GetHealthResponse, survey machineS
 	}
 	out.Problems = append(problems, out.GetProblems()...)
 	a.addReplicaHealth(out)
+	a.addMachineFindings(out, survey)
 	if builds = slices.Compact(slices.Sorted(slices.Values(builds))); len(builds) > 1 {
 		out.Warnings = append(out.Warnings, "the machines run different versions ("+strings.Join(builds, ", ")+"); finish the upgrade")
 	}

@@ -51,6 +51,8 @@ type nodeStatus struct {
 	HasCluster bool          `json:"has_cluster,omitempty"` // the replicated state has the cluster record too
 	Peers      []Peer        `json:"peers,omitempty"`       // from the config
 	LeaderURL  string        `json:"leader_url,omitempty"`
+	Repaired   string        `json:"repaired,omitempty"` // see repairs.Latest
+	Rotating   bool          `json:"rotating,omitempty"` // it trusts more than one CA
 	LastEntry  logPosition   `json:"last_entry,omitzero"`
 
 	// Only the leader has these.
@@ -72,7 +74,10 @@ func (n *Node) status() nodeStatus {
 	r, p := n.local.get()
 	c.ID, c.Peers, c.Empty, c.DirID, c.Founders = n.cfg.ID, n.cfg.Peers, p == phaseEmpty, r.DirID, r.Founders
 	c.Cluster, c.HasCluster = r.Cluster, n.cluster().LogID != ""
-	c.LastEntry, c.Site = n.lastEntry(), n.cfg.Site
+	c.LastEntry, c.Site, c.Rotating = n.lastEntry(), n.cfg.Site, len(pki.SplitCertificates(n.deps.Identity.CAPEM())) > 1
+	if m := n.cfg.Machine; m != nil && m.Repaired != nil {
+		c.Repaired = m.Repaired()
+	}
 	if m, ok := n.members().find(string(leader)); ok {
 		c.LeaderURL = m.APIURL
 	}

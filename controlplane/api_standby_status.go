@@ -192,7 +192,7 @@ func (a *api) addProtection(out *controlv1.GetHealthResponse, regions []state.Re
 		p.RetainedCopies += int32(min(n, 1<<20)) //nolint:gosec // the value is limited to the int32 range
 	}
 	if len(retained) > 0 {
-		out.Warnings = append(out.Warnings, fmt.Sprintf("copies from before a forced failover or a restore are retained in %s; see: parley workspace discard-copy --help",
+		out.Warnings = append(out.Warnings, fmt.Sprintf("copies with changes that their primary may lack are retained in %s; see: parley workspace discard-copy --help",
 			strings.Join(slices.Sorted(maps.Keys(retained)), ", ")))
 	}
 }

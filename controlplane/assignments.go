@@ -103,9 +103,9 @@ func (w *MoveOrders) Report(ctx context.Context, cell string) (cellapi.Replicati
 // mergeReports combines the reports of one cell's gateways. The cell can write, or reach a partner, if
 // any of them can. A confirmation is overdue if any of them waits for it.
 func mergeReports(reports []cellapi.ReplicationReport) cellapi.ReplicationReport {
-	out := cellapi.ReplicationReport{Unwritable: reports[0].Unwritable, Checkpoint: reports[0].Checkpoint, Repairs: true}
+	out := cellapi.ReplicationReport{Unwritable: reports[0].Unwritable, Checkpoint: reports[0].Checkpoint, Repairs: true, Compares: true}
 	for _, r := range reports {
-		out.Repairs = out.Repairs && r.Repairs
+		out.Repairs, out.Compares = out.Repairs && r.Repairs, out.Compares && r.Compares
 		if r.Unwritable == "" {
 			out.Unwritable = ""
 		}

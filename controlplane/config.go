@@ -111,6 +111,10 @@ type MachineConfig struct {
 	Expected func(machine string)
 	// CheckFit, if set, returns why the machine fails its readiness check.
 	CheckFit func() error
+	// CanWrite, if set, reports whether the machine has a cell that can write.
+	CanWrite func() bool
+	// Repaired, if set, returns repairs.Latest for the machine's files other than its cell's.
+	Repaired func() string
 	// ValidateStores checks the stores configuration of a declared cell without contacting any server.
 	ValidateStores func(cell string, stores storesfile.File) error
 }

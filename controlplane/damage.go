@@ -25,14 +25,17 @@ func (s *scrubber) handleDamage(ctx context.Context) {
 		for id, c := range st.Cells {
 			load, scrub := loads[topology.CellID(id)], st.ScrubOf(id)
 			current := load.Store == "" || string(load.Store) == c.Store
-			if scrub.Damage == "" && load.Damage != "" && current && load.At.UnixMicro() > scrub.Ended {
+			if outdated, _ := s.scrubs.outdated.Load(id); outdated == load.At.UnixNano() {
+				current = false
+			}
+			if scrub.Damage == "" && load.Damage != "" && current {
 				body.Damage = map[string]string{id: load.Damage}
 			}
 			if scrub.Damage == "" || c.Discard != "" || st.CheckRebuild(id) != nil {
 				continue
 			}
-			unscrubbed, err := checkOtherCopies(st, id, health)
-			if body.Cells = append(body.Cells, unscrubbed...); err == nil {
+			unscrubbed, ok := mayDeleteAll(st, id, health)
+			if body.Cells = append(body.Cells, unscrubbed...); ok {
 				rebuild = state.RebuildBody{ID: id, Store: cmp.Or(c.Store, "unknown")}
 			}
 		}
@@ -50,25 +53,21 @@ func (s *scrubber) handleDamage(ctx context.Context) {
 	}
 }
 
-// checkOtherCopies returns an error unless each workspace with a copy in a damaged cell has a running primary that has
-// passed a scrub since. It also returns the cells whose scrub must be requested.
-func checkOtherCopies(s *state.State, cell string, health map[string]failover.Health) (unscrubbed []string, err error) {
-	since := s.ScrubOf(cell).DamagedAt
+// mayDeleteAll reports whether every copy in a damaged cell may be deleted, and its primary runs. It also returns the
+// cells whose scrub must be requested.
+func mayDeleteAll(s *state.State, cell string, health map[string]failover.Health) (unscrubbed []string, ok bool) {
+	ok = true
 	for id, r := range s.Replication {
 		w := s.Workspaces[id]
 		if _, former := r.FormerIn(cell); !former && !r.HasStandbyIn(cell) || w.State != state.WorkspaceActive {
 			continue
 		}
-		scrub := s.ScrubOf(w.Cell)
-		if max(scrub.Began, scrub.Requested) < since && !slices.Contains(unscrubbed, w.Cell) {
+		if scrub := s.ScrubOf(w.Cell); max(scrub.BeganIndex, scrub.RequestedIndex) <= s.ScrubOf(cell).DamagedIndex && !slices.Contains(unscrubbed, w.Cell) {
 			unscrubbed = append(unscrubbed, w.Cell)
 		}
-		v := s.VerificationOf(id, w.Cell)
-		if scrub.Began < since || scrub.Damage != "" || !health[w.Cell].Up() || r.Replacement.Cell != "" || v.Lost != "" {
-			err = problem.New(problem.Conflict, "workspace %s has no verified copy elsewhere yet", w.Slug)
-		}
+		ok = ok && s.MayDelete(id, cell) && health[w.Cell].Up() && r.Replacement.Cell == ""
 	}
-	return unscrubbed, err
+	return unscrubbed, ok
 }
 
 // finding is damage or a difference that the cluster has not repaired.
@@ -86,16 +85,40 @@ func findingsOf(s *state.State) (all []finding) {
 	}
 	cells := len(all)
 	for id := range s.Verifications {
-		w, live := s.LiveWorkspace(id)
-		if lost := cmp.Or(s.VerificationOf(id, w.Cell).Lost, s.ComparisonOf(id).Lost); live && lost != "" {
-			all = append(all, finding{fmt.Sprintf("in workspace %s, %s, and no other copy could repair it; delete its message, or restore the workspace, and then run: parley scrub start --workspace %[1]s", w.Slug, lost), w})
-		}
-		if differs := s.ComparisonOf(id).Differs; live && differs != "" {
-			all = append(all, finding{text: fmt.Sprintf("the copies of workspace %s in cells %s and %s differ, and both are kept: %s; if the standby is right, first run `parley workspace move %[1]s --to %[3]s`; "+
-				"then run: parley scrub start --workspace %[1]s --trust-primary", w.Slug, w.Cell, s.Replication[id].Standby.Cell, differs)})
+		if w, live := s.LiveWorkspace(id); live {
+			all = append(all, workspaceFindings(s, w)...)
 		}
 	}
 	slices.SortFunc(all[cells:], func(a, b finding) int { return cmp.Compare(a.text, b.text) })
+	return all
+}
+
+func workspaceFindings(s *state.State, w state.Workspace) (all []finding) {
+	r, compared := s.Replication[w.ID], s.FormerResults(w.ID)
+	remedy := "and no other copy could repair it; delete its message, or restore the workspace, and then run: parley scrub start --workspace " + w.Slug
+	for _, f := range r.Former {
+		if why := cmp.Or(f.Why, compared[f.Cell].Lost); why != "" && !f.Discarded() {
+			all = append(all, finding{text: fmt.Sprintf("workspace %s may have lost acknowledged changes that cell %s still has: %s; run `parley workspace export-lost %[1]s --cell %[2]s --to FILE`, "+
+				"repeat what is missing, and then run: parley workspace discard-copy %[1]s --cell %[2]s", w.Slug, f.Cell, why)})
+		} else if !f.Retained && f.HasData() && !compared[f.Cell].Whole {
+			remedy = fmt.Sprintf("but the former copy in cell %s may have it; start that cell, and Parley repairs the file", f.Cell)
+		}
+	}
+	if lost := s.LostFilesOf(w.ID); lost != "" {
+		all = append(all, finding{fmt.Sprintf("in workspace %s, %s, %s", w.Slug, lost, remedy), w})
+	}
+	if d := s.DisputeOf(w.ID); d.Text != "" {
+		other := d.Cells[1]
+		if other == w.Cell {
+			other = d.Cells[0]
+		}
+		promote := fmt.Sprintf("`parley workspace move %s --to %s`", w.Slug, other)
+		if r.Standby.Cell != other {
+			promote = fmt.Sprintf("`parley workspace update %s --standby %s` and %s", w.Slug, other, promote)
+		}
+		all = append(all, finding{text: fmt.Sprintf("the copies of workspace %s in cells %s and %s differ, and both are kept: %s; if the one in %s is right, first run %s; "+
+			"then run: parley scrub start --workspace %[1]s --trust-primary", w.Slug, d.Cells[0], d.Cells[1], d.Text, other, promote)})
+	}
 	return all
 }
 

@@ -55,6 +55,12 @@ func (a *api) faultTolerance(survey machineSurvey, health *controlv1.GetHealthRe
 	for _, c := range health.GetCells() {
 		l.cells[c.GetId()] = component{region: c.GetRegion(), up: c.GetHealth() == conditionHealthy}
 	}
+	for cell, h := range a.n.lead.cellHealth() {
+		if c, ok := l.cells[cell]; ok && h.Report.Unwritable != "" { // it could not take over
+			c.up = false
+			l.cells[cell] = c
+		}
+	}
 	switch {
 	case len(survey) > 0:
 		l.addMachines(survey)

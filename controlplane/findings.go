@@ -8,6 +8,8 @@ import (
 
 	"parley/controlplane/state"
 	controlv1 "parley/internal/gen/parley/control/v1"
+	"parley/internal/machinerole"
+	"parley/internal/repairs"
 	"parley/internal/topology"
 	"parley/regions"
 )
@@ -20,8 +22,33 @@ func (a *api) addFindings(out *controlv1.GetHealthResponse, loads map[topology.C
 		for _, c := range state.Sorted(s.Cells, "", len(s.Cells)) {
 			load := loads[topology.CellID(c.ID)]
 			out.Problems = slices.Concat(out.GetProblems(), lockFindings(s, load), jobFindings(load))
+			if load.Repaired != "" {
+				out.Warnings = append(out.Warnings, repairs.Describe("cell "+c.ID, load.Repaired))
+			}
 		}
 	})
+}
+
+// addMachineFindings adds the machines' repairs, and a rotation of the CA that has not finished.
+func (a *api) addMachineFindings(out *controlv1.GetHealthResponse, survey machineSurvey) {
+	if own := a.n.status().Repaired; len(survey) == 0 && own != "" {
+		out.Warnings = append(out.Warnings, repairs.Describe("this machine", own))
+	}
+	rotating := false
+	for _, m := range survey {
+		if rotating = rotating || m.status.Rotating; m.status.Repaired != "" {
+			out.Warnings = append(out.Warnings, repairs.Describe("machine "+m.Name, m.status.Repaired))
+		}
+	}
+	running := false
+	a.n.fsm.read(func(s *state.State) {
+		running = s.Shared["locks/"+machinerole.RotationLock].Expires > a.n.deps.Now().UnixMicro()
+	})
+	if rotating && running {
+		out.Warnings = append(out.Warnings, "a rotation of the CA is running")
+	} else if rotating {
+		out.Problems = append(out.Problems, "a rotation of the CA has not finished, so the old CA is still trusted; run on any machine with a control node: parley node rotate-ca")
+	}
 }
 
 // lockFindings describes the workspaces of a cell that wait for a review.

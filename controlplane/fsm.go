@@ -120,7 +120,7 @@ func (f *fsm) standbyChanges(index uint64, t state.Type, action string) (out []c
 		if f.state.Workspaces[id].Version == index {
 			c.kind = "workspace"
 		}
-		if t == state.SetStandby || t == state.ChangeStandby {
+		if t == state.SetStandby || t == state.ChangeStandby || t == state.NameStandby {
 			c.action = "update"
 		}
 		out = append(out, c)
@@ -162,6 +162,16 @@ func (f *fsm) Restore(r io.ReadCloser) error {
 	f.state, f.changes, f.since = s, nil, s.Index
 	f.recordChange(change{index: s.Index, reset: true})
 	return nil
+}
+
+// stop keeps the state machine from applying further entries.
+func (f *fsm) stop(cause error) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if f.stopped == nil {
+		f.stopped = cause
+		close(f.halt)
+	}
 }
 
 // err returns the error that stopped the state machine, if any.

@@ -112,7 +112,11 @@ func (m machineAPI) Describe(_ context.Context, r *connect.Request[machinev1.Des
 			}
 		}
 	})
-	return connect.NewResponse(out), nil
+	res := connect.NewResponse(out)
+	if own := m.n.cfg.Machine; own != nil && own.CanWrite != nil && !own.CanWrite() {
+		res.Header().Set(machinerole.HeaderCannotWrite, "1")
+	}
+	return res, nil
 }
 
 // describeMembers adds the machines to a response. An agent polls it, and so gets only the control nodes, itself

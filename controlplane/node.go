@@ -6,7 +6,6 @@ import (
 	"errors"
 	"log/slog"
 	"net/http"
-	"os"
 	"path/filepath"
 	"slices"
 	"sync"
@@ -15,8 +14,6 @@ import (
 
 	"github.com/hashicorp/go-hclog"
 	"github.com/hashicorp/raft"
-	"github.com/hashicorp/raft-wal/fs"
-	"github.com/hashicorp/raft-wal/metadb"
 
 	"parley/controlplane/state"
 	"parley/internal/disk"
@@ -92,7 +89,7 @@ const (
 
 // Run joins the cluster, serves the API and calls ready once there is a leader. When ctx is done,
 // it transfers leadership and returns. It returns an error if the log contains an entry that this
-// build does not support, or if a recovery has made its data obsolete.
+// build does not support, if its data is damaged, or if a recovery has made that obsolete.
 func (n *Node) Run(ctx context.Context, ready func()) (err error) {
 	stopRaft, elected, err := n.startRaft()
 	if err != nil {
@@ -151,23 +148,16 @@ func (n *Node) Run(ctx context.Context, ready func()) (err error) {
 
 // startRaft opens the log and starts Raft. stop transfers leadership and shuts Raft down.
 func (n *Node) startRaft() (stop func() error, elected <-chan bool, err error) {
-	dir := filepath.Join(n.cfg.Dir, "log")
-	if err := os.MkdirAll(dir, 0o700); err != nil {
-		return nil, nil, problem.Wrap(err, problem.Internal, "cannot create directory %s", dir)
+	full := disk.NewRetrier(n.log.With("dir", filepath.Join(n.cfg.Dir, "log")))
+	log, snaps, err := n.openData(full)
+	if err != nil {
+		return nil, nil, err
 	}
 	if err := removeRestoreFiles(n.cfg.Dir); err != nil {
-		return nil, nil, problem.Wrap(err, problem.Internal, "cannot remove temporary restore files in %s", n.cfg.Dir)
+		return nil, nil, errors.Join(problem.Wrap(err, problem.Internal, "cannot remove temporary restore files in %s", n.cfg.Dir), log.Close())
 	}
-	full := disk.NewRetrier(n.log.With("dir", dir))
-	log, err := openLog(dir, fs.New(), &metadb.BoltMetaDB{}, full)
-	if err != nil {
-		return nil, nil, problem.Wrap(err, problem.Internal, "cannot open the Raft log in %s", dir)
-	}
+	log.onDamage = n.fsm.stop
 	logger := raftLogger(n.log)
-	snaps, err := raft.NewFileSnapshotStoreWithLogger(n.cfg.Dir, snapshotsKept, logger)
-	if err != nil {
-		return nil, nil, errors.Join(problem.Wrap(err, problem.Internal, "cannot open the snapshot store in %s", n.cfg.Dir), log.Close())
-	}
 	hasState, err := raft.HasExistingState(log, log, snaps)
 	if err == nil {
 		err = n.local.load(log, hasState)

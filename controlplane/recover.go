@@ -48,8 +48,8 @@ func (n *Node) Recover(ctx context.Context, confirm func(Recovery) (bool, error)
 	if _, err := os.Stat(dir); err != nil {
 		return plan, n.errNothingToRecover()
 	}
-	log, err := wal.Open(dir)
-	if err != nil {
+	log := &checkedLog{}
+	if log.WAL, err = wal.Open(dir); err != nil {
 		return plan, problem.Wrap(err, problem.Internal, "cannot open the Raft log in %s: %v", dir, err)
 	}
 	defer func() { err = errors.Join(err, log.Close()) }()
@@ -174,7 +174,7 @@ func (n *Node) checkRecoveryNeeded(ctx context.Context, members memberList, c st
 
 // rewrite replaces the log with a snapshot in which this node is the only member. The new LogID
 // keeps the former members from connecting. It can be repeated after a crash at any step.
-func (n *Node) rewrite(log *wal.WAL, snaps raft.SnapshotStore, end logEnd, old state.Cluster) error {
+func (n *Node) rewrite(log *checkedLog, snaps raft.SnapshotStore, end logEnd, old state.Cluster) error {
 	s, self, now := n.fsm.state, n.cfg.self(), n.deps.Now()
 	logID := make([]byte, 8)
 	_, _ = rand.Read(logID) // crypto/rand's Read never fails

@@ -1,6 +1,7 @@
 package controlplane
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"math/rand/v2"
@@ -9,7 +10,9 @@ import (
 	"sync"
 	"time"
 
+	"parley/controlplane/failover"
 	"parley/controlplane/state"
+	"parley/internal/collect"
 	"parley/internal/problem"
 	"parley/internal/sleep"
 	"parley/internal/topology"
@@ -33,6 +36,8 @@ const (
 type scrubProgress struct {
 	mu    sync.Mutex
 	cells map[string]cellapi.ScrubState
+	// outdated holds the time of each cell's load report that preceded the end of its latest scrub.
+	outdated sync.Map
 }
 
 func (p *scrubProgress) set(cell string, s cellapi.ScrubState) {
@@ -64,7 +69,11 @@ func (l *leader) runScrubs(ctx context.Context) {
 	cells, closeCells := l.newCellOrders()
 	defer closeCells()
 	var loops sync.WaitGroup
-	for _, step := range []func(*scrubber, context.Context){(*scrubber).scrubNextCell, (*scrubber).scrubNextWorkspaces, (*scrubber).handleDamage} {
+	for _, step := range []func(*scrubber, context.Context){
+		(*scrubber).scrubNextCell, (*scrubber).handleDamage,
+		func(s *scrubber, ctx context.Context) { s.scrubNextWorkspaces(ctx, false) },
+		func(s *scrubber, ctx context.Context) { s.scrubNextWorkspaces(ctx, true) }, // a standby waits for these
+	} {
 		s := &scrubber{leader: l, cells: cells, retryAt: map[string]time.Time{}}
 		loops.Go(func() {
 			for sleep.For(ctx, scrubPollInterval) == nil {
@@ -84,20 +93,25 @@ func (s *scrubber) ready(key string) bool {
 	return false
 }
 
-// scrubIsDue reports whether a cell's scrub was requested or is due by its age.
+// scrubIsDue reports whether a cell's scrub was requested or is due by its age. A time in the future counts as well,
+// because one of the two clocks was wrong.
 func scrubIsDue(st *state.State, c state.Cell, now time.Time) bool {
+	const maxClockSkew = time.Hour
 	scrub := st.ScrubOf(c.ID)
-	return scrub.Requested > scrub.Began || now.Sub(time.UnixMicro(max(scrub.Began, c.Created))) > scrubInterval
+	age := now.Sub(time.UnixMicro(cmp.Or(scrub.Began, c.Created)))
+	return scrub.RequestedIndex >= max(scrub.BeganIndex, 1) || age > scrubInterval || age < -maxClockSkew
 }
 
 func (s *scrubber) scrubNextCell(ctx context.Context) {
 	var cell string
 	var order cellapi.ScrubOrder
-	loads, began := s.loads(), s.n.deps.Now()
+	loads, health, began := s.loads(), s.cellHealth(), s.n.deps.Now()
+	body := state.IntegrityBody{Began: began.UnixMicro()}
 	s.n.fsm.read(func(st *state.State) {
 		for _, c := range state.Sorted(st.Cells, "", len(st.Cells)) {
 			if load, up := loads[topology.CellID(c.ID)]; up && load.StoreFault == "" && !st.Reconciling() && scrubIsDue(st, c, began) && s.ready(c.ID) {
-				cell, order.Former = c.ID, formerCells(st, c.ID)
+				cell, body.BeganIndex = c.ID, st.Index+1
+				order = scrubOrder(st, cell, func(_ string, f state.FormerCopy) bool { return st.ScrubOf(f.Cell).Damage != "" && health[f.Cell].Up() })
 				return
 			}
 		}
@@ -112,87 +126,108 @@ func (s *scrubber) scrubNextCell(ctx context.Context) {
 		s.n.log.Debug("a scrub did not finish; retrying", "cell", cell, "err", got.Error)
 		return
 	}
-	body := state.IntegrityBody{Began: began.UnixMicro(), Reports: []state.ScrubReport{{Cell: cell, Whole: true, Damage: got.Damage, Results: got.Results}}}
+	s.scrubs.outdated.Store(cell, s.loads()[topology.CellID(cell)].At.UnixNano())
+	body.Reports = []state.ScrubReport{{Cell: cell, Whole: true, Damage: got.Damage, Results: got.Results}}
 	if s.noteIntegrity(callerInfo{}, "", "", body) == nil { // otherwise it is still due
 		s.n.log.Info("scrubbed a cell", "cell", cell, "bytes", got.Bytes, "messages", got.Messages, "dur", s.n.deps.Now().Sub(began))
 	}
 }
 
-// formerCells returns the cells with former copies of the workspaces that a cell serves.
-func formerCells(st *state.State, primary string) map[topology.WorkspaceID][]topology.CellID {
-	out := map[topology.WorkspaceID][]topology.CellID{}
+// scrubOrder returns an order that names the former copies of the workspaces that a cell serves. The cell repairs files
+// from all of them, and compares those for which compares is true.
+func scrubOrder(st *state.State, primary string, compares func(workspace string, f state.FormerCopy) bool) cellapi.ScrubOrder {
+	order := cellapi.ScrubOrder{Former: map[topology.WorkspaceID][]topology.CellID{}, Compare: map[topology.WorkspaceID][]cellapi.FormerOrder{}}
 	for id, r := range st.Replication {
+		ws, w := topology.WorkspaceID(id), st.Workspaces[id]
 		for _, f := range r.Former {
-			if ws := topology.WorkspaceID(id); st.Workspaces[id].Cell == primary {
-				out[ws] = append(out[ws], topology.CellID(f.Cell))
+			if w.Cell != primary {
+				break
+			}
+			if order.Former[ws] = append(order.Former[ws], topology.CellID(f.Cell)); !f.Retained && compares(id, f) {
+				order.Compare[ws] = append(order.Compare[ws], cellapi.FormerOrder{
+					Cell: topology.CellID(f.Cell), Version: f.Version, Standby: f.Standby && f.Epoch < w.Epoch, Doubted: f.Doubted,
+					RolledBack: f.RolledBack, Trusted: f.Version < st.Verifications[id].TrustedIndex,
+				})
 			}
 		}
 	}
-	return out
+	return order
 }
 
-// needsScrub reports whether an operator has asked for a workspace's scrub, one could not finish, or a former copy
-// waits for one.
+// needsScrub reports whether an operator has asked for a workspace's scrub, one could not finish, or a ready standby
+// that succeeds or reuses a former copy has had none.
 func needsScrub(st *state.State, id string) bool {
-	r, v := st.Replication[id], st.Verifications[id]
-	failed := st.VerificationOf(id, st.Workspaces[id].Cell).Error != "" || r.Standby.Ready() && st.ComparisonOf(id).Error != ""
-	waits := r.Standby.Ready() && st.ComparisonOf(id).At == 0 && slices.ContainsFunc(r.Former, func(f state.FormerCopy) bool { return !f.Retained })
-	return v.Requested != 0 || failed || waits
+	r, standby := st.Replication[id], st.ComparisonOf(id)
+	unrepaired := standby.Lost != "" && st.LostFilesOf(id) == ""
+	first := standby.At == 0 && (r.Standby.Reused || slices.ContainsFunc(r.Former, func(f state.FormerCopy) bool { return !f.Retained }))
+	return st.Verifications[id].Requested != 0 || st.VerificationOf(id, st.Workspaces[id].Cell).Error != "" ||
+		r.Standby.Ready() && (standby.Error != "" || unrepaired || first)
 }
 
 // scrubBatch holds workspaces that have the same primary and standby.
 type scrubBatch struct {
-	cells [2]string // the standby's is empty unless it is ready
+	cells [2]string // the standby's is empty unless it is ready, and the scrub is not quick
 	trust bool
 	ids   []string
+	index uint64 // see state.Scrub.BeganIndex
 }
 
-func (s *scrubber) nextBatch() (b scrubBatch, order cellapi.ScrubOrder) {
+func (s *scrubber) nextBatch(quick bool) (b scrubBatch, order cellapi.ScrubOrder) {
+	awaited := s.awaitedComparisons()
+	if quick && len(awaited) == 0 {
+		return b, order
+	}
 	loads := s.loads()
+	awaits := func(id, cell string) bool { // a whole comparison includes a quick one
+		i := slices.IndexFunc(awaited[id], func(a failover.Action) bool { return a.Cell == cell })
+		return i >= 0 && awaited[id][i].Whole != quick
+	}
 	s.n.fsm.read(func(st *state.State) {
 		for id, w := range st.Workspaces {
-			if _, up := loads[topology.CellID(w.Cell)]; !up || w.State != state.WorkspaceActive || !needsScrub(st, id) || !s.ready(id) {
+			due := !quick && needsScrub(st, id) || slices.ContainsFunc(awaited[id], func(a failover.Action) bool { return awaits(id, a.Cell) })
+			if _, up := loads[topology.CellID(w.Cell)]; !up || w.State != state.WorkspaceActive || !due || !s.ready(id) {
 				continue
 			}
 			cells, trust := [2]string{w.Cell}, st.Verifications[id].TrustPrimary
-			if standby := st.Replication[id].Standby; standby.Ready() {
+			if standby := st.Replication[id].Standby; standby.Ready() && !quick {
 				cells[1] = standby.Cell
 			}
 			if len(b.ids) == 0 || cells == b.cells && trust == b.trust && len(b.ids) < maxScrubBatch {
 				b.cells, b.trust, b.ids = cells, trust, append(b.ids, id)
-				order.Workspaces = append(order.Workspaces, topology.WorkspaceID(id))
 			}
 		}
-		if len(b.ids) > 0 {
-			order.Former, order.TrustPrimary = formerCells(st, b.cells[0]), b.trust
+		if len(b.ids) > 0 { // a comparison that an operator's trust is about to overrule would renew the finding
+			b.index = st.Index + 1
+			order = scrubOrder(st, b.cells[0], func(id string, f state.FormerCopy) bool { return awaits(id, f.Cell) && (quick || !b.trust) })
 		}
 	})
+	order.Workspaces = collect.Map(b.ids, func(id string) topology.WorkspaceID { return topology.WorkspaceID(id) })
+	order.TrustPrimary, order.Quick = b.trust, quick
 	return b, order
 }
 
 // scrubNextWorkspaces scrubs a batch in its primary's cell and then in its standby's, which can then copy the files
 // that the primary has repaired.
-func (s *scrubber) scrubNextWorkspaces(ctx context.Context) {
-	body := state.IntegrityBody{Began: s.n.deps.Now().UnixMicro()}
-	b, order := s.nextBatch()
+func (s *scrubber) scrubNextWorkspaces(ctx context.Context, quick bool) {
+	b, order := s.nextBatch(quick)
 	if len(b.ids) == 0 {
 		return
 	}
-	complete := true
+	body, complete := state.IntegrityBody{Began: s.n.deps.Now().UnixMicro(), BeganIndex: b.index}, true
 	for _, cell := range slices.DeleteFunc(b.cells[:], func(cell string) bool { return cell == "" }) {
 		got := s.execute(ctx, cell, order, func(cellapi.ScrubState) {})
-		body.Reports = append(body.Reports, state.ScrubReport{Cell: cell, Results: got.Results})
+		if order.Compare != nil && !s.cellHealth()[cell].Report.Compares && s.cellHealth()[cell].Up() {
+			s.passUncompared(order, got.Results)
+		}
+		body.Reports, order.Compare = append(body.Reports, state.ScrubReport{Cell: cell, Results: got.Results}), nil
 		complete = complete && got.Error == "" && len(got.Results) == len(b.ids)
-		for _, r := range got.Results {
-			if r.Error != "" {
-				s.retryAt[string(r.Workspace)] = time.Now().Add(scrubRetryDelay)
-			} else if r.Diverged && b.trust {
-				step := state.Step{ID: string(r.Workspace), Standby: uint64(r.Standby), Diverged: true}
-				s.proposeForStandbys(ctx, state.StandbyDegraded, state.StepsBody{Steps: []state.Step{step}, Why: "its messages differed from the primary's"})
+		for i, r := range got.Results {
+			if s.delayRetry(r); b.trust && r.Diverged && s.seedAgain(ctx, r) {
+				got.Results[i].Differs, got.Results[i].Error = "", "it is being seeded again"
 			}
 		}
 	}
-	if complete {
+	if complete && !quick {
 		body.Answered = b.ids
 	}
 	if s.noteIntegrity(callerInfo{}, "", "", body) != nil || !complete {
@@ -200,6 +235,44 @@ func (s *scrubber) scrubNextWorkspaces(ctx context.Context) {
 			s.retryAt[id] = time.Now().Add(scrubRetryDelay / 5)
 		}
 	}
+}
+
+// passUncompared adds the results that a primary of release 0.2.0 omits. It has only repaired its files.
+func (s *scrubber) passUncompared(order cellapi.ScrubOrder, results []cellapi.ScrubResult) {
+	s.n.fsm.read(func(st *state.State) {
+		for i, r := range results {
+			for _, f := range order.Compare[r.Workspace][min(len(r.Former), len(order.Compare[r.Workspace])):] {
+				epoch := topology.Epoch(st.Workspaces[string(r.Workspace)].Epoch)
+				results[i].Former = append(results[i].Former, cellapi.FormerResult{Cell: f.Cell, Version: f.Version, Epoch: epoch, Whole: true, Error: r.Error})
+			}
+		}
+	})
+}
+
+// delayRetry keeps a workspace's scrub from being repeated at once if it could not finish.
+func (s *scrubber) delayRetry(r cellapi.ScrubResult) {
+	id, delay := string(r.Workspace), scrubRetryDelay
+	if r.Quick || r.Lost != "" {
+		delay /= 5
+	}
+	for _, f := range r.Former {
+		if f.Error != "" {
+			s.retryAt[id] = time.Now().Add(delay)
+			s.n.log.Info("cannot compare a former copy with the primary; keeping it, and retrying", "workspace", id, "cell", f.Cell, "err", f.Error)
+		}
+	}
+	if r.Error != "" || r.Standby != 0 && r.Lost != "" {
+		s.retryAt[id] = time.Now().Add(delay)
+	}
+}
+
+// seedAgain replaces a standby whose messages an operator has rejected with an empty one in the same cell.
+func (s *scrubber) seedAgain(ctx context.Context, r cellapi.ScrubResult) bool {
+	var now state.Replication
+	s.n.fsm.read(func(st *state.State) { now = st.Replication[string(r.Workspace)] })
+	steps := []state.Step{{ID: string(r.Workspace), Version: now.Version, Cell: now.Standby.Cell}}
+	return now.Standby.ID == uint64(r.Standby) &&
+		s.proposeForStandbys(ctx, state.AttachStandby, state.StepsBody{Steps: steps, Why: "its messages differed from the primary's"})
 }
 
 // execute repeats an order until the cell has finished, and passes each response to progress.

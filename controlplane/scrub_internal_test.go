@@ -20,8 +20,8 @@ func TestScrubIsDue(t *testing.T) {
 		"never scrubbed":          {created: daysAgo(7), due: true},
 		"scrubbed this week":      {scrub: state.Scrub{Began: daysAgo(5)}},
 		"scrubbed a week ago":     {scrub: state.Scrub{Began: daysAgo(7)}, due: true},
-		"requested since":         {scrub: state.Scrub{Began: daysAgo(2), Requested: daysAgo(1)}, due: true},
-		"requested and completed": {scrub: state.Scrub{Began: daysAgo(1), Requested: daysAgo(2)}},
+		"requested since":         {scrub: state.Scrub{Began: daysAgo(2), BeganIndex: 5, RequestedIndex: 5}, due: true},
+		"requested and completed": {scrub: state.Scrub{Began: daysAgo(1), BeganIndex: 6, RequestedIndex: 5}},
 		"the store was replaced":  {scrub: state.Scrub{Began: daysAgo(1), Store: "earlier"}, due: true},
 	} {
 		s, c := state.New(), state.Cell{ID: "main-1", Created: tc.created}

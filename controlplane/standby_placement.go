@@ -58,6 +58,7 @@ func standbyRequest(w state.Workspace, r state.Replication, loads *loadEstimates
 	req := placement.StandbyRequest{Request: placementRequest(w, r), Only: topology.CellID(r.Policy.Cell), SameRegion: r.Policy.Default}
 	req.AllowQuorumLoss = r.Policy.AllowQuorumLoss || r.Policy.Default
 	req.Expected = loads.sum(w.Cell, w.ID)
+	req.Deleting = slices.DeleteFunc(req.Deleting, func(c topology.CellID) bool { return c == req.Only }) // the leader reuses or deletes that copy
 	for _, cell := range avoid {
 		req.Exclude = append(req.Exclude, topology.CellID(cell))
 	}

@@ -3,6 +3,7 @@ package controlplane
 import (
 	"context"
 	"maps"
+	"slices"
 
 	"parley/controlplane/failover"
 	"parley/controlplane/state"
@@ -43,6 +44,14 @@ func (l *leader) cellHealth() map[string]failover.Health {
 	return nil
 }
 
+// awaitedComparisons returns the former copies that must be compared with their primary, by workspace.
+func (l *leader) awaitedComparisons() map[string][]failover.Action {
+	if d := l.standbys.Load(); d != nil {
+		return d.Comparisons()
+	}
+	return nil
+}
+
 // inspectStandbys asks the standbys of the given workspaces for their current state.
 func (l *leader) inspectStandbys(ctx context.Context, workspaces []string) (map[string]cellapi.AssignmentState, error) {
 	d := l.standbys.Load()
@@ -73,9 +82,12 @@ func (l *leader) cellOrders() (*MoveOrders, error) {
 // standbyEntryType returns the entry that gives w a standby in a cell. It keeps a ready standby until then, unless
 // a control node or the primary runs an earlier release.
 func (l *leader) standbyEntryType(ctx context.Context, w state.Workspace, cell string) state.Type {
-	var b state.Standby
-	l.n.fsm.read(func(s *state.State) { b = s.Replication[w.ID].Standby })
-	if b.Ready() && cell != "" && cell != b.Cell && l.cellHealth()[w.Cell].Report.Repairs && l.n.checkEntrySupport(ctx, state.ChangeStandby) == nil {
+	var r state.Replication
+	l.n.fsm.read(func(s *state.State) { r = s.Replication[w.ID] })
+	if _, former := r.FormerIn(cell); former && l.n.checkEntrySupport(ctx, state.NameStandby) == nil {
+		return state.NameStandby
+	}
+	if b := r.Standby; b.Ready() && cell != "" && cell != b.Cell && l.cellHealth()[w.Cell].Report.Repairs && l.n.checkEntrySupport(ctx, state.ChangeStandby) == nil {
 		return state.ChangeStandby
 	}
 	return state.SetStandby
@@ -101,7 +113,7 @@ func (w *standbyEnv) Read(do func(s *state.State)) (changed <-chan struct{}) {
 // Propose implements failover.World. It audits the entries that change a workspace's protection.
 func (w *standbyEnv) Propose(ctx context.Context, t state.Type, body any) error {
 	isRollback := t == state.CellRolledBack || t == state.StandbyAhead
-	if isRollback || t == state.RewindStandby || t == state.ReplaceStandby {
+	if isRollback || slices.Contains([]state.Type{state.RewindStandby, state.ReplaceStandby, state.ReuseCopy, state.RetainCopy, state.DetachStandby}, t) {
 		if err := w.n.checkEntrySupport(ctx, t); err != nil {
 			return err
 		}

@@ -98,6 +98,7 @@ type Load struct {
 	Usage   Usage   `json:"usage,omitzero"`     // of all workspaces
 
 	Damage    string `json:"damage,omitempty"`     // the first corruption that the process has found in its embedded stores
+	Repaired  string `json:"repaired,omitempty"`   // the latest repair of damaged data, for a day
 	FreeBytes *int64 `json:"free_bytes,omitempty"` // on their disk
 	LowSpace  bool   `json:"low_space,omitempty"`  // that is too little for uploads
 

@@ -54,7 +54,7 @@ func addLoad(sum, p Load) Load {
 	sum.EngineErrors = mergeMaps(sum.EngineErrors, p.EngineErrors, firstError)
 	sum.FailingJobs = mergeMaps(sum.FailingJobs, p.FailingJobs, firstError)
 	sum.Protections = mergeMaps(sum.Protections, p.Protections, func(a, b bool) bool { return a && b })
-	sum.BackupMarker = cmp.Or(sum.BackupMarker, p.BackupMarker)
+	sum.BackupMarker, sum.Repaired = cmp.Or(sum.BackupMarker, p.BackupMarker), max(sum.Repaired, p.Repaired)
 	// One misconfigured process must not make a serving cell appear lost.
 	if p.StoreFault == "" && (sum.StoreFault != "" || sum.Store == "") {
 		sum.Store, sum.StoreFault, sum.Rollback = p.Store, "", p.Rollback

@@ -6,12 +6,9 @@ package oneprocess
 import (
 	"context"
 	"errors"
-	"fmt"
 	"log/slog"
 	"sync"
 	"sync/atomic"
-
-	"parley/regions"
 )
 
 // Runner is the Run function of a lifecycle.Part.
@@ -59,21 +56,5 @@ func (g *Group) Parallel(rs ...Runner) Runner {
 		}
 		all.Wait()
 		return errors.Join(errs...)
-	}
-}
-
-// RunEtcd runs an embedded etcd until ctx is done.
-func RunEtcd(ctx context.Context, ready func(), c regions.EtcdConfig) error {
-	e, err := regions.StartEtcd(ctx, c)
-	if err != nil {
-		return err
-	}
-	defer e.Close()
-	ready()
-	select {
-	case err := <-e.Err():
-		return fmt.Errorf("etcd at %s: %w", c.ClientAddr, err)
-	case <-ctx.Done():
-		return nil
 	}
 }

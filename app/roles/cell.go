@@ -6,6 +6,7 @@ import (
 	"errors"
 	"log/slog"
 	"net/http"
+	"path/filepath"
 	"sync"
 	"time"
 
@@ -449,7 +450,9 @@ func (w *cell) wireServices() error {
 	w.inbox = &inbox.Service{Directory: w.cached, Channels: w.servers, Store: marks, Unread: w.unread, Bus: w.bus, Now: time.Now}
 	w.roster = roster.New(roster.Config{Name: w.leaseHolder(), Jobs: w.jobs}, w.cached, w.servers, w.bus, time.Now, w.log)
 	w.add(lifecycle.Part{Name: "roster", Run: w.roster.Run})
-	moves, source := w.wireMoves(w.trackedMarks(), w.readers)
+	rewound := &recovery.Rewound{Dir: filepath.Join(w.Dir, rewoundSubdir), Directory: w.cached.Directory, Log: w.log}
+	w.add(lifecycle.Part{Name: "rewound changes", Run: rewound.Run})
+	moves, source := w.wireMoves(w.trackedMarks(), w.readers, rewound)
 	standbys, err := w.wireStandbys(moves.Target())
 	if err != nil {
 		return err
@@ -467,13 +470,14 @@ func (w *cell) wireServices() error {
 			return err
 		}
 	}
-	deps.Lost = &recovery.LostReader{Directory: w.cached.Directory, Channels: w.servers, Log: source}
+	deps.Lost = &recovery.LostReader{Directory: w.cached.Directory, Channels: w.servers, Log: source, Rewound: rewound}
 	deps.Restores = restore.NewReceiver(moves.Target(), w.servers, time.Now)
 	w.wireScheduler(&deps)
 	w.wireErasure(deps)
 	w.add(lifecycle.Part{Name: "streams", Run: api.NewStreams(deps).Run})
 	w.handler = withControlRoute(api.Handler(deps), cellapi.PathReachability, w.checkReachability)
 	w.wireUpgrade()
+	w.wireIndexRepair()
 	return w.wirePurger()
 }
 

@@ -17,6 +17,7 @@ import (
 	"parley/internal/disk"
 	"parley/internal/lifecycle"
 	"parley/internal/problem"
+	"parley/internal/repairs"
 	"parley/regions"
 )
 
@@ -60,6 +61,11 @@ func (w *cell) verifyStores(ctx context.Context, beforeRead func(bytes int) erro
 		if damage, err = w.pebble.VerifyChecksums(ctx, beforeRead); damage != "" {
 			w.onDamage(pebbleSubdir)(damage)
 			return w.damage.get(), nil
+		}
+	}
+	if err == nil && w.embeddedIndex != nil { // it is derived, so its damage is not the cell's
+		if err := w.embeddedIndex.Verify(beforeRead); err != nil && ctx.Err() == nil {
+			w.log.Warn("failed to verify the search index; the next scrub retries", "err", err)
 		}
 	}
 	if err == nil { // a read may have failed only once, as with a faulty cable
@@ -138,6 +144,7 @@ func (w *cell) discardStores() error {
 		}
 	}
 	w.log.Warn("moved the damaged stores aside, and starting with empty ones; a scrub deletes them after a week", "dir", aside)
+	repairs.Record(w.Dir, "it started again with empty stores after "+w.damage.get(), w.log)
 	return disk.SyncDir(w.Dir)
 }
 
@@ -153,7 +160,7 @@ func (w *cell) removeOldDamaged() {
 
 // addDiskState adds the damage and the free space of the embedded stores to a load report.
 func (w *cell) addDiskState(r *regions.Load) {
-	r.Damage = w.damage.get()
+	r.Damage, r.Repaired = w.damage.get(), repairs.Latest(w.Dir)
 	if w.sharedStores() {
 		return
 	}

@@ -11,8 +11,11 @@ import (
 	"parley/internal/pki"
 )
 
+// rewoundSubdir holds the changes that rewinds have removed.
+const rewoundSubdir = "rewound"
+
 // wireMoves sets up the components that move workspaces into and out of the cell.
-func (w *cell) wireMoves(marks readstate.Store, readers *replica.Readers) (*replica.Orders, *replica.Source) {
+func (w *cell) wireMoves(marks readstate.Store, readers *replica.Readers, keeper replica.Keeper) (*replica.Orders, *replica.Source) {
 	source := &replica.Source{
 		Directory: w.cached, Channels: w.servers, Log: w.messages, History: w.history, Marks: marks, Readers: readers, Presence: w.presence,
 		Files: w.files, Pacer: w.pacer, Admission: w.admission, JournalClaim: w.sender.JournalClaim,
@@ -21,7 +24,8 @@ func (w *cell) wireMoves(marks readstate.Store, readers *replica.Readers) (*repl
 	source.Feeds, _ = w.marks.(readstate.Feeds)
 	requests := link.NewRequests(w.identity.Client(pki.RoleGateway), w.Net)
 	orders := replica.NewOrders(replica.Target{
-		Directory: w.cached, Channels: w.servers, Marks: marks, Web: requests, Waiting: w.workerBacklog, Own: source, Log: w.log, Rewound: w.tap.rewound,
+		Directory: w.cached, Channels: w.servers, Marks: marks, Web: requests, Waiting: w.workerBacklog, Own: source, Log: w.log,
+		Rewound: w.tap.rewound, Keeper: keeper,
 	}, w.bus)
 	w.add(lifecycle.Part{Name: "moves", Run: func(ctx context.Context, ready func()) error {
 		defer func() { _ = requests.Close() }() // no requests are in flight

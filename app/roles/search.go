@@ -2,6 +2,7 @@ package roles
 
 import (
 	"context"
+	"slices"
 	"sync"
 	"time"
 
@@ -11,7 +12,9 @@ import (
 	"parley/cell/search/elastic"
 	"parley/cell/search/rebuild"
 	"parley/cell/search/upgrade"
+	"parley/internal/backoff"
 	"parley/internal/lifecycle"
+	"parley/internal/refill"
 	"parley/internal/sleep"
 	"parley/internal/topology"
 )
@@ -98,6 +101,39 @@ func (w *cell) expungeIndex(ctx context.Context, ready func()) error {
 	}
 	<-ctx.Done()
 	return nil
+}
+
+// wireIndexRepair sets up the rebuild of an embedded index after damage.
+func (w *cell) wireIndexRepair() {
+	db := w.embeddedIndex
+	if db == nil {
+		return
+	}
+	step := w.reindexJob(refill.Search, db).Step
+	reindex := func(ctx context.Context, p topology.Place) (err error) {
+		for cursor := ""; ; {
+			if cursor, err = step(ctx, p, cursor); err != nil || cursor == "" {
+				return err
+			}
+		}
+	}
+	w.add(lifecycle.Part{Name: "search repair", Run: func(ctx context.Context, ready func()) error {
+		ready()
+		for range sleep.Wakeups(ctx, db.Damaged()) {
+			for retry := backoff.New(time.Second, expungeDelay); ; {
+				places, err := w.placesWithData(ctx)
+				if err == nil {
+					err = db.Rebuild(ctx, slices.DeleteFunc(places, func(p topology.Place) bool { return p.Generation == 0 }), reindex)
+				}
+				if err == nil || ctx.Err() != nil {
+					break
+				}
+				w.log.Warn("failed to rebuild the damaged search index; retrying", "err", err)
+				_ = retry.Sleep(ctx) // the next attempt checks ctx
+			}
+		}
+		return nil
+	}})
 }
 
 // upgradeRetryInterval is the time between attempts to rebuild a legacy search index.

@@ -14,6 +14,7 @@ import (
 	"parley/internal/link"
 	"parley/internal/pki"
 	"parley/internal/problem"
+	"parley/internal/repairs"
 	"parley/internal/topology"
 	"parley/internal/wire/cellapi"
 )
@@ -68,6 +69,7 @@ func (w *cell) wireStandbys(target replica.Target) (*standby.Manager, error) {
 		witness.Persist(ctx, ready, filepath.Join(w.Dir, "partner-checkpoints.json"), w.log)
 		return nil
 	}})
+	w.files.OnRepair(func(what string) { repairs.Record(w.Dir, what, w.log) })
 	m := standby.NewManager(standby.Deps{
 		Cell: w.ID, Witness: witness, Target: target, Sender: w.sender, Channels: w.servers, Bus: w.bus, ProbeLog: log.ProbeWrite, DrainOutbox: w.roster.Drain,
 		VerifyStores: w.verifyStores,

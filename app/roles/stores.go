@@ -26,7 +26,9 @@ import (
 	"parley/cell/search/elastic"
 	"parley/cell/search/embedded"
 	"parley/cell/search/upgrade"
+	"parley/internal/repairs"
 	"parley/internal/storeowner"
+	"parley/internal/topology"
 )
 
 // The embedded stores in a cell's data directory.
@@ -38,6 +40,8 @@ const (
 
 // stores holds a cell's storage interfaces, independent of their drivers.
 type stores struct {
+	embeddedIndex *embedded.DB // nil on Elasticsearch
+
 	messages  msglog.Store
 	history   history.Store
 	events    eventlog.Log
@@ -266,12 +270,14 @@ func (o *storeOpener) openEmbeddedIndex() error {
 		return nil
 	}
 	turn := func(ctx context.Context) (func(), error) { return o.pacer.Acquire(ctx, pace.Old) }
-	db, err := embedded.Open(embedded.Config{Dir: filepath.Join(o.c.Dir, indexSubdir), Turn: turn, Log: o.log})
+	db, err := embedded.Open(embedded.Config{Dir: filepath.Join(o.c.Dir, indexSubdir), Turn: turn, Log: o.log, OnDamage: func(p topology.Place) {
+		repairs.Record(o.c.Dir, "the search index of workspace "+string(p.Workspace)+" was damaged, and is rebuilt", o.log)
+	}})
 	if err != nil {
 		return err
 	}
 	o.onClose(db.Close)
-	o.index = db
+	o.index, o.embeddedIndex = db, db
 	old, err := upgrade.OpenLegacy(filepath.Join(o.c.Dir, "search")) // index location in older versions
 	if err == nil && !old.Empty() {
 		o.index = upgrade.New(db, old)

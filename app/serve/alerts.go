@@ -11,6 +11,7 @@ import (
 
 	"parley/app/internal/status"
 	"parley/app/serve/internal/alert"
+	"parley/internal/repairs"
 	"parley/internal/sleep"
 )
 
@@ -97,7 +98,7 @@ func (a *alerter) isFirst(ctx context.Context, hasLeader bool) bool {
 	})
 }
 
-// problems returns what makes `parley status` fail.
+// problems returns what makes `parley status` fail, and the recent repairs of damaged data.
 func (a *alerter) problems(ctx context.Context) []string {
 	ctx, cancel := context.WithTimeout(ctx, statusTimeout)
 	defer cancel()
@@ -105,7 +106,8 @@ func (a *alerter) problems(ctx context.Context) []string {
 	if err != nil {
 		return []string{"cannot check the cluster: " + describeFailure(err)}
 	}
-	return r.Health.GetProblems()
+	repaired := slices.DeleteFunc(slices.Clone(r.Health.GetWarnings()), func(text string) bool { return !repairs.IsWarning(text) })
+	return slices.Concat(r.Health.GetProblems(), repaired)
 }
 
 func (a *alerter) notifyLocally(ctx context.Context, t *alert.Tracker) {

@@ -2,7 +2,9 @@ package serve
 
 import (
 	"bytes"
+	"cmp"
 	"context"
+	"crypto/rand"
 	"errors"
 	"fmt"
 	"net/http"
@@ -13,15 +15,18 @@ import (
 
 	"connectrpc.com/connect"
 
+	"parley/app/serve/internal/shared"
 	machinev1 "parley/internal/gen/parley/machine/v1"
 	"parley/internal/gen/parley/machine/v1/machinev1connect"
+	"parley/internal/machinerole"
 	"parley/internal/pki"
 	"parley/internal/problem"
 	"parley/internal/sleep"
 )
 
 // A rotation of the CA has three stages, and each restarts the machines in turn, because etcd reads its CAs only at its
-// start. The machines first trust the new CA too, then get certificates from it, and then stop trusting the old one.
+// start. The machines first trust the new CA too, then get certificates from it, and then stop trusting the others. A rotation
+// starts from whatever CAs have issued the machines' certificates, so a new one replaces one that was interrupted.
 
 const (
 	// nextAuthorityFile holds the CA files that the next run installs, so that a crash cannot separate the two.
@@ -30,6 +35,8 @@ const (
 	rotationDir          = "ca-rotation"
 	rotationStepTimeout  = 5 * time.Minute
 	rotationPollInterval = 250 * time.Millisecond
+	// rotationLease is how long an interrupted rotation blocks the next one. It outlasts the restart of a machine.
+	rotationLease = time.Minute
 )
 
 type authorityFiles struct {
@@ -78,10 +85,11 @@ func (c Config) applyAuthority() error {
 type rotation struct {
 	dir      string
 	machines []*machinev1.Machine
+	renew    func(context.Context) error // the lock that excludes other rotations
 }
 
-// RotateCA gives all machines a new internal CA while the cluster serves. It continues a rotation that was
-// interrupted on this machine. It calls progress before each restart, and with dryRun only lists them.
+// RotateCA gives all machines a new internal CA while the cluster serves. It calls
+// progress before each restart, and with dryRun only lists them.
 func (l *Local) RotateCA(ctx context.Context, dryRun bool, progress func(step string)) error {
 	r, newDir := rotation{dir: l.dir}, filepath.Join(l.dir, rotationDir)
 	view, err := l.store.Client.Describe(ctx, connect.NewRequest(&machinev1.DescribeRequest{}))
@@ -93,22 +101,26 @@ func (l *Local) RotateCA(ctx context.Context, dryRun bool, progress func(step st
 	r.machines = slices.DeleteFunc(slices.Clone(all), isAgent)
 	restarts := len(r.machines)
 	r.machines = append(r.machines, slices.DeleteFunc(all, func(m *machinev1.Machine) bool { return !isAgent(m) })...)
-	resumed := (Config{Data: l.dir}).hasFile(rotationDir)
-	if err := r.checkMachines(ctx, resumed); err != nil {
+	if dryRun {
+		if _, err = r.issuers(ctx); err == nil {
+			progress(fmt.Sprintf("each of the %d machines would restart three times, one at a time", restarts))
+		}
 		return err
 	}
-	if dryRun {
-		progress(fmt.Sprintf("each of the %d machines would restart three times, one at a time", restarts))
-		return nil
+	holder := rand.Text()
+	if err := awaitRotationLock(ctx, l.store, holder, progress); err != nil {
+		return err
 	}
-	stages, err := r.stages(newDir)
+	defer l.store.Unlock(context.WithoutCancel(ctx), machinerole.RotationLock, holder)
+	r.renew = func(ctx context.Context) error { return lockRotation(ctx, l.store, holder) }
+	stages, err := r.stages(ctx, newDir)
 	if err != nil {
 		return err
 	}
 	for i := range stages {
 		for _, m := range r.machines {
 			if err := r.advance(ctx, m, stages, i, progress); err != nil {
-				return problem.Wrap(err, problem.Unavailable, "the rotation stopped at machine %s: %s; once `parley status` is healthy, run this command again here", m.GetName(), problem.Show(err))
+				return problem.Wrap(err, problem.Unavailable, "the rotation stopped at machine %s: %s; once all machines run, repeat this command on any of them", m.GetName(), problem.Show(err))
 			}
 		}
 	}
@@ -117,64 +129,96 @@ func (l *Local) RotateCA(ctx context.Context, dryRun bool, progress func(step st
 
 func isAgent(m *machinev1.Machine) bool { return m.GetControlId() == "" }
 
-// checkMachines returns an error unless all machines can take part.
-func (r rotation) checkMachines(ctx context.Context, resumed bool) error {
-	for _, m := range r.machines {
-		view, err := r.describe(ctx, m)
-		switch {
-		case err != nil:
-			return problem.Wrap(err, problem.Unavailable, "machine %s does not respond (%s); start or remove it first", m.GetName(), describeFailure(err))
-		case len(view.GetAuthorities()) == 0:
-			return problem.New(problem.Unsupported, "machine %s runs a version that cannot rotate the CA; upgrade it first", m.GetName())
-		case len(pki.SplitCertificates(view.GetAuthorities())) > 1 && !resumed:
-			return problem.New(problem.Conflict, "a rotation is in progress; continue it on the machine where it began")
-		}
+var errRotating = errors.New("another rotation is running, or was interrupted less than a minute ago")
+
+func lockRotation(ctx context.Context, store shared.Store, holder string) error {
+	locked, err := store.TryLock(ctx, machinerole.RotationLock, holder, rotationLease)
+	if err == nil && !locked {
+		return problem.Wrap(errRotating, problem.Conflict, "%v", errRotating)
 	}
-	return nil
+	return err
 }
 
-// stages returns the files of each stage. It keeps both CAs in newDir, because this machine's own files change.
-func (r rotation) stages(newDir string) ([]authorityFiles, error) {
+// awaitRotationLock waits until the lock of an interrupted rotation has expired.
+func awaitRotationLock(ctx context.Context, store shared.Store, holder string, progress func(string)) error {
+	err := lockRotation(ctx, store, holder)
+	if errors.Is(err, errRotating) {
+		progress("waiting, because " + errRotating.Error())
+	}
+	for end := time.Now().Add(rotationLease + time.Second); errors.Is(err, errRotating) && time.Now().Before(end) && sleep.For(ctx, time.Second) == nil; {
+		err = lockRotation(ctx, store, holder)
+	}
+	return err
+}
+
+// issuers returns the CAs that have issued the machines' certificates, or an error unless all machines can take part.
+func (r rotation) issuers(ctx context.Context) (all [][]byte, _ error) {
+	for _, m := range r.machines {
+		view, err := r.describe(ctx, m)
+		if err != nil {
+			return nil, problem.Wrap(err, problem.Unavailable, "machine %s does not respond (%s); start or remove it first", m.GetName(), describeFailure(err))
+		}
+		trusted := pki.SplitCertificates(view.GetAuthorities())
+		if len(trusted) == 0 {
+			return nil, problem.New(problem.Unsupported, "machine %s runs a version that cannot rotate the CA; upgrade it first", m.GetName())
+		}
+		if !slices.ContainsFunc(all, func(ca []byte) bool { return bytes.Equal(ca, trusted[0]) }) {
+			all = append(all, trusted[0])
+		}
+	}
+	return all, nil
+}
+
+// stages creates a CA in newDir, and returns the files of each stage. In the first, a machine keeps its own CA in front.
+func (r rotation) stages(ctx context.Context, newDir string) ([]authorityFiles, error) {
+	issuers, err := r.issuers(ctx)
+	if err = cmp.Or(err, os.RemoveAll(newDir)); err != nil {
+		return nil, err
+	}
 	next, err := pki.OpenAuthority(newDir)
 	if err != nil {
 		return nil, err
 	}
 	key, err := next.ExportKey()
-	if err != nil {
-		return nil, err
+	old := slices.Concat(issuers...)
+	return []authorityFiles{{Certificates: slices.Concat(old, next.PEM())}, {slices.Concat(next.PEM(), old), key}, {next.PEM(), key}}, err
+}
+
+// stageOf returns how many stages a machine with the given CAs has completed.
+func stageOf(trusted, next []byte) int {
+	switch {
+	case bytes.Equal(trusted, next):
+		return 3
+	case bytes.HasPrefix(trusted, next):
+		return 2
+	case bytes.Contains(trusted, next):
+		return 1
+	default:
+		return 0
 	}
-	var old authorityFiles
-	state := Config{Data: newDir}
-	if err := state.readJSON("previous.json", &old); err != nil {
-		return nil, err
-	}
-	if len(old.Certificates) == 0 {
-		current, err := pki.OpenAuthority(Config{Data: r.dir}.caDir())
-		if err != nil {
-			return nil, err
-		}
-		old.Certificates = pki.SplitCertificates(current.PEM())[0]
-		if err := state.writeJSON("previous.json", old); err != nil {
-			return nil, err
-		}
-	}
-	return []authorityFiles{
-		{Certificates: slices.Concat(old.Certificates, next.PEM())}, {slices.Concat(next.PEM(), old.Certificates), key}, {next.PEM(), key},
-	}, nil
 }
 
 // advance brings a machine to a stage, unless it has reached it, and waits until the cluster has settled.
 func (r rotation) advance(ctx context.Context, m *machinev1.Machine, stages []authorityFiles, stage int, progress func(string)) error {
 	ctx, cancel := context.WithTimeout(ctx, rotationStepTimeout)
 	defer cancel()
+	var renewed time.Time
 	for requested := false; ; {
 		view, err := r.describe(ctx, m)
-		reached := slices.ContainsFunc(stages[stage:], func(f authorityFiles) bool { return bytes.Equal(f.Certificates, view.GetAuthorities()) })
+		if time.Since(renewed) > rotationLease/4 {
+			if lockErr := r.renew(ctx); lockErr == nil {
+				renewed = time.Now()
+			} else { // no machine changes without the lock
+				err = lockErr
+			}
+		}
 		switch {
+		case errors.Is(err, errRotating):
+			return err
 		case err != nil:
 		case !view.GetHasLeader() || !view.GetSettled():
 			err = errors.New("the cluster has no leader, or a standby is not ready")
-		case reached:
+		case stageOf(view.GetAuthorities(), stages[len(stages)-1].Certificates) > stage:
 			return nil
 		case isAgent(m):
 			err = r.call(m, func(web *http.Client, url string) error {
@@ -187,8 +231,12 @@ func (r rotation) advance(ctx context.Context, m *machinev1.Machine, stages []au
 				requested = true
 				progress(fmt.Sprintf("stage %d of %d: restarting %s", stage+1, len(stages), m.GetName()))
 			}
+			files := stages[stage]
+			if own := pki.SplitCertificates(view.GetAuthorities()); stage == 0 && len(own) > 0 {
+				files.Certificates = slices.Concat(own[0], bytes.Replace(files.Certificates, own[0], nil, 1))
+			}
 			err = r.call(m, func(web *http.Client, url string) error {
-				request := connect.NewRequest(&machinev1.SetAuthorityRequest{Authorities: stages[stage].Certificates, Key: stages[stage].Key})
+				request := connect.NewRequest(&machinev1.SetAuthorityRequest{Authorities: files.Certificates, Key: files.Key})
 				_, err := machinev1connect.NewMachineServiceClient(web, url).SetAuthority(ctx, request)
 				return err
 			})

@@ -218,7 +218,7 @@ func (s *server) control() roles.Control {
 	r.BootstrapTokenFile, r.OneProcess, r.PlainHTTP = oneprocess.OperatorTokenFile(s.Data), s.Advertise == "", true
 	r.Machine = &controlplane.MachineConfig{Build: s.Build, CADir: s.caDir(), Recover: func() { s.stop(errRecover) }}
 	r.Machine.Moved, r.Machine.SetAuthority, r.Machine.CheckFit = s.movedPeer, s.setAuthority, s.checkFit
-	r.Machine.ValidateStores = s.validateStores
+	r.Machine.ValidateStores, r.Machine.CanWrite, r.Machine.Repaired = s.validateStores, s.canWrite, s.latestRepair
 	r.Machine.Expected = func(machine string) { s.expected.Store(&expectation{machine, time.Now()}) }
 	if s.Advertise != "" {
 		r.Site, r.Election, r.Machine.LocalAddr = id.Region, memberElection, a.Control

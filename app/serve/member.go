@@ -15,6 +15,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"parley/app/oneprocess"
+	"parley/app/serve/internal/spare"
 	machinev1 "parley/internal/gen/parley/machine/v1"
 	"parley/internal/gen/parley/machine/v1/machinev1connect"
 	"parley/internal/machinerole"
@@ -65,6 +66,12 @@ func (c Config) describeMachine(id identity, a addresses) *machinev1.Machine {
 
 // describe asks the control node at addr about the cluster. It returns nil if there is no response.
 func (s *server) describe(ctx context.Context, addr string) *machinev1.DescribeResponse {
+	view, _ := s.describePeer(ctx, addr)
+	return view
+}
+
+// describePeer is like describe, and also reports whether that machine has a cell that can write.
+func (s *server) describePeer(ctx context.Context, addr string) (_ *machinev1.DescribeResponse, canWrite bool) {
 	ctx, cancel := context.WithTimeout(ctx, describeTimeout)
 	defer cancel()
 	r, err := machinev1connect.NewMachineServiceClient(s.web, "https://"+addr).Describe(ctx, connect.NewRequest(&machinev1.DescribeRequest{}))
@@ -72,9 +79,9 @@ func (s *server) describe(ctx context.Context, addr string) *machinev1.DescribeR
 		if i := slices.IndexFunc(s.current().Peers, func(p peer) bool { return p.ControlAddr == addr }); i >= 0 && pki.IsForeign(err) {
 			_, _ = fetchAuthority(ctx, addr, s.current().Peers[i].Name) // tells a wiped machine that it is missed
 		}
-		return nil
+		return nil, false
 	}
-	return r.Msg
+	return r.Msg, r.Header().Get(machinerole.HeaderCannotWrite) == ""
 }
 
 // view asks this machine's control node, or the one that an agent uses.
@@ -136,7 +143,7 @@ func (s *server) eraseKeys() {
 	errs := []error{s.updateIdentity(func(id *identity) { id.Removed = true })}
 	for _, name := range []string{
 		"ca", nextAuthorityFile, rotationDir, "certs", "acme", firstControlID, id.etcdName(), sharedFilesDir, settingsFile, OperatorFile,
-		agentKeyFile, replicaFile, storesDir,
+		agentKeyFile, replicaFile, storesDir, spare.Dir,
 	} {
 		errs = append(errs, os.RemoveAll(filepath.Join(s.Data, name)))
 	}
@@ -237,9 +244,14 @@ func (m *member) verify(ctx context.Context, local *machinev1.DescribeResponse) 
 		return nil
 	}
 	m.nextPeer++
-	view := m.describe(ctx, peers[m.nextPeer%len(peers)].ControlAddr)
-	if view != nil || local.GetHasLeader() && len(peers) > 1 { // a leader needs a majority, and a round may take long
+	view, canWrite := m.describePeer(ctx, peers[m.nextPeer%len(peers)].ControlAddr)
+	// A machine that only its own connections get past a firewall has responses too, but no leader while its peers have one.
+	inContact := view != nil && (local.GetHasLeader() || !view.GetHasLeader())
+	if inContact || local.GetHasLeader() && len(peers) > 1 { // a leader needs a majority, and a round may take long
 		m.peerSeen.Store(new(time.Now()))
+	}
+	if canWrite {
+		m.writerSeen.Store(new(time.Now()))
 	}
 	return m.checkView(ctx, view)
 }

@@ -19,6 +19,12 @@ func (s *server) checkFit() error { return *cmp.Or(s.unfit.Load(), new(error)) }
 
 func (s *server) checkReady() error { return errors.Join(s.checkFit(), s.monitor.Ready()) }
 
+// canWrite implements controlplane.MachineConfig.CanWrite.
+func (s *server) canWrite() bool {
+	cell := s.runningCell.Load()
+	return cell != nil && cell.Report().Unwritable == ""
+}
+
 // runReadiness updates the reason why this machine steps aside until ctx is done.
 func (s *server) runReadiness(ctx context.Context, ready func()) error {
 	s.peerSeen.Store(new(time.Now()))
@@ -45,8 +51,10 @@ func (s *server) whyUnfit(ctx context.Context) error {
 	case len(s.current().Peers) == 0 || cell == nil:
 		return s.checkNotWiped(ctx)
 	}
-	if err := cell.CheckWritable(); err != nil {
-		return err
+	if seen := s.writerSeen.Load(); seen != nil && time.Since(*seen) < standby.LeaseDuration/2+time.Duration(len(s.current().Peers))*memberInterval {
+		if err := cell.CheckWritable(); err != nil { // if all disks are full, users can still read
+			return err
+		}
 	}
 	if time.Since(*s.peerSeen.Load()) < standby.LeaseDuration {
 		return nil
@@ -54,7 +62,7 @@ func (s *server) whyUnfit(ctx context.Context) error {
 	if alone, _ := cell.WritesAlone(ctx); alone { // after an error it cannot
 		return nil
 	}
-	return problem.New(problem.Unavailable, "this machine reaches no other one, and can complete no write by itself")
+	return problem.New(problem.Unavailable, "this machine reaches no other one, or they cannot reach it, and it can complete no write by itself")
 }
 
 // expectation is another cluster's claim that this machine should be its member.

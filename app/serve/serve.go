@@ -82,6 +82,7 @@ type server struct {
 	runningCell       atomic.Pointer[standby.Manager]
 	recorded          atomic.Pointer[cellapi.Checkpoint] // from the first announcement
 	peerSeen          atomic.Pointer[time.Time]          // when another machine last responded
+	writerSeen        atomic.Pointer[time.Time]          // when one last responded whose cell can write
 	expected          atomic.Pointer[expectation]
 	unfit             atomic.Pointer[error] // the result of whyUnfit
 	reloaded          atomic.Bool           // a reload signal has arrived since the last check of the settings
@@ -121,6 +122,8 @@ func (s *server) prepareRestart(ctx context.Context, cause error) error {
 	switch {
 	case errors.Is(cause, errNewSettings):
 		return nil
+	case errors.Is(cause, controlplane.ErrDamaged) && s.started.Load(): // the start repairs it
+		return nil
 	case errors.Is(cause, errRecover):
 		if _, err := roles.RecoverControl(ctx, s.control(), func(controlplane.Recovery) (bool, error) { return true, nil }); err != nil {
 			s.log.Error("failed to recover from lost quorum", "err", problem.Show(err))
@@ -154,6 +157,7 @@ func (s *server) run(ctx context.Context, ready func(Started)) error {
 	s.stop, s.log = stop, group.Log
 	defer func() { s.log = log }()
 	defer s.close()
+	s.checkSpareCopies()
 	if err := s.prepare(ctx); err != nil {
 		return err
 	}
@@ -198,6 +202,7 @@ func (s *server) parts(group *oneprocess.Group, health *admin.Server) (parts []l
 		parts = append(parts, lifecycle.Part{Name: name, Run: group.Parallel(run)})
 	}
 	add("admin", health.Run)
+	add("spare copies", s.runSpareCopies)
 	add("internal certificates", s.certs.run)
 	if s.runs(machinerole.Control) {
 		add("etcd", s.runEtcd)

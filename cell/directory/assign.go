@@ -181,6 +181,33 @@ func (c *Cache) OpenPromoted(ctx context.Context, promoted []Workspace) ([]Works
 	return out, err
 }
 
+// Depose makes each row that still serves at its refused epoch a former primary, as a provisional order would. It returns
+// the workspaces whose rows it has changed.
+func (c *Cache) Depose(ctx context.Context, refusals []cellapi.Refusal) (deposed []topology.WorkspaceID, err error) {
+	ids := collect.Map(refusals, func(r cellapi.Refusal) topology.WorkspaceID { return r.Workspace })
+	defer c.beginWorkspaceWrites(ids)()
+	err = c.tx(ctx, func(tx *txn) error {
+		rows, err := lockWorkspaces(ctx, tx, ids)
+		if err != nil {
+			return err
+		}
+		var steps []transition
+		deposed = nil
+		for _, r := range refusals {
+			if w := rows[r.Workspace]; w.Serves(r.Epoch) && r.Latest > w.Epoch { // a move's source is fenced before its epoch ends
+				a := cellapi.Assignment{Version: w.Assigned, Primary: r.Primary, Epoch: r.Latest, Timeline: r.Timeline, Promoted: true}
+				steps = append(steps, transition{w, afterRemoval(w, cellapi.AssignmentOrder{Assignment: a, Retain: true, Provisional: true})})
+				deposed = append(deposed, w.ID)
+			}
+		}
+		return replaceWorkspaces(ctx, tx, steps...)
+	})
+	if c.invalidateAfter(err, Invalidation{Workspaces: ids}); err != nil {
+		return nil, err
+	}
+	return deposed, nil
+}
+
 // beginWorkspaceWrites is like beginWorkspaceWrite for several rows.
 func (c *Cache) beginWorkspaceWrites(ids []topology.WorkspaceID) (done func()) {
 	all := make([]func(), len(ids))

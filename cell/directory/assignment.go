@@ -164,7 +164,7 @@ func asNewStandby(w Workspace, o cellapi.AssignmentOrder, same bool) Workspace {
 		next.Copied, next.Seeded = Position{Epoch: o.Epoch}, w.Seeded || !same
 	}
 	if w.Generation == s.Generation && (w.Rewind != 0 || o.Rewind && w.owned()) {
-		next.Rewind, next.Copied, next.Seeded = cmp.Or(w.Rewind, w.Epoch), Position{}, true
+		next.Rewind, next.Copied, next.Seeded = cmp.Or(w.Rewind, w.Epoch), w.standbyPosition(), true
 	}
 	return next
 }
@@ -187,7 +187,7 @@ func afterRemoval(w Workspace, o cellapi.AssignmentOrder) Workspace {
 	if o.Retain && w.Generation != 0 && !failpoint.Mutant(failpoint.DropRetained) {
 		next.Role, next.Seeded = cellapi.RoleRetained, w.Complete() // with its own timeline
 		if o.Provisional && o.Timeline == w.Timeline {
-			next.Rewind = w.rewindEpoch()
+			next.Rewind, next.Copied = w.rewindEpoch(), w.standbyPosition()
 		}
 	} else {
 		next.Generation, next.Timeline = 0, max(w.Timeline, o.Timeline)
@@ -198,10 +198,18 @@ func afterRemoval(w Workspace, o cellapi.AssignmentOrder) Workspace {
 // rewindEpoch returns the value of Rewind for a row that is being retained. A primary that did not wait may have
 // applied changes to history that its standby lacked.
 func (w Workspace) rewindEpoch() topology.Epoch {
-	if w.Waits() {
+	if w.Waits() || w.Rewind == 0 && w.Seeded && w.standbyPosition() != (Position{}) {
 		return w.Epoch
 	}
 	return w.Rewind
+}
+
+// standbyPosition returns Copied if the row is a standby, or a former one.
+func (w Workspace) standbyPosition() Position {
+	if w.IsStandby() || w.Retained() {
+		return w.Copied
+	}
+	return Position{}
 }
 
 // removes reports whether an order that does not name this cell applies to the row's data. It does

@@ -72,8 +72,9 @@ type Workspace struct {
 	Standby  cellapi.Standby // set in the rows of both the primary and the standby
 	// Replacement is set in the primary's row while a second standby prepares to take over from the first.
 	Replacement cellapi.Standby
-	// Rewind is the epoch at which this copy was the primary, while it may have changes that were never confirmed.
-	// They stay invisible until FinishRewind has discarded them, or the copy is promoted or retained for good.
+	// Rewind is the epoch at which a former copy last had a role, while it can catch up. A former primary may have
+	// changes that were never confirmed. They stay invisible until FinishRewind has discarded them, or the copy is
+	// promoted or retained for good. A former standby keeps Copied.
 	Rewind topology.Epoch
 	// Promoting means that the row is fenced at its new epoch until OpenPromoted.
 	Promoting bool

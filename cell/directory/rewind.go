@@ -2,6 +2,7 @@ package directory
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 	"slices"
 	"time"
@@ -12,10 +13,10 @@ import (
 )
 
 // A former primary becomes the standby by replacing the rows that either cell has changed since the last position
-// that the new primary had copied from it. Each cell's journal lists its own.
+// that the new primary had copied from it. Each cell's journal lists its own. A former standby has changed none.
 
 // ErrCannotRewind means that a cell does not have the copy that an assignment expects it to reuse.
-var ErrCannotRewind = errors.New("this cell no longer has the former primary's copy, so the standby must be seeded again")
+var ErrCannotRewind = errors.New("this cell no longer has its former copy, so the standby must be seeded again")
 
 const (
 	// rewindJournalTTL is how long a promoted workspace without a standby keeps its journal for the former primary.
@@ -33,11 +34,49 @@ func keepJournalsForRewind(ctx context.Context, tx *txn, ids []topology.Workspac
 		FROM input WHERE workspaces.id = input.id`)
 }
 
+// Parting describes where a former copy's directory parted from the primary's.
+type Parting struct {
+	From Position    `json:"from"`           // the primary's journal since here lists the rows that it has changed
+	Rows []RowCursor `json:"rows,omitempty"` // those that the former copy has changed
+}
+
+// PartingFrom returns the Parting of the former copy in row. The primary is at an epoch, and base is its row's Copied. See
+// IsJournalGap for a copy that parted earlier than the journals reach.
+func (d *Directory) PartingFrom(ctx context.Context, row Workspace, epoch topology.Epoch, base Position) (Parting, error) {
+	switch {
+	case row.Copied == Position{}:
+		rows, err := d.RowsToRewind(ctx, row.Place(), base)
+		if err != nil {
+			return Parting{}, err
+		}
+		return Parting{Position{Epoch: epoch}, rows}, nil
+	case row.Copied.Epoch == epoch:
+		return Parting{From: row.Copied}, nil
+	case row.Copied == base:
+		return Parting{From: Position{Epoch: epoch}}, nil
+	default:
+		return Parting{}, journalGap("the standby's position is from an earlier epoch")
+	}
+}
+
+// ChangedSince returns the rows that the primary or a former copy has changed since they parted, as in RowDifference.
+func (d *Directory) ChangedSince(ctx context.Context, p topology.Place, since Parting) (map[RowCursor]bool, error) {
+	j, err := d.ReadJournalWith(ctx, p, since.From, since.Rows)
+	changed := map[RowCursor]bool{}
+	for _, page := range j.Pages {
+		for _, key := range page.Keys {
+			encoded, _ := json.Marshal(key) // strings and integers
+			changed[RowCursor{Table: page.Table, Key: string(encoded)}] = true
+		}
+	}
+	return changed, err
+}
+
 // RowsToRewind returns the keys of the rows that a former primary changed after base. See IsJournalGap for a position
 // that its journal does not cover.
 func (d *Directory) RowsToRewind(ctx context.Context, p topology.Place, base Position) ([]RowCursor, error) {
 	scan := func(s scanner) (covered bool, err error) { err = s.Scan(&covered); return covered, err }
-	covered, err := queryOne(ctx, d, scan, "no such workspace in this cell", `SELECT rewind_epoch = $2 AND journal_floor <= $3 FROM workspaces WHERE id = $1`,
+	covered, err := queryOne(ctx, d, scan, "no such workspace in this cell", `SELECT rewind_epoch = $2 AND journal_floor <= $3 AND writes >= $3 FROM workspaces WHERE id = $1`,
 		p.Workspace, clampInt64(base.Epoch), clampInt64(base.Writes))
 	if err != nil {
 		return nil, err
@@ -69,25 +108,29 @@ func union(a, b []RowCursor) []RowCursor {
 	})
 }
 
-// FinishRewind makes a former primary an ordinary standby. The caller must have discarded the unconfirmed changes in
-// its logs. j is the primary's journal since the start of its epoch, with RowsToRewind. If j is zero, the directory
-// stays inconsistent until FinishSeed.
+// FinishRewind makes a former copy an ordinary standby. The caller must have discarded the unconfirmed changes in
+// its logs. j is the primary's journal since their Parting. If j is zero, the directory stays inconsistent until
+// FinishSeed.
 func (d *Directory) FinishRewind(ctx context.Context, p topology.Place, j Journal) error {
 	return d.txInvalidating(ctx, func(tx *txn) error {
 		if err := lockInState(ctx, tx, p, StateCopy); err != nil || tx.locked.Rewind == 0 {
 			return err
 		}
 		w := tx.locked.Workspace
-		for _, table := range []string{outboxTable, copiedOutbox, "row_changes"} {
+		obsolete, continues := []string{outboxTable, "row_changes"}, j.From == w.Copied && j.From.Epoch == w.Epoch
+		if !continues {
+			obsolete = append(obsolete, copiedOutbox)
+		}
+		for _, table := range obsolete {
 			if _, err := tx.ExecContext(ctx, `DELETE FROM `+table+` WHERE workspace = $1 AND generation = $2`, p.Workspace, p.Generation); err != nil {
 				return err
 			}
 		}
-		w.Rewind, w.Seeded = 0, j.To != Position{}
+		w.Rewind, w.Copied, w.Seeded = 0, Position{}, j.To != Position{}
 		if err := updateWorkspaces(ctx, tx, w); err != nil || !w.Seeded {
 			return err
 		}
-		if j.check() != nil || j.From != (Position{Epoch: w.Epoch}) {
+		if j.check() != nil || j.From != (Position{Epoch: w.Epoch}) && !continues {
 			return problem.New(problem.Conflict, "the journal does not start at the standby's epoch %d; read it again", w.Epoch)
 		}
 		if err := d.applyJournal(ctx, tx, p, j); err != nil {
@@ -97,7 +140,7 @@ func (d *Directory) FinishRewind(ctx context.Context, p topology.Place, j Journa
 	})
 }
 
-// FinishRewind makes a former primary an ordinary standby.
+// FinishRewind makes a former copy an ordinary standby.
 func (c *Cache) FinishRewind(ctx context.Context, p topology.Place, j Journal) error {
 	defer c.copyChanged(p)
 	return c.Directory.FinishRewind(ctx, p, j)

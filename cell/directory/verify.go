@@ -96,6 +96,26 @@ func (d *Directory) ComparePage(ctx context.Context, p topology.Place, theirs Ta
 	return out, nil
 }
 
+// HasPage reports whether a copy's rows equal a page, so that PutTable would change nothing.
+func (d *Directory) HasPage(ctx context.Context, p topology.Place, theirs TablePage) (same bool, err error) {
+	after, t, err := theirs.check()
+	if err != nil || t.copying != replicated {
+		return false, err
+	}
+	err = d.call(ctx, func(ctx context.Context) error {
+		own, err := d.coveredBy(ctx, d.read, t, p, theirs, after)
+		if err == nil {
+			err = d.keys.decryptPages(own)
+		}
+		same = slices.Equal(own.Columns, theirs.Columns) && slices.EqualFunc(own.Rows, theirs.Rows, slices.Equal)
+		return err
+	})
+	return same, err
+}
+
+// Size estimates the encoded size of a page in bytes.
+func (r TablePage) Size() int { return approximateSize(r.Rows) }
+
 // isPurged reports whether a row belongs to a channel that no longer exists.
 func (d *Directory) isPurged(ctx context.Context, p topology.Place, t table, columns []string, row []any) (bool, error) {
 	i := slices.Index(columns, t.channelColumn())

@@ -102,6 +102,7 @@ type Service struct {
 	thumbnails *media.Thumbnailer
 
 	otherCopy       atomic.Pointer[ChunkSource]
+	onRepair        func(what string) // may be nil
 	readAheadMemory *semaphore.Weighted
 	thumbnailGates  sync.Map // workspace ID to *semaphore.Weighted
 }

@@ -21,6 +21,9 @@ type ChunkSource func(ctx context.Context, p topology.Place, c directory.Chunk) 
 // SetOtherCopy sets the source from which reads repair a damaged blob.
 func (s *Service) SetOtherCopy(fetch ChunkSource) { s.otherCopy.Store(&fetch) }
 
+// OnRepair sets a function that is told about each repaired blob. Call it before the service is used.
+func (s *Service) OnRepair(report func(what string)) { s.onRepair = report }
+
 // contentLost is part of every error for a missing or damaged blob. Do not reword it: IsContentLost
 // looks for it in errors from other processes.
 const contentLost = "missing from the file store"
@@ -106,6 +109,9 @@ func (s *Service) repair(ctx context.Context, p topology.Place, c directory.Chun
 		s.log.Error("failed to replace a damaged blob", "workspace", p.Workspace, "key", blobKey(p, c), "err", err)
 	} else {
 		s.log.Warn("repaired a damaged blob from another copy; check this disk", "workspace", p.Workspace, "key", blobKey(p, c))
+	}
+	if s.onRepair != nil {
+		s.onRepair("a chunk of file " + string(c.File) + " came from another copy")
 	}
 	return data, nil
 }

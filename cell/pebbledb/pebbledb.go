@@ -135,7 +135,7 @@ func Open(cfg Config) (*DB, error) {
 	d.opts, d.dir = opts, filepath.Clean(cfg.Dir)
 	p, err := pebble.Open(filepath.Clean(cfg.Dir), opts)
 	if err != nil {
-		return nil, problem.Wrap(err, openKind(err), "cannot open the database in %s", cfg.Dir)
+		return nil, problem.Wrap(markDamage(err), openKind(err), "cannot open the database in %s", cfg.Dir)
 	}
 	d.pebble = p
 	if err := d.err(); err != nil { // a fatal error during Open was only logged

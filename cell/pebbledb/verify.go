@@ -12,10 +12,27 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 	"github.com/cockroachdb/pebble/v2/sstable"
 	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"parley/internal/disk"
 )
 
 // IsDamaged reports whether an error was caused by a corrupt file of the database.
-func IsDamaged(err error) bool { return err != nil && pebble.IsCorruptionError(err) }
+func IsDamaged(err error) bool {
+	return err != nil && (pebble.IsCorruptionError(err) || errors.Is(err, errUnreadable))
+}
+
+// errUnreadable marks damage for which Pebble has no corruption error, such as a missing table or a malformed OPTIONS file.
+var errUnreadable = errors.New("a file is missing or malformed")
+
+// markDamage marks an error of pebble.Open, unless its cause is the system, another process or a newer release.
+func markDamage(err error) error {
+	errno, isSystem := errors.AsType[syscall.Errno](err)
+	if isSystem && errno != syscall.ENOENT && errno != syscall.EIO || disk.IsFull(err) || IsDamaged(err) ||
+		strings.Contains(err.Error(), "lock held") || strings.Contains(err.Error(), "format major version") {
+		return err
+	}
+	return fmt.Errorf("%w: %w", errUnreadable, err)
+}
 
 func describeDamage(file string, cause error) string {
 	line, _, _ := strings.Cut(cause.Error(), "\n")

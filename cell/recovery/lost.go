@@ -19,11 +19,12 @@ type Log interface {
 }
 
 // LostReader serves cellapi.PathLost, with which the control plane exports the changes that only a
-// retained copy has. All fields are required.
+// retained copy has. All fields but Rewound are required.
 type LostReader struct {
 	Directory *directory.Directory
 	Channels  Channels
 	Log       Log
+	Rewound   *Rewound
 }
 
 // lostRequestBytesMax allows for cellapi.LostPage ranges.
@@ -61,6 +62,10 @@ func (l *LostReader) Read(ctx context.Context, ws topology.WorkspaceID, operatio
 	p := topology.Place{Workspace: ws, Generation: in.Generation}
 	if len(in.Ranges) > cellapi.LostPage || len(in.Messages) > cellapi.LostPage {
 		return out, problem.Field("body", "must have at most %d ranges or messages", cellapi.LostPage)
+	}
+	if operation == cellapi.LostRewound && l.Rewound != nil {
+		out.Changes, err = l.Rewound.read(ws, in.Before)
+		return out, err
 	}
 	comparing := operation == cellapi.LostStamps || operation == cellapi.LostDeleted
 	if err := l.checkCopy(ctx, p, comparing); err != nil {

@@ -38,11 +38,11 @@ func (l *LostReader) changes(ctx context.Context, p topology.Place, want cellapi
 	size := 0
 	for i := 0; i < len(cs) && size < lostPageBytes; i++ {
 		c := &cs[i]
-		if out.Next = c.Rev; c.Kind == change.Forgotten || c.Kind == change.Expired || c.Kind == change.Message && c.Target != nil { // the last repeats a reply
+		if out.Next = c.Rev; !isExported(c) {
 			continue
 		}
 		line := describe(c, row, names)
-		if line.Type = c.Kind.Event(); c.TextOf() != 0 {
+		if c.TextOf() != 0 {
 			if err := l.addContent(ctx, topology.ChannelRef{Place: p, Channel: row.ID}, c, &line); err != nil {
 				return out, err
 			}
@@ -51,6 +51,11 @@ func (l *LostReader) changes(ctx context.Context, p topology.Place, want cellapi
 		out.Changes, size = append(out.Changes, line), size+c.ContentBytes()+bytesPerName*len(line.Users)
 	}
 	return out, nil
+}
+
+// isExported reports whether a user made a change. A message with a target repeats a reply.
+func isExported(c *change.Change) bool {
+	return c.Kind != change.Forgotten && c.Kind != change.Expired && (c.Kind != change.Message || c.Target == nil)
 }
 
 // userNames holds names by user ID.
@@ -73,10 +78,10 @@ func (l *LostReader) userNames(ctx context.Context, p topology.Place, row direct
 	return l.Directory.UsersByID(ctx, p, slices.Compact(ids))
 }
 
-// describe converts a change, without its type and the content of a message.
+// describe converts a change, without the content of a message.
 func describe(c *change.Change, row directory.Channel, names userNames) cellapi.LostChange {
 	line := cellapi.LostChange{
-		TS: chat.Timestamp(c.TS), ChannelID: row.ID, Channel: row.Name, Private: row.Private,
+		Type: c.Kind.Event(), TS: chat.Timestamp(c.TS), ChannelID: row.ID, Channel: row.Name, Private: row.Private,
 		AuthorID: c.Author, Author: names[c.Author].Name, MessageID: c.ID, ThreadRoot: c.Root, Emoji: c.Emoji,
 	}
 	if row.IsDirect() {
@@ -100,14 +105,20 @@ func (l *LostReader) addContent(ctx context.Context, ch topology.ChannelRef, c *
 	if err != nil && !problem.Is(err, problem.NotFound) {
 		return err
 	}
-	if line.Deleted = err != nil || m.IsDeleted(); line.Deleted {
-		return nil
-	}
-	line.Text = c.Text
-	for _, f := range c.Files {
-		line.Files = append(line.Files, f.Name)
+	if line.Deleted = err != nil || m.IsDeleted(); !line.Deleted {
+		*line = withContent(*line, c)
 	}
 	return nil
+}
+
+func withContent(line cellapi.LostChange, c *change.Change) cellapi.LostChange {
+	if c.TextOf() != 0 {
+		line.Text, line.Files = c.Text, nil
+		for _, f := range c.Files {
+			line.Files = append(line.Files, f.Name)
+		}
+	}
+	return line
 }
 
 // audit describes a page of the audit log. It shows the changes that are not in any channel, such as

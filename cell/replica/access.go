@@ -61,7 +61,7 @@ func (g grant) format() int {
 }
 
 // authorize checks that the request comes from the target cell of the current move, from the
-// current standby or from a backup.
+// current standby, from a backup, or from the primary of another copy.
 func (s *Source) authorize(r *http.Request) (g grant, err error) {
 	var peer pki.Identity
 	local := isInProcess(r.Context())
@@ -76,6 +76,9 @@ func (s *Source) authorize(r *http.Request) (g grant, err error) {
 	query := r.URL.Query()
 	epoch, _ := strconv.ParseUint(query.Get(cellapi.CopyEpoch), 10, 64) // 0 if absent
 	switch {
+	case query.Has(cellapi.CopyRepair):
+		g.reader = repairingPrimary
+		return g, g.checkPrimary(peer)
 	case local:
 		g.reader, err = localBackup, g.checkBackup(topology.Epoch(epoch))
 	case query.Has(cellapi.CopyBackup) && peer.Role != pki.RoleControl:
@@ -94,22 +97,6 @@ func (s *Source) authorize(r *http.Request) (g grant, err error) {
 		return g, err
 	}
 	return g, g.checkFormat(query.Get("format"))
-}
-
-// authorizeRepair checks that the request comes from the primary of a workspace of which this cell has a copy.
-func (s *Source) authorizeRepair(r *http.Request) (g grant, err error) {
-	peer, err := PeerOf(r)
-	if err != nil {
-		return g, err
-	}
-	g.reader = repairingPrimary
-	if g.Workspace, err = s.Directory.Directory.Workspace(r.Context(), topology.WorkspaceID(r.PathValue("id"))); err != nil {
-		return g, err
-	}
-	if peer.Role != pki.RoleGateway || peer.Cell == "" || peer.Cell != g.Owner || !g.IsStandby() && !g.Retained() {
-		return g, problem.New(problem.Denied, "this cell has no copy of the workspace whose primary is cell %q", peer.Cell)
-	}
-	return g, nil
 }
 
 // PeerOf returns the identity in a request's client certificate.
@@ -146,6 +133,13 @@ func (g grant) checkStandby(peer pki.Identity, number string, epoch topology.Epo
 	}
 	if peer.Role != pki.RoleGateway || peer.Cell == "" || peer.Cell != g.Standby.Cell || g.Standby.ID != topology.StandbyID(id) || g.Epoch != epoch || !g.isPrimary() {
 		return problem.New(problem.Denied, "the primary does not know cell %q as standby %d at epoch %d; one of the cells has not received the latest assignment", peer.Cell, id, epoch)
+	}
+	return nil
+}
+
+func (g grant) checkPrimary(peer pki.Identity) error {
+	if peer.Role != pki.RoleGateway || peer.Cell == "" || peer.Cell != g.Owner || !g.IsStandby() && !g.Retained() {
+		return problem.New(problem.Denied, "this cell has no copy of the workspace whose primary is cell %q", peer.Cell)
 	}
 	return nil
 }

@@ -33,7 +33,7 @@ type Client struct {
 	move      topology.Move      // set for the target cell of a move
 	standby   topology.StandbyID // set for a standby; a client with neither is a backup
 	epoch     atomic.Uint64      // the epoch that a standby or backup reads; 0 means any
-	repairs   bool               // set for a primary that reads blobs from another copy
+	repairs   bool               // set for a primary that reads from another copy
 	// impatient makes the client try the next gateway after failoverTimeout without a response.
 	impatient bool
 	limiter   rateLimiter

@@ -179,7 +179,7 @@ func (c *comparison) match(ctx context.Context, part string, query any, covered 
 	var messages int64
 	for i, r := range covered {
 		if own[i] != theirs[i] {
-			return mismatchError(fmt.Sprintf("messages in channel %s between rev %d and %d do not match: the target cell has %d, the source cell has %d",
+			return mismatchError(fmt.Sprintf("messages in channel %s between rev %d and %d do not match: one copy has %d, the other has %d",
 				r.Channel, r.After+1, r.UpTo, own[i].Messages, theirs[i].Messages))
 		}
 		messages += own[i].Messages

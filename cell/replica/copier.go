@@ -40,6 +40,8 @@ type Target struct {
 	Log     *slog.Logger
 	// Rewound, if set, is called when a former primary has discarded its unconfirmed changes. Drills record that.
 	Rewound func(topology.Place)
+	// Keeper, if set, stores those changes before they are discarded.
+	Keeper Keeper
 }
 
 // copier copies one workspace in repeated passes until it is stopped.
@@ -63,7 +65,7 @@ type copier struct {
 	records           recordsCursor
 	legacySource      bool      // the source cell does not support CopyChanged
 	finalPass         bool      // the source cell is fenced, so users are waiting
-	rejoining         bool      // a former primary has rewound and not yet joined; see maxRejoinChanges
+	rejoining         bool      // a former copy has rewound and not yet joined; see maxRejoinChanges
 	backlog           uint64    // the workers' backlog at the last check
 	backlogShrankAt   time.Time // when the backlog last decreased
 

@@ -128,7 +128,7 @@ func (c *copier) putPages(ctx context.Context, size int64, pages ...directory.Ta
 // writers do, so that none of them can overwrite newer rows.
 func (c *copier) followDirectory(ctx context.Context, row directory.Workspace, source cellapi.CopySource) error {
 	switch {
-	case row.Copied == directory.Position{}:
+	case row.Copied == directory.Position{}, row.Rewind != 0:
 		return problem.New(problem.Unavailable, "the standby in the target cell is still being seeded")
 	case row.Copied.Covers(directory.Position{Epoch: source.Epoch, Writes: source.Writes}):
 		return nil

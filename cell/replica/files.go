@@ -36,11 +36,8 @@ func (s *Source) blob(w http.ResponseWriter, r *http.Request) {
 }
 
 func (s *Source) readBlob(r *http.Request) ([]byte, error) {
-	query, authorize := r.URL.Query(), s.authorize
-	if query.Has(cellapi.CopyRepair) {
-		authorize = s.authorizeRepair
-	}
-	row, err := authorize(r)
+	query := r.URL.Query()
+	row, err := s.authorize(r)
 	if err != nil {
 		return nil, err
 	}

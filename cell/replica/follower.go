@@ -3,7 +3,6 @@ package replica
 import (
 	"context"
 	"errors"
-	"slices"
 	"time"
 
 	"golang.org/x/sync/errgroup"
@@ -48,6 +47,8 @@ type PassOptions struct {
 	// OnlyReadState skips everything else, which a ready standby has. The guarantee of Pass then
 	// covers only read state.
 	OnlyReadState bool
+	// Disputed makes the pass fail instead of overwriting a complete directory with the primary's tables.
+	Disputed bool
 }
 
 // Pass copies everything that was visible in the primary when the call began, and marks the standby
@@ -81,8 +82,8 @@ func (f *Follower) pass(ctx context.Context, o PassOptions) (closed topology.Mov
 	if err == nil && row.Rewind != 0 {
 		row, err = f.rewind(ctx, row)
 	}
-	if err == nil && row.Copied == (directory.Position{}) {
-		row, err = f.seed(ctx)
+	if err == nil && (row.Rewind != 0 || row.Copied == directory.Position{}) {
+		row, err = f.seed(ctx, row, o)
 	}
 	if err != nil {
 		return 0, err
@@ -95,7 +96,7 @@ func (f *Follower) pass(ctx context.Context, o PassOptions) (closed topology.Mov
 	j, err := c.remote.Journal(ctx, row.Copied)
 	switch {
 	case directory.IsJournalGap(err):
-		row, err = f.seed(ctx)
+		row, err = f.seed(ctx, row, o)
 	case err == nil && !row.Copied.Covers(j.To):
 		_, err = c.ApplyJournal(ctx, j)
 	}
@@ -123,41 +124,4 @@ func (f *Follower) row(ctx context.Context) (directory.Workspace, error) {
 		err = problem.New(problem.Moved, "this cell is no longer the workspace's standby at that epoch")
 	}
 	return row, err
-}
-
-// seed compares all tables, and returns the row with its new position.
-func (f *Follower) seed(ctx context.Context) (row directory.Workspace, err error) {
-	c := f.c
-	source, err := c.remote.State(ctx)
-	if err != nil {
-		return row, err
-	}
-	known := directory.JournalTables()
-	if i := slices.IndexFunc(source.JournalTables, func(t string) bool { return !slices.Contains(known, t) }); i >= 0 {
-		return row, problem.New(problem.Unsupported, "the primary has directory table %s, which the standby's version does not support; upgrade the standby's cell first", source.JournalTables[i])
-	}
-	start, err := c.remote.StartJournal(ctx, 0)
-	if err != nil {
-		return row, err
-	}
-	if err := c.BeginSeed(ctx); problem.Is(err, problem.Conflict) {
-		return row, problem.Wrap(errJournalLost, problem.Conflict, "%v; it must be seeded again", errJournalLost)
-	} else if err != nil {
-		return row, err
-	}
-	err = c.remote.Tables(ctx, source.JournalTables, func(page directory.TablePage) error {
-		c.updateProgress(func(p *cellapi.CopyProgress) { p.Rows += int64(len(page.Rows)) })
-		return c.PutTable(ctx, page)
-	})
-	if err != nil {
-		return row, err
-	}
-	j, err := c.remote.Journal(ctx, start)
-	if err == nil {
-		err = c.FinishSeed(ctx, j)
-	}
-	if err != nil {
-		return row, err
-	}
-	return f.row(ctx)
 }

@@ -7,7 +7,6 @@ import (
 	"sync/atomic"
 	"testing"
 
-	"parley/cell/directory"
 	"parley/cell/replica"
 	"parley/internal/wire/cellapi"
 )
@@ -73,42 +72,16 @@ func (c *yieldCounter) RoundTrip(r *http.Request) (*http.Response, error) {
 
 func TestFollower_AFormerPrimaryDoesNotYieldUntilItHasJoined(t *testing.T) {
 	t.Parallel()
-	former, successor, _ := pair(t)
-	ctx := t.Context()
-	o := cellapi.AssignmentOrder{Assignment: cellapi.Assignment{
-		Workspace: "W1", Version: 7, Primary: "eu-1", Epoch: 1, Generation: 1,
-		Standby: cellapi.Standby{ID: 7, Cell: "eu-2", Generation: 7, Status: cellapi.StandbyDegraded},
-	}}
-	assign := func(c *cell, o cellapi.AssignmentOrder) directory.Workspace {
-		o.Assignment = o.For(c.id)
-		results, err := c.Cache.Assign(ctx, c.id, []cellapi.AssignmentOrder{o})
-		c.Must(err)
-		c.Must(results[0].Err)
-		return results[0].Row
-	}
-	assign(former, o)
-	_, err := replica.NewFollower(successor.orders.Target(), assign(successor, o)).Pass(ctx, replica.PassOptions{From: []string{former.addr}})
-	successor.Must(err)
-	o.Version, o.Standby.Status = 8, cellapi.StandbyReady
-	assign(former, o)
-	o.Version, o.Primary, o.Epoch, o.Generation, o.Promoted, o.Standby = 9, "eu-2", 2, 7, true, cellapi.Standby{}
-	_, err = successor.Cache.OpenPromoted(ctx, []directory.Workspace{assign(successor, o)})
-	successor.Must(err)
-	assign(former, cellapi.AssignmentOrder{Assignment: o.Assignment, Retain: true, Provisional: true})
+	f := failOver(t, func(*cell) {})
 	const missed = 1200 // more than any other standby copies without yielding
 	for i := range missed {
-		successor.post(there, i%2, "missed")
+		f.successor.post(there, i%2, "missed")
 	}
-	o.Version, o.Rewind, o.Standby = 10, true, cellapi.Standby{ID: 10, Cell: "eu-1", Generation: 1, Status: cellapi.StandbyDegraded}
-	assign(successor, o)
-
-	target := former.orders.Target()
-	network := &yieldCounter{RoundTripper: target.Web}
-	target.Web = network
-	follower := replica.NewFollower(target, assign(former, o))
+	network := &yieldCounter{}
+	follower := f.rewind(func(web http.RoundTripper) http.RoundTripper { network.RoundTripper = web; return network })
 	for i, pass := range []struct{ joins, yields bool }{{}, {}, {joins: true}, {yields: true}} {
-		_, err = follower.Pass(ctx, replica.PassOptions{From: []string{successor.addr}, Urgent: pass.joins})
-		former.Must(err)
+		_, err := follower.Pass(t.Context(), replica.PassOptions{From: []string{f.successor.addr}, Urgent: pass.joins})
+		f.former.Must(err)
 		if n := network.yielding.Swap(0); (n > 0) != pass.yields {
 			t.Errorf("%d requests of pass %d yielded", n, i+1)
 		}

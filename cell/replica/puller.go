@@ -1,8 +1,10 @@
 package replica
 
 import (
+	"cmp"
 	"context"
 	"net/http"
+	"net/url"
 	"sync/atomic"
 
 	"parley/cell/change"
@@ -117,6 +119,38 @@ func (p *Puller) PullFiles(ctx context.Context, writes uint64) error {
 		}
 		return reached, err
 	})
+}
+
+// PullCommitted fetches the confirmed changes that the standby lacks. It fails unless the standby then has everything
+// that the primary had committed before the call, which may include changes that are still on their way.
+func (p *Puller) PullCommitted(ctx context.Context) error {
+	p.remote.setAddrs(p.from())
+	return p.remote.eachStampsPage(ctx, url.Values{}, func(page stampsPage) error {
+		source, err := p.remote.State(ctx)
+		if err == nil {
+			err = p.PullFiles(ctx, source.Writes)
+		}
+		if err != nil {
+			return err
+		}
+		channels, err := withoutDeleted(ctx, p.Directory, p.place, page.Channels, func(s channelStamps) topology.ChannelID { return s.Channel })
+		return cmp.Or(err, forEachParallel(ctx, len(channels), func(ctx context.Context, i int) error { return p.reach(ctx, channels[i]) }))
+	})
+}
+
+func (p *Puller) reach(ctx context.Context, want channelStamps) error {
+	ref := topology.ChannelRef{Place: p.place, Channel: want.Channel}
+	has, err := p.Own.has(ctx, ref, want.Head)
+	if err != nil || has {
+		return err
+	}
+	if err = p.fillGap(ctx, want.Channel, want.Applied.Rev); err == nil {
+		has, err = p.Own.has(ctx, ref, want.Head)
+	}
+	if err == nil && !has {
+		return problem.New(problem.Unavailable, "the standby lacks the latest changes of channel %s; try again", want.Channel)
+	}
+	return err
 }
 
 // Adopt durably commits consecutive changes of a channel, after fetching any that precede them. It

@@ -271,7 +271,7 @@ func TestCompare(t *testing.T) {
 	from.logOf(topology.ChannelRef{Place: here, Channel: from.channel(3)})
 	from.oldest.Store(4)
 	from.lost.Store(2)
-	if is := compare(); !is.Done || !strings.Contains(is.Differs, "messages in channel C0 between rev 1 and 11 do not match: the target cell has 10, the source cell has 9") {
+	if is := compare(); !is.Done || !strings.Contains(is.Differs, "messages in channel C0 between rev 1 and 11 do not match: one copy has 10, the other has 9") {
 		t.Errorf("with one message missing: %+v", is)
 	}
 	from.order("drop", 7, opened)

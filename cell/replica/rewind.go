@@ -13,7 +13,7 @@ import (
 	"parley/internal/wire/cellapi"
 )
 
-// maxRejoinChanges is the backlog up to which a former primary catches up without yielding to users. Its successor is
+// maxRejoinChanges is the backlog up to which a former copy catches up without yielding to users. Its successor is
 // busy with resuming sessions, so yielding would leave the workspace unprotected for minutes.
 const maxRejoinChanges = 50_000
 
@@ -31,50 +31,75 @@ func (t Target) CanRewind() bool {
 	return ok && r.CanRewind()
 }
 
-// rewind removes from a former primary's copy what the new primary lacks, and returns the resulting row. Its cost
-// depends on the number of channels and of changed rows, and not on the number of messages.
+// Keeper stores what a rewind is about to remove: the changes of each channel, and the directory rows with the given keys.
+type Keeper interface {
+	Keep(ctx context.Context, row directory.Workspace, removed map[topology.ChannelID][]change.Change, rows []directory.RowCursor) error
+}
+
+// rewind removes from a former copy what the primary lacks, and returns the resulting row. That keeps its Rewind if all
+// tables must be compared. The cost depends on the number of channels and of changed rows, and not on that of messages.
 func (f *Follower) rewind(ctx context.Context, row directory.Workspace) (directory.Workspace, error) {
 	c := f.c
-	rewinder, ok := c.Channels.(Rewinder)
-	if !ok || !rewinder.CanRewind() {
-		return row, problem.Wrap(directory.ErrCannotRewind, problem.Conflict, "a cell of several processes cannot reuse a former primary's copy")
-	}
 	wasUrgent := c.remote.urgent.Swap(true)
 	defer func() { c.remote.urgent.Store(wasUrgent || c.rejoining) }()
 	source, err := c.remote.State(ctx)
 	if err != nil {
 		return row, err
 	}
-	keep, err := f.findCommonRevs(ctx)
-	if err != nil {
+	parting, err := c.Directory.PartingFrom(ctx, row, row.Epoch, directory.Position{Epoch: source.BaseEpoch, Writes: source.BaseWrites})
+	if err != nil && !directory.IsJournalGap(err) {
 		return row, err
 	}
-	if err := rewinder.Rewind(ctx, keep); err != nil {
-		return row, err
-	}
-	if c.Rewound != nil {
-		c.Rewound(c.place)
+	wasPrimary, truncated := row.Copied == directory.Position{}, 0
+	if wasPrimary {
+		if truncated, err = f.truncate(ctx, row, parting.Rows); err != nil {
+			return row, err
+		}
 	}
 	var j directory.Journal
-	keys, err := c.Directory.RowsToRewind(ctx, c.place, directory.Position{Epoch: source.BaseEpoch, Writes: source.BaseWrites})
-	if err == nil {
-		j, err = c.remote.journalWith(ctx, directory.Position{Epoch: row.Epoch}, keys)
+	if parting.From != (directory.Position{}) {
+		if j, err = c.remote.journalWith(ctx, parting.From, parting.Rows); err == nil {
+			err = c.Directory.FinishRewind(ctx, c.place, j)
+		}
+		if err != nil && !directory.IsJournalGap(err) {
+			return row, err
+		}
 	}
-	if err != nil && !directory.IsJournalGap(err) { // after a gap, the pass compares all tables
-		return row, err
+	if c.rejoining = j.To != (directory.Position{}); c.rejoining && wasPrimary { // so the primary is this copy's direct successor
+		c.positionsToken, c.records.token = sincePromotion, sincePromotion
 	}
-	if err := c.Directory.FinishRewind(ctx, c.place, j); err != nil {
-		return row, err
-	}
-	if j.To != (directory.Position{}) { // so the primary is this copy's direct successor
-		c.positionsToken, c.records.token, c.rejoining = sincePromotion, sincePromotion, true
-	}
-	c.Log.Info("rewound a former primary's copy", "workspace", row.ID, "truncated_channels", len(keep), "rows", len(keys), "compares_tables", j.To == directory.Position{})
+	c.Log.Info("rewound a former copy", "workspace", row.ID, "truncated_channels", truncated, "rows", len(parting.Rows), "compares_tables", !c.rejoining)
 	return f.row(ctx)
 }
 
-// findCommonRevs returns the last rev that both cells share, for each channel in which this one has more.
-func (f *Follower) findCommonRevs(ctx context.Context) (map[topology.ChannelRef]topology.Rev, error) {
+// truncate discards the changes that a former primary's successor lacks, and returns the number of their channels.
+func (f *Follower) truncate(ctx context.Context, row directory.Workspace, rows []directory.RowCursor) (channels int, _ error) {
+	c := f.c
+	rewinder, ok := c.Channels.(Rewinder)
+	if !ok || !rewinder.CanRewind() {
+		return 0, problem.Wrap(directory.ErrCannotRewind, problem.Conflict, "a cell of several processes cannot reuse a former primary's copy")
+	}
+	tails, err := f.matchTails(ctx)
+	keep, removed := map[topology.ChannelRef]topology.Rev{}, map[topology.ChannelID][]change.Change{}
+	for ch, t := range tails {
+		if t.common < t.head() {
+			keep[topology.ChannelRef{Place: c.place, Channel: ch}], removed[ch] = t.common, t.changes[t.common-t.applied:]
+		}
+	}
+	if err == nil && c.Keeper != nil {
+		err = c.Keeper.Keep(ctx, row, removed, rows)
+	}
+	if err == nil {
+		err = rewinder.Rewind(ctx, keep)
+	}
+	if err == nil && c.Rewound != nil {
+		c.Rewound(c.place)
+	}
+	return len(keep), err
+}
+
+// matchTails returns this cell's tails with the last rev that both cells share.
+func (f *Follower) matchTails(ctx context.Context) (map[topology.ChannelID]*logTail, error) {
 	c := f.c
 	tails, err := c.Own.logTails(ctx, c.place)
 	if err != nil || len(tails) == 0 {
@@ -94,13 +119,7 @@ func (f *Follower) findCommonRevs(ctx context.Context) (map[topology.ChannelRef]
 		tails[ch].match(cs)
 		return nil
 	})
-	keep := map[topology.ChannelRef]topology.Rev{}
-	for ch, t := range tails {
-		if t.common < t.head() {
-			keep[topology.ChannelRef{Place: c.place, Channel: ch}] = t.common
-		}
-	}
-	return keep, err
+	return tails, err
 }
 
 // logTail holds the changes of a channel that are in the log but not in history. Only those can be unconfirmed.
@@ -162,7 +181,7 @@ func (s *Source) logTail(ctx context.Context, ref topology.ChannelRef) (*logTail
 			if err != nil || r.Rev != t.head()+1 { // nothing above a gap was confirmed
 				return t, err
 			}
-			t.changes = append(t.changes, change.Change{Rev: c.Rev, TS: c.TS, Kind: c.Kind, HeadSeq: c.HeadSeq, ID: c.ID})
+			t.changes = append(t.changes, c)
 		}
 	}
 }

@@ -95,6 +95,7 @@ func (s *Source) Register(mux *http.ServeMux) {
 		"GET " + cellapi.PathCopy("{id}", cellapi.CopyChangedRows): s.changedRows,
 		"GET " + cellapi.PathCopy("{id}", cellapi.CopyRecords):     s.records,
 		"GET " + cellapi.PathCopy("{id}", cellapi.CopyEstimate):    s.estimate,
+		"GET " + cellapi.PathCopy("{id}", cellapi.CopyStamps):      s.stamps,
 	} {
 		mux.HandleFunc(part, func(w http.ResponseWriter, r *http.Request) {
 			if do := streaming[part]; do != nil && r.URL.Query().Has(cellapi.CopyPieces) {

@@ -22,9 +22,10 @@ const (
 
 // step is the progress of one order.
 type step struct {
-	order    cellapi.AssignmentOrder
-	was, row directory.Workspace
-	err      error
+	order     cellapi.AssignmentOrder
+	was, row  directory.Workspace
+	err       error
+	restarted bool // see restartState.observe
 }
 
 // Assign applies a batch of orders, and returns the resulting state of each workspace.
@@ -38,7 +39,7 @@ func (m *Manager) Assign(ctx context.Context, orders []cellapi.AssignmentOrder) 
 	}
 	steps := make([]step, len(orders))
 	for i, r := range stored {
-		steps[i] = step{order: orders[i], was: r.Was, row: r.Row, err: r.Err}
+		steps[i] = step{order: orders[i], was: r.Was, row: r.Row, err: r.Err, restarted: m.restart.observe(r.Was, r.Row)}
 		if r.Err == nil && r.Row.Owner != "" && (r.Row.Role != cellapi.RoleStandby || r.Was.State != directory.StateCopy) {
 			m.deps.Bus.Publish(router.MovesTopic, []byte(r.Row.ID)) // attached edges leave; repeated because it may be lost
 		}
@@ -128,7 +129,8 @@ func (m *Manager) stateAfter(ctx context.Context, s *step) cellapi.AssignmentSta
 	if s.row.Role == cellapi.RolePrimary && s.row.Standby.Status == cellapi.StandbyReady && s.row.Replacement.ID == 0 {
 		m.deps.Target.Own.Readers.StopTrackingForStandbys(s.row.Place())
 	}
-	state.Rewindable = s.row.Retained() && s.row.Rewind != 0 && m.deps.Target.CanRewind()
+	state.Rewindable = s.row.Retained() && s.row.Rewind != 0 && (s.row.Copied != directory.Position{} || m.deps.Target.CanRewind())
+	state.Restarted = s.restarted && s.order.Promoted && s.row.Role == cellapi.RolePrimary && m.deps.Target.CanRewind()
 	if s.row.IsStandby() && !state.Diverged {
 		state.Seeded = s.row.Seeded
 		if c != nil && c.key == keyOf(s.row) {

@@ -43,6 +43,7 @@ type standbyCopy struct {
 	dataUpTo              uint64            // the last pass that must copy more than read state
 	readStateUpTo         uint64            // the last pass that must compare all read state
 	large                 bool              // the latest pass exceeded its time slice
+	disputed              bool              // as in the latest order
 
 	passed   uint64 // see cellapi.AssignmentState
 	closed   topology.Move
@@ -108,6 +109,7 @@ func (m *Manager) updateCopy(s *step) {
 	c := m.copyOf(s.row)
 	c.mu.Lock()
 	degraded := s.row.Standby.Status == cellapi.StandbyDegraded
+	c.disputed = s.order.Disputed
 	switch {
 	case s.order.Pass != 0:
 		if c.dataUpTo = max(c.dataUpTo, c.request(s.order.Pass)); !degraded {

@@ -17,4 +17,5 @@
 //	S3 A standby has the directory as of a change before it commits the change to a log.
 //	S4 A cell reports an assignment as applied only after the barrier that it needs has run.
 //	S5 A standby stores nothing from a primary that lacks a checkpoint which it has seen.
+//	S6 A standby renews a lease only for an epoch that it accepts, and only a later primary ends the sender's role.
 package standby

@@ -34,6 +34,7 @@ func (m *Manager) Report() cellapi.ReplicationReport {
 	cells := slices.Sorted(maps.Keys(m.partners))
 	m.mu.Unlock()
 	out := cellapi.ReplicationReport{Overdue: m.deps.Sender.overdue(), Unwritable: m.checkWritable(), Repairs: m.supportsRepairs()}
+	out.Compares = out.Repairs
 	for _, cell := range cells {
 		out.Partners = append(out.Partners, m.deps.Sender.batcher(cell).report())
 	}
@@ -81,7 +82,7 @@ func (m *Manager) watchPartners(ctx context.Context) {
 	changed := &changedRows{added: make(chan struct{}, 1)}
 	defer m.dir.OnChange(changed.add)()
 	changed.add(directory.Invalidation{All: true})
-	partners := map[topology.WorkspaceID][]topology.CellID{}
+	partners := map[topology.WorkspaceID]relation{}
 	for delay := time.Duration(0); ; {
 		select {
 		case <-changed.added:
@@ -97,10 +98,33 @@ func (m *Manager) watchPartners(ctx context.Context) {
 			continue
 		}
 		delay = partnersDelay
-		cells := slices.Concat(slices.Collect(maps.Values(partners))...)
-		slices.Sort(cells)
-		m.setPartners(slices.Compact(cells))
+		m.restart.finishLoading()
+		m.setPartners(leasesOf(partners))
 	}
+}
+
+// relation is the part of a row that concerns its partner cells.
+type relation struct {
+	cells     []topology.CellID
+	epoch     topology.Epoch
+	isStandby bool
+}
+
+func leasesOf(relations map[topology.WorkspaceID]relation) map[topology.CellID]*leases {
+	out := map[topology.CellID]*leases{}
+	for ws, r := range relations {
+		for _, cell := range r.cells {
+			if out[cell] == nil {
+				out[cell] = &leases{}
+			}
+			if r.isStandby {
+				out[cell].accepted.add(ws, r.epoch)
+			} else {
+				out[cell].claimed.add(ws, r.epoch)
+			}
+		}
+	}
+	return out
 }
 
 // partnersOf returns the other cells of a row that is a standby or has one.
@@ -115,9 +139,10 @@ func partnersOf(row directory.Workspace) []topology.CellID {
 	}
 }
 
-func (m *Manager) loadPartners(ctx context.Context, changed *changedRows, partners map[topology.WorkspaceID][]topology.CellID) error {
+func (m *Manager) loadPartners(ctx context.Context, changed *changedRows, partners map[topology.WorkspaceID]relation) error {
 	update := func(row directory.Workspace) {
-		if partners[row.ID] = partnersOf(row); len(partners[row.ID]) == 0 {
+		m.restart.load(row)
+		if partners[row.ID] = (relation{partnersOf(row), row.Epoch, row.IsStandby()}); len(partners[row.ID].cells) == 0 {
 			delete(partners, row.ID)
 		}
 	}
@@ -134,27 +159,31 @@ func (m *Manager) loadPartners(ctx context.Context, changed *changedRows, partne
 	return err
 }
 
-func (m *Manager) setPartners(cells []topology.CellID) {
+func (m *Manager) setPartners(cells map[topology.CellID]*leases) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	for cell, stop := range m.partners {
-		if !slices.Contains(cells, cell) {
+		if cells[cell] == nil {
 			stop()
 			delete(m.partners, cell)
-			m.deps.Sender.batcher(cell).lease.Store(nil)
+			p := m.deps.Sender.batcher(cell)
+			p.lease.Store(nil)
+			p.refused.Store(nil)
+			p.leases.Store(nil)
 		}
 	}
 	var leased time.Time
 	if m.partnersLoaded.Load() { // a new partner comes with a current assignment
 		leased = time.Now()
 	}
-	for _, cell := range cells {
-		if m.partners[cell] == nil {
+	for cell, l := range cells {
+		p := m.deps.Sender.batcher(cell).partner
+		if p.leases.Store(l); m.partners[cell] == nil {
 			ctx, stop := context.WithCancel(m.ctx)
-			p := m.deps.Sender.batcher(cell).partner
 			m.partners[cell] = stop
 			p.lease.Store(&leased)
 			m.work.Go(func() { m.sendHeartbeats(ctx, p) })
+			m.work.Go(func() { m.verifyAfterRestart(ctx, p) })
 		}
 	}
 	m.partnersLoaded.Store(true)
@@ -173,13 +202,13 @@ func (m *Manager) sendHeartbeats(ctx context.Context, p *partner) {
 	var failingSince time.Time
 	for silent := 0; ; {
 		began := time.Now()
-		err := p.heartbeat(ctx)
+		beat, err := p.heartbeat(ctx)
 		if ctx.Err() != nil {
 			return
 		}
 		if silent++; err == nil || errors.Is(err, errUnwritable) {
 			silent = 0
-			m.renewLease(p, began)
+			m.renewLeases(ctx, p, beat, began)
 		}
 		switch {
 		case err == nil && !failingSince.IsZero():
@@ -199,12 +228,11 @@ func (m *Manager) sendHeartbeats(ctx context.Context, p *partner) {
 	}
 }
 
-func (p *partner) heartbeat(ctx context.Context) error {
+func (p *partner) heartbeat(ctx context.Context) (beat cellapi.Heartbeat, _ error) {
 	ctx, cancel := context.WithTimeout(pathmtu.WithPadding(ctx), heartbeatTimeout)
 	defer cancel()
 	began := time.Now()
 	read := func(body io.Reader) error {
-		var beat cellapi.Heartbeat
 		if err := json.NewDecoder(io.LimitReader(body, 4*maxMessageBytes)).Decode(&beat); err != nil {
 			return err
 		}
@@ -214,9 +242,10 @@ func (p *partner) heartbeat(ctx context.Context) error {
 		}
 		return nil
 	}
-	return p.call(ctx, func(addr, claim string) error {
+	err := p.call(ctx, func(addr, claim string) error {
 		return p.request(ctx, addr, http.MethodGet, cellapi.PathHeartbeat, http.NoBody, claim, read)
 	})
+	return beat, err
 }
 
 // heartbeatCause converts the result of a heartbeat to cellapi.PartnerLag.Error.

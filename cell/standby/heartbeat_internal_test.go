@@ -26,7 +26,8 @@ func TestHeartbeatCause_IsEmptyOnlyWithoutAResponse(t *testing.T) {
 	} {
 		deps := SenderDeps{Web: failingTransport{c.err}, Gateways: func(topology.CellID) []string { return c.addrs }}
 		p := &partner{cell: "eu-2", s: &Sender{deps: deps}}
-		if got := heartbeatCause(p.heartbeat(t.Context())); got != c.want {
+		_, err := p.heartbeat(t.Context())
+		if got := heartbeatCause(err); got != c.want {
 			t.Errorf("%s: got %q, want %q", name, got, c.want)
 		}
 	}

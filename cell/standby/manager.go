@@ -65,6 +65,7 @@ type Manager struct {
 	stores  workerpool.Pool // stores the items of confirmation requests
 
 	partnersLoaded atomic.Bool
+	restart        restartState
 
 	stopping context.Context //nolint:containedctx // done when Run returns, which ends the streams
 	stop     context.CancelFunc
@@ -76,7 +77,8 @@ type Manager struct {
 	copies     map[topology.WorkspaceID]*standbyCopy
 	recoveries map[topology.WorkspaceID]*recovery
 	scrubs     map[uint64]*scrub
-	partners   map[topology.CellID]context.CancelFunc // stops the heartbeats to a cell
+	former     map[topology.WorkspaceID][]topology.CellID // the cells with former copies, as of the latest scrub
+	partners   map[topology.CellID]context.CancelFunc     // stops the heartbeats to a cell
 }
 
 // NewManager returns a Manager.
@@ -91,6 +93,8 @@ func NewManager(d Deps) *Manager {
 		deps: d, dir: d.Target.Directory, metrics: newManagerMetrics(d.Metrics), lanes: newLanes(), slots: make(chan struct{}, maxRecoveries),
 		applied: map[topology.WorkspaceID]uint64{}, copies: map[topology.WorkspaceID]*standbyCopy{},
 		recoveries: map[topology.WorkspaceID]*recovery{}, partners: map[topology.CellID]context.CancelFunc{}, scrubs: map[uint64]*scrub{},
+		former:  map[topology.WorkspaceID][]topology.CellID{},
+		restart: restartState{unverified: map[topology.WorkspaceID]topology.CellID{}, intact: map[topology.WorkspaceID]topology.Epoch{}},
 	}
 }
 
@@ -103,7 +107,7 @@ func (m *Manager) Run(ctx context.Context, ready func()) error {
 	m.mu.Unlock()
 	m.dir.SetCurrentCheck(m.checkLease)
 	if files := m.deps.Target.Own.Files; files != nil {
-		files.SetOtherCopy(m.otherCopies(nil))
+		files.SetOtherCopy(m.readOtherCopy)
 	}
 	ready()
 	m.watchPartners(ctx)
@@ -137,8 +141,10 @@ func (m *Manager) Register(mux *http.ServeMux) {
 	mux.HandleFunc("GET "+cellapi.PathHeartbeat, serveJSON(func(r *http.Request) (cellapi.Heartbeat, error) {
 		peer, _ := replica.PeerOf(r) // serveJSON has checked it
 		m.checkUnknownPartner(peer.Cell)
-		return cellapi.Heartbeat{Unwritable: m.checkWritable()}, m.admit(r.Header.Get(checkpoint.Header), peer.Cell)
+		beat := cellapi.Heartbeat{Unwritable: m.checkWritable(), Standbys: m.deps.Sender.batcher(peer.Cell).currentLeases().accepted.hash()}
+		return beat, m.admit(r.Header.Get(checkpoint.Header), peer.Cell)
 	}, pki.RoleGateway))
+	mux.HandleFunc("POST "+cellapi.PathLeases, serveJSON(m.serveLeases, pki.RoleGateway))
 	mux.HandleFunc("POST "+cellapi.PathConfirmations, m.serveConfirmations)
 	mux.HandleFunc("POST "+cellapi.PathConfirmationStream, m.serveConfirmationStream)
 }

@@ -25,9 +25,10 @@ type partner struct {
 	reports singleflight.Group // by gateway address
 	current atomic.Uint32      // selects the gateway to use; incremented when that one fails
 	lag     atomic.Int64       // moving average of the time until a response, in ns
-	// lease is the start of the latest heartbeat that showed that the partner had no reason to take over. It is nil
-	// without heartbeats.
-	lease atomic.Pointer[time.Time]
+	// lease is the start of the latest heartbeat that renewed all leases but those in refused. It is nil without heartbeats.
+	lease   atomic.Pointer[time.Time]
+	refused atomic.Pointer[map[topology.WorkspaceID]refusedLease]
+	leases  atomic.Pointer[leases]
 
 	mu           sync.Mutex
 	failingSince time.Time // start of the first heartbeat that failed after the last success; zero if none

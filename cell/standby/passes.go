@@ -82,7 +82,7 @@ func (m *Manager) runPass(ctx context.Context, c *standbyCopy) error {
 	c.started++
 	number, follower := c.started, c.follower
 	options := replica.PassOptions{From: c.primary.addrs(), Urgent: c.done < c.urgentUpTo, ReadState: c.done < c.readStateUpTo}
-	options.OnlyReadState = c.done >= c.dataUpTo
+	options.OnlyReadState, options.Disputed = c.done >= c.dataUpTo, c.disputed
 	c.mu.Unlock()
 	began, before := time.Now(), follower.Progress().Bytes
 	closed, err := follower.Pass(ctx, options)

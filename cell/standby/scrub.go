@@ -10,7 +10,6 @@ import (
 	"time"
 
 	"parley/cell/directory"
-	"parley/cell/files"
 	"parley/cell/pace"
 	"parley/cell/replica"
 	"parley/internal/problem"
@@ -177,17 +176,30 @@ func (s *scrub) yield(ctx context.Context) error {
 	return err
 }
 
-// checkCopy verifies a copy's files, and compares a standby with its primary.
+// checkCopy verifies a copy's files, and compares a standby with its primary or a primary with its former copies.
 func (s *scrub) checkCopy(ctx context.Context, row directory.Workspace) cellapi.ScrubResult {
-	out := cellapi.ScrubResult{Workspace: row.ID, Generation: row.Generation}
+	out := cellapi.ScrubResult{Workspace: row.ID, Generation: row.Generation, Quick: s.order.Quick}
+	s.m.setFormer(row.ID, s.order.Former[row.ID])
+	if !s.order.Quick {
+		s.checkOwn(ctx, row, &out)
+	}
+	for _, f := range s.order.Compare[row.ID] {
+		if row.Open() {
+			out.Former = append(out.Former, replica.CompareFormer(ctx, s.m.deps.Target, row, s.m.deps.Sender.batcher(f.Cell).addrs(), f, !s.order.Quick))
+		}
+	}
+	return out
+}
+
+func (s *scrub) checkOwn(ctx context.Context, row directory.Workspace, out *cellapi.ScrubResult) {
 	var err error
 	if row.IsStandby() { // first, because the checksums of files are in the directory
-		err = s.compare(ctx, row, &out)
+		err = s.compare(ctx, row, out)
 	}
 	if own := s.m.deps.Target.Own.Files; err == nil && own.HasStorage() {
 		var repaired int
 		var lost []topology.FileID
-		repaired, lost, err = own.Scrub(ctx, row.Place(), s.m.otherCopies(s.order.Former[row.ID]), s.beforeRead(ctx))
+		repaired, lost, err = own.Scrub(ctx, row.Place(), s.m.readOtherCopy, s.beforeRead(ctx))
 		out.Repaired, out.Lost = out.Repaired+repaired, describeLost(lost)
 	}
 	if err == nil {
@@ -196,7 +208,6 @@ func (s *scrub) checkCopy(ctx context.Context, row directory.Workspace) cellapi.
 	if err != nil {
 		out.Error = problem.Show(err)
 	}
-	return out
 }
 
 func describeLost(lost []topology.FileID) string {
@@ -224,23 +235,32 @@ func (s *scrub) compare(ctx context.Context, row directory.Workspace, out *cella
 	return err
 }
 
-// otherCopies returns the source that reads a chunk from a workspace's partner cells, and then from the given ones.
-func (m *Manager) otherCopies(former []topology.CellID) files.ChunkSource {
-	return func(ctx context.Context, p topology.Place, c directory.Chunk) (data []byte, err error) {
-		row, err := m.dir.Workspace(ctx, p.Workspace)
-		if err != nil {
-			return nil, err
-		}
-		err = problem.New(problem.NotFound, "the workspace has no other copy")
-		for _, cell := range slices.Concat(partnersOf(row), former) {
-			limited, cancel := context.WithTimeout(ctx, repairTimeout)
-			data, err = replica.RepairBlob(limited, m.deps.Target.Web, row, m.deps.Sender.batcher(cell).addrs(), c)
-			if cancel(); err == nil {
-				break
-			}
-		}
-		return data, err
+func (m *Manager) setFormer(ws topology.WorkspaceID, cells []topology.CellID) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if m.former[ws] = cells; len(cells) == 0 {
+		delete(m.former, ws)
 	}
+}
+
+// readOtherCopy reads a chunk from a workspace's partner cells, and then from its former copies.
+func (m *Manager) readOtherCopy(ctx context.Context, p topology.Place, c directory.Chunk) (data []byte, err error) {
+	row, err := m.dir.Workspace(ctx, p.Workspace)
+	if err != nil {
+		return nil, err
+	}
+	m.mu.Lock()
+	cells := slices.Concat(partnersOf(row), m.former[row.ID])
+	m.mu.Unlock()
+	err = problem.New(problem.NotFound, "the workspace has no other copy")
+	for _, cell := range cells {
+		limited, cancel := context.WithTimeout(ctx, repairTimeout)
+		data, err = replica.RepairBlob(limited, m.deps.Target.Web, row, m.deps.Sender.batcher(cell).addrs(), c)
+		if cancel(); err == nil {
+			break
+		}
+	}
+	return data, err
 }
 
 // eachWorkspace visits the rows of the primaries and standbys.

@@ -59,6 +59,12 @@ func (h Health) failedFor(d time.Duration, now time.Time) bool {
 	return !h.FailingSince.IsZero() && now.Sub(h.FailingSince) >= d
 }
 
+// cutOffFor reports whether a healthy cell's heartbeats to a partner have failed for d.
+func (h Health) cutOffFor(partner string, d time.Duration) bool {
+	link, _ := h.Partner(partner)
+	return h.Up() && link.FailingUS >= d.Microseconds()
+}
+
 // Health returns the health of the cells that are being polled.
 func (d *Driver) Health() map[string]Health {
 	d.mu.Lock()
@@ -80,9 +86,15 @@ func (d *Driver) healthWithPending() map[string]Health {
 }
 
 // watchedCells returns the primaries and standbys of workspaces with a standby, the targets of
-// their moves, and the former copies that are not retained with their primaries.
+// their moves, and the former copies that are not retained with their primaries. It adds every joined machine that has
+// a workspace, because the reports carry the checkpoints that reveal its rollback.
 func watchedCells(s *state.State) map[string]bool {
 	cells := map[string]bool{}
+	for name, m := range s.Machines {
+		if placed, _ := s.PlacedIn(name); placed > 0 && m.HasCell() && len(s.Machines) > 1 && !s.Reconciling() {
+			cells[name] = true
+		}
+	}
 	for id, r := range s.Replication {
 		if s.Reconciling() {
 			break

@@ -3,6 +3,7 @@ package failover
 import (
 	"cmp"
 	"context"
+	"maps"
 	"slices"
 	"sync"
 	"time"
@@ -25,7 +26,7 @@ const (
 	maxPlanInterval = 100 * time.Millisecond
 	// proposalRetryDelay is the delay before a step is proposed again if the state did not change.
 	proposalRetryDelay = time.Second
-	// outdatedRetryDelay is how long the planner does without repairs after it has found a control node that lacks them.
+	// outdatedRetryDelay is how long the planner does without an entry type after it has found a control node that lacks it.
 	outdatedRetryDelay = 30 * time.Second
 )
 
@@ -80,7 +81,7 @@ func (d *Driver) planAll(s *state.State, now time.Time) (due map[lane][]Action, 
 			delete(d.known, id)
 		}
 	}
-	if s.Reconciling() {
+	if d.comparisons = map[string][]Action{}; s.Reconciling() {
 		return nil, again
 	}
 	due = map[lane][]Action{}
@@ -94,7 +95,9 @@ func (d *Driver) planAll(s *state.State, now time.Time) (due map[lane][]Action, 
 		do, next := Plan(d.view(s, id, cells, now), k, now)
 		again = earliest(again, next)
 		for _, a := range do {
-			if l := (lane{a.Cell, a.Class, a.Entry, a.Why}); !d.busy[l] {
+			if l := (lane{a.Cell, a.Class, a.Entry, a.Why}); a.Class == Compare {
+				d.comparisons[id] = append(d.comparisons[id], a)
+			} else if !d.busy[l] {
 				due[l] = append(due[l], a)
 			}
 		}
@@ -124,10 +127,16 @@ func (d *Driver) cellViews(s *state.State, now time.Time) map[string]CellView {
 	out := make(map[string]CellView, len(d.health))
 	for cell, h := range d.health {
 		if !h.At.IsZero() {
-			out[cell] = CellView{Up: h.Up(), Damaged: s.ScrubOf(cell).Damage != "", Repairs: h.Report.Repairs && now.After(d.outdatedUntil)}
+			repairs := h.Report.Repairs && !d.lacks(now, state.RewindStandby, state.ReplaceStandby)
+			out[cell] = CellView{Up: h.Up(), Damaged: s.ScrubOf(cell).Damage != "", Repairs: repairs, Compares: h.Report.Compares}
 		}
 	}
 	return out
+}
+
+// lacks reports whether a control node has recently lacked one of the entry types. The caller must hold d.mu.
+func (d *Driver) lacks(now time.Time, types ...state.Type) bool {
+	return slices.ContainsFunc(types, func(t state.Type) bool { return now.Before(d.unsupportedUntil[t]) })
 }
 
 // view returns the planner's input for a workspace. The caller must hold d.mu.
@@ -143,13 +152,17 @@ func (d *Driver) view(s *state.State, id string, cells map[string]CellView, now 
 	v := View{
 		Replication: r, ID: id, State: w.State, CanAttach: s.CanAttach(w), InCutover: s.InCutover(id),
 		PrimaryUp: primary.Up(), Connected: primary.Up() && standby.Up() && linked && link.FailingUS == 0 && !s.CellStopping(newest),
-		StandbyLost: standby.failedFor(replaceAfter, now), Cells: cells,
+		StandbyLost: standby.failedFor(replaceAfter, now) || primary.cutOffFor(newest, replaceAfter) || standby.cutOffFor(w.Cell, replaceAfter),
+		Cells:       cells, Disputed: s.DisputeOf(id).Text != "", OldNodes: d.lacks(now, state.ReuseCopy, state.DetachStandby),
 	}
-	if d.cfg.Scrubs && r.Standby.Ready() && !s.ComparisonOf(id).Passed() {
-		other, polled := cells[r.Standby.Cell]
-		v.Unverified = !polled || other.Repairs && cells[w.Cell].Repairs
+	unscrubbed := func(h Health) bool { return h.Up() && !h.Report.Repairs } // release 0.1.0
+	if d.cfg.Scrubs && !unscrubbed(primary) && !unscrubbed(standby) {
+		v.Compared, v.Kept = s.FormerResults(id), map[string]bool{}
 	}
 	for _, f := range r.Former {
+		if v.Kept != nil {
+			v.Kept[f.Cell] = !s.MayDelete(id, f.Cell)
+		}
 		if s.CanRewind(w, f.Cell) && !s.CellStopping(f.Cell) {
 			v.Rewinds = append(v.Rewinds, f.Cell)
 		}
@@ -226,7 +239,7 @@ func (d *Driver) learn(actions []Action, states []cellapi.AssignmentState, err e
 		}
 		before := k.Retries[cell].Error
 		if k.Learn(a, states[i], err, now) {
-			steps = append(steps, state.Step{ID: id, Version: a.Order.Version, Cell: cell, Empty: states[i].Role == cellapi.RoleNone})
+			steps = append(steps, state.Step{ID: id, Version: a.Order.Version, Cell: cell, Empty: states[i].Role == cellapi.RoleNone, Restarted: states[i].Restarted})
 		} else if before == "" && k.Retries[cell].Error != "" {
 			failed = append(failed, id)
 		}
@@ -264,9 +277,9 @@ func (d *Driver) record(ctx context.Context, l lane, actions []Action) {
 // propose appends an entry and reports whether it applied.
 func (d *Driver) propose(ctx context.Context, t state.Type, body any) bool {
 	err := d.world.Propose(ctx, t, body)
-	if problem.Is(err, problem.Precond) && (t == state.RewindStandby || t == state.ReplaceStandby) {
+	if problem.Is(err, problem.Precond) {
 		d.mu.Lock()
-		d.outdatedUntil = time.Now().Add(outdatedRetryDelay)
+		d.unsupportedUntil[t] = time.Now().Add(outdatedRetryDelay)
 		d.mu.Unlock()
 	}
 	if err != nil && ctx.Err() == nil && problem.KindOf(err) != problem.Conflict { // a conflict is a lost race
@@ -278,20 +291,22 @@ func (d *Driver) propose(ctx context.Context, t state.Type, body any) bool {
 // place fills in the cells that placement chooses. It returns the steps that can apply, and the reason
 // for each workspace whose step cannot.
 func (d *Driver) place(steps []state.Step) (placed []state.Step, refused map[string]string) {
-	var open, avoid []string
-	for _, step := range steps {
-		if step.Cell == "" {
-			open = append(open, step.ID)
-		}
-	}
+	var failing []string
 	for cell, h := range d.Health() {
 		if !h.FailingSince.IsZero() {
-			avoid = append(avoid, cell)
+			failing = append(failing, cell)
 		}
 	}
-	var chosen map[string]string
-	if len(open) > 0 {
-		chosen = d.world.Choose(open, avoid)
+	open, chosen := map[string][]string{}, map[string]string{} // open is by the cell of the standby to replace
+	d.world.Read(func(s *state.State) {
+		for _, step := range steps {
+			if current := s.Replication[step.ID].Newest().Cell; step.Cell == "" {
+				open[current] = append(open[current], step.ID)
+			}
+		}
+	})
+	for current, ids := range open {
+		maps.Copy(chosen, d.world.Choose(ids, append(slices.Clip(failing), current)))
 	}
 	refused = map[string]string{}
 	d.world.Read(func(s *state.State) {

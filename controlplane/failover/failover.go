@@ -54,7 +54,8 @@ type Config struct {
 	Manual bool
 	// ReplaceAfter is how long a standby's cell must fail before an automatic standby is replaced.
 	ReplaceAfter time.Duration
-	// Scrubs means that the caller records a scrub of each standby for which a former copy waits.
+	// Scrubs means that the caller runs and records the comparisons that Driver.Comparisons lists. Otherwise former
+	// copies are deleted and reused without one.
 	Scrubs bool
 	// FailedOver, if set, is called with the number of workspaces after each automatic failover.
 	FailedOver func(workspaces int)
@@ -73,8 +74,9 @@ type Driver struct {
 	health map[string]Health // by cell
 	// watchedSince holds the start of each cell's first poll.
 	watchedSince map[string]time.Time
-	// outdatedUntil is set when a control node does not support repairs.
-	outdatedUntil time.Time
+	// unsupportedUntil holds the entry types that a control node has recently lacked.
+	unsupportedUntil map[state.Type]time.Time
+	comparisons      map[string][]Action // by workspace; those of class Compare in the latest plan
 }
 
 // NewDriver returns a Driver that operates on w.
@@ -83,7 +85,15 @@ func NewDriver(w World, cfg Config, log *slog.Logger) *Driver {
 	return &Driver{
 		world: w, cfg: cfg, log: log, wake: make(chan struct{}, 1),
 		known: map[string]Known{}, busy: map[lane]bool{}, health: map[string]Health{}, watchedSince: map[string]time.Time{},
+		unsupportedUntil: map[state.Type]time.Time{},
 	}
+}
+
+// Comparisons returns the actions of class Compare that each workspace waits for. The caller must not modify them.
+func (d *Driver) Comparisons() map[string][]Action {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	return d.comparisons
 }
 
 // Run delivers assignments and watches the cells until ctx is done. It does neither while the control

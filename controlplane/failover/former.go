@@ -1,71 +1,102 @@
 package failover
 
 import (
+	"slices"
+
 	"parley/controlplane/state"
 	"parley/internal/wire/cellapi"
 )
 
-// formerCopies lets a cell drop its copy only after the primary has stored the assignment that ended
+// formerCopies lets a cell delete its copy only after the primary has stored the assignment that ended
 // the cell's role. Until then the primary may be waiting for that copy, or may not have opened.
 func (p *planner) formerCopies() {
-	for _, f := range p.v.Former {
+	for _, f := range slices.Backward(p.v.Former) { // the latest one is the best to reuse
 		switch {
 		case f.Told:
 		case f.Retained:
 			p.send(f.Cell, Former, cellapi.AssignmentOrder{Retain: true})
-		case p.v.State == state.WorkspaceActive && !f.Discarded() && p.needs(f):
-			p.retainProvisionally(f)
+		case p.v.State == state.WorkspaceActive && !f.Discarded() && !p.mayDelete(f):
+			p.keep(f)
 		case p.v.Applied >= f.Version || p.v.State == "":
 			p.send(f.Cell, Former, cellapi.AssignmentOrder{})
 		}
 	}
 }
 
-// needs reports whether a former copy may be the last intact one besides the primary's, or the last of all.
-func (p *planner) needs(f state.FormerCopy) bool {
+// mayDelete reports whether a former copy is of no further use, and has passed state.State.MayDelete.
+func (p *planner) mayDelete(f state.FormerCopy) bool {
 	v := p.v
+	unused := v.Policy.Mode == state.StandbyNone || v.Standby.Ready()
+	if p.needsCell(f) {
+		unused = p.k.Retaining[f.Cell] && !p.isReusable(f)
+	}
 	switch {
-	case !p.healthy(v.PrimaryUp):
-		return true
-	case f.Generation == 0 || v.Policy.Mode == state.StandbyNone:
+	case !p.healthy(v.PrimaryUp) || !f.HasData():
+		return v.PrimaryUp
+	case !unused || v.Cells[f.Cell].Damaged: // a damaged cell keeps its stores when it is rebuilt
 		return false
-	case v.Standby.Ready():
-		return v.Policy.Cell != f.Cell && !p.healthy(!v.Unverified)
-	case (p.k.Refused != "" || v.Policy.Cell == f.Cell) && !p.primaryCell().Damaged: // a new standby may need its cell
-		return p.isDeposed(f) && (!p.k.Retaining[f.Cell] || p.canRewind(f))
 	default:
-		return true
+		p.compare(f, true)
+		return !v.Kept[f.Cell] && !v.Unverified
 	}
 }
 
-// isDeposed reports whether a former copy is from an earlier epoch, so that it may believe that it is the primary.
-func (p *planner) isDeposed(f state.FormerCopy) bool { return f.Epoch < uint64(p.v.Assignment.Epoch) }
+// needsCell reports whether the next standby can be only in a former copy's cell.
+func (p *planner) needsCell(f state.FormerCopy) bool {
+	return p.v.Policy.Cell == f.Cell || p.k.Refused != "" && p.v.Policy.Allows(f.Cell)
+}
+
+// keep hides a former copy from clients, has it compared with the primary, and then retains or reuses it.
+func (p *planner) keep(f state.FormerCopy) {
+	cell, polled := p.v.Cells[f.Cell]
+	deposed := f.Epoch < uint64(p.v.Assignment.Epoch) // it may believe that it is the primary
+	switch {
+	case !p.k.Retaining[f.Cell]:
+		// Only the first order can preserve the copy for reuse, so it waits for the cell's report.
+		if (deposed || f.HasData() && p.v.Applied >= f.Version) && p.healthy(polled || p.v.Cells == nil) {
+			p.send(f.Cell, Former, cellapi.AssignmentOrder{Retain: true, Provisional: cell.Repairs})
+		}
+	case p.v.Compared[f.Cell].Lost != "":
+		p.propose(state.RetainCopy, f.Cell, p.v.Compared[f.Cell].Lost)
+	case p.primaryCell().Compares && !p.compare(f, false):
+	case p.isReusable(f) && p.prefers(f) && slices.Contains(p.v.Rewinds, f.Cell) && p.healthy(cell.Up && p.v.PrimaryUp):
+		p.propose(p.reuseType(f), f.Cell, "its former copy can catch up")
+	}
+}
+
+// compare reports whether a former copy has been compared with the primary, and otherwise asks for that.
+func (p *planner) compare(f state.FormerCopy, whole bool) (done bool) {
+	result, done := p.v.Compared[f.Cell]
+	if done = done && (result.Whole || !whole) || p.v.Compared == nil || !f.HasData(); done {
+		return true
+	}
+	if p.k.Retaining[f.Cell] && !p.v.Opening() && p.healthy(p.v.PrimaryUp && p.v.Cells[f.Cell].Up) {
+		p.do = append(p.do, Action{Cell: f.Cell, Class: Compare, Whole: whole})
+	}
+	return false
+}
+
+func (p *planner) isReusable(f state.FormerCopy) bool {
+	usable := !f.RolledBack && !f.Diverged && !p.v.Compared[f.Cell].Diverged && !p.v.Cells[f.Cell].Damaged
+	usable = usable && (!f.Standby || p.primaryCell().Compares) // only a comparison shows whether its history is ahead
+	return usable && p.k.Rewindable[f.Cell] && p.primaryCell().Repairs && (p.reuseType(f) == state.RewindStandby || !p.v.OldNodes)
+}
+
+// prefers reports whether a former copy, which lacks only recent changes, is better than the standby.
+func (p *planner) prefers(f state.FormerCopy) bool {
+	behind := !p.b.Waits() && p.b.Rewound == 0 && p.v.Replacement.Cell == "" && (p.b.ReadyUntil == 0 || !p.v.Cells[p.b.Cell].Up)
+	return p.needsCell(f) || p.b.Cell == "" || behind && !f.Failed
+}
+
+// reuseType returns the entry type that earlier releases know too, if it applies.
+func (p *planner) reuseType(f state.FormerCopy) state.Type {
+	if f.Epoch < uint64(p.v.Assignment.Epoch) && !p.v.Standby.Waits() && p.v.Standby.Rewound == 0 {
+		return state.RewindStandby
+	}
+	return state.ReuseCopy
+}
 
 func (p *planner) retains(cell string) bool {
 	f, _ := p.v.FormerIn(cell)
 	return f.Retained
-}
-
-// retainProvisionally makes the primary of an earlier epoch stop serving stale reads, but keep its data. It waits for the
-// cell's first report, because only the first order can preserve the copy for a rewind.
-func (p *planner) retainProvisionally(f state.FormerCopy) {
-	cell, polled := p.v.Cells[f.Cell]
-	if p.isDeposed(f) && !p.k.Retaining[f.Cell] && p.healthy(polled || p.v.Cells == nil) {
-		p.send(f.Cell, Former, cellapi.AssignmentOrder{Retain: true, Provisional: cell.Repairs})
-	}
-}
-
-func (p *planner) canRewind(f state.FormerCopy) bool {
-	return p.k.Rewindable[f.Cell] && !f.RolledBack && p.primaryCell().Repairs
-}
-
-// rewind prefers a former primary to a standby that is still being seeded, because it lacks only recent changes.
-func (p *planner) rewind() {
-	for _, cell := range p.v.Rewinds {
-		f, _ := p.v.FormerIn(cell)
-		if c := p.v.Cells[cell]; p.canRewind(f) && !c.Damaged && p.healthy(c.Up && p.v.PrimaryUp) {
-			p.propose(state.RewindStandby, cell, "the former primary has returned")
-			return
-		}
-	}
 }

@@ -1,6 +1,7 @@
 package failover
 
 import (
+	"slices"
 	"time"
 
 	"parley/controlplane/state"
@@ -34,18 +35,24 @@ type View struct {
 
 	PrimaryUp   bool // the primary's cell responds and can write
 	Connected   bool // the newest standby's cell does too, and the primary's heartbeats reach it
-	StandbyLost bool // the standby's cell has failed for Config.ReplaceAfter
+	StandbyLost bool // the standby's cell, or its link with the primary, has failed for Config.ReplaceAfter
 
 	Cells      map[string]CellView // the cells that have been polled
-	Unverified bool                // the standby has yet to pass a scrub, which both cells support
+	Unverified bool                // every former copy counts as Kept
 	Rewinds    []string            // the cells of which state.State.CanRewind is true
+
+	Compared map[string]cellapi.FormerResult // by cell; nil if former copies are not compared
+	Kept     map[string]bool                 // the former copies of which state.State.MayDelete is false
+	Disputed bool                            // two copies differ; see state.Dispute
+	OldNodes bool                            // a control node lacks state.ReuseCopy and the entry types of its release
 }
 
 // CellView is what the planner knows about a cell.
 type CellView struct {
-	Up      bool
-	Damaged bool
-	Repairs bool // see cellapi.ReplicationReport; the control nodes support them too
+	Up       bool
+	Damaged  bool
+	Repairs  bool // see cellapi.ReplicationReport; the control nodes support them too
+	Compares bool // see cellapi.ReplicationReport
 }
 
 // Class separates the orders to one cell, so that slow ones do not delay urgent ones.
@@ -58,6 +65,7 @@ const (
 	Standby              // a new version or a copy pass for a join
 	Poll                 // the progress of a degraded standby
 	Former               // makes a cell drop or retain its former copy
+	Compare              // not an order: the plan waits for a comparison of the cell's former copy with the primary
 )
 
 // Action is an order to send to a cell or, if Entry is set, a step to append to the Raft log. An
@@ -70,6 +78,8 @@ type Action struct {
 	Provisional bool
 	// Outgoing marks an order to a standby that is being replaced.
 	Outgoing bool
+	// Whole marks a comparison of all data.
+	Whole bool
 
 	Entry state.Type
 	Step  state.Step
@@ -102,7 +112,6 @@ func Plan(v View, k Known, now time.Time) (do []Action, again time.Time) {
 	p.formerCopies()
 	if v.State == state.WorkspaceActive {
 		p.primary()
-		p.rewind()
 		p.attach()
 		p.standby()
 	}
@@ -142,12 +151,13 @@ func (p *planner) healthy(ok bool) bool { return ok || p.due(p.now.Add(recheckIn
 func (p *planner) send(cell string, class Class, o cellapi.AssignmentOrder) {
 	if p.due(p.k.Retries[cell].At) {
 		o.Assignment = p.v.Assignment.For(topology.CellID(cell))
+		o.Disputed = p.v.Disputed && cell == p.b.Cell && p.v.Cells[cell].Compares
 		p.do = append(p.do, Action{Cell: cell, Class: class, Order: o, Provisional: o.Retain && !p.retains(cell), Outgoing: cell == p.v.Standby.Cell && cell != p.b.Cell})
 	}
 }
 
 func (p *planner) propose(t state.Type, cell, why string) {
-	if p.due(p.k.Proposals[t]) {
+	if p.due(p.k.Proposals[t]) && !slices.ContainsFunc(p.do, func(a Action) bool { return a.Entry != "" }) { // each changes the version
 		p.do = append(p.do, Action{Entry: t, Step: state.Step{ID: p.v.ID, Version: p.v.Version, Cell: cell}, Why: why})
 	}
 }
@@ -182,6 +192,10 @@ func (p *planner) attach() {
 		if p.healthy(v.PrimaryUp) {
 			p.propose(p.attachType(), v.Policy.Cell, "")
 		}
+	case p.diverged() && v.Compared != nil && !v.OldNodes:
+		if p.due(rejoinTime(p.b)) && p.healthy(v.PrimaryUp) {
+			p.propose(state.DetachStandby, "", "the standby's copy had diverged")
+		}
 	case p.diverged():
 		if p.due(rejoinTime(p.b)) && p.healthy(v.Connected) {
 			p.propose(p.attachType(), p.b.Cell, "the standby's copy had diverged")
@@ -189,7 +203,7 @@ func (p *planner) attach() {
 	case v.Policy.Mode != state.StandbyAuto:
 	case !p.b.Ready():
 		if p.healthy(v.StandbyLost && v.PrimaryUp) {
-			p.propose(p.attachType(), "", "the standby's cell is lost")
+			p.propose(p.attachType(), "", "the standby's cell is lost or cut off from the primary")
 		}
 	case v.Cells[p.b.Cell].Damaged:
 		if p.healthy(v.PrimaryUp && p.primaryCell().Repairs) {

@@ -46,6 +46,20 @@ func (e *Export) Run(ctx context.Context) error {
 	}
 }
 
+// RunRewound emits the changes that Retained, which may be any copy, has removed to become the standby.
+func (e *Export) RunRewound(ctx context.Context) error {
+	for in := (cellapi.LostRequest{}); ; {
+		page, err := e.Retained(ctx, cellapi.LostRewound, in)
+		if err != nil || len(page.Changes) == 0 {
+			return err
+		}
+		if err := e.Emit(page.Changes, 0); err != nil {
+			return err
+		}
+		in.Before += int64(len(page.Changes))
+	}
+}
+
 // exportChannels compares the last change of many channels at once, because most have lost nothing.
 func (e *Export) exportChannels(ctx context.Context, heads []cellapi.CopyHead) error {
 	lasts := make([]cellapi.CopyRange, len(heads))

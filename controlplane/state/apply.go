@@ -393,9 +393,9 @@ func dropKey(s *State, _ uint64, _ int64, b RevokeBody) (string, error) {
 	return b.ID, nil
 }
 
-func note(s *State, _ uint64, at int64, b NoteBody) (string, error) {
+func note(s *State, index uint64, at int64, b NoteBody) (string, error) {
 	if b.Integrity != nil {
-		s.recordIntegrity(*b.Integrity, at)
+		s.recordIntegrity(*b.Integrity, index, at)
 	}
 	if b.Cluster != nil {
 		s.setCluster(*b.Cluster)

@@ -1,6 +1,7 @@
 package state
 
 import (
+	"cmp"
 	"maps"
 	"slices"
 
@@ -8,7 +9,8 @@ import (
 	"parley/internal/wire/cellapi"
 )
 
-// Scrub is what the control plane knows about the condition of a cell's store. Times are in µs.
+// Scrub is what the control plane knows about the condition of a cell's store. Times are in µs, and only
+// displayed or used for the weekly schedule. Raft indexes order the events.
 type Scrub struct {
 	Store     string `json:"store,omitempty"`
 	Requested int64  `json:"requested,omitempty"` // by an operator
@@ -19,13 +21,23 @@ type Scrub struct {
 
 	Damage    string `json:"damage,omitempty"`
 	DamagedAt int64  `json:"damaged_at,omitempty"`
+
+	RequestedIndex uint64 `json:"requested_index,omitempty"`
+	BeganIndex     uint64 `json:"began_index,omitempty"` // the scrub follows every entry below it
+	DamagedIndex   uint64 `json:"damaged_index,omitempty"`
 }
 
-// Verifications holds the latest scrub of each copy of a workspace.
+// Verifications holds the latest scrub of each copy of a workspace, and its findings.
 type Verifications struct {
 	Requested    int64          `json:"requested,omitempty"` // when an operator asked for one that has not run yet (µs)
 	TrustPrimary bool           `json:"trust_primary,omitempty"`
 	Copies       []Verification `json:"copies,omitempty"` // replaced, never modified in place
+
+	RequestedIndex uint64                 `json:"requested_index,omitempty"`
+	TrustedIndex   uint64                 `json:"trusted_index,omitempty"` // an operator prefers the primary to the copies that parted before it
+	Former         []cellapi.FormerResult `json:"former,omitempty"`        // replaced, never modified in place
+	Differs        Dispute                `json:"differs,omitzero"`
+	Lost           string                 `json:"lost,omitempty"` // until a scrub finds the primary's files intact
 }
 
 // Verification is the result of a scrub for one copy; see cellapi.ScrubResult.
@@ -34,6 +46,7 @@ type Verification struct {
 	Generation uint64 `json:"generation"`
 	Standby    uint64 `json:"standby,omitempty"`
 	At         int64  `json:"at"`
+	Index      uint64 `json:"index,omitempty"`
 	Repaired   int    `json:"repaired,omitempty"`
 	Lost       string `json:"lost,omitempty"`
 	Differs    string `json:"differs,omitempty"`
@@ -55,9 +68,11 @@ type IntegrityBody struct {
 	TrustPrimary bool     `json:"trust_primary,omitempty"`
 
 	Reports []ScrubReport `json:"reports,omitempty"`
-	// Answered lists the workspaces whose requests up to Began the reports answer.
+	// Answered lists the workspaces whose earlier requests the reports answer.
 	Answered []string `json:"answered,omitempty"`
 	Began    int64    `json:"began,omitempty"`
+	// BeganIndex is as in Scrub. Earlier releases omit it.
+	BeganIndex uint64 `json:"began_index,omitempty"`
 }
 
 // ScrubReport is the outcome of a scrub in one cell.
@@ -90,7 +105,7 @@ func (s *State) VerificationOf(workspace, cell string) Verification {
 // since then does not matter.
 func (s *State) ComparisonOf(workspace string) (latest Verification) {
 	for _, v := range s.Verifications[workspace].Copies {
-		if v.Standby != 0 && v.Standby == s.Replication[workspace].Standby.ID && v.At > latest.At {
+		if v.Standby != 0 && v.Standby == s.Replication[workspace].Standby.ID && v.Index >= latest.Index {
 			latest = v
 		}
 	}
@@ -111,53 +126,67 @@ func (s *State) generationIn(workspace, cell string) uint64 {
 	}
 }
 
-func (s *State) recordIntegrity(b IntegrityBody, at int64) {
+func (s *State) recordIntegrity(b IntegrityBody, index uint64, at int64) {
+	b.BeganIndex = cmp.Or(b.BeganIndex, index)
 	for cell, c := range b.Checkpoints {
 		if was := s.Checkpoints[cell]; c.Store != was.Store || c.Seq > was.Seq {
 			s.Checkpoints[cell] = c
 		}
 	}
 	for cell, what := range b.Damage {
-		s.Scrubs[cell] = s.ScrubOf(cell).withDamage(what, at)
+		s.Scrubs[cell] = s.ScrubOf(cell).withDamage(what, index, at)
 	}
 	for _, cell := range b.Cells {
 		scrub := s.ScrubOf(cell)
-		scrub.Requested = at
+		scrub.Requested, scrub.RequestedIndex = at, index
 		s.Scrubs[cell] = scrub
 	}
 	for _, id := range b.Workspaces {
 		v := s.Verifications[id]
-		v.Requested, v.TrustPrimary = at, b.TrustPrimary
+		v.Requested, v.RequestedIndex, v.TrustPrimary = at, index, b.TrustPrimary
 		s.Verifications[id] = v
 	}
 	for _, id := range b.Answered {
-		if v := s.Verifications[id]; v.Requested <= b.Began {
-			s.Verifications[id] = Verifications{Copies: v.Copies}
+		if v := s.Verifications[id]; v.RequestedIndex < b.BeganIndex {
+			s.Verifications[id] = v.answered()
 		}
 	}
 	for _, report := range b.Reports {
-		s.recordScrub(report, b.Began, at)
+		s.recordScrub(report, b, index, at)
 	}
 	if len(b.Reports) > 0 {
 		s.pruneIntegrity()
 	}
 }
 
-func (scrub Scrub) withDamage(what string, at int64) Scrub {
+// answered returns v without its request.
+func (v Verifications) answered() Verifications {
+	if v.TrustPrimary {
+		v.TrustedIndex, v.Differs, v.Former = v.RequestedIndex, Dispute{}, nil
+	}
+	v.Requested, v.RequestedIndex, v.TrustPrimary = 0, 0, false
+	return v
+}
+
+func (scrub Scrub) withDamage(what string, index uint64, at int64) Scrub {
 	if scrub.Damage == "" {
-		scrub.Damage, scrub.DamagedAt = what, at
+		scrub.Damage, scrub.DamagedAt, scrub.DamagedIndex = what, at, index
 	}
 	return scrub
 }
 
-func (s *State) recordScrub(report ScrubReport, began, at int64) {
+func (s *State) recordScrub(report ScrubReport, b IntegrityBody, index uint64, at int64) {
 	repaired := 0
 	for _, r := range report.Results {
+		if s.recordFindings(report.Cell, r); r.Quick {
+			continue
+		}
 		id := string(r.Workspace)
 		v := s.Verifications[id]
 		v.Copies = slices.DeleteFunc(slices.Clone(v.Copies), func(o Verification) bool { return o.Cell == report.Cell || s.generationIn(id, o.Cell) != o.Generation })
 		v.Copies = append(v.Copies, Verification{
-			Cell: report.Cell, Generation: uint64(r.Generation), Standby: uint64(r.Standby), At: at, Repaired: r.Repaired, Lost: r.Lost, Differs: r.Differs, Error: r.Error,
+			Cell: report.Cell, Generation: uint64(r.Generation), Standby: uint64(r.Standby), At: at, Index: index,
+			Repaired: r.Repaired, Lost: r.Lost, Differs: r.Differs, Error: r.Error,
 		})
 		s.Verifications[id], repaired = v, repaired+r.Repaired
 	}
@@ -165,11 +194,11 @@ func (s *State) recordScrub(report ScrubReport, began, at int64) {
 		return
 	}
 	scrub := s.ScrubOf(report.Cell)
-	scrub.Began, scrub.Ended, scrub.Repaired = began, at, repaired
+	scrub.Began, scrub.BeganIndex, scrub.Ended, scrub.Repaired = b.Began, b.BeganIndex, at, repaired
 	if report.Damage != "" {
-		scrub = scrub.withDamage(report.Damage, at)
-	} else if scrub.DamagedAt < began { // an operator has put intact files back
-		scrub.Damage, scrub.DamagedAt = "", 0
+		scrub = scrub.withDamage(report.Damage, index, at)
+	} else if scrub.DamagedIndex < b.BeganIndex { // an operator has put intact files back
+		scrub.Damage, scrub.DamagedAt, scrub.DamagedIndex = "", 0, 0
 	}
 	s.Scrubs[report.Cell] = scrub
 }

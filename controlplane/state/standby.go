@@ -45,8 +45,10 @@ type Standby struct { //nolint:recvcheck // it is passed by value, and only the 
 	Diverged   bool                  `json:"diverged,omitempty"` // the copy must be seeded again
 	// ReadyUntil is when it last stopped being ready (µs). It has every change acknowledged before then.
 	ReadyUntil int64 `json:"ready_until,omitempty"`
-	// Rewound is set until a former primary's copy is ready. It is the time of the failover (µs).
+	// Rewound is set until a former copy is ready. It is that copy's FormerCopy.Until, and at least 1.
 	Rewound int64 `json:"rewound,omitempty"`
+	// Reused means that it was a former copy, and so is no clone of the primary. No entry may depend on it.
+	Reused bool `json:"reused,omitempty"`
 }
 
 func (b Standby) wire() cellapi.Standby {
@@ -71,8 +73,13 @@ type FormerCopy struct {
 	At         int64        `json:"at"`
 	Loss       cellapi.Loss `json:"loss,omitzero"` // why it is retained
 	// Earlier releases do not record the remaining fields, so no entry may depend on them.
-	Until      int64 `json:"until,omitempty"` // the copy has every change acknowledged before this time (µs); 0 if unknown
-	RolledBack bool  `json:"rolled_back,omitempty"`
+	Until      int64  `json:"until,omitempty"` // the copy has every change acknowledged before this time (µs); 0 if unknown
+	RolledBack bool   `json:"rolled_back,omitempty"`
+	Standby    bool   `json:"standby,omitempty"`  // it was not the primary
+	Diverged   bool   `json:"diverged,omitempty"` // it cannot catch up
+	Failed     bool   `json:"failed,omitempty"`   // it was reused once, and did not become ready
+	Doubted    bool   `json:"doubted,omitempty"`  // see cellapi.FormerOrder
+	Why        string `json:"why,omitempty"`      // what a comparison found, if that retained it
 }
 
 // Discarded reports whether the copy was retained after a loss, and an operator has since given it up.
@@ -163,7 +170,7 @@ func (s *State) Assignment(id string) (cellapi.Assignment, bool) {
 		Workspace: topology.WorkspaceID(id), Slug: w.Slug, Name: w.Name, Version: r.Version,
 		Primary: topology.CellID(w.Cell), Epoch: topology.Epoch(w.Epoch), Generation: topology.Generation(w.Generation),
 		Timeline: topology.Timeline(r.Timeline), Promoted: r.Promoted, Loss: r.Loss,
-		Standby: r.Standby.wire(), Replacement: r.Replacement.wire(), Rewind: r.Standby.Rewound != 0,
+		Standby: r.Standby.wire(), Replacement: r.Replacement.wire(), Rewind: r.Newest().Rewound != 0,
 	}, true
 }
 
@@ -204,7 +211,7 @@ func (s *State) CheckNoFormerCopy(w Workspace, cell string) error {
 		return problem.New(problem.Conflict, "cell %s retains a copy of workspace %s that may have changes which were lost; export them, then run: parley workspace discard-copy %s --cell %s",
 			cell, w.Slug, w.Slug, cell)
 	default:
-		return problem.New(problem.Conflict, "cell %s has not yet deleted its former copy of workspace %s; try again when that cell and the workspace's cell are running, and a new standby has been verified", cell, w.Slug)
+		return problem.New(problem.Conflict, "cell %s has not yet deleted its former copy of workspace %s; try again when that cell and the workspace's cell are running, and have compared their copies", cell, w.Slug)
 	}
 }
 

@@ -36,6 +36,7 @@ func standbyAppliers() map[Type]applier {
 		StandbyJoining: withSteps(joiningStep), StandbyReady: withSteps(readyStep), StandbyDegraded: withSteps(degradedStep),
 		StandbyAhead: withSteps(aheadStep), CellRolledBack: withBody(cellRolledBack),
 		ChangeStandby: withBody(changeStandbyGradually), ReplaceStandby: withSteps(replaceStep), RewindStandby: withSteps(rewindStep),
+		ReuseCopy: withSteps(reuseStep), RetainCopy: withSteps(retainStep), DetachStandby: withSteps(detachStep), NameStandby: withBody(nameStandby),
 		ForceCopy: withBody(forceCopy), RebuildCell: onceReconciled(withBody(rebuildCell)),
 	}
 }
@@ -54,6 +55,7 @@ type (
 		Cell     string        `json:"cell,omitempty"` // for StandbyAuto: where to put the standby now
 
 		gradual bool // a ready standby stays until the new one is ready
+		reuses  bool // the leader attaches a standby in a cell that has a former copy
 	}
 	// DiscardBody is the body of DiscardCopy.
 	DiscardBody struct {
@@ -74,6 +76,8 @@ type (
 		Diverged bool   `json:"diverged,omitempty"` // for StandbyDegraded
 		Planned  bool   `json:"planned,omitempty"`  // for StandbyDegraded: its machine is stopping, which is no failure
 		Empty    bool   `json:"empty,omitempty"`    // for CellTold: the cell has no copy
+		// Restarted is for CellTold; see cellapi.AssignmentState.
+		Restarted bool `json:"restarted,omitempty"`
 	}
 )
 
@@ -115,12 +119,14 @@ func (s *State) changeStandby(index uint64, at int64, c StandbyChange) error {
 		return err
 	}
 	r := s.Replication[w.ID]
-	switch cell := cmp.Or(c.Policy.Cell, c.Cell); {
+	cell := cmp.Or(c.Policy.Cell, c.Cell)
+	switch f, former := r.FormerIn(cell); {
 	case c.Policy.Mode == StandbyNone:
 		s.detach(&r, w, index, at)
 	case cell == "" || cell == r.Replacement.Cell:
 	case cell == r.Standby.Cell:
 		s.dropReplacement(&r, w, index, at)
+	case c.reuses && former && !f.Retained:
 	case s.CanAttach(w):
 		if err := s.CheckStandbyCell(w, cell); err != nil {
 			return err
@@ -180,7 +186,7 @@ func (s *State) makeFormer(r *Replication, b *Standby, w Workspace, index uint64
 		return
 	}
 	f := FormerCopy{Cell: b.Cell, Version: index, Epoch: w.Epoch, Generation: b.Generation, At: at, Until: max(b.ReadyUntil, b.Rewound)}
-	if b.Ready() {
+	if f.Standby, f.Diverged, f.Failed = true, b.Diverged, b.Rewound != 0; b.Ready() {
 		f.Until = at
 	}
 	s.releaseSlot(b.Cell, w.AntiAffinity)
@@ -334,6 +340,9 @@ func toldStep(_ *State, c stepContext) bool {
 	case former:
 		c.r.removeFormer(c.Cell)
 	case c.Cell == c.w.Cell:
+		if c.Restarted && c.r.Opening() {
+			c.r.doubtFormerCopies()
+		}
 		c.r.Applied = c.Version
 	case c.Cell == c.r.Standby.Cell:
 		c.r.Standby.Applied = c.Version

@@ -240,7 +240,7 @@ func (s *State) endMovesOf(r *Replication, workspace string, old FormerCopy) {
 		m := s.Moves[n]
 		f := FormerCopy{Cell: m.To, Version: old.Version, Epoch: m.Epoch, At: old.At}
 		if m.Phase == migration.Committed || m.Phase == migration.Moved {
-			f.Cell, f.Retained, f.Loss = m.From, old.Retained, old.Loss
+			f.Cell, f.Retained, f.Loss, f.Until = m.From, old.Retained, old.Loss, m.Switched
 		}
 		if known, _ := r.FormerIn(f.Cell); !known.Retained {
 			r.putFormer(f)

@@ -1,7 +1,6 @@
 package state
 
 import (
-	"cmp"
 	"slices"
 
 	"parley/internal/wire/cellapi"
@@ -13,8 +12,6 @@ const (
 	ChangeStandby Type = "standby.change"
 	// ReplaceStandby is AttachStandby with that rule.
 	ReplaceStandby Type = "standby.replace"
-	// RewindStandby makes the former primary in Step.Cell the standby, with the copy that it has.
-	RewindStandby Type = "standby.rewind"
 )
 
 // Newest returns the replacement if there is one, and otherwise the standby.
@@ -87,28 +84,6 @@ func (s *State) cancelReplacement(w Workspace, index uint64, at int64) {
 		s.dropReplacement(&r, w, index, at)
 		s.putReplication(w.ID, r, at)
 	}
-}
-
-// CanRewind reports whether the former copy in a cell may become w's standby now.
-func (s *State) CanRewind(w Workspace, cell string) bool {
-	r := s.Replication[w.ID]
-	f, _ := r.FormerIn(cell)
-	if f.Generation == 0 || f.Retained || f.Discarded() || f.Epoch >= w.Epoch || r.Standby.Waits() || r.Standby.Rewound != 0 {
-		return false
-	}
-	there := w
-	there.Cell, there.Pin = cell, "" // a pin applies only to the primary
-	return r.Policy.Allows(cell) && s.CanAttach(w) && !r.Opening() && cmp.Or(s.checkStandbyConstraints(w, cell), s.checkPlacement(there)) == nil
-}
-
-func rewindStep(s *State, c stepContext) bool {
-	if !s.canStep(c) || !s.CanRewind(c.w, c.Cell) {
-		return false
-	}
-	f, _ := c.r.FormerIn(c.Cell)
-	s.attach(c.r, c.w, c.Cell, c.index, c.at)
-	c.r.Standby.Generation, c.r.Standby.Rewound = f.Generation, f.At
-	return true
 }
 
 // hasRepairs reports whether the state has a replacement, a rewind or a rebuild, which earlier builds would drop.

@@ -6,6 +6,8 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
+	"fmt"
+	"hash/crc32"
 	"io/fs"
 	"log/slog"
 	"maps"
@@ -126,13 +128,18 @@ func (o *observed) record(c Claim) bool {
 	}
 }
 
+// checksumOf returns the second line of the file. A changed checkpoint would look like a partner's rollback.
+func checksumOf(body []byte) []byte { return fmt.Appendf(nil, "%08x", crc32.ChecksumIEEE(body)) }
+
 // Persist loads the witness from a file, calls ready, and keeps the file up to date until ctx is done.
 // The file is only additional evidence, so errors are logged.
 func (w *Witness) Persist(ctx context.Context, ready func(), path string, log *slog.Logger) {
 	saved, err := os.ReadFile(path)
 	if err == nil {
 		w.mu.Lock()
-		if err = json.Unmarshal(saved, &w.cells); err != nil {
+		if body, sum, summed := bytes.Cut(saved, []byte("\n")); summed && !bytes.Equal(sum, checksumOf(body)) { // earlier releases write none
+			err = errors.New("its checksum does not match")
+		} else if err = json.Unmarshal(body, &w.cells); err != nil {
 			w.cells = nil
 		}
 		w.mu.Unlock()
@@ -147,7 +154,7 @@ func (w *Witness) Persist(ctx context.Context, ready func(), path string, log *s
 		content, _ := json.Marshal(w.cells) // cannot fail for this type
 		empty := len(w.cells) == 0
 		w.mu.Unlock()
-		if empty || bytes.Equal(content, saved) || failpoint.Crashed(ctx) {
+		if content = slices.Concat(content, []byte("\n"), checksumOf(content)); empty || bytes.Equal(content, saved) || failpoint.Crashed(ctx) {
 			continue
 		}
 		if err := disk.Replace(path, content, 0o600); err != nil {

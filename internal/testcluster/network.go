@@ -130,6 +130,7 @@ func (n *Network) AddMachine(ctx context.Context, mtu int) (*Machine, error) {
 	return m, m.nft(ctx, fmt.Sprintf(`table inet faults {
 		set blocked { type %[2]s; }
 		set blocked_udp { type %[2]s; }
+		set blocked_inbound { type %[2]s; }
 		set former { type %[2]s; }
 		chain loss {
 		}
@@ -138,6 +139,7 @@ func (n *Network) AddMachine(ctx context.Context, mtu int) (*Machine, error) {
 			jump loss
 			%[1]s saddr @blocked drop
 			%[1]s saddr @blocked_udp meta l4proto udp drop
+			%[1]s saddr @blocked_inbound meta l4proto { tcp, udp } th dport 8410-8419 drop
 			iifname eth0 %[1]s daddr @former meta l4proto { tcp, udp } th dport >= %[3]d drop
 		}
 	}`, protocol, addressType, firstEphemeralPort))
@@ -174,6 +176,17 @@ func (n *Network) BlockUDP(ctx context.Context, from, to []*Machine) error {
 	return n.block(ctx, "blocked_udp", from, to)
 }
 
+// BlockInbound is like Block, but drops only the packets to the cluster ports of `parley serve`, as a firewall does. The
+// connections that the machines in to open still work.
+func (n *Network) BlockInbound(ctx context.Context, from, to []*Machine) error {
+	return n.block(ctx, "blocked_inbound", from, to)
+}
+
+// UnblockInbound ends BlockInbound for one machine.
+func (*Network) UnblockInbound(ctx context.Context, to *Machine) error {
+	return to.nft(ctx, "flush set inet faults blocked_inbound")
+}
+
 func (n *Network) block(ctx context.Context, set string, from, to []*Machine) error {
 	for _, m := range slices.Concat(from, to) {
 		if _, err := n.number(m); err != nil {
@@ -203,7 +216,7 @@ func (n *Network) Partition(ctx context.Context, side ...*Machine) error {
 // Heal ends all blocks and partitions.
 func (n *Network) Heal(ctx context.Context) (errs error) {
 	for _, m := range n.machines {
-		errs = errors.Join(errs, m.nft(ctx, "flush set inet faults blocked\nflush set inet faults blocked_udp"))
+		errs = errors.Join(errs, m.nft(ctx, "flush set inet faults blocked\nflush set inet faults blocked_udp\nflush set inet faults blocked_inbound"))
 	}
 	return errs
 }

@@ -103,7 +103,7 @@ func TestDisasters_ReturningPrimaryCopiesOnlyTheDifference(t *testing.T) {
 	testutil.Must(t, w.primary.Launch())
 	w.awaitSignedOut(bob)
 	w.third.awaitStandby("acme", "main-1")
-	if log := w.primary.Output(); !strings.Contains(log, "rewound a former primary's copy") || !strings.Contains(log, "compares_tables=false") {
+	if log := w.primary.Output(); !strings.Contains(log, "rewound a former copy") || !strings.Contains(log, "compares_tables=false") {
 		t.Error("the former primary was seeded again")
 	}
 	w.third.Parley("scrub", "start", "--workspace", "acme")

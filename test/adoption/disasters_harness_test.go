@@ -6,6 +6,7 @@ import (
 	"bytes"
 	"cmp"
 	"crypto/rand"
+	"encoding/json"
 	"fmt"
 	"io"
 	"io/fs"
@@ -244,7 +245,6 @@ type listedCopy struct {
 func (m fleetMachine) copies() []listedCopy {
 	m.t.Helper()
 	var list struct{ Copies []listedCopy }
-	m.Eventually("workspace", "copies", "acme")
-	m.Decode(&list, "workspace", "copies", "acme")
+	testutil.Must(m.t, json.Unmarshal([]byte(m.Eventually("workspace", "copies", "acme", "-o", "json").Stdout), &list))
 	return list.Copies
 }

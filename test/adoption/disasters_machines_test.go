@@ -18,7 +18,6 @@ import (
 
 	"parley/cell/notify/mail/mailtest"
 	"parley/cell/standby"
-	"parley/internal/problem"
 	"parley/internal/testcluster"
 	"parley/internal/testutil"
 	"parley/test/workload"
@@ -63,22 +62,7 @@ func TestDisasters_AMachineWithAFullDiskStepsAside(t *testing.T) {
 
 func TestDisasters_AnIsolatedMachineStepsAside(t *testing.T) {
 	t.Parallel()
-	network, err := testcluster.NewNetwork(t.Context())
-	if problem.Is(err, problem.Unsupported) {
-		t.Skip(err)
-	}
-	testutil.Must(t, err)
-	testutil.CloseAtEnd(t, network)
-	f := newFleet(t)
-	add := func() fleetMachine { return f.addOn(valueOf(network.AddMachine(t.Context(), 1500)), "main") }
-	a, b, c := add(), add(), add()
-	a.Config["url"] = a.URL()
-	a.start()
-	a.Eventually("workspace", "create", "--slug", "acme", "--region", "main")
-	testutil.Must(t, b.Join(t.Context(), a.Node))
-	testutil.Must(t, c.Join(t.Context(), a.Node))
-	a.Parley("node", "wait")
-
+	network, a, b, c := newNetworkTrio(t)
 	testutil.Must(t, network.Block(t.Context(), []*testcluster.Machine{b.Machine, c.Machine}, []*testcluster.Machine{a.Machine}))
 	a.awaitReadiness("reaches no other one")
 	a.Fails("", "user", "list", "--workspace", "acme")

@@ -44,6 +44,8 @@ type Config struct {
 	OpenMax int
 	Turn    Turn         // throttles merges; nil means no throttling
 	Log     *slog.Logger // optional
+	// OnDamage, if set, is told when a damaged index has been deleted; see DB.Rebuild.
+	OnDamage func(topology.Place)
 }
 
 const (
@@ -74,6 +76,7 @@ type DB struct {
 	background     sync.WaitGroup
 
 	builders sync.Pool
+	damage   damageState
 
 	// mu guards the fields below. It is held while an index is opened or closed, so that none is
 	// opened twice. Lock order: mu, then yearIndex.writeMu.
@@ -118,6 +121,7 @@ func open(cfg Config, limits journalLimits) (*DB, error) {
 		cfg: cfg, journal: j, limits: limits, mergeWake: make(chan struct{}, 1), checkpointWake: make(chan struct{}, 1), stop: cancel,
 		indexes: map[key]*yearIndex{},
 	}
+	d.loadDamage()
 	d.builders.New = func() any { return newBuilder() }
 	d.background.Go(func() { d.mergeLoop(ctx) })
 	d.background.Go(func() { d.checkpointLoop(ctx) })
@@ -175,7 +179,10 @@ func (d *DB) acquire(k key, create bool) (p *yearIndex, done func(), err error) 
 		p = nil
 	}
 	if p == nil {
-		if p, err = d.open(dir, create); p == nil {
+		if p, err = d.open(dir, create); errors.Is(err, errCorrupt) {
+			d.discard(k)
+		}
+		if p == nil {
 			return nil, func() {}, err
 		}
 		d.indexes[k] = p
@@ -201,8 +208,7 @@ func (d *DB) open(dir string, create bool) (*yearIndex, error) {
 	d.evictIdle()
 	p, err := openIndex(dir)
 	if err != nil {
-		return nil, problem.Wrap(err, problem.Unavailable,
-			"cannot open search index %s; if it is corrupt, remove it and run `parley cell search rebuild`", dir)
+		return nil, problem.Wrap(err, problem.Unavailable, "cannot open search index %s", dir)
 	}
 	return p, nil
 }
@@ -242,7 +248,7 @@ func (d *DB) evictIdle() {
 }
 
 // withIndex acquires an index and calls do with it, if it exists. Reading a corrupt file panics;
-// withIndex recovers, and the index is reopened on its next use.
+// withIndex recovers, and the index is reopened on its next use, or rebuilt.
 func (d *DB) withIndex(k key, create bool, do func(p *yearIndex) error) (err error) {
 	p, done, err := d.acquire(k, create)
 	if err != nil || p == nil {
@@ -254,6 +260,14 @@ func (d *DB) withIndex(k key, create bool, do func(p *yearIndex) error) (err err
 			p.broken.Store(true)
 			cause := fmt.Errorf("panic: %s", panics.Describe(failed))
 			err = problem.Wrap(cause, problem.Unavailable, "search index operation failed; the index will be reopened")
+			if damage := p.verify(unpaced); errors.Is(damage, errCorrupt) {
+				err = errors.Join(err, damage)
+			}
+		}
+		if errors.Is(err, errCorrupt) {
+			d.mu.Lock()
+			defer d.mu.Unlock()
+			d.discard(k)
 		}
 	}()
 	return do(p)

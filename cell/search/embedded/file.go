@@ -9,8 +9,11 @@ import (
 	"path/filepath"
 	"runtime"
 	"sort"
+	"sync/atomic"
 
 	"golang.org/x/sys/unix"
+
+	"parley/internal/disk"
 )
 
 // A segment file has the following sections. Numbers are little-endian, or uvarints in data that is
@@ -46,6 +49,8 @@ type footer struct {
 
 var errCorrupt = errors.New("a search index file is corrupt")
 
+const sumKnown = 1 << 32
+
 // file is a memory-mapped segment file. Slices read from it are valid only while the file is
 // reachable (see yearIndex.view).
 type file struct {
@@ -53,6 +58,8 @@ type file struct {
 	number uint64
 	path   string
 	size   int64
+	data   []byte
+	sum    atomic.Uint64 // the CRC-32 of data with sumKnown, or 0; the manifest stores it
 	lists  []byte
 	meta   []byte
 	terms  []byte
@@ -81,9 +88,12 @@ func openFile(dir string, number uint64) (*file, error) {
 	if err != nil {
 		return nil, err
 	}
-	f := &file{number: number, path: path, size: st.Size()}
+	f := &file{number: number, path: path, size: st.Size(), data: data}
 	runtime.AddCleanup(f, func(data []byte) { _ = unix.Munmap(data) }, data)
-	return f, f.parse(data, len(data)-n)
+	if err := disk.ReadDamaged(func() error { return f.parse(data, len(data)-n) }); err != nil {
+		return nil, errors.Join(errCorrupt, err)
+	}
+	return f, nil
 }
 
 func (f *file) parse(data []byte, end int) error {

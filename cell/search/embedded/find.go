@@ -17,6 +17,9 @@ const ctxCheckInterval = 4096
 // Find implements search.Index. With Newest, it searches backward year by year until it has enough
 // hits. With Relevant, it searches all years.
 func (d *DB) Find(ctx context.Context, q search.Query) ([]search.Hit, error) {
+	if d.isRebuilding(q.Place) {
+		return nil, problem.Wrap(search.ErrRebuilding, problem.Unavailable, "cannot search the workspace until its damaged index is rebuilt; try again later")
+	}
 	err := d.flush(ctx, q.Place)
 	if ctx.Err() != nil {
 		return nil, searchCanceled(ctx)

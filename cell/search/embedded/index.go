@@ -127,7 +127,11 @@ func (p *yearIndex) write(do func(*writer) error) (*file, error) {
 		w.abort()
 		return nil, err
 	}
-	return openFile(p.dir, n)
+	f, err := openFile(p.dir, n)
+	if err != nil {
+		return nil, err
+	}
+	return f, f.verify(unpaced)
 }
 
 // deleteDocs deletes up to limit documents that satisfy pred and returns their number.
@@ -173,6 +177,11 @@ func (p *yearIndex) merge(t *throttle, pick func([]*segment) []*segment) (merged
 		return false, err
 	}
 	defer t.end()
+	for _, s := range from { // the result gets a checksum of its own
+		if err := s.verify(unpaced); err != nil {
+			return false, err
+		}
+	}
 	var to []docMap
 	f, err := p.write(func(w *writer) (err error) {
 		to, err = merge(w, from, t)

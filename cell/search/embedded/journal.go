@@ -107,7 +107,8 @@ func parseDocs(b []byte) (docs []stampedDoc) {
 
 // journal holds the documents that are durable but not yet in a segment.
 type journal struct {
-	dir string
+	dir     string
+	damaged bool // a file had an unreadable end when it was opened
 
 	mu       sync.Mutex
 	pending  map[topology.Place][]byte        // records; kept encoded, so that the garbage collector need not scan them
@@ -145,8 +146,8 @@ func openJournal(dir string, log *slog.Logger) (*journal, error) {
 			return nil, err
 		}
 		if ignored := j.replay(b); ignored > 0 {
-			log.Warn("ignored the unreadable end of a search journal; unless a crash or a full disk interrupted a write, run `parley cell search rebuild`",
-				"path", j.path(number), "bytes", ignored)
+			j.damaged = true
+			log.Warn("ignored the unreadable end of a search journal; indexing all messages again", "path", j.path(number), "bytes", ignored)
 		}
 		j.files, j.last = append(j.files, journalFile{number, len(b)}), number
 	}

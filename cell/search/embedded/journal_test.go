@@ -164,17 +164,43 @@ func TestJournal_CorruptIndexDoesNotAffectOthers(t *testing.T) {
 	if err := db.Expunge(t.Context()); err == nil {
 		t.Error("Expunge did not report the corrupt index")
 	}
-	for _, path := range glob(t, dir, "*.journal") {
-		if b, err := os.ReadFile(path); err != nil || bytes.Count(b, []byte("words")) != 1 {
-			t.Errorf("%s must hold only the corrupt index's document: %q, %v", path, b, err)
-		}
-	}
-	if err := os.RemoveAll(corrupt); err != nil {
+	db = open(t, embedded.Config{Dir: dir})
+	wantDocs(t, db, 1, 1)
+	wantRebuilding(t, db)
+	if err := db.Rebuild(t.Context(), []topology.Place{placeOf(0)}, func(context.Context, topology.Place) error { return nil }); err != nil {
 		t.Fatal(err)
 	}
-	db = open(t, embedded.Config{Dir: dir})
+	wantDocs(t, db, 0, 1) // the journal has kept it
+}
+
+func wantRebuilding(t *testing.T, db *embedded.DB) {
+	t.Helper()
+	if _, err := db.Find(t.Context(), search.Query{Place: placeOf(0), Everything: true, Limit: 1}); !errors.Is(err, search.ErrRebuilding) {
+		t.Errorf("a search of the damaged index returned %v", err)
+	}
+}
+
+func TestVerify_FindsEveryChangedByteOfASegment(t *testing.T) {
+	t.Parallel()
+	original := t.TempDir()
+	db := openPaused(t, original)
+	if err := db.Put(t.Context(), []search.Doc{{Channel: topology.ChannelRef{Place: placeOf(0), Channel: "C1"}, ID: "M1", Version: 1, TS: 1, Text: "word"}}); err != nil {
+		t.Fatal(err)
+	}
 	wantDocs(t, db, 0, 1)
-	wantDocs(t, db, 1, 1)
+	segment, _ := filepath.Rel(original, glob(t, original, "W0/*/*/*.seg")[0]) // it is below that directory
+	content, err := os.ReadFile(filepath.Join(original, segment))
+	for at := 0; at < len(content) && err == nil; at += 7 {
+		dir, changed := t.TempDir(), bytes.Clone(content)
+		changed[at] ^= 1
+		err = errors.Join(os.CopyFS(dir, os.DirFS(original)), os.WriteFile(filepath.Join(dir, segment), changed, 0o600))
+		db := open(t, embedded.Config{Dir: dir})
+		err = errors.Join(err, db.Verify(func(int) error { return nil }))
+		wantRebuilding(t, db)
+	}
+	if err != nil {
+		t.Error(err)
+	}
 }
 
 // Searches and checkpoints drain the journal while it is written.

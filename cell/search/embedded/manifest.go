@@ -19,6 +19,7 @@ import (
 //	header    format, next file number, file count
 //	per file  number, size, count of runs of deleted documents
 //	per run   gap since the previous run, length
+//	sums      the checksum of each file, or 0; earlier releases omit and ignore them
 //	trailer   4-byte checksum
 const (
 	manifestName   = "manifest"
@@ -40,6 +41,9 @@ func saveManifest(dir string, next uint64, segs []*segment) error {
 		for _, n := range runs {
 			b = binary.AppendUvarint(b, uint64(n))
 		}
+	}
+	for _, s := range segs {
+		b = binary.AppendUvarint(b, s.sum.Load())
 	}
 	b = binary.LittleEndian.AppendUint32(b, crc32.ChecksumIEEE(b))
 	return disk.Replace(filepath.Join(dir, manifestName), b, 0o600)
@@ -86,13 +90,18 @@ func loadSegments(dir string) (segs []*segment, next uint64, err error) {
 		}
 		segs = append(segs, s)
 	}
+	for _, s := range segs {
+		s.sum.Store(r.next())
+	}
 	return segs, next, removeOrphans(dir, segs)
 }
 
 func loadSegment(dir string, r *uvarintReader) (*segment, error) {
 	number, size := r.next(), r.next()
 	f, err := openFile(dir, number)
-	if err != nil {
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil, errors.Join(errCorrupt, err)
+	} else if err != nil {
 		return nil, err
 	}
 	if uint64(f.size) != size { //nolint:gosec // file sizes are non-negative

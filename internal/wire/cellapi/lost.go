@@ -11,13 +11,14 @@ func PathLost(id topology.WorkspaceID, operation string) string {
 	return PathWorkspaces + "/" + string(id) + "/lost/" + operation
 }
 
-// The operations at PathLost. The last three need a retained copy.
+// The operations at PathLost. LostHeads, LostChanges and LostAudit need a retained copy.
 const (
 	LostStamps  = "stamps"  // Ranges to Stamps
 	LostDeleted = "deleted" // Channel and Messages to Deleted
 	LostHeads   = "heads"   // Channel, the last of the previous page, to Heads; empty at the end
 	LostChanges = "changes" // one of Ranges to Changes and Next
 	LostAudit   = "audit"   // Since and Before to Changes and Before, newest first; empty at the end
+	LostRewound = "rewound" // Before, a count of changes to skip, to the Changes that rewinds have removed; empty at the end
 )
 
 // LostPage limits the channels, stamps or changes in a request or response at PathLost.

@@ -42,6 +42,7 @@ const (
 	CopySlow = "slow"
 
 	CopyTables  = "tables"  // streams arrays of pages of CopySource.JournalTables; takes ?table= and ?after= (JSON) to resume
+	CopyStamps  = "stamps"  // returns the latest changes of a former copy's channels; takes ?after=, and the primary's ?epoch= and ?base= (JSON)
 	CopyRewind  = "rewind"  // like a GET of CopyJournal, and also returns the rows whose keys are POSTed
 	CopyJournal = "journal" // POST starts the directory journal for ?keep= and returns its position; GET returns the changes ?after= one (JSON)
 )
@@ -50,7 +51,7 @@ const (
 const (
 	CopyStandby = "standby" // the standby's ID
 	CopyBackup  = "backup"
-	CopyRepair  = "repair" // for CopyBlob only: the primary reads from another copy
+	CopyRepair  = "repair" // the primary reads from another copy
 	CopyEpoch   = "epoch"  // the request fails at any other epoch; a backup may pass 0 for the current one
 )
 

@@ -19,6 +19,35 @@ type ScrubOrder struct {
 	Former map[topology.WorkspaceID][]topology.CellID `json:"former,omitempty"`
 	// TrustPrimary makes a standby replace the directory rows that differ from the primary's.
 	TrustPrimary bool `json:"trust_primary,omitempty"`
+	// Compare lists the former copies that a primary compares with its own.
+	Compare map[topology.WorkspaceID][]FormerOrder `json:"compare,omitempty"`
+	// Quick limits the scrub to the latest change of each channel in those copies.
+	Quick bool `json:"quick,omitempty"`
+}
+
+// FormerOrder describes a former copy to compare.
+type FormerOrder struct {
+	Cell    topology.CellID `json:"cell"`
+	Version uint64          `json:"version"` // of the assignment that ended its role
+	// Standby means that its history may have changes that were never acknowledged.
+	Standby bool `json:"standby,omitempty"`
+	// Doubted means that any change that only this copy has may have been acknowledged.
+	Doubted    bool `json:"doubted,omitempty"`
+	RolledBack bool `json:"rolled_back,omitempty"` // its journal does not describe its directory
+	Trusted    bool `json:"trusted,omitempty"`     // an operator has decided for the primary where the two differ
+}
+
+// FormerResult is the comparison of a former copy with the primary, as of the point where they parted.
+type FormerResult struct {
+	Cell    topology.CellID `json:"cell"`
+	Version uint64          `json:"version"`
+	Epoch   topology.Epoch  `json:"epoch"`           // of the primary
+	Whole   bool            `json:"whole,omitempty"` // the scrub was not quick
+	// Lost describes the changes that only the former copy has, if they may have been acknowledged.
+	Lost     string `json:"lost,omitempty"`
+	Differs  string `json:"differs,omitempty"`  // as in ScrubResult
+	Diverged bool   `json:"diverged,omitempty"` // the copy cannot catch up by the difference
+	Error    string `json:"error,omitempty"`
 }
 
 // ScrubState is the progress of a scrub.
@@ -44,6 +73,9 @@ type ScrubResult struct {
 	Differs    string               `json:"differs,omitempty"`  // a difference that no checksum decides
 	Diverged   bool                 `json:"diverged,omitempty"` // the difference is in messages, so only a new seeding removes it
 	Error      string               `json:"error,omitempty"`    // why the copy could not be checked
+
+	Quick  bool           `json:"quick,omitempty"` // as in the order; the copy itself was not checked
+	Former []FormerResult `json:"former,omitempty"`
 }
 
 // CopyPosition says how much of a workspace a cell has.

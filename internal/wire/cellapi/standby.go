@@ -1,6 +1,7 @@
 package cellapi
 
 import (
+	"cmp"
 	"net/url"
 	"strconv"
 
@@ -43,7 +44,7 @@ func (s Standby) Waits() bool { return s.Status == StandbyJoining || s.Status ==
 
 // Loss describes a forced failover or a restore, after which acknowledged changes may be missing.
 type Loss struct {
-	Cause string `json:"cause"`           // LossFailover or LossRestore
+	Cause string `json:"cause"`           // LossFailover, LossRestore or LossDamage
 	From  int64  `json:"from,omitempty"`  // the data is complete up to this time (µs); 0 if unknown
 	Until int64  `json:"until"`           // the time of the failover or restore (µs)
 	Actor string `json:"actor,omitempty"` // the operator who ordered it
@@ -53,6 +54,7 @@ type Loss struct {
 const (
 	LossFailover = "forced_failover"
 	LossRestore  = "restore"
+	LossDamage   = "damage" // a promoted standby lacks changes that it may have confirmed
 )
 
 // Assignment is the control plane's record of which cells hold a workspace. A cell derives its own
@@ -70,7 +72,7 @@ type Assignment struct {
 	Standby    Standby             `json:"standby,omitzero"`
 	// Replacement takes over from a ready Standby once it is ready itself. Its own cell gets it as Standby.
 	Replacement Standby `json:"replacement,omitzero"`
-	// Rewind means that Standby is a former primary's copy, which its cell must still have.
+	// Rewind means that Replacement or, without one, Standby is a former copy, which its cell must still have.
 	Rewind bool `json:"rewind,omitempty"`
 
 	// Promoted means that Epoch began with a failover or a restore. Primary then opens its copy
@@ -83,13 +85,13 @@ type Assignment struct {
 // For returns the assignment that a cell gets. It has only the newer fields that concern the cell, because an earlier
 // release refuses them.
 func (a Assignment) For(cell topology.CellID) Assignment {
+	a.Rewind = a.Rewind && cell == cmp.Or(a.Replacement.Cell, a.Standby.Cell)
 	if cell == a.Replacement.Cell {
 		a.Standby = a.Replacement
 	}
 	if cell != a.Primary {
 		a.Replacement = Standby{}
 	}
-	a.Rewind = a.Rewind && cell == a.Standby.Cell
 	return a
 }
 
@@ -105,6 +107,8 @@ type AssignmentOrder struct {
 	// Pass, if not 0, asks the standby for a copy pass that begins after the first order with this
 	// value arrived. The control plane picks a new random value for each pass that it needs.
 	Pass uint64 `json:"pass,omitempty"`
+	// Disputed keeps a standby from overwriting its directory with the primary's tables, because either may be wrong.
+	Disputed bool `json:"disputed,omitempty"`
 }
 
 // Role is what a cell does with a workspace under an assignment.
@@ -128,6 +132,8 @@ type AssignmentState struct {
 
 	// Rewindable means that a provisionally retained copy can become the standby without a new seeding.
 	Rewindable bool `json:"rewindable,omitempty"`
+	// Restarted means that a promoted standby cannot rule out that its disk lost the last changes that it had confirmed.
+	Restarted bool `json:"restarted,omitempty"`
 
 	// The remaining fields are set by a standby.
 	Seeded bool          `json:"seeded,omitempty"` // the copy is consistent and can be promoted by force
@@ -153,6 +159,8 @@ type ReplicationReport struct {
 	// Repairs means that the cell knows Assignment.Replacement, Assignment.Rewind, AssignmentOrder.Provisional
 	// and PathScrub.
 	Repairs bool `json:"repairs,omitempty"`
+	// Compares means that the cell knows ScrubOrder.Compare and AssignmentOrder.Disputed.
+	Compares bool `json:"compares,omitempty"`
 }
 
 // Checkpoint is a point in the history of a cell's store; see package checkpoint.

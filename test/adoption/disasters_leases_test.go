@@ -1,0 +1,111 @@
+//go:build e2e
+
+package adoption_test
+
+import (
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strconv"
+	"strings"
+	"testing"
+	"time"
+
+	"parley/cell/standby"
+	"parley/internal/disk"
+	"parley/internal/problem"
+	"parley/internal/testcluster"
+	"parley/internal/testutil"
+	"parley/test/workload"
+)
+
+// newNetworkTrio returns three machines in network namespaces, with the primary of acme, its standby and the leader.
+func newNetworkTrio(t *testing.T) (network *testcluster.Network, a, b, c fleetMachine) {
+	t.Helper()
+	network, err := testcluster.NewNetwork(t.Context())
+	if problem.Is(err, problem.Unsupported) {
+		t.Skip(err)
+	}
+	testutil.Must(t, err)
+	testutil.CloseAtEnd(t, network)
+	f := newFleet(t)
+	add := func() fleetMachine { return f.addOn(valueOf(network.AddMachine(t.Context(), 1500)), "main") }
+	a, b, c = add(), add(), add()
+	a.Config["url"] = a.URL()
+	a.start()
+	a.Eventually("workspace", "create", "--slug", "acme", "--region", "main")
+	testutil.Must(t, b.Join(t.Context(), a.Node))
+	a.awaitStandby("acme", "main-2")
+	testutil.Must(t, c.Join(t.Context(), a.Node))
+	a.Parley("node", "wait")
+	a.Eventually("raft", "transfer-leader", "--to", "control-3")
+	return network, a, b, c
+}
+
+func TestLeases_APrimaryBehindAOneWayFirewallStopsServing(t *testing.T) {
+	t.Parallel()
+	network, a, b, c := newNetworkTrio(t)
+	testutil.Must(t, network.BlockInbound(t.Context(), []*testcluster.Machine{b.Machine, c.Machine}, []*testcluster.Machine{a.Machine}))
+	c.awaitPrimary("main-2")
+	c.Eventually("user", "create", "zeb", "--workspace", "acme")
+	isOutdated := func() bool {
+		r := a.Run("user", "list", "--workspace", "acme")
+		return r.Code == 0 && !strings.Contains(r.Stdout, "zeb")
+	}
+	workload.Until(t, "the former primary serves no outdated data", func() bool { return !isOutdated() })
+	a.awaitReadiness("cannot reach it")
+	a.kill()
+	testutil.Must(t, a.Launch())
+	workload.Until(t, "the restarted machine fails its readiness check", func() bool {
+		if isOutdated() {
+			t.Fatal("the former primary serves outdated data after a restart")
+		}
+		return strings.Contains(a.readiness(), "cannot reach it")
+	})
+	testutil.Must(t, network.Heal(t.Context()))
+	a.awaitReadiness("200 OK")
+	a.awaitOutput("zeb", "user", "list", "--workspace", "acme")
+	c.Eventually("status")
+}
+
+func TestLeases_AStandbyThatThePrimaryCannotReachIsReplaced(t *testing.T) {
+	t.Parallel()
+	if testing.Short() {
+		t.Skip("the leader waits for a minute")
+	}
+	network, a, b, c := newNetworkTrio(t)
+	testutil.Must(t, network.Block(t.Context(), []*testcluster.Machine{a.Machine}, []*testcluster.Machine{b.Machine}))
+	c.awaitStandby("acme", "main-3")
+}
+
+func TestLeases_HistoryStaysReadableWhileAllDisksAreFull(t *testing.T) {
+	t.Parallel()
+	f := newFleet(t)
+	machines := []fleetMachine{f.add("main"), f.add("main"), f.add("main")}
+	for _, m := range machines {
+		mountDisk(t, m.DataDir, "1g")
+	}
+	w := f.startTrio(machines[0], machines[1], machines[2])
+	ann := w.third.client("acme", "ann")
+	w.post(ann, 2)
+	for _, m := range machines {
+		size := strconv.FormatUint(valueOf(disk.Free(m.DataDir))-200<<20, 10)
+		testutil.Must(t, exec.CommandContext(t.Context(), "fallocate", "--length", size, filepath.Join(m.DataDir, "filler")).Run())
+	}
+	workload.Until(t, "the status gives no assurance", func() bool { return strings.Contains(w.third.Run("status").Output(), "Only machine") })
+	began := time.Now()
+	workload.Until(t, "a lease would have ended", func() bool {
+		valueOf(ann.Before(t.Context(), w.general, "", 1))
+		for _, m := range machines {
+			if got := m.readiness(); !strings.HasPrefix(got, "200") {
+				t.Fatalf("/readyz returns %s", got)
+			}
+		}
+		return time.Since(began) > standby.LeaseDuration*3/2
+	})
+	for _, m := range machines {
+		testutil.Must(t, os.Remove(filepath.Join(m.DataDir, "filler")))
+	}
+	w.post(ann, 1)
+	w.third.Eventually("status")
+}

@@ -1,0 +1,172 @@
+//go:build e2e
+
+package adoption_test
+
+import (
+	"bytes"
+	"net/http/httptest"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"parley/client"
+	"parley/internal/testcluster"
+	"parley/internal/testutil"
+	"parley/internal/wire/chat"
+	"parley/test/workload"
+)
+
+// changeFile rewrites the first file that matches a pattern, and keeps its modification time as a failing disk does.
+func changeFile(t *testing.T, pattern string, change func(content []byte)) {
+	t.Helper()
+	files := valueOf(filepath.Glob(pattern))
+	if len(files) == 0 {
+		t.Fatal("no file matches " + pattern)
+	}
+	content, info := valueOf(os.ReadFile(files[0])), valueOf(os.Stat(files[0]))
+	change(content)
+	testutil.Must(t, os.WriteFile(files[0], content, 0o600))
+	testutil.Must(t, os.Chtimes(files[0], time.Time{}, info.ModTime()))
+}
+
+// flipAfter returns a change of the byte after the first occurrence of a text.
+func flipAfter(t *testing.T, text string) func([]byte) {
+	t.Helper()
+	return func(content []byte) {
+		at := bytes.Index(content, []byte(text))
+		if at < 0 {
+			t.Fatalf("the file lacks %q", text)
+		}
+		content[at+len(text)] ^= 1
+	}
+}
+
+// startOrFail starts a machine, and fails the test at once if it exits.
+func (m fleetMachine) startOrFail() {
+	m.t.Helper()
+	testutil.Must(m.t, m.Launch())
+	workload.Until(m.t, "the machine has started", func() bool {
+		testutil.Must(m.t, m.Alive())
+		return m.Run("node", "list").Code == 0
+	})
+}
+
+func TestRepairs_AMachineRebuildsItsDamagedFiles(t *testing.T) {
+	t.Parallel()
+	w := newTrio(t)
+	w.post(w.third.client("acme", "ann"), 3)
+	m, etcd := w.third, filepath.Join(w.third.DataDir, "etcd-*", "etcd", "member")
+	raftLog := filepath.Join(m.DataDir, "control-1", "log", "*.wal")
+	workload.Until(t, "the machine has spare copies", func() bool { _, err := os.Stat(filepath.Join(m.DataDir, "spare", "machine.json")); return err == nil })
+	for _, c := range []struct {
+		reported, pattern string
+		change            func([]byte)
+	}{
+		{"does not match its checksum", raftLog, flipAfter(t, `"slug":"acm`)},
+		{"crc mismatch", filepath.Join(etcd, "wal", "*.wal"), flipAfter(t, "/parley")},
+		{"was damaged (reading failed", filepath.Join(etcd, "snap", "db"), func(content []byte) { clear(content[2*os.Getpagesize():]) }},
+		{"restored machine.json", filepath.Join(m.DataDir, "machine.json"), flipAfter(t, `"main-`)},
+	} {
+		m.Eventually("node", "wait")
+		testutil.Must(t, m.Stop())
+		changeFile(t, c.pattern, c.change)
+		m.startOrFail()
+		w.primary.awaitOutput(c.reported, "status")
+	}
+	m.Eventually("node", "wait")
+	m.Eventually("raft", "transfer-leader", "--to", "control-3")
+	m.Eventually("workspace", "show", "acme")
+	w.verify(m)
+}
+
+func TestRepairs_ADamagedRaftEntryIsNeverApplied(t *testing.T) {
+	t.Parallel()
+	w := newTrio(t)
+	w.third.kill()
+	changeFile(t, filepath.Join(w.third.DataDir, "control-1", "log", "*.wal"), flipAfter(t, `"slug":"acm`))
+	w.third.startOrFail()
+	w.third.Eventually("node", "wait")
+	w.third.Eventually("raft", "transfer-leader", "--to", "control-3")
+	if list := w.third.Eventually("workspace", "list").Stdout; !strings.Contains(list, "acme") {
+		t.Errorf("the new leader lists:\n%s", list)
+	}
+}
+
+func TestRepairs_AMissingTableIsDamage(t *testing.T) {
+	t.Parallel()
+	w := newTrio(t)
+	w.post(w.third.client("acme", "ann"), 30)
+	w.standby.kill()
+	w.standby.start() // flushes the WAL
+	w.standby.kill()
+	testutil.Must(t, os.Remove(valueOf(filepath.Glob(w.standby.cellPath("store", "*.sst")))[0]))
+	w.standby.startOrFail()
+	w.third.awaitOutput("cell main-2 repaired damaged data", "status")
+	w.third.Eventually("status")
+	w.verify(w.standby)
+}
+
+func TestRepairs_ADamagedIndexIsRebuiltAndTheOperatorIsTold(t *testing.T) {
+	t.Parallel()
+	hook := &webhook{}
+	server := httptest.NewServer(hook)
+	t.Cleanup(server.Close)
+	f := newFleet(t)
+	a := f.add("main")
+	a.Set(testcluster.Settings{"alert_webhook": server.URL, "alert_after": "2s"})
+	w := f.startTrio(a, f.add("main"), f.add("main"))
+	ann := w.third.client("acme", "ann")
+	const posts = 30
+	for range posts {
+		w.send(ann, chat.PostRequest{Text: "a zebra crossing"})
+	}
+	findsAll := func() bool {
+		page, err := ann.Search(t.Context(), client.SearchQuery{Text: "zebra", Limit: 100})
+		if err == nil && !page.Degraded && len(page.Messages) == 0 && w.third.awaitWorkspace("acme", "it is listed", func(shownWorkspace) bool { return true }).Cell == "main-2" {
+			t.Fatal("a search finds nothing, and does not say that it is degraded")
+		}
+		return len(page.Messages) == posts && !page.Degraded
+	}
+	workload.Until(t, "the messages are indexed", findsAll)
+	testutil.Must(t, w.standby.Stop())
+	if flipBit(t, w.standby.cellPath("index"), ".seg", "zebra") == 0 {
+		t.Fatal("no segment has the word")
+	}
+	w.standby.start()
+	w.third.Eventually("node", "wait")
+	w.third.Parley("scrub", "start", "--cell", "main-2")
+	w.primary.kill()
+	w.third.awaitPrimary("main-2")
+	workload.Until(t, "the index is rebuilt", findsAll)
+	workload.Until(t, "an alert names the repair", func() bool { return hook.count("New", "the search index of workspace") > 0 })
+}
+
+func TestRepairs_AnotherMachineReplacesAnInterruptedRotation(t *testing.T) {
+	t.Parallel()
+	if testing.Short() {
+		t.Skip("it restarts every machine, and waits for a lock to expire")
+	}
+	w := newTrio(t)
+	authority := func(m fleetMachine) string {
+		return string(valueOf(os.ReadFile(filepath.Join(m.DataDir, "ca", "ca.pem"))))
+	}
+	old := authority(w.primary)
+	rotation := w.third.Background("node", "rotate-ca")
+	rotation.AwaitOutput("stage 1 of 3: restarting main-2")
+	rotation.Kill()
+	testutil.Must(t, w.third.Wipe())
+	w.primary.Eventually("node", "remove", "main-3")
+	w.standby.Eventually("node", "rotate-ca", "--dry-run")
+	if r := w.primary.awaitOutput("a rotation of the CA has not finished", "status"); r.Code != 1 {
+		t.Errorf("status exits with %d", r.Code)
+	}
+
+	valueOf(w.standby.LocalCLI().WithTimeout(5*testcluster.Timeout).Output(t.Context(), "node", "rotate-ca"))
+	if next := authority(w.primary); strings.Contains(next, old) || authority(w.standby) != next || strings.Count(next, "BEGIN") != 1 {
+		t.Error("the machines do not have one new CA")
+	}
+	w.primary.Eventually("status")
+	w.verify(w.primary)
+}
