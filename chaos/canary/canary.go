@@ -7,6 +7,7 @@ import (
 	"crypto/tls"
 	"errors"
 	"fmt"
+	"net"
 	"slices"
 	"time"
 
@@ -29,6 +30,8 @@ type Cluster struct {
 	// Edges, if set, replaces the URLs that the edges have registered.
 	Edges []string
 	TLS   *tls.Config // for the edges
+	// Dial, if set, connects to the edges.
+	Dial func(ctx context.Context, network, addr string) (net.Conn, error)
 }
 
 // Identity names a canary. The slug and the name must both match before a workspace is used or deleted.
@@ -118,7 +121,7 @@ func (w *Workspace) seed(ctx context.Context, c Cluster, s Spec) error {
 		return err
 	}
 	for _, edge := range s.Edges {
-		if w.People, err = seedThrough(ctx, client.Config{URL: edge, Token: token, TLS: c.TLS}, s); err == nil || !transient(err) {
+		if w.People, err = seedThrough(ctx, client.Config{URL: edge, Token: token, TLS: c.TLS, Dial: c.Dial}, s); err == nil || !transient(err) {
 			break
 		}
 	}

@@ -54,9 +54,9 @@ func Random(seed uint64, length time.Duration) *scenario.Drill {
 	return scenario.Random(seed, length, []string{"eu-1", "us-1"}, []string{"eu", "us", "ap"})
 }
 
-// RandomOnMachines is like Random for Config.Machines. It fills disks only if this process can mount them.
+// RandomOnMachines is like Random for Config.Machines. It has full disks and firewalls only if this process can create them.
 func RandomOnMachines(seed uint64, length time.Duration) *scenario.Drill {
-	return scenario.RandomOnMachines(seed, length, []string{"eu-1", "us-1"}, []string{"eu", "us", "ap"}, canMount())
+	return scenario.RandomOnMachines(seed, length, []string{"eu-1", "us-1"}, []string{"eu", "us", "ap"}, canMount() && canCreateNetwork())
 }
 
 // adjusted returns the drill's file with the budgets and durations of this run.
@@ -85,7 +85,10 @@ func (w *cluster) runFile(ctx context.Context, d Drill, name string) (*report.Re
 	var plan *runner.Plan
 	target := runner.Target{Cluster: canary.Cluster{API: w.api}, Host: host{w}, Throwaway: true, AppendLogs: w.appendLogs(name)}
 	if w.machines != nil { // they all register the same URL
-		target.EdgeURL = host{w}.machineURL
+		target.EdgeURL, target.Dial = host{w}.machineURL, w.machines.users.Dial
+		if w.machines.network != nil {
+			target.Host = firewallHost{host{w}}
+		}
 	}
 	ready, cancel := context.WithTimeout(ctx, startTimeout)
 	defer cancel()

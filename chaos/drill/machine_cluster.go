@@ -16,6 +16,7 @@ import (
 
 	"connectrpc.com/connect"
 
+	"parley/chaos/inject"
 	controlv1 "parley/internal/gen/parley/control/v1"
 	"parley/internal/operator"
 	"parley/internal/problem"
@@ -263,8 +264,14 @@ func limitCall(next connect.UnaryFunc) connect.UnaryFunc {
 
 // waitForMachines waits as an operator does before the next restart.
 func (w *cluster) waitForMachines(ctx context.Context) error {
-	_, err := w.cli(ctx, "node", "wait", "--timeout", pollTimeout.String())
-	return err
+	const attemptTimeout = 10 * time.Second
+	return eventually(ctx, "wait for the machines", func() error {
+		_, err := w.cli(ctx, "node", "wait", "--timeout", attemptTimeout.String())
+		if err != nil {
+			inject.DiscardReportedCopies(ctx, w.api, nil)
+		}
+		return err
+	})
 }
 
 // waitUntilProtected waits until the control plane reports that any one of the machines can be lost.
@@ -276,6 +283,7 @@ func (w *cluster) waitUntilProtected(ctx context.Context) error {
 		}
 		t := res.Msg.GetFaultTolerance()
 		if len(t.GetMachines()) != len(w.machines.hosts) || slices.ContainsFunc(t.GetMachines(), func(d *controlv1.FailureDomain) bool { return !d.GetCanBeLost() }) {
+			inject.DiscardReportedCopies(ctx, w.api, nil)
 			return fmt.Errorf("the control plane reports {%v}", t)
 		}
 		return nil

@@ -152,8 +152,10 @@ func (c Config) selected() ([]Drill, error) {
 	case c.File != nil:
 		d := fromFile(c.File)
 		if d.sites = (&siteOptions{}); c.Machines {
-			d.sites.machines = &machineOptions{regions: []string{"eu", "us", "ap"}, onHost: true}
-			d.sites.machines.ownDisks = slices.ContainsFunc(c.File.Faults, func(f scenario.Fault) bool { return f.Do == scenario.FillDisk })
+			has := func(a scenario.Action) bool {
+				return slices.ContainsFunc(c.File.Faults, func(f scenario.Fault) bool { return f.Do == a })
+			}
+			d.sites.machines = &machineOptions{regions: []string{"eu", "us", "ap"}, onHost: !has(scenario.BlockInbound), ownDisks: has(scenario.FillDisk)}
 		}
 		return []Drill{d}, nil
 	case c.OldBinary == "" && slices.Contains(c.Only, UpgradeDrill):

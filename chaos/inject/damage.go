@@ -1,12 +1,12 @@
 package inject
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"io/fs"
-	"maps"
 	"math/rand/v2"
 	"os"
 	"path/filepath"
@@ -25,71 +25,118 @@ import (
 	"parley/internal/sleep"
 )
 
-// corrupt kills a cell and changes one byte of its data. The fault's revert restarts it.
+// corrupt kills a cell, and changes one byte of its data or of its machine's. With a boot order, all cells lose power
+// together. The fault's revert restarts them.
 func (j *injection) corrupt(ctx context.Context) error {
-	_, dir, err := j.RollbackTarget(j.Host, j.nodes[0])
-	if err = cmp.Or(err, j.signal(ctx)); err != nil {
-		return err
+	p, dir, err := j.RollbackTarget(j.Host, j.nodes[0])
+	if err == nil && len(j.BootOrder) > 0 {
+		err = j.addOtherCells(ctx)
 	}
-	kinds, err := damageableFiles(dir)
 	if err != nil {
 		return err
 	}
-	files := kinds[rand.IntN(len(kinds))]
-	file := files[rand.IntN(len(files))]
-	offset, err := flipByte(file)
+	if p.isMachine() {
+		dir = filepath.Dir(dir)
+	}
+	if err := j.signal(ctx); err != nil {
+		return err
+	}
+	byKind, err := damageableFiles(dir)
+	kinds := slices.DeleteFunc(scenario.FileKinds(), func(kind string) bool { return len(byKind[kind]) == 0 || j.File != "" && j.File != kind })
+	if err != nil || len(kinds) == 0 {
+		return errors.Join(err, fmt.Errorf("%s has no file of kind %s", dir, cmp.Or(j.File, "any")))
+	}
+	kind := kinds[rand.IntN(len(kinds))]
+	file := byKind[kind][rand.IntN(len(byKind[kind]))]
+	offset, err := flipByte(file, kind)
 	j.evidence += fmt.Sprintf(", and byte %d of %s was flipped", offset, strings.TrimPrefix(file, dir+"/"))
 	j.Announce(j.evidence)
 	return err
 }
 
-// damageableFiles returns the files of a cell that are not empty, grouped by kind.
-func damageableFiles(dir string) (kinds [][]string, _ error) {
+func (j *injection) addOtherCells(ctx context.Context) error {
+	inv, err := Survey(ctx, j.API)
+	for _, n := range inv.Nodes {
+		if n.Role == scenario.RoleCell && !n.is(j.nodes[0]) {
+			j.nodes = append(slices.Clip(j.nodes), n)
+		}
+	}
+	return err
+}
+
+// damageableFiles returns the files of a cell or a machine that are in use and not empty, by scenario.FileKinds.
+func damageableFiles(dir string) (map[string][]string, error) {
 	byKind := map[string][]string{}
-	err := filepath.WalkDir(dir, func(path string, entry fs.DirEntry, err error) error {
-		if err != nil || entry.IsDir() {
+	return byKind, filepath.WalkDir(dir, func(path string, entry fs.DirEntry, err error) error {
+		switch {
+		case err != nil:
 			return err
+		case entry.IsDir() && (entry.Name() == "damaged" || entry.Name() == "spare"):
+			return fs.SkipDir
 		}
-		store, _, _ := strings.Cut(strings.TrimPrefix(path, dir+"/"), "/")
-		isTable := store == "store" && filepath.Ext(path) == ".sst"
-		if info, err := entry.Info(); err == nil && info.Size() > 0 && (isTable || store == "files" || store == directoryFile) {
-			byKind[store] = append(byKind[store], path)
+		if info, err := entry.Info(); err != nil || !info.Mode().IsRegular() || info.Size() == 0 || entry.Name() == appendLog {
+			return nil //nolint:nilerr // the file is gone
 		}
+		kind := kindOf(strings.TrimPrefix(path, dir))
+		if kind == "wal" { // the names sort by age
+			byKind[kind] = nil
+		}
+		byKind[kind] = append(byKind[kind], path)
 		return nil
 	})
-	kinds = slices.AppendSeq(kinds, maps.Values(byKind))
-	if err == nil && len(kinds) == 0 {
-		err = fmt.Errorf("%s has no data", dir)
+}
+
+func kindOf(path string) string {
+	in := func(name string) bool { return strings.Contains(path, "/"+name) }
+	switch {
+	case in("certs/"):
+		return "config"
+	case in("files/"):
+		return "file"
+	case in("index/"):
+		return "index"
+	case in("store/"):
+		return cmp.Or(map[string]string{".sst": "table", ".log": "wal"}[filepath.Ext(path)], "manifest")
+	case in(directoryFile):
+		return "directory"
+	case in("log/"), in("snapshots/"):
+		return "raft"
+	case in("member/"):
+		return "etcd"
+	default:
+		return "config"
 	}
-	return kinds, err
 }
 
 const (
 	directoryFile = "directory.db"
 	directoryPage = 4096
+	// lastRecordBytes is the least size of a record in a cell's WAL.
+	lastRecordBytes = 24
 )
 
-// flipByte inverts a random byte. In the directory, that is the first of a page, because only an operator can decide
+// flipByte inverts a random byte before the zeros at a file's end, and keeps the modification time. In a cell's WAL it
+// chooses the last record. In the directory it chooses the first byte of a page, because only an operator can decide
 // between two copies of a changed value.
-func flipByte(file string) (offset int64, err error) {
-	f, err := os.OpenFile(file, os.O_RDWR, 0)
-	if err != nil {
+func flipByte(file, kind string) (offset int, _ error) {
+	content, readErr := os.ReadFile(file)
+	info, err := os.Stat(file)
+	if err = errors.Join(readErr, err); err != nil {
 		return 0, err
 	}
-	defer func() { err = errors.Join(err, f.Close()) }()
-	info, err := f.Stat()
-	if err != nil {
-		return 0, err
-	}
-	if offset = rand.Int64N(info.Size()); filepath.Base(file) == directoryFile {
+	used := max(len(bytes.TrimRight(content, "\x00")), 1)
+	switch offset = rand.IntN(used); {
+	case kind == "wal":
+		offset = used - 1 - rand.IntN(min(used, lastRecordBytes))
+	case filepath.Base(file) == directoryFile:
 		offset -= offset % directoryPage
 	}
-	var b [1]byte
-	if _, err := f.ReadAt(b[:], offset); err != nil {
+	f, err := os.OpenFile(file, os.O_WRONLY, 0)
+	if err != nil {
 		return 0, err
 	}
-	_, err = f.WriteAt([]byte{^b[0]}, offset)
-	return offset, err
+	_, err = f.WriteAt([]byte{^content[offset]}, int64(offset))
+	return offset, errors.Join(err, f.Close(), os.Chtimes(file, time.Time{}, info.ModTime()))
 }
 
 // scrub waits for a scrub of all cells, which stands for the weekly one. The damage is then known before a later fault

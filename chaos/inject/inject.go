@@ -126,7 +126,9 @@ func (s Step) empties() bool {
 }
 
 // holdsProcess reports whether the fault excludes others from its targets' processes.
-func (s Step) holdsProcess() bool { return s.Do.Signals() || s.Do == scenario.FillDisk }
+func (s Step) holdsProcess() bool {
+	return s.Do.Signals() || s.Do == scenario.FillDisk || s.Do == scenario.BlockInbound
+}
 
 // claim chooses the targets. A process gets no signal while another fault holds it, and only one fault at a
 // time moves real workspaces.
@@ -176,6 +178,8 @@ func (j *injection) inject(ctx context.Context) error {
 		return j.corrupt(ctx)
 	case scenario.FillDisk:
 		return j.fillDisk(ctx)
+	case scenario.BlockInbound:
+		return j.blockInbound(ctx)
 	default:
 		return j.signal(ctx)
 	}

@@ -27,6 +27,7 @@ type Undo struct {
 
 	Resume  *Process         `json:"resume,omitempty"`
 	Restart *Process         `json:"restart,omitempty"`
+	Unblock *Process         `json:"unblock,omitempty"`
 	Remove  string           `json:"remove,omitempty"` // a directory that the drill has created
 	Command scenario.Command `json:"command,omitempty"`
 	Verify  scenario.Command `json:"verify,omitempty"` // must fail after Command

@@ -65,6 +65,8 @@ func (r Reverter) revert(ctx context.Context, u Undo) error {
 		return r.Host.Resume(*u.Resume)
 	case u.Restart != nil:
 		return r.Host.Restart(ctx, *u.Restart)
+	case u.Unblock != nil:
+		return r.unblock(ctx, *u.Unblock)
 	case u.Remove != "":
 		return os.RemoveAll(u.Remove)
 	case u.Refill != nil:

@@ -198,6 +198,8 @@ func (p *Plan) checkTarget(s inject.Step, n inject.Node) (err error) {
 	switch {
 	case s.Do == scenario.FillDisk:
 		_, err = s.DiskTarget(p.target.Host, n)
+	case s.Do == scenario.BlockInbound:
+		_, err = inject.FirewallOf(p.target.Host)
 	case s.Do.Damages():
 		_, p.dataDirs[n.Name], err = s.RollbackTarget(p.target.Host, n)
 		return cmp.Or(err, inject.CheckProtected(p.workspaces, n), p.checkPrograms(scenario.Command{inject.CopyProgram}))

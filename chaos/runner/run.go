@@ -164,7 +164,8 @@ func (r *run) checkCanaries(ctx context.Context) error {
 }
 
 func (r *run) createLoad(people []swarm.Person) (err error) {
-	cfg := swarm.Config{People: people, Script: r.Script, Speed: cmp.Or(r.Speed, 1), TLS: r.target.TLS, OpMax: canary.PostTimeout, Mix: canary.ActivityMix}
+	cfg := swarm.Config{People: people, Script: r.Script, Speed: cmp.Or(r.Speed, 1), TLS: r.target.TLS, Dial: r.target.Dial}
+	cfg.OpMax, cfg.Mix = canary.PostTimeout, canary.ActivityMix
 	if cfg.Script == nil {
 		cfg.Script = swarm.Chatter(1, scriptLines, r.drill.Load.PostsPerSecond)
 	}

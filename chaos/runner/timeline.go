@@ -45,6 +45,11 @@ func (r *run) runTimeline(parent context.Context) error {
 			stop()
 		}
 	})
+	guards.Go(func() {
+		for sleep.For(ctx, checkInterval) == nil {
+			r.discardReportedCopies(ctx)
+		}
+	})
 	r.exclusion = semaphore.NewWeighted(allFaults)
 	errs := make([]error, len(r.steps))
 	began, previous := time.Now(), make(chan struct{})
@@ -71,6 +76,22 @@ func (r *run) runTimeline(parent context.Context) error {
 	faults.Wait()
 	slices.SortStableFunc(r.result.Faults, func(a, b report.Fault) int { return a.Began.Compare(b.Began) })
 	return errors.Join(errs...)
+}
+
+// discardReportedCopies resolves the findings that overlapping faults cause. It leaves real workspaces alone.
+func (r *run) discardReportedCopies(ctx context.Context) {
+	ids := r.injector.Canaries
+	if r.target.Throwaway {
+		ids = nil
+	} else if len(ids) == 0 {
+		return
+	}
+	for _, text := range inject.DiscardReportedCopies(ctx, r.target.API, ids) {
+		r.injector.Announce(text)
+		r.mu.Lock()
+		r.result.Notes = append(r.result.Notes, text)
+		r.mu.Unlock()
+	}
 }
 
 func (r *run) runStep(ctx context.Context, i int) error {
@@ -238,6 +259,7 @@ func (r *run) awaitRecovery(ctx context.Context) {
 	began := time.Now()
 	err := canary.Retry(limited, canary.Recoverable, func() error {
 		if problems := health(limited, r.target.API, r.before.Nodes); len(problems) > 0 {
+			r.discardReportedCopies(limited)
 			return errors.New(problems[0])
 		}
 		if waiting, _ := r.trial.meter.status(); waiting > r.drill.SteadyState.MaxLatency {

@@ -35,14 +35,15 @@ func Random(seed uint64, length time.Duration, cells, regions []string) *Drill {
 }
 
 // RandomOnMachines is like Random for a throwaway cluster with one machine in each region. Half of its waves are
-// disasters, most of which get a second fault during their recovery. Without fullDisks, a pause replaces each full disk.
-func RandomOnMachines(seed uint64, length time.Duration, cells, regions []string, fullDisks bool) *Drill {
+// disasters, most of which get a second fault during their recovery. Without privileged, a pause replaces each full disk
+// and each firewall.
+func RandomOnMachines(seed uint64, length time.Duration, cells, regions []string, privileged bool) *Drill {
 	d := generate(seed, length, cells, func(rnd *rand.Rand) ([]Fault, time.Duration) {
 		if rnd.IntN(2) == 0 {
 			return randomWave(rnd, regions), waveLength
 		}
 		faults := []Fault{randomDisaster(rnd, regions)}
-		if faults[0].Do == FillDisk && !fullDisks {
+		if (faults[0].Do == FillDisk || faults[0].Do == BlockInbound) && !privileged {
 			faults[0].Do = Pause
 		}
 		if second := randomFault(rnd, regions); rnd.IntN(3) > 0 {
@@ -57,17 +58,22 @@ func RandomOnMachines(seed uint64, length time.Duration, cells, regions []string
 
 func randomDisaster(rnd *rand.Rand, regions []string) Fault {
 	target := []Selector{{OwnerOf: Canary}, {StandbyOf: Canary}}[rnd.IntN(2)]
-	switch n := rnd.IntN(5); n {
+	order := slices.Clone(regions)
+	rnd.Shuffle(len(order), func(a, b int) { order[a], order[b] = order[b], order[a] })
+	bootDelay := time.Second + randomDuration(rnd, maxRollback)
+	switch n := rnd.IntN(8); n {
 	case 0, 1:
 		return Fault{Do: Corrupt, Target: &target, For: randomDuration(rnd, maxRollback)}
-	case 2:
+	case 2, 3:
+		return Fault{Do: Corrupt, Target: &target, BootOrder: order, BootDelay: bootDelay}
+	case 4:
+		return Fault{Do: BlockInbound, Target: &target, For: maxRollback + randomDuration(rnd, maxHold)}
+	case 5:
 		return Fault{Do: RollbackMachine, Target: &target, For: 2*time.Second + randomDuration(rnd, maxRollback)}
-	case 3:
+	case 6:
 		return Fault{Do: FillDisk, Target: &target, For: maxRollback + randomDuration(rnd, maxHold)}
 	default:
-		order := slices.Clone(regions)
-		rnd.Shuffle(len(order), func(a, b int) { order[a], order[b] = order[b], order[a] })
-		return Fault{Do: Kill, Target: &Selector{Role: RoleCell, Count: All}, BootOrder: order, BootDelay: time.Second + randomDuration(rnd, maxRollback)}
+		return Fault{Do: Kill, Target: &Selector{Role: RoleCell, Count: All}, BootOrder: order, BootDelay: bootDelay}
 	}
 }
 

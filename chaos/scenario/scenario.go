@@ -96,13 +96,20 @@ const (
 	Rollback Action = "rollback"
 	// RollbackMachine also rolls back the machine's etcd and Raft log.
 	RollbackMachine Action = "rollback_machine"
-	// Corrupt restarts a cell after flipping a byte of its data.
+	// Corrupt restarts a cell after flipping a byte of its data, or of any file of its machine.
 	Corrupt Action = "corrupt"
 	// FillDisk takes all free space of a machine's disk.
 	FillDisk Action = "fill_disk"
+	// BlockInbound drops the connections that other machines open to a machine. Its own and its users' still work.
+	BlockInbound Action = "block_inbound"
 	// WaitForStandbys injects nothing. It waits until every canary has a ready standby.
 	WaitForStandbys Action = "wait_for_standbys"
 )
+
+// FileKinds returns the kinds of file that Corrupt can damage. Only a machine has raft and etcd.
+func FileKinds() []string {
+	return []string{"table", "wal", "manifest", "directory", "file", "index", "raft", "etcd", "config"}
+}
 
 // Signals reports whether the action sends a signal to a local process.
 func (a Action) Signals() bool { return a == Pause || a.Restarts() }
@@ -118,7 +125,7 @@ func (a Action) RollsBack() bool { return a == Rollback || a == RollbackMachine 
 
 // NeedsThrowaway reports whether the fault may run only on a cluster that the drill has created.
 func (f Fault) NeedsThrowaway() bool {
-	return f.Do == RollbackMachine || f.Do == Corrupt || f.Do == FillDisk || f.DuringRecovery
+	return f.Do == RollbackMachine || f.Do == Corrupt || f.Do == FillDisk || f.Do == BlockInbound || f.DuringRecovery
 }
 
 // Fault is one entry of the timeline.
@@ -137,6 +144,8 @@ type Fault struct {
 	Verify   Command        `yaml:"verify,omitempty,flow"`
 	Revert   Command        `yaml:"revert,omitempty,flow"`
 	Timeout  time.Duration  `yaml:"timeout,omitempty"`
+	// File limits Corrupt to one of FileKinds.
+	File string `yaml:"file,omitempty"`
 	// DuringRecovery starts the fault together with the revert of the previous one.
 	DuringRecovery bool `yaml:"during_recovery,omitempty"`
 	// BootOrder lists names or regions. Their targets restart in that order, BootDelay apart, and the others last.

@@ -146,8 +146,8 @@ func TestRandom_IsValidAndDeterministic(t *testing.T) {
 }
 
 func TestRandomOnMachines_CombinesDisasters(t *testing.T) {
-	for _, fullDisks := range []bool{true, false} {
-		b, err := scenario.RandomOnMachines(1, scenario.MaxRandom, []string{"eu-1"}, []string{"eu", "us"}, fullDisks).Marshal()
+	for _, privileged := range []bool{true, false} {
+		b, err := scenario.RandomOnMachines(1, scenario.MaxRandom, []string{"eu-1"}, []string{"eu", "us"}, privileged).Marshal()
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -157,8 +157,10 @@ func TestRandomOnMachines_CombinesDisasters(t *testing.T) {
 				t.Errorf("the drill lacks %q", text)
 			}
 		}
-		if strings.Contains(string(b), "do: fill_disk") != fullDisks {
-			t.Errorf("fill_disk does not follow fullDisks = %t", fullDisks)
+		for _, text := range []string{"do: fill_disk", "do: block_inbound"} {
+			if strings.Contains(string(b), text) != privileged {
+				t.Errorf("%q does not follow privileged = %t", text, privileged)
+			}
 		}
 	}
 }

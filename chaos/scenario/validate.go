@@ -169,8 +169,8 @@ func actionKeys(a Action) (required, optional []string, ok bool) {
 	case Kill, Terminate:
 		return []string{"target"}, []string{"revert", "boot_order", "boot_delay"}, true
 	case Corrupt:
-		return []string{"target"}, nil, true
-	case Pause, FillDisk, RollbackMachine:
+		return []string{"target"}, []string{"file", "boot_order", "boot_delay"}, true
+	case Pause, FillDisk, BlockInbound, RollbackMachine:
 		return []string{"target", "for"}, nil, true
 	case Rollback:
 		return []string{"target", "for"}, []string{"revert"}, true
@@ -196,7 +196,7 @@ func (v *validator) fault(path string, d *Drill, f *Fault) {
 	f.Line = problemAt(v.locate(path), "").Line
 	required, optional, ok := actionKeys(f.Do)
 	if !ok {
-		v.add(path+".do", "must be kill, terminate, pause, rollback, rollback_machine, corrupt, fill_disk, move, drain, failover, transfer_leader, command or wait_for_standbys")
+		v.add(path+".do", "must be kill, terminate, pause, rollback, rollback_machine, corrupt, fill_disk, block_inbound, move, drain, failover, transfer_leader, command or wait_for_standbys")
 		return
 	}
 	v.text(path+".name", f.Name)
@@ -204,8 +204,9 @@ func (v *validator) fault(path string, d *Drill, f *Fault) {
 	given := map[string]bool{
 		"target": f.Target != nil, "for": f.For != 0, "to": f.To != "", "to_region": f.ToRegion != "",
 		"inject": f.Inject != nil, "verify": f.Verify != nil, "revert": f.Revert != nil, "boot_order": f.BootOrder != nil, "boot_delay": f.BootDelay != 0,
+		"file": f.File != "",
 	}
-	for _, key := range []string{"target", "for", "to", "to_region", "inject", "verify", "revert", "boot_order", "boot_delay"} {
+	for _, key := range []string{"target", "for", "to", "to_region", "inject", "verify", "revert", "boot_order", "boot_delay", "file"} {
 		if need := slices.Contains(required, key); need && !given[key] {
 			v.add(path+"."+key, "is required for %s", f.Do)
 		} else if given[key] && !need && key != "for" && !slices.Contains(optional, key) {
@@ -239,6 +240,8 @@ func (v *validator) combinations(path string, d *Drill, f *Fault) {
 		v.add(path+".repeat", "the canary cannot move to the same cell twice; omit to")
 	case f.Do == Failover && f.Target == nil && d.Load.Standby == NoStandby:
 		v.add(path+".do", "a failover of the canary needs load.standby")
+	case f.File != "" && !slices.Contains(FileKinds(), f.File):
+		v.add(path+".file", "must be one of %v", FileKinds())
 	case (f.BootOrder == nil) != (f.BootDelay == 0):
 		v.add(path+".boot_order", "set it together with boot_delay")
 	case f.DuringRecovery && (f == &d.Faults[0] || f.At != nil || f.Repeat > 1 || f.Do.Damages() || f.Do == WaitForStandbys):
