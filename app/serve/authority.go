@@ -111,8 +111,15 @@ func (l *Local) RotateCA(ctx context.Context, dryRun bool, progress func(step st
 	if err := awaitRotationLock(ctx, l.store, holder, progress); err != nil {
 		return err
 	}
-	defer l.store.Unlock(context.WithoutCancel(ctx), machinerole.RotationLock, holder)
-	r.renew = func(ctx context.Context) error { return lockRotation(ctx, l.store, holder) }
+	defer func() {
+		_ = l.withCurrentStore(func(s shared.Store) error { // otherwise the lock expires
+			s.Unlock(context.WithoutCancel(ctx), machinerole.RotationLock, holder)
+			return nil
+		})
+	}()
+	r.renew = func(ctx context.Context) error {
+		return l.withCurrentStore(func(s shared.Store) error { return lockRotation(ctx, s, holder) })
+	}
 	stages, err := r.stages(ctx, newDir)
 	if err != nil {
 		return err
@@ -125,6 +132,16 @@ func (l *Local) RotateCA(ctx context.Context, dryRun bool, progress func(step st
 		}
 	}
 	return os.RemoveAll(newDir)
+}
+
+// withCurrentStore connects to this machine with the certificates that it has now. A rotation replaces those of l.
+func (l *Local) withCurrentStore(do func(shared.Store) error) error {
+	current, err := OpenLocal(l.dir)
+	if err != nil {
+		return err
+	}
+	defer current.Close()
+	return do(current.store)
 }
 
 func isAgent(m *machinev1.Machine) bool { return m.GetControlId() == "" }
