@@ -1,6 +1,7 @@
 package serve
 
 import (
+	"bytes"
 	"encoding/json"
 	"errors"
 	"io/fs"
@@ -53,5 +54,11 @@ func (c Config) readJSON(name string, v any) error {
 }
 
 func (c Config) writeJSON(name string, v any) error {
-	return oneprocess.WriteJSON(filepath.Join(c.Data, name), v, 0o600)
+	file := filepath.Join(c.Data, name)
+	var stored bytes.Buffer
+	content, _ := os.ReadFile(file) // it may not exist yet
+	if next, err := json.Marshal(v); err == nil && json.Compact(&stored, content) == nil && bytes.Equal(stored.Bytes(), next) {
+		return nil // a new modification time would make its spare copy useless until the next check
+	}
+	return oneprocess.WriteJSON(file, v, 0o600)
 }
