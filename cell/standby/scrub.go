@@ -1,6 +1,7 @@
 package standby
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"fmt"
@@ -10,6 +11,7 @@ import (
 	"time"
 
 	"parley/cell/directory"
+	"parley/cell/files"
 	"parley/cell/pace"
 	"parley/cell/replica"
 	"parley/internal/problem"
@@ -180,18 +182,26 @@ func (s *scrub) yield(ctx context.Context) error {
 func (s *scrub) checkCopy(ctx context.Context, row directory.Workspace) cellapi.ScrubResult {
 	out := cellapi.ScrubResult{Workspace: row.ID, Generation: row.Generation, Quick: s.order.Quick}
 	s.m.setFormer(row.ID, s.order.Former[row.ID])
+	unreachable := map[topology.CellID]error{}
 	if !s.order.Quick {
-		s.checkOwn(ctx, row, &out)
+		s.checkOwn(ctx, row, &out, func(ctx context.Context, p topology.Place, c directory.Chunk) ([]byte, error) {
+			return s.m.readChunk(ctx, p, c, unreachable)
+		})
 	}
 	for _, f := range s.order.Compare[row.ID] {
-		if row.Open() {
-			out.Former = append(out.Former, replica.CompareFormer(ctx, s.m.deps.Target, row, s.m.deps.Sender.batcher(f.Cell).addrs(), f, !s.order.Quick))
+		if !row.Open() {
+			break
 		}
+		result := replica.CompareFormer(ctx, s.m.deps.Target, row, s.m.deps.Sender.batcher(f.Cell).addrs(), f, !s.order.Quick)
+		if err := unreachable[f.Cell]; err != nil && out.Lost != "" { // the next attempt may repair the file
+			result.Error = cmp.Or(result.Error, problem.Show(err))
+		}
+		out.Former = append(out.Former, result)
 	}
 	return out
 }
 
-func (s *scrub) checkOwn(ctx context.Context, row directory.Workspace, out *cellapi.ScrubResult) {
+func (s *scrub) checkOwn(ctx context.Context, row directory.Workspace, out *cellapi.ScrubResult, fetch files.ChunkSource) {
 	var err error
 	if row.IsStandby() { // first, because the checksums of files are in the directory
 		err = s.compare(ctx, row, out)
@@ -199,7 +209,7 @@ func (s *scrub) checkOwn(ctx context.Context, row directory.Workspace, out *cell
 	if own := s.m.deps.Target.Own.Files; err == nil && own.HasStorage() {
 		var repaired int
 		var lost []topology.FileID
-		repaired, lost, err = own.Scrub(ctx, row.Place(), s.m.readOtherCopy, s.beforeRead(ctx))
+		repaired, lost, err = own.Scrub(ctx, row.Place(), fetch, s.beforeRead(ctx))
 		out.Repaired, out.Lost = out.Repaired+repaired, describeLost(lost)
 	}
 	if err == nil {
@@ -244,7 +254,12 @@ func (m *Manager) setFormer(ws topology.WorkspaceID, cells []topology.CellID) {
 }
 
 // readOtherCopy reads a chunk from a workspace's partner cells, and then from its former copies.
-func (m *Manager) readOtherCopy(ctx context.Context, p topology.Place, c directory.Chunk) (data []byte, err error) {
+func (m *Manager) readOtherCopy(ctx context.Context, p topology.Place, c directory.Chunk) ([]byte, error) {
+	return m.readChunk(ctx, p, c, map[topology.CellID]error{})
+}
+
+// readChunk is readOtherCopy that records the cells which do not respond.
+func (m *Manager) readChunk(ctx context.Context, p topology.Place, c directory.Chunk, unreachable map[topology.CellID]error) (data []byte, err error) {
 	row, err := m.dir.Workspace(ctx, p.Workspace)
 	if err != nil {
 		return nil, err
@@ -258,6 +273,9 @@ func (m *Manager) readOtherCopy(ctx context.Context, p topology.Place, c directo
 		data, err = replica.RepairBlob(limited, m.deps.Target.Web, row, m.deps.Sender.batcher(cell).addrs(), c)
 		if cancel(); err == nil {
 			break
+		}
+		if !files.IsContentLost(err) && !problem.Is(err, problem.NotFound) {
+			unreachable[cell] = err
 		}
 	}
 	return data, err
