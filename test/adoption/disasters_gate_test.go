@@ -201,7 +201,7 @@ func TestCopies_AFormerStandbyTakesOverFromADamagedPrimary(t *testing.T) {
 	w.third.awaitStandby("acme", "main-2")
 	w.standby.kill()
 	w.post(ann, 1)
-	w.primary.kill()
+	testutil.Must(t, w.primary.Stop()) // stores the checkpoints, so that no recovery needs the damaged message
 	if flipBit(t, w.primary.cellPath("store"), ".sst", w.texts[len(w.texts)/3][100:116]) == 0 {
 		t.Fatal("no table file has the message")
 	}

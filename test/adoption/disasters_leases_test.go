@@ -38,7 +38,7 @@ func newNetworkTrio(t *testing.T) (network *testcluster.Network, a, b, c fleetMa
 	a.awaitStandby("acme", "main-2")
 	testutil.Must(t, c.Join(t.Context(), a.Node))
 	a.Parley("node", "wait")
-	a.Eventually("raft", "transfer-leader", "--to", "control-3")
+	c.becomeLeader()
 	return network, a, b, c
 }
 

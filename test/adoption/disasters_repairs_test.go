@@ -4,6 +4,7 @@ package adoption_test
 
 import (
 	"bytes"
+	"encoding/json"
 	"net/http/httptest"
 	"os"
 	"path/filepath"
@@ -43,6 +44,18 @@ func flipAfter(t *testing.T, text string) func([]byte) {
 	}
 }
 
+// becomeLeader transfers Raft's leadership to the machine.
+func (m fleetMachine) becomeLeader() {
+	m.t.Helper()
+	var id struct {
+		Control string `json:"control_id"`
+	}
+	testutil.Must(m.t, json.Unmarshal(valueOf(os.ReadFile(filepath.Join(m.DataDir, "machine.json"))), &id))
+	workload.Until(m.t, "the machine is the leader", func() bool {
+		return strings.Contains(m.Run("raft", "transfer-leader", "--to", id.Control).Output(), "already the leader")
+	})
+}
+
 // startOrFail starts a machine, and fails the test at once if it exits.
 func (m fleetMachine) startOrFail() {
 	m.t.Helper()
@@ -59,7 +72,10 @@ func TestRepairs_AMachineRebuildsItsDamagedFiles(t *testing.T) {
 	w.post(w.third.client("acme", "ann"), 3)
 	m, etcd := w.third, filepath.Join(w.third.DataDir, "etcd-*", "etcd", "member")
 	raftLog := filepath.Join(m.DataDir, "control-1", "log", "*.wal")
-	workload.Until(t, "the machine has spare copies", func() bool { _, err := os.Stat(filepath.Join(m.DataDir, "spare", "machine.json")); return err == nil })
+	workload.Until(t, "the machine has a current spare copy", func() bool {
+		spare, err := os.Stat(filepath.Join(m.DataDir, "spare", "machine.json"))
+		return err == nil && spare.ModTime().After(valueOf(os.Stat(filepath.Join(m.DataDir, "machine.json"))).ModTime())
+	})
 	for _, c := range []struct {
 		reported, pattern string
 		change            func([]byte)
@@ -76,7 +92,7 @@ func TestRepairs_AMachineRebuildsItsDamagedFiles(t *testing.T) {
 		w.primary.awaitOutput(c.reported, "status")
 	}
 	m.Eventually("node", "wait")
-	m.Eventually("raft", "transfer-leader", "--to", "control-3")
+	m.becomeLeader()
 	m.Eventually("workspace", "show", "acme")
 	w.verify(m)
 }
@@ -88,7 +104,7 @@ func TestRepairs_ADamagedRaftEntryIsNeverApplied(t *testing.T) {
 	changeFile(t, filepath.Join(w.third.DataDir, "control-1", "log", "*.wal"), flipAfter(t, `"slug":"acm`))
 	w.third.startOrFail()
 	w.third.Eventually("node", "wait")
-	w.third.Eventually("raft", "transfer-leader", "--to", "control-3")
+	w.third.becomeLeader()
 	if list := w.third.Eventually("workspace", "list").Stdout; !strings.Contains(list, "acme") {
 		t.Errorf("the new leader lists:\n%s", list)
 	}
@@ -130,13 +146,15 @@ func TestRepairs_ADamagedIndexIsRebuiltAndTheOperatorIsTold(t *testing.T) {
 		return len(page.Messages) == posts && !page.Degraded
 	}
 	workload.Until(t, "the messages are indexed", findsAll)
-	testutil.Must(t, w.standby.Stop())
-	if flipBit(t, w.standby.cellPath("index"), ".seg", "zebra") == 0 {
-		t.Fatal("no segment has the word")
-	}
-	w.standby.start()
-	w.third.Eventually("node", "wait")
-	w.third.Parley("scrub", "start", "--cell", "main-2")
+	workload.Until(t, "a scrub finds the damage", func() bool { // a start may index the latest messages again, which replaces the segment
+		testutil.Must(t, w.standby.Stop())
+		flipBit(t, w.standby.cellPath("index"), ".seg", "zebra")
+		w.standby.start()
+		w.third.Eventually("node", "wait")
+		w.third.Parley("scrub", "start", "--cell", "main-2")
+		_, err := os.Stat(w.standby.cellPath("repaired"))
+		return err == nil
+	})
 	w.primary.kill()
 	w.third.awaitPrimary("main-2")
 	workload.Until(t, "the index is rebuilt", findsAll)
