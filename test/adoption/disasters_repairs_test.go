@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"parley/client"
+	"parley/internal/sleep"
 	"parley/internal/testcluster"
 	"parley/internal/testutil"
 	"parley/internal/wire/chat"
@@ -146,7 +147,9 @@ func TestRepairs_ADamagedIndexIsRebuiltAndTheOperatorIsTold(t *testing.T) {
 		return len(page.Messages) == posts && !page.Degraded
 	}
 	workload.Until(t, "the messages are indexed", findsAll)
-	workload.Until(t, "a scrub finds the damage", func() bool { // a start may index the latest messages again, which replaces the segment
+	workload.Until(t, "a scrub finds the damage", func() bool {
+		// Until the indexer has committed its position, a start indexes the messages again, which replaces the segment.
+		testutil.Must(t, sleep.For(t.Context(), 6*time.Second))
 		testutil.Must(t, w.standby.Stop())
 		flipBit(t, w.standby.cellPath("index"), ".seg", "zebra")
 		w.standby.start()
