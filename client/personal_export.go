@@ -15,13 +15,23 @@ import (
 type PersonalExportReader struct {
 	Export chat.PersonalExport
 
-	c *Client
+	c     *Client
+	files url.Values // the query of a download
 }
 
 // StartPersonalExport starts an audited export of the user's own data.
 func (c *Client) StartPersonalExport(ctx context.Context) (*PersonalExportReader, error) {
 	r := &PersonalExportReader{c: c.WithRetryFor(BulkRetryFor)}
 	return r, c.do(ctx, call{method: http.MethodPost, path: chat.PersonalExportsPath, idempotent: true}, &r.Export)
+}
+
+// StartPersonalExportOf is like StartPersonalExport for any user, also a deactivated one. It covers the channels that the
+// user has left, and needs a service token.
+func (c *Client) StartPersonalExportOf(ctx context.Context, u topology.UserID) (*PersonalExportReader, error) {
+	r := &PersonalExportReader{c: c.WithRetryFor(BulkRetryFor)}
+	err := c.do(ctx, call{method: http.MethodPost, path: "/api/v1/admin/users/" + url.PathEscape(string(u)) + "/personal_exports", idempotent: true}, &r.Export)
+	r.files = url.Values{"export": {r.Export.ID}}
+	return r, err
 }
 
 // OpenPersonalExport returns a reader for a personal export that the user has started.
@@ -39,5 +49,5 @@ func (r *PersonalExportReader) Page(ctx context.Context, section, after string) 
 
 // Download writes the content of a page's file to w and returns the number of bytes written.
 func (r *PersonalExportReader) Download(ctx context.Context, id topology.FileID, w io.Writer) (int64, error) {
-	return r.c.Download(ctx, id, w, Transfer{})
+	return r.c.download(ctx, filePath(id)+"/content", r.files, w, Transfer{})
 }

@@ -64,6 +64,8 @@ type (
 	Delivery                    = chat.Delivery
 	Device                      = chat.Device
 	DeviceRequest               = chat.DeviceRequest
+	DirectoryDoubt              = chat.DirectoryDoubt
+	DirectoryReview             = chat.DirectoryReview
 	Draft                       = chat.Draft
 	DraftEvent                  = chat.DraftEvent
 	Edge                        = chat.Edge
@@ -87,6 +89,7 @@ type (
 	ExportMessagePage           = chat.ExportMessagePage
 	ExportUser                  = chat.ExportUser
 	ExportUserPage              = chat.ExportUserPage
+	ExportedUser                = chat.ExportedUser
 	File                        = chat.File
 	FileID                      = topology.FileID
 	FileInfo                    = chat.FileInfo
@@ -121,10 +124,12 @@ type (
 	LDAPStep                    = chat.LDAPStep
 	LDAPSyncRequest             = chat.LDAPSyncRequest
 	LDAPTest                    = chat.LDAPTest
+	LinkAccountRequest          = chat.LinkAccountRequest
 	LinkPreview                 = chat.LinkPreview
 	LinkPreviewSettings         = chat.LinkPreviewSettings
 	LinkPreviews                = chat.LinkPreviews
 	LinkResponse                = chat.LinkResponse
+	LinkedAccount               = chat.LinkedAccount
 	Look                        = chat.Look
 	MemberPage                  = chat.MemberPage
 	MentionsChangedEvent        = chat.MentionsChangedEvent
@@ -145,6 +150,7 @@ type (
 	NotificationPolicy          = chat.NotificationPolicy
 	NotificationSettings        = chat.NotificationSettings
 	NotificationSettingsRequest = chat.NotificationSettingsRequest
+	OrphanedToken               = chat.OrphanedToken
 	OwnAccount                  = chat.OwnAccount
 	PermissionLevel             = chat.PermissionLevel
 	Permissions                 = chat.Permissions
@@ -216,6 +222,7 @@ type (
 	TopicChange                 = chat.TopicChange
 	TypingEvent                 = chat.TypingEvent
 	URev                        = topology.URev
+	UncertainMatch              = chat.UncertainMatch
 	UnfinishedUpload            = chat.UnfinishedUpload
 	UnreadResponse              = chat.UnreadResponse
 	UpdateAppRequest            = chat.UpdateAppRequest

@@ -39,7 +39,27 @@ type NewUser struct {
 	UserID topology.UserID `json:"user_id,omitempty" doc:"existing user to link the origin to; requires origin"`
 
 	EmailConfirmed bool `json:"email_confirmed,omitempty" doc:"the address needs no confirmation by the user; only a service token can set it"`
+
+	Exported ExportedUser `json:"exported,omitzero" doc:"with origin: describes a user whose origin ends in a user name"`
 }
+
+// ExportedUser describes a user of a source that can give a user name to another person later.
+type ExportedUser struct {
+	ByName     bool   `json:"by_name,omitempty"`
+	LDAPID     string `json:"ldap_id,omitempty" maxLength:"200" doc:"ID or login name in an LDAP directory"`
+	ProviderID string `json:"provider_id,omitempty" maxLength:"200" doc:"ID at an identity provider"`
+	Outside    bool   `json:"outside,omitempty" doc:"the user is inactive only because of belonging to another team, whose import activates the account"`
+	Separate   bool   `json:"separate,omitempty" doc:"create a new user instead of matching an address, or a name that may have been reused"`
+}
+
+// UncertainMatch is an existing user who may or may not be an imported one.
+type UncertainMatch struct {
+	Kind string `json:"kind" doc:"the kinds of a directory doubt, former_person, or reused_name if nothing was stored for the user"`
+	User User   `json:"user"`
+}
+
+// DoubtReusedName is the UncertainMatch.Kind for the account of an earlier import.
+const DoubtReusedName = "reused_name"
 
 // CheckOrigin validates Origin, Email and UserID.
 func (u NewUser) CheckOrigin() error {
@@ -74,6 +94,8 @@ func checkOrigin(origin, form string) error {
 type PutUsersRequest struct {
 	Users  []NewUser `json:"users" minItems:"1" maxItems:"1000" doc:"users to add; an entry without an origin returns the existing user if the name is taken"`
 	DryRun bool      `json:"dry_run,omitempty" doc:"preview the result without making changes; users that would be added have no ID"`
+
+	OtherTeams []string `json:"other_teams,omitempty" maxItems:"1000" doc:"origins of the same server's other teams, such as mattermost:TEAM, in which a user name means the same user"`
 }
 
 // LookRequest is the body of POST /api/v1/admin/channels/{id}/look.
@@ -114,6 +136,9 @@ type PutUsersResponse struct {
 	Outcomes []string `json:"outcomes" doc:"outcome for each user: found, joined (origin linked to an existing user) or added"`
 
 	SameEmail map[string]User `json:"same_email,omitempty" doc:"by origin: another user who already has the email address that the request gives to this one"`
+
+	Uncertain map[string]UncertainMatch `json:"uncertain,omitempty" doc:"by origin"`
+	Activated []string                  `json:"activated,omitempty" doc:"origins of the users who were inactive because they belong to another team"`
 }
 
 // AdminChannelRequest is the body of POST /api/v1/admin/channels. It creates a channel on behalf of

@@ -21,7 +21,7 @@ type LDAPConfig struct {
 
 	Enabled         bool   `json:"enabled,omitempty" doc:"users sign in through the server and are synchronized; otherwise only tests and dry runs use it"`
 	Kind            string `json:"kind,omitempty" enum:"openldap,active_directory" doc:"selects the defaults of the filters and attributes; the default is openldap"`
-	URL             string `json:"url" maxLength:"300" doc:"ldaps://HOST[:PORT], or ldap://HOST[:PORT] for StartTLS"`
+	URL             string `json:"url" maxLength:"1000" doc:"ldaps://HOST[:PORT], or ldap://HOST[:PORT] for StartTLS; up to 4, separated by spaces or commas, are tried in order"`
 	CA              string `json:"ca,omitempty" maxLength:"32768" doc:"PEM certificates that replace the system's certificate authorities"`
 	BindDN          string `json:"bind_dn" maxLength:"1024" doc:"account with which Parley searches"`
 	UserBaseDN      string `json:"user_base_dn" maxLength:"1024"`
@@ -33,6 +33,7 @@ type LDAPConfig struct {
 type LDAPSchema struct {
 	UserFilter           string `json:"user_filter,omitempty" maxLength:"2048"`
 	DisabledFilter       string `json:"disabled_filter,omitempty" maxLength:"2048" doc:"matches disabled users; with Active Directory, userAccountControl also applies"`
+	GuestFilter          string `json:"guest_filter,omitempty" maxLength:"2048" doc:"matches the users whose new accounts are guests"`
 	IDAttribute          string `json:"id_attribute,omitempty" maxLength:"100" doc:"identifies a user or a group, and never changes"`
 	LoginAttribute       string `json:"login_attribute,omitempty" maxLength:"100"`
 	EmailAttribute       string `json:"email_attribute,omitempty" maxLength:"100"`
@@ -77,6 +78,9 @@ type LDAPStep struct {
 	Name   string   `json:"name" enum:"connect,tls,bind,users,groups"`
 	Error  string   `json:"error,omitempty" doc:"cause and remedy; empty if the step succeeded"`
 	Sample []string `json:"sample,omitempty" doc:"names of up to 5 users or groups that the step found"`
+	// Disabled is set by the step users.
+	Disabled *int     `json:"disabled,omitempty" doc:"users who match the disabled filter, counted up to 500"`
+	Warnings []string `json:"warnings,omitempty" doc:"problems that do not fail the test"`
 }
 
 // LDAPSyncRequest starts a synchronization in the background. It results in 409 while a different request is pending.
@@ -105,13 +109,18 @@ type LDAPRun struct {
 
 	Outcome      string    `json:"outcome" enum:"succeeded,needs_confirmation,failed"`
 	Error        string    `json:"error,omitempty"`
-	Confirmation string    `json:"confirmation,omitempty" doc:"set if the run would deactivate more than a fifth of the users"`
+	Confirmation string    `json:"confirmation,omitempty" doc:"set if more than a fifth of the users are missing from the server"`
 	FinishedTS   Timestamp `json:"finished_ts" format:"date-time"`
 	Users        int       `json:"users" doc:"users that the server returned"`
 	Groups       int       `json:"groups" doc:"groups that the server returned"`
 	Deactivating []string  `json:"deactivating,omitempty" doc:"names of the first users that users_deactivated counts"`
 	Skipped      int       `json:"skipped" doc:"entries that could not be applied"`
 	Problems     []string  `json:"problems,omitempty" doc:"reasons for the first of them"`
+
+	Disabled       []string         `json:"disabled,omitempty" doc:"names of the first disabled users that a run deactivated before it stopped for confirmation"`
+	Doubts         []DirectoryDoubt `json:"doubts,omitempty" doc:"entries that need an owner's decision"`
+	Unmanaged      int              `json:"unmanaged,omitempty" doc:"active users whom no directory manages"`
+	UnmanagedNames []string         `json:"unmanaged_names,omitempty" doc:"names of the first of them"`
 }
 
 // LDAPChanges counts the changes of a synchronization.
