@@ -24,6 +24,12 @@ type PermissionDirectory interface {
 	HasLevel(ctx context.Context, p topology.Place, u topology.UserID, level chat.PermissionLevel) (bool, error)
 }
 
+// BotDirectory is a Directory that knows which users are bots.
+type BotDirectory interface {
+	// IsBot reports whether a user is known to be a bot.
+	IsBot(ctx context.Context, p topology.Place, u topology.UserID) bool
+}
+
 // CheckMentions returns the error with which a server would now refuse the mentions in p, if p does not
 // go to a direct conversation. It is for callers that accept text and post it later.
 func CheckMentions(ctx context.Context, dir Directory, p Post) error {
@@ -32,7 +38,17 @@ func CheckMentions(ctx context.Context, dir Directory, p Post) error {
 	if err != nil {
 		return err
 	}
-	return checkMayNotify(ctx, complete, p.Channel.Place, p.Author, named)
+	_, err = permitMentions(ctx, complete, p.Channel.Place, p.Author, named)
+	return err
+}
+
+// permitMentions is like checkMayNotify, but drops a bot's mention of the whole channel, because nobody would repeat its alert.
+func permitMentions(ctx context.Context, dir completeDirectory, p topology.Place, u topology.UserID, mentions []topology.UserID) ([]topology.UserID, error) {
+	err := checkMayNotify(ctx, dir, p, u, mentions)
+	if problem.Is(err, problem.Denied) && dir.IsBot(ctx, p, u) {
+		return slices.DeleteFunc(mentions, func(m topology.UserID) bool { return m == change.MentionAll }), nil
+	}
+	return mentions, err
 }
 
 // checkMayNotify returns an error if mentions include the whole channel and u may not notify it.
@@ -62,6 +78,9 @@ type editRefusals struct {
 
 // prepareEdit resolves the mentions of an edit, and looks up the permissions that apply to it.
 func (op *amendOp) prepareEdit(ctx context.Context) (err error) {
+	if op.Erasure {
+		return nil
+	}
 	sh := op.channel.sh
 	op.mentions, err = sh.resolveMentions(ctx, Post{Channel: op.Channel, Author: op.User, Text: op.Text}, op.info.Direct)
 	if err != nil {
@@ -78,7 +97,7 @@ func (op *amendOp) prepareEdit(ctx context.Context) (err error) {
 		}
 	}
 	if !op.info.Direct {
-		op.refusals.mention = checkMayNotify(ctx, sh.s.dir, op.Channel.Place, op.User, op.mentions)
+		op.mentions, op.refusals.mention = permitMentions(ctx, sh.s.dir, op.Channel.Place, op.User, op.mentions)
 	}
 	return nil
 }

@@ -72,7 +72,7 @@ func (s *Server) preparePost(ctx context.Context, p Post) (*postOp, error) {
 		return nil, err
 	}
 	if op.info.refusal == nil && !op.info.Direct {
-		op.info.refusal = checkMayNotify(ctx, s.dir, p.Channel.Place, p.Author, op.mentions)
+		op.mentions, op.info.refusal = permitMentions(ctx, s.dir, p.Channel.Place, p.Author, op.mentions)
 	}
 	if op.info.NotesToSelf && mention.IsScheduled(p.Key) {
 		op.mentions = []topology.UserID{p.Author} // see mention.RemindsAuthor

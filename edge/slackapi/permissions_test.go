@@ -9,6 +9,7 @@ import (
 
 	"parley/client"
 	"parley/internal/problem"
+	"parley/internal/testutil"
 	"parley/internal/topology"
 	"parley/internal/wire/chat"
 )
@@ -59,18 +60,35 @@ func TestPermissions_NotifyEveryoneOnEveryPath(t *testing.T) {
 		w.wantRestricted(w.ann.RunCommand(ctx, w.general, chat.RunCommandRequest{Command: command, Text: text}))
 	}
 
-	const blocks = `[{"type":"rich_text","elements":[{"type":"rich_text_section","elements":[{"type":"broadcast","range":"here"}]}]}]`
-	for name, value := range map[string]string{"text": "<!everyone>", "blocks": blocks, "attachments": `[{"text":"<!channel> down"}]`} {
-		b.wantResult("restricted_action", "chat.postMessage", "channel", general, name, value)
-		b.wantResult("restricted_action", "chat.update", "channel", general, "ts", ts, name, value)
-		b.wantResult("restricted_action", "chat.scheduleMessage", "channel", general, "post_at", strconv.FormatInt(time.Now().Add(time.Hour).Unix(), 10), name, value)
-	}
-	wantReply(t, hook, `{"text":"harmless","blocks":`+blocks+`}`, "403 action_prohibited")
-	stream.want("", "chat.appendStream", "markdown_text", " <!he")
-	stream.want("restricted_action", "chat.appendStream", "markdown_text", "re>")
-	stream.want("", "chat.stopStream")
 	if got := w.newest(w.general); got.MessageID != last.MessageID || got.Text != "hello" {
 		t.Errorf("the newest message is %+v", got)
+	}
+
+	// A bot's message is posted, but notifies nobody.
+	const blocks = `[{"type":"rich_text","elements":[{"type":"rich_text_section","elements":[{"type":"broadcast","range":"here"}]}]}]`
+	for name, value := range map[string]string{"text": "<!everyone>", "blocks": blocks, "attachments": `[{"text":"<!channel> down"}]`} {
+		b.wantResult("", "chat.postMessage", "channel", general, name, value)
+		b.wantResult("", "chat.update", "channel", general, "ts", ts, name, value)
+		b.wantResult("", "chat.scheduleMessage", "channel", general, "post_at", strconv.FormatInt(time.Now().Add(time.Hour).Unix(), 10), name, value)
+	}
+	stream.want("", "chat.appendStream", "markdown_text", " <!here>")
+	stream.want("", "chat.stopStream")
+	wantReply(t, hook, `{"text":"<!channel> the disk is full"}`, "200 ok")
+	if got := w.newest(w.general); !strings.Contains(got.Text, "the disk is full") {
+		t.Errorf("the newest message is %+v", got)
+	}
+	wantReply(t, hook, `{"text":"only <@`+string(w.annID)+`>"}`, "200 ok")
+	var mentions uint64
+	testutil.Eventually(t, "ann is mentioned", func() bool {
+		for _, c := range must(w.ann.Unread(ctx)).Channels {
+			if c.ChannelID == w.general {
+				mentions = c.MentionCount
+			}
+		}
+		return mentions > 0
+	})
+	if mentions != 1 {
+		t.Errorf("ann has %d mentions, want only the one by name", mentions)
 	}
 
 	w.say(w.general, "type `@channel` to notify everyone")
