@@ -4,9 +4,12 @@ import (
 	"cmp"
 	"context"
 	"crypto/rand"
+	"maps"
+	"slices"
 	"strings"
 
 	"parley/cell/directory"
+	"parley/cell/internal/identity"
 	"parley/internal/mailaddr"
 	"parley/internal/problem"
 	"parley/internal/topology"
@@ -176,12 +179,9 @@ func checkInvited(v directory.Invitation, email string) error {
 }
 
 func (s *Service) checkExternal(ctx context.Context, r *directory.AccountReader, e External) (x acceptance, err error) {
-	var confirmed bool
-	if x.account, confirmed, err = findByAddress(ctx, r, e.Email); err != nil {
+	var doubt identity.Doubt
+	if x.account, doubt, err = matchExternal(ctx, r, e); err != nil {
 		return x, err
-	}
-	if x.account.Inactive {
-		return x, errDeactivated()
 	}
 	v, refusal, err := s.externalInvitation(ctx, r, e)
 	if err != nil {
@@ -191,9 +191,7 @@ func (s *Service) checkExternal(ctx context.Context, r *directory.AccountReader,
 		if refusal == nil && v.Email != "" { // an open link is not used up by an existing user
 			x.invitation = v
 		}
-		// Earlier releases recorded only the addresses that users had entered as unconfirmed.
-		confirmed = confirmed && mailaddr.Normalize(x.account.UnverifiedEmail) != e.Email
-		if invited := x.invitation.ID != "" && e.Invitation != "" && !isClaimed(x.account); !confirmed && !invited && isInUse(x.account) {
+		if invited := x.invitation.ID != "" && e.Invitation != "" && !isClaimed(x.account); doubt == identity.Unconfirmed && !invited {
 			return x, problem.New(problem.Denied, "an account that is in use has the address %s, but its user has not confirmed it; "+
 				"if the account is yours, sign in another way and link single sign-on in your preferences, and otherwise ask a workspace admin", e.Email)
 		}
@@ -209,6 +207,28 @@ func (s *Service) checkExternal(ctx context.Context, r *directory.AccountReader,
 	name, _, _ := strings.Cut(cmp.Or(e.Name, e.Email), "@")
 	x.account, err = newAccount(e.Email, nameFrom(name), displayName, cmp.Or(x.invitation.Role, chat.RoleMember))
 	return x, err
+}
+
+// matchExternal returns the account for an identity that is not linked, or the zero value. LinkSSO refuses an account
+// that is taken.
+func matchExternal(ctx context.Context, r *directory.AccountReader, e External) (directory.Account, identity.Doubt, error) {
+	candidates, accounts, err := r.Candidates(ctx, directory.Evidence{Addresses: []string{e.Email}})
+	for i := 0; i < len(candidates) && err == nil; i++ {
+		candidates[i].Taken, err = r.IsLinkedAt(ctx, e.Identity.Issuer, candidates[i].ID)
+	}
+	claim := identity.Claim{Credential: true}
+	d := identity.Decide(claim, candidates)
+	if d.Doubt == identity.Several { // an admin who gives an owner's address to another user must not lock the owner out
+		admin := preferred(slices.Collect(maps.Values(accounts)))
+		if !admin.Admin {
+			err = cmp.Or[error](err, problem.New(problem.Denied, "several accounts have the address %s; ask a workspace admin to remove it from all but yours", e.Email))
+		}
+		d = identity.Decide(claim, slices.DeleteFunc(candidates, func(c identity.Candidate) bool { return c.ID != admin.ID }))
+	}
+	if d.Doubt == identity.Deactivated {
+		err = cmp.Or(err, errDeactivated())
+	}
+	return accounts[d.Account], d.Doubt, err
 }
 
 // externalInvitation returns the invitation that applies to an external user, and the reason why it

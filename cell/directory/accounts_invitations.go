@@ -123,5 +123,5 @@ func revokeIssued(ctx context.Context, tx *txn, p topology.Place, u topology.Use
 	if _, err := tx.ExecContext(ctx, invitations, p.Workspace, p.Generation, u); err != nil {
 		return err
 	}
-	return tx.exec(ctx, `DELETE FROM auth_tokens`+issued, p.Workspace, p.Generation, u)
+	return tx.exec(ctx, `DELETE FROM auth_tokens`+issued+` AND kind <> 'scim'`, p.Workspace, p.Generation, u) // that one belongs to the workspace
 }

@@ -418,6 +418,11 @@ func (c *Cache) UserChanges(ctx context.Context, p topology.Place, u topology.Us
 func (c *Cache) PutPeople(ctx context.Context, p topology.Place, people []Person, dryRun bool) ([]Placed, error) {
 	placed, err := c.Directory.PutPeople(ctx, p, people, dryRun)
 	c.invalidateNames(err)
+	for i := range placed {
+		if placed[i].Activated && !dryRun {
+			c.Invalidate(userChanged(p, placed[i].ID))
+		}
+	}
 	return placed, err
 }
 

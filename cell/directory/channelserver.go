@@ -45,6 +45,7 @@ var _ interface {
 	channel.MutableDirectory
 	channel.AccountDirectory
 	channel.AppDirectory
+	channel.BotDirectory
 	channel.EmbeddedDirectory
 	channel.FreshCopyChecker
 	channel.GroupDirectory
@@ -149,6 +150,12 @@ func (f channelAdapter) IsDeactivated(ctx context.Context, p topology.Place, u t
 // IsDeactivated reads the user cache, which a change of status invalidates.
 func (f cachedChannelAdapter) IsDeactivated(ctx context.Context, p topology.Place, u topology.UserID) bool {
 	return channelAdapter{Rows: f.cache}.IsDeactivated(ctx, p, u)
+}
+
+// IsBot implements channel.BotDirectory.
+func (f cachedChannelAdapter) IsBot(ctx context.Context, p topology.Place, u topology.UserID) bool {
+	user, err := f.cache.User(ctx, p, u)
+	return err == nil && user.Bot
 }
 
 // PostsWithoutJoining reports whether u is an app that may post in public channels without being a member.

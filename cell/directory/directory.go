@@ -233,9 +233,9 @@ type UserChange struct {
 //  3. PutPeople is atomic and returns users in input order. Without an origin, a byte-identical
 //     name returns the existing user, unchanged. With an origin, the first matching rule applies:
 //     Is names a user, who is linked to the origin from then on; the origin is already linked to a
-//     user; exactly one user has the email address, and has no other origin in the same team;
+//     user; package identity finds a user by the email address or the directory ID;
 //     otherwise a user is created, with a name that is unique after case and Unicode folding. A dry
-//     run returns the same result and changes nothing. Existing users are never modified.
+//     run returns the same result and changes nothing. Only Placed.Activated modifies an existing user.
 //  4. CreateChannel assigns a non-zero 40-bit number that is unique in the workspace. A duplicate
 //     name or ID is a Conflict, and an initial member from outside the workspace is Invalid. Until
 //     FinishImport, a channel being imported is not listed and changing its members is a Conflict.

@@ -5,6 +5,7 @@ import (
 	"crypto/rand"
 	"strings"
 
+	"parley/cell/internal/identity"
 	"parley/internal/problem"
 	"parley/internal/topology"
 	"parley/internal/wire/cellapi"
@@ -35,10 +36,16 @@ func loadUserToChange(ctx context.Context, tx *txn, p topology.Place, id topolog
 }
 
 // erasedOrigin returns what replaces an origin of an erased user, which can contain the user's name. A
-// repeated import finds it, and so does not create the user again.
+// repeated import or a directory finds it, and so does not create the user again.
 func erasedOrigin(p topology.Place, origin string) string {
-	return "erased/" + hashSecret(string(p.Workspace)+" "+origin)
+	prefix := "erased/"
+	if strings.HasPrefix(origin, identity.OriginPrefix) {
+		prefix = erasedDirectoryPrefix
+	}
+	return prefix + hashSecret(string(p.Workspace)+" "+origin)
 }
+
+const erasedDirectoryPrefix = "erased/directory/"
 
 // UpdateRestored is like Update for a generation that is being restored.
 func UpdateRestored(ctx context.Context, c *Cache, p topology.Place, do func(*Tx) error) error {
@@ -57,7 +64,7 @@ func UpdateRestored(ctx context.Context, c *Cache, p topology.Place, do func(*Tx
 func (tx *Tx) Replication() Replication { return tx.txn.locked }
 
 // EraseUser replaces a user's row with a deactivated one that has only the ID. It deletes the user's sessions,
-// picture and unposted files, and hashes the origins. It refuses the last owner, except in a restore.
+// picture and unposted files, and hashes the origins and directory IDs. It refuses the last owner, except in a restore.
 func (tx *Tx) EraseUser(ctx context.Context, id topology.UserID) error {
 	t, p := tx.txn, tx.place
 	old, err := loadUser(ctx, t, p, id)
@@ -114,10 +121,23 @@ func (tx *Tx) anonymize(ctx context.Context, old User) error {
 }
 
 func (tx *Tx) hashOrigins(ctx context.Context, id topology.UserID) error {
-	origins, err := QueryTx(ctx, tx, scanIdentity, `DELETE FROM origins WHERE workspace = $1 AND generation = $2 AND person = $3 RETURNING origin, person`, id)
-	for i := 0; err == nil && i < len(origins); i++ {
+	all, err := QueryTx(ctx, tx, func(s scanner) (string, error) {
+		var source, externalID string
+		err := s.Scan(&source, &externalID)
+		return directoryOrigin(source, externalID), err
+	}, `SELECT source, external_id FROM provisioned_users WHERE workspace = $1 AND generation = $2 AND person = $3 AND external_id <> ''`, id)
+	if err != nil {
+		return err
+	}
+	origins, err := QueryTx(ctx, tx, scanUserLink, `DELETE FROM origins WHERE workspace = $1 AND generation = $2 AND person = $3 RETURNING origin, person`, id)
+	for _, l := range origins {
+		if isImportOrigin(l.value) || strings.HasPrefix(l.value, identity.OriginPrefix) {
+			all = append(all, l.value)
+		}
+	}
+	for i := 0; err == nil && i < len(all); i++ {
 		_, err = tx.Exec(ctx, `INSERT INTO origins (workspace, generation, origin, person) VALUES ($1, $2, $3, $4) ON CONFLICT DO NOTHING`,
-			erasedOrigin(tx.place, origins[i].value), id)
+			erasedOrigin(tx.place, all[i]), id)
 	}
 	return err
 }

@@ -58,6 +58,17 @@ func (tx *Tx) Exec(ctx context.Context, statement string, args ...any) (int64, e
 	return tx.txn.execCount(ctx, statement, withPlace(tx.place, args)...)
 }
 
+// PutSetting stores a setting of the workspace, or deletes it if value is empty.
+func (tx *Tx) PutSetting(ctx context.Context, name, value string) (err error) {
+	if value == "" {
+		_, err = tx.Exec(ctx, `DELETE FROM settings WHERE workspace = $1 AND generation = $2 AND name = $3 AND channel = ''`, name)
+		return err
+	}
+	_, err = tx.Exec(ctx, `INSERT INTO settings (workspace, generation, name, channel, value) VALUES ($1, $2, $3, '', $4)
+		ON CONFLICT (workspace, generation, name, channel) DO UPDATE SET value = excluded.value`, name, value)
+	return err
+}
+
 // Audit adds an entry to the workspace's audit log.
 func (tx *Tx) Audit(ctx context.Context, e AuditEntry) error {
 	return insertAudit(ctx, tx.txn, tx.place, e)

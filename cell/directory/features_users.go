@@ -23,6 +23,12 @@ func Select[T any](ctx context.Context, r *AccountReader, scan func(Scanner) (T,
 	return queryRows(ctx, r.db, scan, query, r.args(args...)...)
 }
 
+// exists reports whether a query that selects a number has a row.
+func (r *AccountReader) exists(ctx context.Context, query string, args ...any) (bool, error) {
+	rows, err := Select(ctx, r, func(s scanner) (n int, err error) { err = s.Scan(&n); return n, err }, query, args...)
+	return len(rows) > 0, err
+}
+
 // SelectIn returns the rows of a table whose indexed column has one of the given values.
 func SelectIn[T any, K ~string](ctx context.Context, r *AccountReader, scan func(Scanner) (T, error), columns, table, column string, values []K) (out []T, _ error) {
 	values = filterStorable(values)
@@ -101,6 +107,34 @@ func (tx *Tx) FreeName(ctx context.Context, name string) (string, error) {
 		return "", err
 	}
 	return m.freeName(ctx, name)
+}
+
+// Rename gives a user the name, with a numeric suffix if it is taken.
+func (tx *Tx) Rename(ctx context.Context, id topology.UserID, name string) error {
+	t, p := tx.txn, tx.place
+	old, err := loadUserToChange(ctx, t, p, id)
+	if err != nil {
+		return err
+	}
+	u := old
+	if u.Name, err = tx.FreeName(ctx, name); err != nil {
+		return err
+	}
+	u.Profile.Version++
+	tx.changed, tx.createdUsers = append(tx.changed, Invalidation{Users: []UserRef{{p, id}}, Workspaces: []topology.WorkspaceID{p.Workspace}}), true
+	if _, err := tx.Exec(ctx, `UPDATE users SET name = $4, folded = $5 WHERE workspace = $1 AND generation = $2 AND id = $3`, id, u.Name, markup.Fold(u.Name)); err != nil {
+		return err
+	}
+	if err := deletePrefixes(ctx, t, p, userNames{old.Name, old.DisplayName}); err != nil {
+		return err
+	}
+	if err := insertPrefixes(ctx, t, p, []userNames{{u.Name, u.DisplayName}}); err != nil {
+		return err
+	}
+	if err := storeProfile(ctx, t, p, u, u); err != nil {
+		return err
+	}
+	return tx.Audit(ctx, AuditEntry{Action: "user.rename", Target: string(id)})
 }
 
 // matcherFor returns a matcher that knows which of the names are taken.

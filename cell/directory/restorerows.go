@@ -4,6 +4,7 @@ import (
 	"context"
 	"math"
 
+	"parley/internal/collect"
 	"parley/internal/problem"
 	"parley/internal/topology"
 )
@@ -39,12 +40,39 @@ func (d *Directory) ClaimRestore(ctx context.Context, p topology.Place, claim ui
 	})
 }
 
-// DeactivateRestored deactivates users of a generation that is being restored, and audits that. Unlike
-// PutStanding, it accepts the last owner, who must not regain access either.
+// Deactivation names a deactivated user, and the source of provisioning that may reactivate the account.
+type Deactivation struct {
+	User   topology.UserID `json:"user"`
+	Source string          `json:"source,omitempty"` // empty if an admin has deactivated it
+}
+
+// DeactivatedInReplaced returns the users who are active in a generation that is being restored, but deactivated in the
+// generation that it replaces.
+func (d *Directory) DeactivatedInReplaced(ctx context.Context, p topology.Place) ([]Deactivation, error) {
+	scan := func(s scanner) (v Deactivation, err error) { err = s.Scan(&v.User, &v.Source); return v, err }
+	return queryAll(ctx, d, scan, `SELECT u.id, COALESCE((SELECT MIN(source) FROM provisioned_users l
+			WHERE l.workspace = $1 AND l.generation = u.generation AND l.person = u.id AND l.deactivated = 1), '')
+		FROM users u WHERE u.workspace = $1 AND u.generation = (SELECT restore_kept FROM workspaces WHERE id = $1) AND u.inactive = 1
+		AND EXISTS (SELECT 1 FROM users r WHERE r.workspace = $1 AND r.generation = $2 AND r.id = u.id AND r.inactive = 0)`, p.Workspace, p.Generation)
+}
+
+// DeactivateRestored is like RepeatDeactivations for users whom an admin has deactivated.
 func (c *Cache) DeactivateRestored(ctx context.Context, p topology.Place, users []topology.UserID) error {
-	for _, u := range users {
+	return c.RepeatDeactivations(ctx, p, collect.Map(users, func(u topology.UserID) Deactivation { return Deactivation{User: u} }))
+}
+
+// RepeatDeactivations deactivates users of a generation that is being restored, and audits that. Unlike
+// PutStanding, it accepts the last owner, who must not regain access either.
+func (c *Cache) RepeatDeactivations(ctx context.Context, p topology.Place, all []Deactivation) error {
+	for _, v := range all {
+		u := v.User
 		err := c.writeRestored(ctx, p, func(tx *txn) error {
 			if old, err := loadUser(ctx, tx, p, u); err != nil || old.Inactive {
+				return err
+			}
+			err := tx.exec(ctx, `UPDATE provisioned_users SET deactivated = CASE WHEN source = $4 THEN 1 ELSE 0 END
+				WHERE workspace = $1 AND generation = $2 AND person = $3`, p.Workspace, p.Generation, u, v.Source)
+			if err != nil {
 				return err
 			}
 			entry, err := nextChangeID(ctx, tx)

@@ -36,6 +36,11 @@ func (r *AccountReader) SSOUser(ctx context.Context, id SSOIdentity) (topology.U
 	return us[0], nil
 }
 
+// IsLinkedAt reports whether a user has an identity at an issuer.
+func (r *AccountReader) IsLinkedAt(ctx context.Context, issuer string, u topology.UserID) (bool, error) {
+	return r.exists(ctx, `SELECT 1`+identitiesWhere+`issuer = $3 AND person = $4`, issuer, u)
+}
+
 // HasStaleLink reports whether an identity's subject, or a user, is linked at an earlier issuer.
 func (t *AccountTx) HasStaleLink(ctx context.Context, id SSOIdentity, u topology.UserID) (bool, error) {
 	if err := errors.Join(validateKey("iss", id.Issuer), validateKey("sub", id.Subject)); err != nil {
@@ -63,7 +68,7 @@ func (t *AccountTx) LinkSSO(ctx context.Context, id SSOIdentity, u topology.User
 	if err != nil || holder == u {
 		return err
 	}
-	linked, err := exists(ctx, t.tx, `SELECT 1`+identitiesWhere+`issuer = $3 AND person = $4`, t.args(id.Issuer, u)...)
+	linked, err := t.IsLinkedAt(ctx, id.Issuer, u)
 	if err != nil {
 		return err
 	}

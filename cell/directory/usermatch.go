@@ -9,6 +9,7 @@ import (
 	"strconv"
 	"strings"
 
+	"parley/cell/internal/identity"
 	"parley/internal/collect"
 	"parley/internal/mailaddr"
 	"parley/internal/problem"
@@ -20,6 +21,7 @@ import (
 // Person is an input to PutPeople. The embedded User is stored if no existing user matches.
 type Person struct {
 	User
+	Exported
 
 	// Origin is the user's external ID, such as slack:TEAM/USER. If it is set, the name is not used
 	// for matching.
@@ -48,6 +50,10 @@ type Placed struct {
 	// SameEmail is another user who already had the address that this one has just been given. Its ID
 	// is empty if there is none.
 	SameEmail User
+	// Doubt says why the user has not been matched with Candidate. After DoubtReused, PutPeople has stored nothing for the user.
+	Doubt     identity.Doubt
+	Candidate User
+	Activated bool // the account was inactive, because an earlier import was of another team
 }
 
 // PutUsers is like PutPeople, for users without an external origin.
@@ -99,13 +105,13 @@ func (d *Directory) PutPeople(ctx context.Context, p topology.Place, users []Per
 func (u *Person) check(field func(name string) string) error {
 	err := errors.Join(validateKey("id", string(u.ID)), validateKey("name", u.Name), validateText("display_name", u.DisplayName),
 		validateText("title", u.Profile.Title), validateText("time_zone", u.Profile.TimeZone), validateText("pronouns", u.Profile.Pronouns), validateText("phone", u.Profile.Phone),
-		validateKey(field("origin"), u.Origin), validateKey(field("email"), u.Email), u.checkRole(field))
+		validateKey(field("origin"), u.Origin), validateKey(field("email"), u.Email), validateKey(field("directory_id"), u.directoryID()), u.checkRole(field))
 	switch {
 	case err != nil:
 		return err
 	case u.Is != "" && u.Origin == "":
 		return problem.Field(field("user_id"), "can only be set together with origin")
-	case u.Origin != "" && teamOf(u.Origin) == "":
+	case u.Origin != "" && (teamOf(u.Origin) == "" || !isImportOrigin(u.Origin)), u.Origin == "" && u.Exported != Exported{}:
 		return problem.Field(field("origin"), "must have the form slack:TEAM/USER")
 	}
 	return nil
@@ -137,76 +143,56 @@ type userMatcher struct {
 	taken     map[string]bool              // whether each queried folded name is in use
 	origins   map[string]topology.UserID   // user by origin
 	addresses map[string][]topology.UserID // users by normalized email address
-	typed     map[identity]bool            // addresses that users entered themselves, which identify no one
-	teams     map[topology.UserID][]string // origin teams of the users matched by email address
+	typed     map[userLink]bool            // addresses that users entered themselves, which identify no one
 	counts    map[string]int               // last numeric suffix assigned to each folded name
 
+	otherTeams    []string
+	originsByUser map[topology.UserID][]string // of the candidates, with their directory IDs
+	provisioned   map[string]topology.UserID   // user by directory ID or LDAP login, as an origin
+	managed       map[topology.UserID]bool     // the candidates whom a directory has linked
+	hasAddress    map[topology.UserID]bool
+
+	activated  []User
 	isNew      map[topology.UserID]bool
 	added      []User
-	newOrigins []identity
-	newAddress []identity
-	vouched    []identity // the new addresses that are confirmed
+	newOrigins []userLink
+	newAddress []userLink
+	vouched    []userLink // the new addresses that are confirmed
 }
 
-// identity links an origin or an email address to a user.
-type identity struct {
+// userLink links an origin or an email address to a user.
+type userLink struct {
 	value string
 	user  topology.UserID
 }
 
-func scanIdentity(s scanner) (b identity, err error) {
+func scanUserLink(s scanner) (b userLink, err error) {
 	err = s.Scan(&b.value, &b.user)
 	return b, err
 }
 
 func newUserMatcher(ctx context.Context, tx *txn, p topology.Place, users []Person) (*userMatcher, error) {
 	c := &userMatcher{
-		tx: tx, p: p, users: map[topology.UserID]User{}, names: map[string]topology.UserID{}, taken: map[string]bool{},
-		origins: map[string]topology.UserID{}, addresses: map[string][]topology.UserID{}, teams: map[topology.UserID][]string{},
-		counts: map[string]int{}, isNew: map[topology.UserID]bool{},
+		tx: tx, p: p, users: map[topology.UserID]User{}, names: map[string]topology.UserID{}, taken: map[string]bool{}, origins: map[string]topology.UserID{},
+		addresses: map[string][]topology.UserID{}, counts: map[string]int{}, isNew: map[topology.UserID]bool{}, originsByUser: map[topology.UserID][]string{},
+		provisioned: map[string]topology.UserID{}, managed: map[topology.UserID]bool{}, hasAddress: map[topology.UserID]bool{},
 	}
-	var names, folded, origins, addresses, ids []string
+	var names, folded []string
 	for i := range users {
-		u := &users[i]
-		if u.Origin == "" {
+		if u := &users[i]; u.Origin == "" {
 			names = append(names, u.Name)
-			continue
-		}
-		origins = append(origins, u.Origin, erasedOrigin(p, u.Origin))
-		folded = append(folded, markup.Fold(u.Name), markup.Fold(numbered(u.Name, 2)))
-		if u.Is != "" {
-			ids = append(ids, string(u.Is))
-		}
-		if a := normalizeEmail(u.Email); a != "" {
-			addresses = append(addresses, a)
+		} else {
+			folded = append(folded, markup.Fold(u.Name), markup.Fold(numbered(u.Name, 2)))
 		}
 	}
-	known, err := selectIn(ctx, c, scanIdentity, `origin, person`, `origins`, `origin`, origins)
+	if err := c.loadOtherTeams(ctx, users); err != nil {
+		return nil, err
+	}
+	ids, err := c.loadCandidates(ctx, users)
 	if err != nil {
 		return nil, err
 	}
-	for _, b := range known {
-		c.origins[b.value] = b.user
-		ids = append(ids, string(b.user))
-	}
-	if known, err = selectIn(ctx, c, scanIdentity, `address, person`, `addresses`, `address`, addresses); err != nil {
-		return nil, err
-	}
-	var candidates []string
-	for _, b := range known {
-		c.addresses[b.value] = append(c.addresses[b.value], b.user)
-		candidates = append(candidates, string(b.user))
-	}
-	if known, err = selectIn(ctx, c, scanIdentity, `origin, person`, `origins`, `person`, candidates); err != nil {
-		return nil, err
-	}
-	for _, b := range known {
-		c.teams[b.user] = append(c.teams[b.user], teamOf(b.value))
-	}
-	if err := c.loadTyped(ctx, candidates); err != nil {
-		return nil, err
-	}
-	us, err := selectIn(ctx, c, scanUser, userColumns, `users`, `id`, append(ids, candidates...))
+	us, err := selectIn(ctx, c, scanUser, userColumns, `users`, `id`, ids)
 	if err != nil {
 		return nil, err
 	}
@@ -217,7 +203,48 @@ func newUserMatcher(ctx context.Context, tx *txn, p topology.Place, users []Pers
 	for _, u := range append(us, spelled...) {
 		c.users[u.ID], c.names[u.Name] = u, u.ID
 	}
-	return c, cmp.Or(c.loadHandles(ctx), c.loadTaken(ctx, folded))
+	return c, cmp.Or(c.loadOriginsOf(ctx, ids), c.loadAddressesOf(ctx, ids), c.loadHandles(ctx), c.loadTaken(ctx, folded))
+}
+
+// loadCandidates records who has the origins, directory IDs and addresses of the users, and returns their IDs.
+func (c *userMatcher) loadCandidates(ctx context.Context, users []Person) ([]string, error) {
+	ids, err := c.loadProvisioned(ctx, users)
+	if err != nil {
+		return nil, err
+	}
+	var origins, addresses []string
+	for i := range users {
+		u := &users[i]
+		if u.Origin == "" {
+			continue
+		}
+		for _, origin := range append(c.originsOf(u), u.directoryID()) {
+			if origin != "" {
+				origins = append(origins, origin, erasedOrigin(c.p, origin))
+			}
+		}
+		if u.ByName {
+			origins = append(origins, u.seenAs(u.hasLeft()))
+		}
+		if u.Is != "" {
+			ids = append(ids, string(u.Is))
+		}
+		if a := normalizeEmail(u.Email); a != "" {
+			addresses = append(addresses, a)
+		}
+	}
+	known, err := selectIn(ctx, c, scanUserLink, `origin, person`, `origins`, `origin`, origins)
+	if err != nil {
+		return nil, err
+	}
+	for _, b := range known {
+		c.origins[b.value], ids = b.user, append(ids, string(b.user))
+	}
+	known, err = selectIn(ctx, c, scanUserLink, `address, person`, `addresses`, `address`, addresses)
+	for _, b := range known {
+		c.addresses[b.value], ids = append(c.addresses[b.value], b.user), append(ids, string(b.user))
+	}
+	return ids, err
 }
 
 // loadHandles records the handles of user groups, which new users cannot have as names.
@@ -235,20 +262,17 @@ func selectIn[T any](ctx context.Context, c *userMatcher, scan func(scanner) (T,
 	return SelectIn(ctx, &AccountReader{c.tx, c.p}, scan, columns, table, column, values)
 }
 
-// loadTyped records the unverified addresses of the given users.
-func (c *userMatcher) loadTyped(ctx context.Context, users []string) error {
-	rows, err := selectIn(ctx, c, scanIdentity, `unverified_email, person`, `accounts`, `person`, users)
-	c.typed = collect.Set(rows)
+// loadAddressesOf records which of the given users have an address, and their unverified ones.
+func (c *userMatcher) loadAddressesOf(ctx context.Context, users []string) error {
+	rows, err := selectIn(ctx, c, scanUserLink, `unverified_email, person`, `accounts`, `person`, users)
+	if c.typed = collect.Set(rows); err != nil {
+		return err
+	}
+	rows, err = selectIn(ctx, c, scanUserLink, `address, person`, `addresses`, `person`, users)
+	for _, b := range rows {
+		c.hasAddress[b.user] = true
+	}
 	return err
-}
-
-// holders returns the users who have an address, other than those for whom it is unverified. It
-// trusts the address of a user who joined as an owner, as with the setup link: no shared link creates
-// an owner, and an owner can export every message anyway.
-func (c *userMatcher) holders(address string) []topology.UserID {
-	return slices.DeleteFunc(slices.Clone(c.addresses[address]), func(u topology.UserID) bool {
-		return c.typed[identity{address, u}] && (!c.users[u].Owner || c.users[u].RoleChanged != 0)
-	})
 }
 
 // loadTaken records which of the folded names are in use.
@@ -289,6 +313,9 @@ func (c *userMatcher) clearNewIDs(us []Placed) {
 		if c.isNew[us[i].ID] {
 			us[i].ID = ""
 		}
+		if c.isNew[us[i].Candidate.ID] {
+			us[i].Candidate.ID = ""
+		}
 	}
 }
 
@@ -303,28 +330,31 @@ func (c *userMatcher) match(ctx context.Context, i int, u *Person) (Placed, erro
 		}
 		return c.add(u), nil
 	}
-	if id, ok := c.origins[erasedOrigin(c.p, u.Origin)]; ok {
-		return Placed{User: c.users[id], Outcome: Found}, nil
-	}
-	if id, ok := c.origins[u.Origin]; ok && (u.Is == "" || u.Is == id) {
-		return Placed{User: c.users[id], Outcome: Found}, nil
-	}
-	if u.Is != "" {
+	earlier, known := c.users[c.earlierAccount(u)]
+	var d identity.Decision
+	switch doubted := known && c.mayBeAnother(u, earlier); {
+	case known && (earlier.Erased() || u.Is == earlier.ID && c.origins[u.Origin] == u.Is || u.Is == "" && !doubted):
+		return c.found(u, earlier), nil
+	case u.Is != "":
 		if mapped, ok := c.users[u.Is]; !ok || mapped.Erased() {
 			return Placed{}, problem.Field(fmt.Sprintf("users[%d].user_id", i), "is not a user of this workspace")
 		}
 		return c.join(u, u.Is), nil
+	case doubted && !u.Separate:
+		return Placed{User: earlier, Outcome: Found, Doubt: DoubtReused, Candidate: earlier}, nil
+	case !u.Separate:
+		d = c.decide(u)
 	}
-	if same := c.holders(normalizeEmail(u.Email)); len(same) == 1 && !slices.Contains(c.teams[same[0]], teamOf(u.Origin)) {
-		return c.join(u, same[0]), nil
+	if d.Matched() { // only an admin's mapping adds an address to an existing user
+		c.linkOrigins(u, d.Account)
+		return Placed{User: c.users[d.Account], Outcome: Joined}, nil
 	}
 	name, err := c.freeName(ctx, u.Name)
-	if err != nil {
-		return Placed{}, err
-	}
 	own := *u
 	own.Name = name
-	return c.add(&own), nil
+	out := c.add(&own)
+	out.Doubt, out.Candidate = d.Doubt, c.users[d.Account]
+	return out, err
 }
 
 func (c *userMatcher) add(u *Person) Placed {
@@ -343,21 +373,19 @@ func (c *userMatcher) join(u *Person, id topology.UserID) Placed {
 
 // linkIdentities associates u's origin and email address with the user id.
 func (c *userMatcher) linkIdentities(u *Person, id topology.UserID) {
-	if u.Origin != "" {
-		if _, moved := c.origins[u.Origin]; moved {
-			c.newOrigins = slices.DeleteFunc(c.newOrigins, func(b identity) bool { return b.value == u.Origin })
-		}
-		c.origins[u.Origin] = id
-		c.teams[id] = append(c.teams[id], teamOf(u.Origin))
-		c.newOrigins = append(c.newOrigins, identity{u.Origin, id})
-	}
-	if a := normalizeEmail(u.Email); a != "" && !slices.Contains(c.addresses[a], id) {
-		c.addresses[a] = append(c.addresses[a], id)
-		c.newAddress = append(c.newAddress, identity{a, id})
+	c.linkOrigins(u, id)
+	if a := normalizeEmail(u.Email); a != "" && !slices.Contains(c.addresses[a], id) && (!u.Separate || !c.isInUse(a)) {
+		c.addresses[a], c.hasAddress[id] = append(c.addresses[a], id), true
+		c.newAddress = append(c.newAddress, userLink{a, id})
 		if u.EmailConfirmed {
-			c.vouched = append(c.vouched, identity{a, id})
+			c.vouched = append(c.vouched, userLink{a, id})
 		}
 	}
+}
+
+// isInUse reports whether an active user has an address.
+func (c *userMatcher) isInUse(address string) bool {
+	return slices.ContainsFunc(c.addresses[address], func(id topology.UserID) bool { return !c.users[id].Inactive })
 }
 
 // freeName returns a name whose folded form is unused: the requested name, or that name with the
@@ -420,10 +448,10 @@ func (c *userMatcher) store(ctx context.Context) error {
 		return err
 	}
 	moves := ` ON CONFLICT (workspace, generation, origin) DO UPDATE SET person = excluded.person`
-	if err := c.insert(ctx, `origins (workspace, generation, origin, person)`, identityRows(c.newOrigins), moves); err != nil {
+	if err := c.insert(ctx, `origins (workspace, generation, origin, person)`, linkRows(c.newOrigins), moves); err != nil {
 		return err
 	}
-	addresses := identityRows(c.newAddress)
+	addresses := linkRows(c.newAddress)
 	for i, a := range c.newAddress {
 		addresses[i] = append(addresses[i], boolToInt(slices.Contains(c.vouched, a)))
 	}
@@ -438,13 +466,13 @@ func (c *userMatcher) store(ctx context.Context) error {
 	if err := insertAudit(ctx, c.tx, c.p, audit...); err != nil {
 		return err
 	}
-	if err := c.recordNewUsers(ctx); err != nil {
+	if err := cmp.Or(c.recordNewUsers(ctx), c.storeActivations(ctx)); err != nil {
 		return err
 	}
 	return joinDefaultChannels(ctx, c.tx, c.p, c.added, c.tx.now())
 }
 
-func identityRows(bs []identity) [][]any {
+func linkRows(bs []userLink) [][]any {
 	rows := make([][]any, len(bs))
 	for i, b := range bs {
 		rows[i] = []any{b.value, b.user}
