@@ -41,6 +41,7 @@ func schemaFields(s *chat.LDAPSchema) []schemaField {
 	return []schemaField{
 		{"user_filter", &s.UserFilter},
 		{"disabled_filter", &s.DisabledFilter},
+		{"guest_filter", &s.GuestFilter},
 		{"id_attribute", &s.IDAttribute},
 		{"login_attribute", &s.LoginAttribute},
 		{"email_attribute", &s.EmailAttribute},
@@ -66,7 +67,7 @@ func normalize(c *chat.LDAPConfig) error {
 		*v = strings.TrimSpace(*v)
 	}
 	c.Kind, c.IntervalSeconds = cmp.Or(c.Kind, chat.LDAPOpenLDAP), cmp.Or(c.IntervalSeconds, defaultIntervalSeconds)
-	_, err := parseURL(c.URL)
+	_, err := parseURLs(c.URL)
 	switch {
 	case err != nil:
 		return err
@@ -108,6 +109,23 @@ func normalizeSchema(s *chat.LDAPSchema) error {
 type endpoint struct {
 	host, address string
 	startTLS      bool
+}
+
+const maxServers = 4
+
+func parseURLs(list string) (servers []endpoint, _ error) {
+	urls := strings.Fields(strings.ReplaceAll(list, ",", " "))
+	if len(urls) == 0 || len(urls) > maxServers {
+		return nil, problem.Field("url", "must name 1 to %d servers, such as ldaps://dc1.example.com", maxServers)
+	}
+	for _, raw := range urls {
+		server, err := parseURL(raw)
+		if err != nil {
+			return nil, err
+		}
+		servers = append(servers, server)
+	}
+	return servers, nil
 }
 
 func parseURL(raw string) (endpoint, error) {

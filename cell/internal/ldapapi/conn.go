@@ -1,6 +1,7 @@
 package ldapapi
 
 import (
+	"cmp"
 	"context"
 	"crypto/tls"
 	"crypto/x509"
@@ -11,12 +12,14 @@ import (
 	ber "github.com/go-asn1-ber/asn1-ber"
 	"github.com/go-ldap/ldap/v3"
 
+	"parley/internal/problem"
 	"parley/internal/wire/chat"
 )
 
 const (
 	operationTimeout = time.Minute
-	pageSize         = 500 // OpenLDAP's default size limit, and half of Active Directory's
+	failoverTimeout  = 10 * time.Second // for the connection and the bind, if another server follows
+	pageSize         = 500              // OpenLDAP's default size limit, and half of Active Directory's
 	maxEntries       = 200_000
 	maxPages         = 10_000
 )
@@ -29,31 +32,62 @@ type conn struct {
 	transport   *limitedConn
 	maxResponse int64
 	close       func()
+
+	skipped string     // why an earlier server was not used
+	others  []endpoint // the later servers
 }
 
-// connect opens a connection that lasts until ctx is done or the caller closes it. With an error, it returns the step
-// that failed.
-func (s *Service) connect(ctx context.Context, config chat.LDAPConfig, password string, maxResponse int64) (c *conn, step string, err error) {
-	server, err := parseURL(config.URL)
+// connect opens a connection to the first server that accepts it, which lasts until ctx is done or the caller closes it.
+// Otherwise it returns the step at which the first server failed.
+func (s *Service) connect(ctx context.Context, config chat.LDAPConfig, password string, maxResponse int64) (_ *conn, step string, first error) {
+	servers, err := parseURLs(config.URL)
 	if err != nil {
 		return nil, chat.LDAPStepConnect, err
 	}
-	tcp, err := s.deps.Dialer.DialContext(ctx, "tcp", server.address)
+	for i, server := range servers {
+		c, failed, err := s.connectTo(ctx, server, len(servers)-i, config, password)
+		if err == nil {
+			c.maxResponse, c.others = maxResponse, servers[i+1:]
+			if first != nil {
+				c.skipped = problem.Show(first)
+			}
+			return c, "", nil
+		}
+		if len(servers) > 1 {
+			err = problem.Wrap(err, problem.Precond, "%s: %s", server.address, problem.Show(err))
+		}
+		if step, first = cmp.Or(step, failed), cmp.Or(first, err); ldap.IsErrorWithCode(err, ldap.LDAPResultInvalidCredentials) {
+			return nil, failed, err // more attempts could lock the bind account
+		}
+	}
+	return nil, step, first
+}
+
+// connectTo is like connect for one server, which shares the time until ctx's deadline with the given number of servers.
+func (s *Service) connectTo(ctx context.Context, server endpoint, servers int, config chat.LDAPConfig, password string) (c *conn, step string, err error) {
+	timeout := operationTimeout
+	if deadline, ok := ctx.Deadline(); ok && servers > 1 {
+		timeout = min(failoverTimeout, time.Until(deadline)/time.Duration(servers+1))
+	}
+	opening, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
+	tcp, err := s.deps.Dialer.DialContext(opening, "tcp", server.address)
 	if err != nil {
 		return nil, chat.LDAPStepConnect, explain("connect to the LDAP server", err)
 	}
+	defer context.AfterFunc(opening, func() { _ = tcp.Close() })()
 	stop := context.AfterFunc(ctx, func() { _ = tcp.Close() })
 	disconnect := func() { stop(); _ = tcp.Close() }
-	encrypted, err := handshake(ctx, tcp, server, config.CA)
+	encrypted, err := handshake(opening, tcp, server, config.CA)
 	if err != nil {
 		disconnect()
-		return nil, chat.LDAPStepTLS, explain("start TLS", err)
+		return nil, chat.LDAPStepTLS, explainHandshake(err)
 	}
 	transport := newLimitedConn(encrypted)
 	client := ldap.NewConn(transport, true)
 	client.Start()
 	c = &conn{
-		config: withDefaults(config), now: s.deps.Now(), client: client, transport: transport, maxResponse: maxResponse,
+		config: withDefaults(config), now: s.deps.Now(), client: client, transport: transport, maxResponse: maxSignInResponse,
 		close: func() { disconnect(); _ = client.Close() },
 	}
 	if err := c.bind(config.BindDN, password); err != nil {

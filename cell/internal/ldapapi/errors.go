@@ -24,6 +24,24 @@ func explain(what string, err error) error {
 	return problem.Wrap(err, problem.Precond, "cannot %s: %s", what, causeAndRemedy(err))
 }
 
+// explainHandshake is like explain for the start of TLS.
+func explainHandshake(err error) error {
+	if causeAndRemedy(err) != refusedOrBroken {
+		return explain("start TLS", err)
+	}
+	if _, ok := errors.AsType[tls.RecordHeaderError](err); ok {
+		return errServer("cannot start TLS: the server does not speak TLS on this port; use ldap:// for StartTLS, or the port of ldaps")
+	}
+	const ciphers = "the server must offer TLS 1.2 or later with an ECDHE cipher suite, because Parley does not use RSA key exchange"
+	if alert, ok := errors.AsType[*net.OpError](err); ok && alert.Op == "remote error" {
+		return problem.Wrap(err, problem.Precond, "the TLS handshake failed with %s; %s", quote(alert.Err.Error()), ciphers)
+	}
+	// Active Directory sends no alert. It resets the connection if it has no certificate or no common cipher suite.
+	return problem.Wrap(err, problem.Precond, "the TLS handshake failed: %s; also, %s", refusedOrBroken, ciphers)
+}
+
+const refusedOrBroken = "the connection was refused or broken; check that the server is running, and that the URL's scheme and port match (usually ldaps and 636, or ldap and 389)"
+
 func causeAndRemedy(err error) string {
 	if result := serverResult(err); result != nil {
 		return describeResult(result)
@@ -48,7 +66,7 @@ func causeAndRemedy(err error) string {
 	case errors.Is(err, errMalformed):
 		return "the response is not valid LDAP; check the URL's port"
 	}
-	return "the connection was refused or broken; check that the server is running, and that the URL's scheme and port match (usually ldaps and 636, or ldap and 389)"
+	return refusedOrBroken
 }
 
 // serverResult returns the result with which the server refused an operation, or nil for any other error.

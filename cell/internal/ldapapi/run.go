@@ -171,9 +171,13 @@ func (s *Service) synchronize(ctx context.Context, j *job) (chat.LDAPRun, error)
 	cancelReading()
 	stopIfSuperseded()
 	var report provision.Report
-	if err == nil && ctx.Err() == nil {
+	if len(snap.Users) > 0 && ctx.Err() == nil { // also after an error, for the disabled users
+		var syncErr error
 		options := provision.SyncOptions{DryRun: j.DryRun, Confirm: j.Confirm, Progress: func(_, _ int) { stopIfSuperseded() }}
-		report, err = s.deps.Provision.Sync(ctx, j.place, snap.Snapshot, options)
+		report, syncErr = s.deps.Provision.Sync(ctx, j.place, snap.Snapshot, options)
+		err = cmp.Or(syncErr, err)
+	} else {
+		report.Partial = true
 	}
 	err = cmp.Or(context.Cause(ctx), err)
 	return snap.result(report, err), err

@@ -72,6 +72,12 @@ func (s *Service) status(ctx context.Context, p topology.Place) (chat.LDAPStatus
 	return statusOf(st), err
 }
 
+// LastRuns returns a workspace's results, and whether it has settings and has enabled them. It needs no Service.
+func LastRuns(ctx context.Context, dir *directory.Cache, p topology.Place) (status chat.LDAPStatus, configured, enabled bool, _ error) {
+	st, err := (&Service{deps: Deps{Directory: dir}}).load(ctx, p)
+	return statusOf(st), st.version != "", st.config.Enabled, err
+}
+
 func statusOf(st state) chat.LDAPStatus {
 	if st.lastRun != nil { // a run that repeats the last result stores only its time
 		st.lastRun.FinishedTS = max(st.lastRun.FinishedTS, chat.Timestamp(st.finished))

@@ -39,6 +39,9 @@ func (s *Service) Authenticate(ctx context.Context, p topology.Place, login, pas
 		if err == nil && len(found) == 1 && found[0].Email != "" {
 			withAddress, err = c.findEnabled(equals(c.config.EmailAttribute, found[0].Email))
 		}
+		if err == nil && len(found) == 1 {
+			err = c.dropSharedAddresses(&found[0].User)
+		}
 		return found, err
 	})
 	if a.entry == nil {
@@ -54,6 +57,22 @@ func (s *Service) Authenticate(ctx context.Context, p topology.Place, login, pas
 		return "", err
 	}
 	return u.ID, nil
+}
+
+// dropSharedAddresses removes a user's further addresses if another entry has one of them.
+func (c *conn) dropSharedAddresses(u *provision.User) error {
+	if u.OtherEmails == "" {
+		return nil
+	}
+	var filter strings.Builder
+	for address := range strings.FieldsSeq(u.OtherEmails) {
+		filter.WriteString(equals(c.config.EmailAttribute, address))
+	}
+	holders, err := c.findEnabled("(|" + filter.String() + ")")
+	if len(holders) > 1 {
+		u.OtherEmails = ""
+	}
+	return err
 }
 
 // Verify implements accounts.LDAP.
@@ -156,13 +175,13 @@ func (c *conn) findByLogin(login string) (found []account, err error) {
 }
 
 func (c *conn) findEnabled(filter string) (found []account, err error) {
-	disabled, err := c.disabledIDs(filter)
+	flags, err := c.flagsOf(filter)
 	if err != nil {
 		return nil, err
 	}
 	entries, err := c.searchFirst(c.userSearch(filter), maxCandidates)
 	for _, e := range entries {
-		u, err := c.parseUser(e, disabled)
+		u, err := c.parseUser(e, flags)
 		if err != nil {
 			return nil, err
 		}

@@ -94,7 +94,9 @@ func TestSignIn_LastOwnerIsDisabledInTheDirectory(t *testing.T) {
 	f.join("olga", chat.RoleOwner)
 	f.sync(chat.LDAPSucceeded, chat.LDAPChanges{UsersCreated: 10, UsersLinked: 1})
 	f.server.set(staff(user("olga").set("employeetype", "disabled"))...)
-	f.want("skipped entries", f.sync(chat.LDAPSucceeded, chat.LDAPChanges{}).Skipped, 1)
+	if run := f.sync(chat.LDAPFailed, chat.LDAPChanges{}); !strings.Contains(encode(run), "cannot deactivate olga") {
+		t.Errorf("the run does not name the owner who stays active: %+v", run)
+	}
 	f.session(f.signIn("olga", localPassword))
 }
 

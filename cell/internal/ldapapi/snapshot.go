@@ -22,31 +22,40 @@ type snapshot struct {
 	dns      map[string]string // by external ID
 }
 
-// readSnapshot returns an error unless every search ran to its end and there is a user.
+// readSnapshot returns what it has read, and an error unless every search ran to its end and there is a user.
 func (s *Service) readSnapshot(ctx context.Context, st state) (*snapshot, error) {
-	snap := &snapshot{Snapshot: provision.Snapshot{Started: s.deps.Now()}, dns: map[string]string{}}
+	snap := &snapshot{Snapshot: provision.Snapshot{Started: s.deps.Now(), Truncated: true}, dns: map[string]string{}}
 	c, _, err := s.connect(ctx, st.config, st.password, maxSyncResponse)
 	if err != nil {
 		return snap, err
 	}
 	defer c.close()
-	if err = snap.readUsers(c); err == nil && st.config.GroupBaseDN != "" {
-		err = snap.readGroups(c)
+	err = snap.readUsers(c)
+	if snap.Truncated = err != nil; err == nil && st.config.GroupBaseDN != "" {
+		if err = snap.readGroups(c); err != nil {
+			snap.Groups = nil
+		}
 	}
 	snap.Complete = err == nil && snap.skipped == 0
 	return snap, err
 }
 
 func (s *snapshot) readUsers(c *conn) error {
-	disabled, err := c.disabledIDs("")
-	if err != nil {
-		return err
+	flags, err := c.flagsOf("")
+	if err == nil {
+		err = c.searchAll(c.userSearch(""), func(e *ldap.Entry) {
+			u, err := c.parseUser(e, flags)
+			_, seen := s.dns[u.ExternalID]
+			if s.accept(e.DN, u.ExternalID, err) || !u.Active && !seen && u.ExternalID != "" {
+				s.Users, s.dns[u.ExternalID] = append(s.Users, u), e.DN
+			}
+		})
 	}
-	err = c.searchAll(c.userSearch(""), func(e *ldap.Entry) {
-		if u, err := c.parseUser(e, disabled); s.accept(e.DN, u.ExternalID, err) {
-			s.Users = append(s.Users, u)
+	for id := range flags.disabled {
+		if _, seen := s.dns[id]; err != nil && !seen {
+			s.Users = append(s.Users, provision.User{ExternalID: id})
 		}
-	})
+	}
 	if err == nil && len(s.Users)+s.skipped == 0 {
 		return errEmpty("users", c.config.UserBaseDN)
 	}
@@ -96,6 +105,7 @@ func (s *snapshot) result(report provision.Report, err error) chat.LDAPRun {
 	n := report.Counts
 	run := chat.LDAPRun{
 		Outcome: chat.LDAPSucceeded, Users: len(s.Users), Groups: len(s.Groups), Skipped: s.skipped + n[provision.ActionConflict], Problems: s.problems,
+		Disabled: report.Disabled, Doubts: report.Doubts, Unmanaged: report.UnmanagedCount, UnmanagedNames: report.Unmanaged,
 		LDAPChanges: chat.LDAPChanges{
 			UsersCreated: n[provision.ActionCreate], UsersLinked: n[provision.ActionLink], UsersUpdated: n[provision.ActionUpdate],
 			UsersDeactivated: n[provision.ActionDeactivate], UsersReactivated: n[provision.ActionReactivate],
@@ -113,9 +123,11 @@ func (s *snapshot) result(report provision.Report, err error) chat.LDAPRun {
 	case err != nil:
 		run.Outcome, run.Error = chat.LDAPFailed, problem.Show(err)
 	case report.Partial:
-		run.Outcome, run.Error = chat.LDAPFailed, "some entries are invalid, so no user was deactivated; correct them or exclude them with the filter"
+		run.Outcome, run.Error = chat.LDAPFailed, "some entries are invalid, so users who are missing were not deactivated; correct the entries or exclude them with the filter"
 	case report.Confirmation != "":
 		run.Outcome, run.Confirmation = chat.LDAPNeedsConfirmation, report.Confirmation
+	case len(report.Refused) > 0:
+		run.Outcome, run.Error = chat.LDAPFailed, report.Refused[0]
 	}
 	return run
 }

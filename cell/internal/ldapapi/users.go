@@ -36,39 +36,59 @@ func (c *conn) userSearch(filters string) *ldap.SearchRequest {
 	return subtree(c.config.UserBaseDN, "(&"+c.config.UserFilter+filters+")", attributes...)
 }
 
-// disabledIDs returns the users who match the disabled filter and the given one. Negating the disabled filter instead
-// would match no user if the server does not know one of its attributes.
-func (c *conn) disabledIDs(filter string) (map[string]bool, error) {
-	ids := map[string]bool{}
-	if c.config.DisabledFilter == "" {
-		return ids, nil
+// flags holds the IDs of the users who match the disabled filter and the guest filter.
+type flags struct{ disabled, guests map[string]bool }
+
+// flagsOf returns the flags of the users who match a filter. Negating the disabled filter instead would match no user if
+// the server does not know one of its attributes.
+func (c *conn) flagsOf(filter string) (f flags, err error) {
+	if f.disabled, err = c.idsOf(filter, c.config.DisabledFilter); err == nil {
+		f.guests, err = c.idsOf(filter, c.config.GuestFilter)
 	}
-	return ids, c.searchAll(c.userSearch(filter+c.config.DisabledFilter), func(e *ldap.Entry) { ids[c.idOf(e)] = true })
+	return f, err
 }
 
-// parseUser returns an error if the entry lacks a required attribute.
-func (c *conn) parseUser(e *ldap.Entry, disabled map[string]bool) (provision.User, error) {
+func (c *conn) idsOf(filter, flag string) (map[string]bool, error) {
+	ids := map[string]bool{}
+	if flag == "" {
+		return ids, nil
+	}
+	return ids, c.searchAll(c.userSearch(filter+flag), func(e *ldap.Entry) { ids[c.idOf(e)] = true })
+}
+
+// parseUser returns an error if the entry lacks a required attribute. The user is then inactive only if the entry is disabled.
+func (c *conn) parseUser(e *ldap.Entry, f flags) (provision.User, error) {
 	u := provision.User{
 		ExternalID: c.idOf(e), UserName: textOf(e, c.config.LoginAttribute), Email: textOf(e, c.config.EmailAttribute),
 		DisplayName: cmp.Or(textOf(e, c.config.DisplayNameAttribute), textOf(e, "cn")),
 	}
-	switch u.Active = !disabled[u.ExternalID]; {
+	if all := e.GetEqualFoldAttributeValues(c.config.EmailAttribute); len(all) > 1 {
+		u.OtherEmails = strings.Join(all[1:min(len(all), maxCandidates)], " ")
+	}
+	enabled, err := c.isEnabled(e)
+	switch u.Active, u.Guest = enabled && !f.disabled[u.ExternalID], f.guests[u.ExternalID]; {
 	case u.ExternalID == "":
 		return u, errAttribute(e, c.config.IDAttribute)
 	case u.UserName == "":
 		return u, errAttribute(e, c.config.LoginAttribute)
-	case c.config.Kind != chat.LDAPActiveDirectory:
-		return u, nil
+	default:
+		return u, err
 	}
-	flags, err := strconv.ParseInt(textOf(e, accountControl), 10, 64)
+}
+
+// isEnabled applies the attributes of Active Directory.
+func (c *conn) isEnabled(e *ldap.Entry) (_ bool, err error) {
+	if c.config.Kind != chat.LDAPActiveDirectory {
+		return true, nil
+	}
+	control, err := strconv.ParseInt(textOf(e, accountControl), 10, 64)
 	if err != nil {
-		return u, errAttribute(e, accountControl)
+		control, err = 0, errAttribute(e, accountControl)
 	}
 	const accountDisable, ticksPerSecond, secondsFrom1601To1970 = 0x2, 10_000_000, 11_644_473_600
 	ticks, _ := strconv.ParseInt(textOf(e, accountExpires), 10, 64) // 0 means never
 	expired := ticks > 0 && ticks/ticksPerSecond-secondsFrom1601To1970 <= c.now.Unix()
-	u.Active = u.Active && flags&accountDisable == 0 && !expired
-	return u, nil
+	return control&accountDisable == 0 && !expired, err
 }
 
 func errAttribute(e *ldap.Entry, name string) error {

@@ -7,6 +7,7 @@ import (
 
 	"parley/cell/directory"
 	"parley/internal/topology"
+	"parley/internal/wire/chat"
 )
 
 // apply stores changes that were planned in the same transaction, and sets the times of their links.
@@ -18,9 +19,21 @@ func (w *writer) apply(ctx context.Context, changes ...*userChange) error {
 		if action == "" {
 			continue
 		}
+		if c.unlinked {
+			if err := w.updateStatus(ctx, c); err != nil {
+				return err
+			}
+			continue
+		}
+		c.link.modified = w.tx.Now().UnixMicro()
+		c.link.created = cmp.Or(c.link.created, c.link.modified)
+		err := w.makeRoom(ctx, c)
 		if action == ActionCreate {
 			created = append(created, c.newAccount())
-		} else if err := w.updateAccount(ctx, c); err != nil {
+		} else if err == nil {
+			err = w.updateAccount(ctx, c)
+		}
+		if err != nil {
 			return err
 		}
 		if c.old.link.user == "" {
@@ -28,8 +41,6 @@ func (w *writer) apply(ctx context.Context, changes ...*userChange) error {
 		} else if action == ActionUpdate {
 			audit = append(audit, w.auditEntry("provisioning.update", c.link.user))
 		}
-		c.link.modified = w.tx.Now().UnixMicro()
-		c.link.created = cmp.Or(c.link.created, c.link.modified)
 		if err := w.putLink(ctx, c.link); err != nil { // after the change of the status, which resets the column deactivated
 			return err
 		}
@@ -41,6 +52,32 @@ func (w *writer) apply(ctx context.Context, changes ...*userChange) error {
 	return w.tx.Accounts(func(t *directory.AccountTx) error { return t.Audit(ctx, audit...) })
 }
 
+// makeRoom takes the names that c needs from the leavers who have them.
+func (w *writer) makeRoom(ctx context.Context, c *userChange) error {
+	for _, l := range c.released {
+		l.deleted, l.sent.Attributes = true, ""
+		if err := cmp.Or(w.leaveGroups(ctx, l.user), w.putLink(ctx, l)); err != nil {
+			return err
+		}
+	}
+	if c.link.deleted && w.source == SCIM { // a synchronization handles groups itself
+		return w.leaveGroups(ctx, c.link.user)
+	}
+	if c.namesake == "" {
+		return nil
+	}
+	return w.giveUpName(ctx, c.namesake)
+}
+
+// leaveGroups removes a user from the source's groups.
+func (w *writer) leaveGroups(ctx context.Context, id topology.UserID) error {
+	groups, err := w.groups(ctx, hasMember, id)
+	for i := 0; i < len(groups) && err == nil; i++ {
+		_, err = w.tx.PutUserGroup(ctx, groups[i].ID, chat.UserGroupRequest{RemoveUserIDs: []topology.UserID{id}})
+	}
+	return err
+}
+
 func (w *writer) auditDetail() string { return strings.ToUpper(string(w.source)) }
 
 func (w *writer) auditEntry(action string, u topology.UserID) directory.AuditEntry {
@@ -48,7 +85,7 @@ func (w *writer) auditEntry(action string, u topology.UserID) directory.AuditEnt
 }
 
 func (c *userChange) newAccount() directory.Person {
-	u := directory.User{ID: c.link.user, Name: c.link.sent.accountName(), Inactive: !c.active}
+	u := directory.User{ID: c.link.user, Name: c.link.sent.accountName(), Inactive: !c.active, Guest: c.guest}
 	c.editProfile(&u)
 	return directory.Person{User: u, Email: c.link.address, EmailConfirmed: c.link.source.authenticates()}
 }
@@ -77,7 +114,7 @@ func (w *writer) updateAccount(ctx context.Context, c *userChange) error {
 	if c.inUse && c.active && w.source.authenticates() && w.deps.Accounts != nil {
 		w.after = append(w.after, func() { w.deps.Accounts.DirectoryLinked(ctx, w.place, edited.ID) })
 	}
-	return w.updateStatus(ctx, c.old.account, c.active)
+	return w.updateStatus(ctx, c)
 }
 
 func (w *writer) updateAddress(ctx context.Context, c *userChange) error {
@@ -99,15 +136,23 @@ func (w *writer) updateAddress(ctx context.Context, c *userChange) error {
 	}
 }
 
-func (w *writer) updateStatus(ctx context.Context, a directory.User, active bool) error {
-	if active != a.Inactive {
+func (w *writer) updateStatus(ctx context.Context, c *userChange) error {
+	a := c.old.account
+	if c.active != a.Inactive {
 		return nil
 	}
 	status := directory.Deactivate
-	if active {
+	if c.active {
 		status = directory.Restore
 	}
-	if _, err := w.tx.ChangeStatus(ctx, a.ID, status, w.auditDetail()); err != nil || !active || a.Guest {
+	changed, err := w.tx.ChangeStatus(ctx, a.ID, status, w.auditDetail())
+	if c.link.modified = changed.SignedOut; err != nil || !c.active { // see planNewID
+		return err
+	}
+	if strings.Contains(a.Name, formerSuffix) {
+		err = w.tx.Rename(ctx, a.ID, c.link.sent.accountName())
+	}
+	if err != nil || a.Guest {
 		return err
 	}
 	w.joined = true

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"parley/cell/directory"
+	"parley/cell/internal/identity"
 	"parley/internal/collect"
 	"parley/internal/mailaddr"
 	"parley/internal/problem"
@@ -46,11 +47,15 @@ func (s *Service) FindUsers(ctx context.Context, p topology.Place, key Key, valu
 		if links = slices.DeleteFunc(links, func(l link) bool { return l.deleted }); len(links) > 0 || key == ByExternalID {
 			return records(r.withAccounts(ctx, links))
 		}
-		accounts, err := planner{reader: r}.candidates(ctx, User{}, address)
+		candidates, _, err := planner{reader: r}.candidates(ctx, directory.Evidence{Addresses: []string{address}})
 		if err != nil {
 			return nil, err
 		}
-		us := collect.Map(accounts, func(a directory.Account) topology.UserID { return a.ID })
+		candidates = slices.DeleteFunc(candidates, func(c identity.Candidate) bool { return c.Taken })
+		if slices.ContainsFunc(candidates, func(c identity.Candidate) bool { return !c.Inactive }) {
+			candidates = slices.DeleteFunc(candidates, func(c identity.Candidate) bool { return c.Inactive })
+		}
+		us := collect.Map(candidates, func(c identity.Candidate) topology.UserID { return c.ID })
 		return records(r.users(ctx, us))
 	})
 }

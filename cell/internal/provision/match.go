@@ -3,75 +3,90 @@ package provision
 import (
 	"context"
 	"slices"
+	"strings"
 
 	"parley/cell/directory"
-	"parley/internal/mailaddr"
+	"parley/cell/internal/identity"
+	"parley/internal/problem"
+	"parley/internal/topology"
+	"parley/internal/wire/markup"
 )
 
-// match returns the account that a new entry gets because of its address, or the zero value if it needs a new account.
-func (p planner) match(ctx context.Context, u User) (directory.Account, error) {
-	address := u.address()
-	candidates, err := p.candidates(ctx, u, address)
-	if err != nil || len(candidates) == 0 {
-		return directory.Account{}, err
-	}
-	if len(candidates) > 1 {
-		return directory.Account{}, errTaken("email", "several accounts have the address "+address+"; remove it from all but one")
-	}
-	return candidates[0], p.checkLinkable(ctx, candidates[0], address, u.Active)
+// match is the result of looking for a new entry's account.
+type match struct {
+	identity.Decision
+
+	account directory.Account // of the Decision
+	sameID  bool
+	// namesake is a leaver who had the entry's address, and whose account has the name that the entry's would get.
+	namesake topology.UserID
 }
 
-// candidates returns the unlinked accounts with an address: the active ones, or else the deactivated ones.
-func (p planner) candidates(ctx context.Context, u User, address string) ([]directory.Account, error) {
-	if address == "" {
-		return nil, nil
+func (s Source) originPrefix() string {
+	if s == LDAP {
+		return identity.LDAPPrefix
 	}
-	holders, err := p.AccountsByEmail(ctx, address)
-	if err != nil {
-		return nil, err
-	}
-	var active, inactive []directory.Account
-	for _, a := range holders {
-		l, err := first(linksBy(ctx, p.reader, `person`, a.ID))
-		switch {
-		case err != nil:
-			return nil, err
-		case a.Inactive || p.leaving[a.ID]:
-			if l.user == "" { // a reassigned address does not inherit a linked account
-				inactive = append(inactive, a)
-			}
-		case l.user == "", l.deleted && !p.source.authenticates(): // an admin has restored the account since its deletion
-			active = append(active, a)
-		case u.Active:
-			return nil, errTaken("email", "the user "+a.Name+" has the address "+address+" and is linked to another directory entry; change one entry's address")
-		}
-	}
-	if len(active) > 0 {
-		return active, nil
-	}
-	return inactive, nil
+	return identity.ProviderPrefix
 }
 
-// checkLinkable returns Conflict unless an address is sufficient evidence that an entry and an account are the same user.
-func (p planner) checkLinkable(ctx context.Context, a directory.Account, address string, active bool) error {
-	if a.Inactive && active {
-		return errTaken("email", "the deactivated user "+a.Name+" has the address "+address+"; restore that user if it is the same person, and otherwise remove the address")
+func (p planner) evidenceOf(u User) directory.Evidence {
+	e := directory.Evidence{Addresses: u.addresses(), ID: identity.Origin(p.source.originPrefix(), u.ExternalID)}
+	if p.source == LDAP {
+		e.Login = identity.Origin(identity.LDAPPrefix, u.UserName)
 	}
-	entered := a.UnverifiedEmail != "" && mailaddr.Normalize(a.UnverifiedEmail) == address
-	// A SCIM link is no credential, but a user must not get another's name and groups by entering their address.
-	trusted := !entered || !active || a.Owner
-	if p.source.authenticates() {
-		addresses, err := p.Addresses(ctx, a.ID)
-		if err != nil {
-			return err
+	return e
+}
+
+// match applies package identity to an entry. If only is set, it ignores all other accounts.
+func (p planner) match(ctx context.Context, u User, e directory.Evidence, only topology.UserID) (m match, _ error) {
+	candidates, accounts, err := p.candidates(ctx, e)
+	candidates = slices.DeleteFunc(candidates, func(c identity.Candidate) bool { return only != "" && c.ID != only })
+	m.Decision = identity.Decide(identity.Claim{Inactive: !u.Active, Credential: p.source.authenticates()}, candidates)
+	m.account = accounts[m.Account]
+	for _, c := range candidates {
+		m.sameID = m.sameID || c.ID == m.Account && c.SameID
+		if c.Inactive && (c.Taken || c.OtherID) && markup.Fold(accounts[c.ID].Name) == u.accountName() {
+			m.namesake = c.ID
 		}
-		trusted = !isInUse(a) || !entered && slices.Contains(addresses, directory.Address{User: a.ID, Email: address, Confirmed: true})
 	}
-	if !trusted {
-		return errTaken("email", "the user "+a.Name+" has not confirmed the address "+address+
-			"; they can confirm it in their preferences, or an operator can with `parley user email --confirmed`")
+	return m, err
+}
+
+func (p planner) candidates(ctx context.Context, e directory.Evidence) ([]identity.Candidate, map[topology.UserID]directory.Account, error) {
+	candidates, accounts, err := p.Candidates(ctx, e)
+	for i := 0; i < len(candidates) && err == nil; i++ {
+		c := &candidates[i]
+		var l link
+		l, err = first(linksBy(ctx, p.reader, `person`, c.ID))
+		c.Taken, c.Inactive = l.user != "", c.Inactive || p.leaving[c.ID]
 	}
-	return nil
+	return candidates, accounts, err
+}
+
+// errErased is the cause of the refusal of an erased user's entry. No report may name that entry.
+var errErased = problem.New(problem.Conflict, "this entry belongs to an erased user; remove it from the directory, or run `parley directory separate` "+
+	"with that user's ID to allow a new account")
+
+func (p planner) checkNotErased(ctx context.Context, u User) error {
+	erased, err := p.IsErased(ctx, identity.Origin(p.source.originPrefix(), u.ExternalID))
+	if erased {
+		return errErased
+	}
+	return err
+}
+
+// formerSuffix ends the name of a leaver whose name another person has taken.
+const formerSuffix = "-former"
+
+// giveUpName renames a deactivated account, so that a new one can have its name.
+func (w *writer) giveUpName(ctx context.Context, id topology.UserID) error {
+	a, err := w.Account(ctx, id)
+	if err != nil || !a.Inactive || a.Erased() || strings.Contains(a.Name, formerSuffix) {
+		return err
+	}
+	const maxRunes = 60
+	name := []rune(a.Name)
+	return w.tx.Rename(ctx, id, string(name[:min(len(name), maxRunes)])+formerSuffix)
 }
 
 func isInUse(a directory.Account) bool { return a.Password != "" || a.HasSSO || a.HasSessions }

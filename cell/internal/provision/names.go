@@ -2,6 +2,7 @@ package provision
 
 import (
 	"cmp"
+	"slices"
 	"strings"
 	"unicode"
 	"unicode/utf8"
@@ -52,6 +53,17 @@ func (u User) address() string {
 		return address
 	}
 	return ""
+}
+
+// addresses returns the valid ones of all the user's addresses.
+func (u User) addresses() (all []string) {
+	const limit = 20
+	for _, text := range append([]string{u.address()}, strings.Fields(u.OtherEmails)...) {
+		if address, ok := mailaddr.ParseExact(text); ok && len(all) < limit && !slices.Contains(all, address) {
+			all = append(all, address)
+		}
+	}
+	return all
 }
 
 // accountName derives a user name from a login such as ann, ann@example.com or EXAMPLE\ann.

@@ -6,9 +6,11 @@ import (
 	"slices"
 
 	"parley/cell/directory"
+	"parley/cell/internal/identity"
 	"parley/internal/ids"
 	"parley/internal/problem"
 	"parley/internal/topology"
+	"parley/internal/wire/chat"
 )
 
 // planner decides what an entry changes. It only reads.
@@ -26,9 +28,17 @@ type userChange struct {
 	active  bool // the account's status afterwards
 	inUse   bool // the account is being linked, and a user has signed in to it
 	address addressChange
+	guest   bool // the role of a new account
+	// unlinked means that the account is only deactivated. An address does not prove that it is a disabled entry's.
+	unlinked bool
+	namesake topology.UserID // a leaver who gives up the account's name
+	released []link          // of the leavers who give up the entry's user name
+	doubts   []chat.DirectoryDoubt
 
 	// These explain a part that is left out. A refusal fails a SCIM request, and a warning only appears in a report.
 	refusal, warning error
+	// failure fails a SCIM request after the change has been stored.
+	failure error
 }
 
 type addressChange int
@@ -50,6 +60,7 @@ func (c *userChange) action() Action {
 		return ActionDeactivate
 	case c.active && c.old.account.Inactive:
 		return ActionReactivate
+	case c.unlinked:
 	case c.old.link.user == "":
 		return ActionLink
 	case c.link != c.old.link:
@@ -63,27 +74,52 @@ func (p planner) planEntry(ctx context.Context, old linked, u User) (userChange,
 	if old.link.user != "" {
 		return p.planUpdate(ctx, old, u)
 	}
-	a, err := p.match(ctx, u)
+	if err := p.checkNotErased(ctx, u); err != nil {
+		return userChange{}, err
+	}
+	m, err := p.match(ctx, u, p.evidenceOf(u), "")
 	if err != nil {
 		return userChange{}, err
 	}
-	c, err := p.planUpdate(ctx, linked{account: a.User}, u)
-	c.inUse = isInUse(a)
+	if !u.Active && (m.Doubt == identity.Taken || m.Doubt != "" && m.account.Inactive) { // the entry concerns no active account
+		m = match{}
+	}
+	return p.planMatch(ctx, m, u)
+}
+
+// planMatch plans to give an entry the account that it matches, or a new one.
+func (p planner) planMatch(ctx context.Context, m match, u User) (userChange, error) {
+	switch {
+	case m.Doubt == identity.Former && p.source.authenticates():
+		c := userChange{old: linked{account: m.account.User}, link: link{user: m.Account}, unlinked: true}
+		err := p.planStatus(ctx, &c)
+		return c, err
+	case m.Doubt != "" && m.Doubt != identity.Former: // SCIM must respond with the account that it has deactivated
+		return userChange{}, p.source.errDoubt(m.Doubt, u, m.account.User)
+	}
+	importedAsLeaver := m.sameID && m.account.Inactive && m.account.SignedOut == 0
+	c, err := p.planUpdate(ctx, linked{link{deactivated: importedAsLeaver}, m.account.User}, u)
+	if c.inUse = isInUse(m.account); m.Account == "" {
+		c.namesake = m.namesake
+	}
 	return c, err
 }
 
 // planUpdate plans to give an account, or a new one, the values of an entry.
 func (p planner) planUpdate(ctx context.Context, old linked, u User) (userChange, error) {
-	c := userChange{old: old, link: old.link, active: u.Active}
+	c := userChange{old: old, link: old.link, active: u.Active, guest: u.Guest}
 	l := &c.link
 	l.sent, l.user, l.source, l.address, l.deleted = u, old.account.ID, p.source, u.address(), false
-	l.sent.Active = false
+	l.sent.Active, l.sent.Guest, l.sent.OtherEmails = false, false, ""
 	if l.user == "" {
 		l.user, l.deactivated = topology.UserID(ids.New(ids.User)), !u.Active
 		return c, nil
 	}
 	if err := p.planStatus(ctx, &c); err != nil {
 		return c, err
+	}
+	if u.Guest && c.active && !old.account.Guest {
+		c.doubts = append(c.doubts, p.source.newDoubt(chat.DoubtGuest, u, old.account))
 	}
 	err := p.planAddress(ctx, &c)
 	return c, err
@@ -130,7 +166,7 @@ func (p planner) checkNotLastOwner(ctx context.Context, a directory.User) error 
 	if err != nil || slices.ContainsFunc(owners, func(u topology.UserID) bool { return u != a.ID && !p.leaving[u] }) {
 		return err
 	}
-	return problem.New(problem.Conflict, "cannot deactivate %s, who is the workspace's last active owner; make another active user an owner first", a.Name)
+	return problem.Wrap(refusedError{a.ID}, problem.Conflict, "cannot deactivate %s, who is the workspace's last active owner; make another active user an owner first", a.Name)
 }
 
 // planAddress decides what happens to the account's address if the entry's has changed.

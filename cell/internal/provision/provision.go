@@ -12,6 +12,7 @@ import (
 	"parley/cell/directory"
 	"parley/cell/router"
 	"parley/internal/topology"
+	"parley/internal/wire/chat"
 )
 
 // Source is a kind of external directory. The values are stored.
@@ -67,6 +68,8 @@ type User struct {
 	ExternalID  string // unique and case-sensitive; printable text, so encode a binary ID; optional for SCIM
 	UserName    string // required; for SCIM, unique in any letter case; the account's name is derived from it once
 	Email       string // defaults to UserName if that is an address; the account ignores an invalid one
+	OtherEmails string // separated by spaces; they only find an existing account, and are not stored
+	Guest       bool   // the role of a new account; not stored
 	DisplayName string
 	Title       string
 	Active      bool   // in a UserRecord, the account's actual status
@@ -120,8 +123,10 @@ type Snapshot struct {
 	Users  []User
 	Groups []SnapshotGroup // if it is empty, the run changes no group
 	// Complete states that every search succeeded and none was truncated. Otherwise, and if Users is empty, the run
-	// deactivates nobody and removes no group or member.
+	// deactivates only the users who are listed as inactive, and removes no group or member.
 	Complete bool
+	// Truncated states that the search for users failed. The run then only deactivates linked users who are listed as inactive.
+	Truncated bool
 	// Started is when the first search began. The run skips users whom the source has changed since, as at a sign-in.
 	Started time.Time
 }
@@ -169,11 +174,18 @@ type Item struct {
 // Report describes what a synchronization did, or what it would do if Applied is false.
 type Report struct {
 	Applied   bool // false for a dry run, and for a run that stopped for confirmation
-	Partial   bool // the snapshot was empty or incomplete, so nobody was deactivated
+	Partial   bool // the snapshot was empty or incomplete, so missing users were not deactivated
 	Unchanged int  // users
 	Counts    map[Action]int
 	Items     []Item
-	// Confirmation is set if the run would deactivate more than a fifth of the source's active users and was not confirmed.
+	// Confirmation is set if more than a fifth of the source's active users are missing and the run was not confirmed.
 	// It is valid only for exactly those users.
 	Confirmation string
+	// Disabled names the first users whom a run deactivated before it stopped for confirmation. Counts omits them.
+	Disabled []string
+
+	Refused        []string // why users were not deactivated
+	Doubts         []chat.DirectoryDoubt
+	Unmanaged      []string // the names of the first active users whom no source has linked
+	UnmanagedCount int
 }

@@ -7,12 +7,13 @@ import (
 	"encoding/hex"
 	"errors"
 	"fmt"
-	"maps"
 	"slices"
+	"strings"
 
 	"parley/cell/directory"
 	"parley/internal/problem"
 	"parley/internal/topology"
+	"parley/internal/wire/chat"
 )
 
 const (
@@ -20,7 +21,7 @@ const (
 	// These bound how long a transaction holds the workspace's write lock. New users share most of their statements.
 	createBatchSize = 100
 	updateBatchSize = 25
-	// A run needs confirmation if it deactivates more than one in confirmationRatio of the source's active users.
+	// A run needs confirmation if more than one in confirmationRatio of the source's active users are missing.
 	confirmationRatio = 5
 )
 
@@ -35,6 +36,7 @@ type syncRun struct {
 	users   map[string]topology.UserID // by external ID; until the plan is applied, new users have provisional IDs
 	active  int                        // active accounts that the source has linked or will link
 	leaving map[topology.UserID]bool   // the users whom the plan deactivates
+	missing []topology.UserID          // those of them whom the snapshot lacks
 	steps   []step
 }
 
@@ -59,12 +61,14 @@ func (s *Service) Sync(ctx context.Context, p topology.Place, snapshot Snapshot,
 	if confirmation := run.confirmation(); confirmation != o.Confirm {
 		run.report.Confirmation = confirmation
 	}
-	if run.report.Applied = !o.DryRun && run.report.Confirmation == ""; run.report.Applied {
-		err = run.applyUsers(ctx, o.Progress)
-	} else {
-		for _, st := range run.steps {
-			run.record(st.action, st.entry.UserName, "")
-		}
+	run.report.Applied = !o.DryRun && run.report.Confirmation == ""
+	switch {
+	case run.report.Applied:
+		err = run.applyUsers(ctx, run.steps, o.Progress)
+	case o.DryRun:
+		run.recordPlan()
+	default:
+		err = run.applyDisabled(ctx, o.Progress)
 	}
 	if err == nil {
 		err = run.syncGroups(ctx)
@@ -72,12 +76,35 @@ func (s *Service) Sync(ctx context.Context, p topology.Place, snapshot Snapshot,
 	return run.report, err
 }
 
-// confirmation returns a digest of the users to deactivate, or "" if they are few enough.
+func (run *syncRun) recordPlan() {
+	for _, st := range run.steps {
+		run.record(st.action, st.entry.UserName, "")
+	}
+}
+
+// applyDisabled deactivates the users whose entries are disabled, which needs no confirmation, and reports the rest of the plan.
+func (run *syncRun) applyDisabled(ctx context.Context, progress func(done, total int)) error {
+	isDisabled := func(st step) bool { return st.action == ActionDeactivate && !st.missing }
+	err := run.applyUsers(ctx, slices.DeleteFunc(slices.Clone(run.steps), func(st step) bool { return !isDisabled(st) }), progress)
+	r := &run.report
+	r.Items = slices.DeleteFunc(r.Items, func(item Item) bool {
+		if item.Action == ActionDeactivate {
+			r.Disabled = append(r.Disabled, item.Name)
+		}
+		return item.Action == ActionDeactivate
+	})
+	delete(r.Counts, ActionDeactivate)
+	run.steps = slices.DeleteFunc(run.steps, isDisabled)
+	run.recordPlan()
+	return err
+}
+
+// confirmation returns a digest of the missing users, or "" if they are few enough.
 func (run *syncRun) confirmation() string {
-	if len(run.leaving)*confirmationRatio <= run.active {
+	if len(run.missing)*confirmationRatio <= run.active {
 		return ""
 	}
-	sum := sha256.Sum256(fmt.Append(nil, slices.Sorted(maps.Keys(run.leaving))))
+	sum := sha256.Sum256(fmt.Append(nil, slices.Sorted(slices.Values(run.missing))))
 	return hex.EncodeToString(sum[:12])
 }
 
@@ -91,7 +118,10 @@ func (run *syncRun) planUsers(ctx context.Context) error {
 			return err
 		}
 	}
-	return nil
+	if run.snapshot.Truncated {
+		return nil
+	}
+	return run.reviewUnmanaged(ctx)
 }
 
 // loadLinks returns all linked accounts by external ID.
@@ -121,20 +151,27 @@ func (run *syncRun) loadLinks(ctx context.Context) (map[string]*linked, error) {
 // candidateSteps returns the usable and the missing entries. Deactivations come first, because they are urgent and release
 // addresses, and new entries come last.
 func (run *syncRun) candidateSteps(known map[string]*linked) []step {
-	entries, addresses := run.entries, map[string]int{}
+	entries, addresses, primaries := run.entries, map[string]int{}, map[string]int{}
 	for _, u := range run.snapshot.Users {
 		entries[u.ExternalID]++
-		if address := u.address(); address != "" && u.Active {
-			addresses[address]++
+		for _, address := range u.addresses() {
+			addresses[address] += bit(u.Active)
+			primaries[address] += bit(u.Active && address == u.address())
 		}
 		// An entry without an ID may be that of any missing user.
 		run.report.Partial = run.report.Partial || checkID(u.ExternalID) != nil
 	}
-	inactive := missingSteps(known, entries)
-	var existing, added []step
+	var inactive, existing, added []step
+	if !run.report.Partial {
+		inactive = missingSteps(known, entries)
+	}
 	for _, u := range run.snapshot.Users {
 		old, invalid := known[u.ExternalID], cmp.Or(checkID(u.ExternalID), u.check())
+		if old == nil { // an address that another entry has too identifies nobody
+			u.OtherEmails = strings.Join(slices.DeleteFunc(u.addresses(), func(a string) bool { return addresses[a] > bit(u.Active) }), " ")
+		}
 		switch {
+		case run.snapshot.Truncated && (old == nil || u.Active):
 		case invalid != nil && old != nil && !u.Active: // a bad value must not prevent a deactivation
 			inactive = append(inactive, step{entry: old.link.sent})
 		case invalid != nil:
@@ -146,14 +183,11 @@ func (run *syncRun) candidateSteps(known map[string]*linked) []step {
 		case old != nil, !u.Active && addresses[u.address()] == 0:
 			inactive = append(inactive, step{entry: u})
 		case !u.Active: // its address now belongs to another entry
-		case addresses[u.address()] > 1:
+		case primaries[u.address()] > 1:
 			run.record(ActionConflict, u.UserName, "several entries have the address "+u.address()+"; give each its own, or exclude all but one")
 		default:
 			added = append(added, step{entry: u})
 		}
-	}
-	if run.report.Partial {
-		inactive = nil
 	}
 	return slices.Concat(inactive, existing, added)
 }
@@ -178,16 +212,24 @@ func (run *syncRun) planStep(ctx context.Context, old *linked, st step) error {
 	}
 	conflict := cmp.Or(c.refusal, c.warning)
 	run.recordConflict(st.entry.UserName, conflict)
+	run.recordDoubts(doubtsOf(&c, c.refusal)...)
+	if _, refused := errors.AsType[refusedError](conflict); refused {
+		run.report.Refused = append(run.report.Refused, problem.Show(conflict))
+	}
 	if st.action = c.action(); st.action == "" || run.leaving[c.link.user] {
 		run.report.Unchanged += bit(old != nil && !st.missing && conflict == nil)
 		return nil
 	}
 	if st.action == ActionDeactivate {
-		run.leaving[c.link.user] = true
+		if run.leaving[c.link.user] = true; st.missing {
+			run.missing = append(run.missing, c.link.user)
+		}
 	}
 	run.active += bit(old == nil && st.action != ActionCreate && !c.old.account.Inactive)
-	run.users[st.entry.ExternalID] = c.link.user
 	run.steps = append(run.steps, st)
+	if !c.unlinked {
+		run.users[st.entry.ExternalID] = c.link.user
+	}
 	return nil
 }
 
@@ -200,6 +242,9 @@ func (run *syncRun) decide(ctx context.Context, p planner, old linked, st step) 
 		return p.planDelete(ctx, old)
 	}
 	c, err := p.planEntry(ctx, old, st.entry)
+	if errors.Is(err, errErased) && !st.entry.Active {
+		return userChange{}, nil
+	}
 	if problem.Is(err, problem.Conflict) {
 		return userChange{refusal: err}, nil
 	}
@@ -209,9 +254,9 @@ func (run *syncRun) decide(ctx context.Context, p planner, old linked, st step) 
 	return c, err
 }
 
-func (run *syncRun) applyUsers(ctx context.Context, progress func(done, total int)) error {
-	for done := 0; done < len(run.steps); {
-		batch := run.steps[done:min(done+createBatchSize, len(run.steps))]
+func (run *syncRun) applyUsers(ctx context.Context, steps []step, progress func(done, total int)) error {
+	for done := 0; done < len(steps); {
+		batch := steps[done:min(done+createBatchSize, len(steps))]
 		if slices.ContainsFunc(batch, func(st step) bool { return st.action != ActionCreate }) {
 			batch = batch[:min(updateBatchSize, len(batch))]
 		}
@@ -223,7 +268,7 @@ func (run *syncRun) applyUsers(ctx context.Context, progress func(done, total in
 			run.recordApplied(st, &changes[i])
 		}
 		if done += len(batch); progress != nil {
-			progress(done, len(run.steps))
+			progress(done, len(steps))
 		}
 	}
 	return nil
@@ -260,7 +305,7 @@ func (run *syncRun) applyBatch(ctx context.Context, w *writer, batch []step, cha
 }
 
 func (run *syncRun) recordApplied(st step, c *userChange) {
-	if c.link.user != "" {
+	if c.link.user != "" && !c.unlinked {
 		run.users[st.entry.ExternalID] = c.link.user
 	} else {
 		delete(run.users, st.entry.ExternalID)
@@ -281,6 +326,9 @@ func (run *syncRun) record(action Action, name, detail string) {
 
 // recordConflict adds a conflict to the report unless err is nil.
 func (run *syncRun) recordConflict(name string, err error) {
+	if errors.Is(err, errErased) {
+		name = chat.ErasedDisplayName
+	}
 	if e, ok := errors.AsType[*problem.Error](err); ok {
 		run.record(ActionConflict, name, e.Msg)
 	}

@@ -44,10 +44,9 @@ func TestSync_FollowsChanges(t *testing.T) {
 	f.writesNothing(func() { f.sync(us, counts{ActionConflict: 1}) })
 }
 
-func TestSync_AnEmptyPartialOrStaleSnapshotDeactivatesNobody(t *testing.T) {
+func TestSync_AnEmptyPartialOrStaleSnapshotDeactivatesNoMissingUser(t *testing.T) {
 	f, us, before := newFixture(t, LDAP), entries(10), time.Now().Add(-time.Hour)
 	f.sync(us, counts{ActionCreate: 10})
-	us[0].Active = false
 	f.writesNothing(func() {
 		f.sync(nil, nil)
 		f.syncWith(Snapshot{Users: us[:9]}, SyncOptions{}, nil)
@@ -55,6 +54,20 @@ func TestSync_AnEmptyPartialOrStaleSnapshotDeactivatesNobody(t *testing.T) {
 		us[9].ExternalID = ""
 		f.sync(us, counts{ActionConflict: 1})
 	})
+}
+
+func TestSync_ADisabledEntryNeedsNeitherACompleteRunNorConfirmation(t *testing.T) {
+	f, us := newFixture(t, LDAP), entries(10)
+	f.sync(us, counts{ActionCreate: 10})
+	us[0].Active = false
+	f.syncWith(Snapshot{Users: []User{us[0], entry("new")}, Truncated: true}, SyncOptions{}, counts{ActionDeactivate: 1})
+	us[1].Active = false
+	f.syncWith(Snapshot{Users: us[:5]}, SyncOptions{}, counts{ActionDeactivate: 1})
+	us[2].Active = false
+	r := f.syncWith(Snapshot{Users: us[:5], Complete: true}, SyncOptions{}, counts{ActionDeactivate: 5})
+	if r.Confirmation == "" || !slices.Equal(r.Disabled, []string{"u2"}) || f.find("u2").Active || !f.find("u9").Active {
+		t.Errorf("got %+v", r)
+	}
 }
 
 func TestSync_ConfirmationIsBoundToTheUsers(t *testing.T) {

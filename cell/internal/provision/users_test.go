@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"parley/cell/directory"
+	"parley/internal/collect"
 	"parley/internal/problem"
 	"parley/internal/topology"
 	"parley/internal/wire/chat"
@@ -181,17 +182,48 @@ func TestUnlink_LetsAnotherEntryLinkTheAccount(t *testing.T) {
 	}
 }
 
-func TestPutUser_GivesAnErasedUserANewAccount(t *testing.T) {
+func TestPutUser_RefusesAnErasedUserUntilAnOwnerAllowsIt(t *testing.T) {
 	f := newFixture(t, LDAP)
 	ann := must(f.PutUser(f.ctx, place, entry("ann")))
 	f.Must(directory.Update(f.ctx, f.Cache, place, func(tx *directory.Tx) error {
+		f.Must(tx.EraseUser(f.ctx, ann.ID))
 		for _, table := range []string{"provisioned_users", "addresses"} {
 			must(tx.Exec(f.ctx, `DELETE FROM `+table+inWorkspace+` AND person = $3`, ann.ID))
 		}
-		return tx.EraseUser(f.ctx, ann.ID)
+		return nil
 	}))
 	f.fails(errOf(f.setActive(ann.ID, true)), problem.NotFound, "")
+	f.fails(errOf(f.PutUser(f.ctx, place, entry("ann"))), problem.Conflict, "erased user")
+	if r := f.syncWith(Snapshot{Users: []User{entry("ann")}, Complete: true}, SyncOptions{}, counts{ActionConflict: 1}); r.Items[0].Name != chat.ErasedDisplayName {
+		t.Errorf("the report names the user: %+v", r.Items)
+	}
+	f.Must(f.Separate(f.ctx, place, ann.ID))
 	if got := must(f.PutUser(f.ctx, place, entry("ann"))); got.ID == ann.ID {
 		t.Error("the erased account was linked again")
+	}
+}
+
+func TestDecisions_ResolveDoubts(t *testing.T) {
+	f, us := newFixture(t, LDAP), []User{entry("rehire"), entry("hire"), entry("twin"), entry("guest")}
+	rehire, leaver := f.imported("rehire", directory.User{Inactive: true}).ID, f.imported("hire", directory.User{Inactive: true}).ID
+	twin, _ := f.imported("twin", directory.User{}).ID, f.imported("guest", directory.User{})
+	us[2].Email, us[3].Guest = "other@example.com", true
+	r := f.syncWith(Snapshot{Users: us, Complete: true}, SyncOptions{}, counts{ActionConflict: 2, ActionCreate: 1, ActionLink: 1})
+	open := func() string {
+		return strings.Join(collect.Map(must(f.Doubts(f.ctx, place, r.Doubts)), func(d chat.DirectoryDoubt) string { return d.Kind + ":" + d.UserName }), " ")
+	}
+	if got := open(); got != "deactivated_account:rehire deactivated_account:hire guest_is_member:guest likely_duplicate:twin" || r.UnmanagedCount != 1 {
+		t.Fatalf("the doubts are %s, and the unmanaged users %v", got, r.Unmanaged)
+	}
+	duplicate := f.find("twin").ID
+	must(f.Link(f.ctx, place, chat.LinkAccountRequest{UserID: rehire, Entry: "rehire"}, r.Doubts))
+	must(f.Link(f.ctx, place, chat.LinkAccountRequest{UserID: twin, Entry: "id-twin"}, r.Doubts))
+	f.Must(f.Separate(f.ctx, place, leaver))
+	if got := open(); got != "guest_is_member:guest" {
+		t.Errorf("the remaining doubts are %s", got)
+	}
+	f.sync(us, counts{ActionCreate: 1, ActionUpdate: 1})
+	if got := f.find("rehire"); got.ID != rehire || !got.Active || f.find("twin").ID != twin || !f.account(duplicate).Inactive || f.account(f.find("hire").ID).Name != "hire" {
+		t.Errorf("got %+v, %+v and %+v", got, f.find("twin"), f.find("hire"))
 	}
 }

@@ -1,7 +1,9 @@
 package scimapi
 
 import (
+	"cmp"
 	"maps"
+	"math"
 	"net/http"
 	"slices"
 	"strconv"
@@ -34,6 +36,7 @@ type change struct {
 	replace               bool
 	operations, onMembers []operation
 	paths, pathBytes      int
+	deactivates           bool // the last valid operation on active sets it to false
 }
 
 // target is what a path selects.
@@ -50,6 +53,7 @@ type operation struct {
 	value any // for a complex attribute, a list of objects; may be nil for verbRemove
 }
 
+// readChange returns the first error, and also the valid operations, because a deactivation must apply regardless.
 func (t *resourceType) readChange(r *http.Request) (change, error) {
 	c := change{of: t, replace: r.Method != http.MethodPatch}
 	if c.replace {
@@ -72,12 +76,11 @@ func (t *resourceType) readChange(r *http.Request) (change, error) {
 	if len(body.Operations) == 0 {
 		return c, problem.Field("Operations", "must not be empty")
 	}
-	for _, op := range body.Operations {
-		if err := c.add(strings.ToLower(op.Op), op.Path, op.Value); err != nil {
-			return c, err
-		}
+	var first error
+	for _, op := range body.Operations[:min(len(body.Operations), pathsMax+1)] {
+		first = cmp.Or(first, c.add(strings.ToLower(op.Op), op.Path, op.Value))
 	}
-	return c, nil
+	return c, first
 }
 
 // add validates an operation and appends it.
@@ -108,12 +111,13 @@ func (c *change) addEach(verb, prefix string, value any) error {
 	if !ok {
 		return problem.Field("value", "must be a JSON object unless the path names an attribute")
 	}
+	var first error
 	for _, key := range slices.Sorted(maps.Keys(attributes)) {
-		if err := c.add(verb, prefix+key, attributes[key]); err != nil {
-			return err
+		if first = cmp.Or(first, c.add(verb, prefix+key, attributes[key])); c.paths > pathsMax {
+			break
 		}
 	}
-	return nil
+	return first
 }
 
 func (c *change) addAt(op operation) (err error) {
@@ -125,6 +129,10 @@ func (c *change) addAt(op operation) (err error) {
 		op.verb = verbRemove
 	} else if op.value, err = op.normalizedValue(); err != nil {
 		return err
+	}
+	if name == "active" {
+		active, isSet := op.value.(bool)
+		c.deactivates = isSet && !active && op.verb != verbRemove
 	}
 	switch {
 	case name == members:
@@ -215,6 +223,9 @@ func normalizeComplex(a schema.CoreAttribute, value any) (out object, err error)
 	if id, ok := value.(string); ok && a.Name() == "manager" { // Entra ID sends only the ID
 		return object{"value": id}, nil
 	}
+	if _, hasValue := a.SubAttributes().ContainsAttribute("value"); hasValue && a.Name() != members && asString(value) != "" {
+		value = object{"value": value}
+	}
 	if asObject(value) == nil {
 		return nil, problem.Field(a.Name(), "each value must be a JSON object")
 	}
@@ -229,10 +240,17 @@ func normalizeComplex(a schema.CoreAttribute, value any) (out object, err error)
 	return out, nil
 }
 
-// normalize validates a simple value, which may be null. It accepts a boolean as a string, such as Entra ID's "False".
+// normalize validates a simple value, which may be null. It accepts a boolean as a string, such as Entra ID's "False", a
+// string as a number, and a list of one value.
 func normalize(a schema.CoreAttribute, value any) (any, error) {
+	if list, ok := value.([]any); ok && len(list) == 1 {
+		value = list[0]
+	}
+	if n, ok := value.(float64); ok && a.AttributeType() == "string" && math.Abs(n) < 1<<53 { // a larger one has lost digits
+		value = strconv.FormatFloat(n, 'f', -1, 64)
+	}
 	if s, ok := value.(string); ok && a.AttributeType() == "boolean" {
-		if b, err := strconv.ParseBool(s); err == nil {
+		if b, err := strconv.ParseBool(s); err == nil || s == "" && a.Name() == "primary" {
 			return b, nil
 		}
 	}

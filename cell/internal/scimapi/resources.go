@@ -3,11 +3,13 @@ package scimapi
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"net/http"
 	"strings"
 	"time"
 
 	"parley/cell/internal/provision"
+	"parley/internal/problem"
 	"parley/internal/topology"
 )
 
@@ -84,12 +86,30 @@ func (t *resourceType) execute(w http.ResponseWriter, r *http.Request, id string
 		if c, err = t.readChange(r); err == nil {
 			res, err = t.store.update(ctx, id, c)
 		}
+		if c.deactivates && (problem.Is(err, problem.Invalid) || problem.Is(err, problem.Conflict)) {
+			res, err = t.deactivate(ctx, id, err)
+		}
 	case r.Method == http.MethodDelete:
 		return res, http.StatusNoContent, t.store.remove(ctx, id)
 	default:
 		err = errMethod(w, "GET, PUT, PATCH, DELETE")
 	}
 	return res, http.StatusOK, err
+}
+
+// deactivate applies only the deactivation of a request that has been refused.
+func (t *resourceType) deactivate(ctx context.Context, id string, refusal error) (resource, error) {
+	if e, ok := errors.AsType[*problem.Error](refusal); ok && e.Kind == problem.Conflict && e.Field == "external_id" {
+		res, err := t.store.get(ctx, id)
+		if active, isSet := res.attributes["active"].(bool); err != nil || isSet && !active { // only the ID would change
+			return res, refusal
+		}
+	}
+	c := change{of: t}
+	if err := c.add(verbReplace, "active", false); err != nil {
+		return resource{}, err
+	}
+	return t.store.update(ctx, id, c)
 }
 
 func queryList(r *http.Request, name string) []string {

@@ -212,22 +212,8 @@ func TestInvalidRequests_ChangeNothing(t *testing.T) {
 
 func TestToken_Revocation(t *testing.T) {
 	t.Parallel()
-	changeStatus := func(changes ...directory.StatusChange) func(*fixture) {
-		return func(f *fixture) {
-			for _, change := range changes {
-				_, err := f.Cache.PutStanding(f.t.Context(), place, "olga", change, time.Now())
-				f.Must(err)
-			}
-		}
-	}
 	for name, revoke := range map[string]func(*fixture){
-		"by another owner":                 func(f *fixture) { f.admin("otto", "DELETE", "/token").want(204, `{}`) },
-		"creator signed out":               changeStatus(directory.SignOut),
-		"creator deactivated and restored": changeStatus(directory.Deactivate, directory.Restore),
-		"creator demoted": func(f *fixture) {
-			_, _, err := f.Cache.SetRole(f.t.Context(), place, directory.RoleChange{User: "olga", Role: chat.RoleAdmin, By: "otto", ByOwner: true})
-			f.Must(err)
-		},
+		"by another owner": func(f *fixture) { f.admin("otto", "DELETE", "/token").want(204, `{}`) },
 		"service tokens revoked": func(f *fixture) {
 			f.createToken("")
 			f.scim("GET", "/Users", "").want(200, `{}`)
@@ -242,6 +228,17 @@ func TestToken_Revocation(t *testing.T) {
 			f.admin("otto", "GET", "").want(200, `{"enabled":false,"created_ts":null}`)
 		})
 	}
+}
+
+func TestToken_OutlastsItsCreator(t *testing.T) {
+	f := newFixture(t)
+	_, _, err := f.Cache.SetRole(t.Context(), place, directory.RoleChange{User: "olga", Role: chat.RoleAdmin, By: "otto", ByOwner: true})
+	f.Must(err)
+	for _, change := range []directory.StatusChange{directory.SignOut, directory.Deactivate} {
+		_, err = f.Cache.PutStanding(t.Context(), place, "olga", change, time.Now())
+		f.Must(err)
+	}
+	f.scim("GET", "/Users", "").want(200, `{}`)
 }
 
 func TestToken_IsHashedAndLimitedToItsWorkspace(t *testing.T) {

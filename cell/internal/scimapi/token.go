@@ -1,6 +1,7 @@
 package scimapi
 
 import (
+	"cmp"
 	"context"
 	"crypto/subtle"
 
@@ -12,8 +13,8 @@ import (
 	"parley/internal/wire/chat"
 )
 
-// The token is a row of auth_tokens that belongs to no user. The directory therefore deletes it like a reset link: when its
-// creator is signed out, demoted or deactivated, and after a forced failover or a restore, which may have lost a revocation.
+// The token is a row of auth_tokens that belongs to no user. It outlasts its creator, because offboarding must not stop with
+// them. The directory deletes it after a forced failover or a restore, which may have lost a revocation.
 const (
 	fromToken = ` FROM auth_tokens WHERE workspace = $1 AND generation = $2 AND person = '' AND kind = 'scim'` //nolint:gosec // a query, not a credential
 	// noExpiry is a time in the year 2255, in µs.
@@ -24,16 +25,24 @@ type storedToken struct {
 	hash    string
 	creator topology.UserID // empty for a service token
 	created chat.Timestamp
+	inUse   bool // directory.SettingSCIMInUse exists, which release 0.2.0 did not store
+}
+
+// TokenCreator reports whether the workspace has a valid token, and which user has created it.
+func TokenCreator(ctx context.Context, dir *directory.Cache, p topology.Place) (creator topology.UserID, created chat.Timestamp, valid bool, _ error) {
+	t, err := validToken(ctx, dir, p)
+	return t.creator, t.created, t.hash != "", err
 }
 
 // validToken returns the workspace's token, which has no hash if there is no valid one.
-func (h *handlers) validToken(ctx context.Context, p topology.Place) (storedToken, error) {
+func validToken(ctx context.Context, dir *directory.Cache, p topology.Place) (storedToken, error) {
 	scan := func(s directory.Scanner) (t storedToken, err error) {
-		err = s.Scan(&t.hash, &t.creator, &t.created)
+		err = s.Scan(&t.hash, &t.creator, &t.created, &t.inUse)
 		return t, err
 	}
-	found, err := directory.Query(ctx, h.router.Cache, p, scan,
-		`SELECT hash, created_by, created`+fromToken+` AND (created_by <> '' OR created > (SELECT tools_since FROM workspaces WHERE id = $1))`)
+	found, err := directory.Query(ctx, dir, p, scan,
+		`SELECT hash, created_by, created, EXISTS (SELECT 1 FROM settings WHERE workspace = $1 AND generation = $2 AND name = $3)`+
+			fromToken+` AND (created_by <> '' OR created > (SELECT tools_since FROM workspaces WHERE id = $1))`, directory.SettingSCIMInUse)
 	if err != nil || len(found) == 0 {
 		return storedToken{}, err
 	}
@@ -41,15 +50,18 @@ func (h *handlers) validToken(ctx context.Context, p topology.Place) (storedToke
 }
 
 func (h *handlers) checkToken(ctx context.Context, p topology.Place, hash string) error {
-	t, err := h.validToken(ctx, p)
+	t, err := validToken(ctx, h.router.Cache, p)
 	if err == nil && (t.hash == "" || subtle.ConstantTimeCompare([]byte(t.hash), []byte(hash)) != 1) {
 		return cellapi.ErrSCIMToken()
 	}
-	return err
+	if err != nil || t.inUse {
+		return err
+	}
+	return h.router.Cache.PutSetting(ctx, p, directory.SettingKey{Name: directory.SettingSCIMInUse}, "1")
 }
 
 func (h *handlers) status(ctx context.Context, _ *struct{}) (*route.Body[chat.SCIMStatus], error) {
-	t, err := h.validToken(ctx, placeOf(ctx))
+	t, err := validToken(ctx, h.router.Cache, placeOf(ctx))
 	if err != nil {
 		return nil, err
 	}
@@ -70,16 +82,13 @@ func (h *handlers) createToken(ctx context.Context, _ *struct{}) (*route.Body[ch
 		}
 		_, err := tx.Exec(ctx, `INSERT INTO auth_tokens (workspace, generation, hash, kind, person, totp_secret, email, created_by, by_owner, created, until)
 			VALUES ($1, $2, $3, 'scim', '', '', '', $4, 1, $5, $6)`, token.Hash(), c.User, tx.Now().UnixMicro(), noExpiry)
-		if err != nil {
-			return err
-		}
-		return tx.Audit(ctx, directory.AuditEntry{Action: "scim.create_token"})
+		return cmp.Or(err, tx.PutSetting(ctx, directory.SettingSCIMInUse, "1"), tx.Audit(ctx, directory.AuditEntry{Action: "scim.create_token"}))
 	})
 	return route.Respond(chat.SCIMToken{Token: string(token)}), err
 }
 
-// checkStillOwner repeats the router's check without the cache, because nothing would revoke a token that a user
-// created just after a demotion.
+// checkStillOwner repeats the router's check without the cache, so that a user cannot create a token
+// just after a demotion.
 func checkStillOwner(ctx context.Context, tx *directory.Tx, u topology.UserID) error {
 	if u == "" {
 		return nil
@@ -94,6 +103,9 @@ func checkStillOwner(ctx context.Context, tx *directory.Tx, u topology.UserID) e
 
 func (h *handlers) revokeToken(ctx context.Context, _ *struct{}) (*struct{}, error) {
 	return nil, directory.Update(ctx, h.router.Cache, placeOf(ctx), func(tx *directory.Tx) error {
+		if err := tx.PutSetting(ctx, directory.SettingSCIMInUse, ""); err != nil {
+			return err
+		}
 		if n, err := tx.Exec(ctx, `DELETE`+fromToken); err != nil || n == 0 {
 			return err
 		}

@@ -61,7 +61,7 @@ func userAttributes(u provision.User) object {
 	attributes := decodeAttributes(u.Attributes)
 	if len(attributes) == 0 {
 		attributes = object{
-			"userName": u.UserName, "displayName": u.DisplayName, "title": u.Title, "active": true,
+			"userName": u.UserName, "externalId": u.ExternalID, "displayName": u.DisplayName, "title": u.Title, "active": true,
 			"emails": []any{object{"value": u.Email, "type": "work", "primary": true}},
 		}
 		prune(attributes)
@@ -88,7 +88,8 @@ func (c *change) editUser(u *provision.User) (err error) {
 	u.DisplayName = cmp.Or(asString(attributes["displayName"]), asString(name["formatted"]),
 		strings.TrimSpace(asString(name["givenName"])+" "+asString(name["familyName"])))
 	u.UserName, u.ExternalID, u.Title = asString(attributes["userName"]), asString(attributes["externalId"]), asString(attributes["title"])
-	u.Email = accountEmail(elements(attributes["emails"]))
+	u.Email, u.OtherEmails = accountEmail(elements(attributes["emails"])), workEmails(elements(attributes["emails"]))
+	u.Guest = strings.EqualFold(asString(attributes["userType"]), "guest") || strings.Contains(strings.ToUpper(u.UserName), "#EXT#")
 	return nil
 }
 
@@ -107,4 +108,15 @@ func accountEmail(emails []any) string {
 		}
 	}
 	return cmp.Or(primary, work, first)
+}
+
+// workEmails returns the addresses that belong to the company, separated by spaces. Users can often edit the others.
+func workEmails(emails []any) string {
+	var all []string
+	for _, element := range emails {
+		if email := asObject(element); strings.EqualFold(cmp.Or(asString(email["type"]), "work"), "work") {
+			all = append(all, asString(email["value"]))
+		}
+	}
+	return strings.Join(all, " ")
 }
