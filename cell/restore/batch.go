@@ -40,10 +40,12 @@ type batch struct {
 	Heads      []head            `json:"heads,omitempty"` // to compare with the stored heads
 	Erase      *erasure.Order    `json:"erase,omitempty"`
 	Deactivate []topology.UserID `json:"deactivate,omitempty"`
-	Revoke     []revocation      `json:"revoke,omitempty"`
-	Delete     []deletion        `json:"delete,omitempty"`
-	Seal       bool              `json:"seal,omitempty"`    // silences notifications and reports Counts
-	Backlog    bool              `json:"backlog,omitempty"` // reports the workers' backlog
+	// DeactivatedBy holds the source that had deactivated a user of Deactivate, unless an admin had.
+	DeactivatedBy map[topology.UserID]string `json:"deactivated_by,omitempty"`
+	Revoke        []revocation               `json:"revoke,omitempty"`
+	Delete        []deletion                 `json:"delete,omitempty"`
+	Seal          bool                       `json:"seal,omitempty"`    // silences notifications and reports Counts
+	Backlog       bool                       `json:"backlog,omitempty"` // reports the workers' backlog
 }
 
 type blob struct {
@@ -78,7 +80,9 @@ type result struct {
 	Deleted int64                    `json:"deleted,omitempty"` // the batch's deletions that took effect, in any attempt
 	Counts  directory.RestoredCounts `json:"counts,omitzero"`
 	Erased  []erasure.Order          `json:"erased,omitempty"` // see Receiver.repeatErasure
-	Backlog uint64                   `json:"backlog,omitempty"`
+	// Deactivated is for Seal; see directory.DeactivatedInReplaced.
+	Deactivated []directory.Deactivation `json:"deactivated,omitempty"`
+	Backlog     uint64                   `json:"backlog,omitempty"`
 }
 
 func (b *batch) encode() ([]byte, error) {

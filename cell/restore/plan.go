@@ -42,6 +42,7 @@ type user struct {
 	name          string
 	inactive      bool
 	inactiveLater bool
+	deactivatedBy string // see directory.Deactivation
 }
 
 type laterDeletion struct {
@@ -184,12 +185,19 @@ func (p *Plan) AddLater(ctx context.Context, later Point, progress func(int64)) 
 }
 
 func (p *Plan) addLaterUsers(page directory.TablePage) {
-	if page.Table != "users" {
+	key, ok := map[string]string{"users": "id", "provisioned_users": "person"}[page.Table]
+	if !ok {
 		return
 	}
 	for _, row := range page.Rows {
-		if u := p.users[topology.UserID(column(page, row, "id"))]; u != nil {
+		switch u, source := p.users[topology.UserID(column(page, row, key))], column(page, row, "source"); {
+		case u == nil:
+		case page.Table == "users":
 			u.inactiveLater = isInactive(page, row)
+		case column(page, row, "deactivated") == "1":
+			u.deactivatedBy = source
+		case u.deactivatedBy == source:
+			u.deactivatedBy = ""
 		}
 	}
 }

@@ -102,6 +102,11 @@ func (s *Sender) verify(ctx context.Context, plan *Plan) error {
 		}
 	}
 	res, err := s.send(ctx, &batch{Seal: true})
+	for _, v := range res.Deactivated {
+		if u := plan.users[v.User]; u != nil {
+			u.inactiveLater, u.deactivatedBy = true, v.Source
+		}
+	}
 	switch have, want := res.Counts, plan.Summary(); {
 	case err != nil:
 		return err
@@ -129,11 +134,14 @@ func (s *Sender) reapply(ctx context.Context, plan *Plan) (Summary, error) {
 		}
 	}
 	for users := range slices.Chunk(summary.Deactivated, batchCorrections) {
-		ids := make([]topology.UserID, len(users))
-		for i, u := range users {
-			ids[i] = u.ID
+		b := &batch{DeactivatedBy: map[topology.UserID]string{}}
+		for _, u := range users {
+			b.Deactivate = append(b.Deactivate, u.ID)
+			if source := plan.users[u.ID].deactivatedBy; source != "" {
+				b.DeactivatedBy[u.ID] = source
+			}
 		}
-		if _, err := s.send(ctx, &batch{Deactivate: ids}); err != nil {
+		if _, err := s.send(ctx, b); err != nil {
 			return summary, err
 		}
 	}

@@ -11,6 +11,7 @@ import (
 	"parley/cell/directory"
 	"parley/cell/notify"
 	"parley/cell/replica"
+	"parley/internal/collect"
 	"parley/internal/problem"
 	"parley/internal/topology"
 	"parley/internal/wire/cellapi"
@@ -126,7 +127,9 @@ func (r *Receiver) conclude(ctx context.Context, p topology.Place, b *batch) (re
 	if res.Erased, err = r.repeatErasure(ctx, p, b); err != nil {
 		return res, err
 	}
-	if err := dir.DeactivateRestored(ctx, p, b.Deactivate); err != nil {
+	if err := dir.RepeatDeactivations(ctx, p, collect.Map(b.Deactivate, func(u topology.UserID) directory.Deactivation {
+		return directory.Deactivation{User: u, Source: b.DeactivatedBy[u]}
+	})); err != nil {
 		return res, err
 	}
 	for _, v := range b.Revoke {
@@ -150,6 +153,9 @@ func (r *Receiver) conclude(ctx context.Context, p topology.Place, b *batch) (re
 		return res, nil
 	}
 	if err := notify.SilenceRestored(ctx, dir, p, r.now()); err != nil {
+		return res, err
+	}
+	if res.Deactivated, err = dir.DeactivatedInReplaced(ctx, p); err != nil {
 		return res, err
 	}
 	res.Counts, err = dir.CountRestored(ctx, p)
