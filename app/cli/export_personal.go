@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"context"
 	"io"
 
 	"github.com/spf13/cobra"
@@ -14,7 +15,8 @@ func exportPersonalCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "personal FILE", Short: "Export your own data as a ZIP file", Args: exactArgs("FILE"),
 		Long: "Export your profile, settings, drafts, messages, reactions and files. The export has no messages of\n" +
-			"other users, and nothing from channels that you can no longer read. FILE is replaced only once the\n" +
+			"other users, and nothing from channels that you can no longer read. An operator's export of a user has\n" +
+			"everything that the user wrote, and works for a deactivated user too. FILE is replaced only once the\n" +
 			"export is complete; use - for standard output. The workspace's audit log records every export.\n\n" + userAuthHelp,
 		Example: `  # Export the data of the signed-in user
   parley export personal my-data.zip
@@ -24,20 +26,40 @@ func exportPersonalCommand() *cobra.Command {
 	}
 	user := addUserFlags(cmd, "", "")
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+		if s, err := loadSession(cmd); err == nil && user.isOperator(s) {
+			return withAdminClient(user.workspace, func(cmd *cobra.Command, c *client.Client, _ []string) error {
+				return exportAsOperator(cmd, c, user, args[0])
+			})(cmd, args)
+		}
 		s, token, edges, err := user.connect(cmd, "")
 		if err != nil {
 			return err
 		}
 		defer edges[0].Close()
-		return s.explainEndedLogin(token, exportPersonal(cmd, edges[0], args[0]))
+		return s.explainEndedLogin(token, exportPersonal(cmd, edges[0].StartPersonalExport, args[0]))
 	}
 	return cmd
 }
 
-func exportPersonal(cmd *cobra.Command, c *client.Client, path string) error {
+func exportAsOperator(cmd *cobra.Command, c *client.Client, flags userFlags, path string) error {
+	c, err := longLivedClient(cmd, c, *flags.workspace, "", false)
+	if err != nil {
+		return err
+	}
+	defer c.Close()
+	u, err := findUser(cmd.Context(), c, *flags.user)
+	if err != nil {
+		return err
+	}
+	return exportPersonal(cmd, func(ctx context.Context) (*client.PersonalExportReader, error) {
+		return c.StartPersonalExportOf(ctx, u.ID)
+	}, path)
+}
+
+func exportPersonal(cmd *cobra.Command, start func(context.Context) (*client.PersonalExportReader, error), path string) error {
 	var totals exporter.PersonalTotals
 	err := writeExport(cmd, path, func(out io.Writer) error {
-		source, err := c.StartPersonalExport(cmd.Context())
+		source, err := start(cmd.Context())
 		if err != nil {
 			return err
 		}

@@ -167,10 +167,19 @@ func loadSession(cmd *cobra.Command) (*session, error) {
 // maxPurposeLen is the longest token purpose that the control plane accepts.
 const maxPurposeLen = 300
 
-// auditPurpose formats the command line for the audit log. It omits flags, which may contain
-// secrets, and uses the canonical program name, because the log is read on other machines.
+// auditPurpose formats the command line for the audit log. It omits flags, which may contain secrets, and arguments that
+// may name a person, because an erasure cannot change that log. It uses the canonical program name, because the log is
+// read on other machines.
 func auditPurpose(cmd *cobra.Command) string {
-	words := []rune(strings.Join(append([]string{cmd.Root().Name() + strings.TrimPrefix(cmd.CommandPath(), programName(cmd))}, cmd.Flags().Args()...), " "))
+	line := []string{cmd.Root().Name() + strings.TrimPrefix(cmd.CommandPath(), programName(cmd))}
+	placeholders := strings.Fields(cmd.Use)[1:]
+	for i, arg := range cmd.Flags().Args()[:min(cmd.Flags().NArg(), len(placeholders))] {
+		if name := strings.Trim(placeholders[i], "[].…"); !slices.Contains([]string{"WORKSPACE", "CHANNEL", "SOURCE", "BOT", "APP", "ROLE", "PERIOD"}, name) {
+			arg = name
+		}
+		line = append(line, arg)
+	}
+	words := []rune(strings.Join(line, " "))
 	for i, r := range words {
 		if unicode.IsControl(r) {
 			words[i] = ' '

@@ -84,7 +84,7 @@ func (s *Server) amend(ctx context.Context, a Amendment) (Amended, error) {
 // emoji aliases.
 func (a *Amendment) normalize() error {
 	text, rich, name, remove := a.Text, a.Rich, a.Emoji, a.Remove
-	a.Text, a.Rich, a.Emoji, a.Remove, a.Admin = "", "", "", nil, a.Admin && a.Kind == change.MessageDeleted
+	a.Text, a.Rich, a.Emoji, a.Remove, a.Admin = "", "", "", nil, a.Admin && (a.Kind == change.MessageDeleted || a.Kind == change.Edited && a.Erasure)
 	a.Erasure = a.Erasure && a.Admin
 	switch {
 	case !a.Kind.Amends():

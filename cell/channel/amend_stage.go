@@ -99,7 +99,7 @@ func (op *amendOp) checkConflicts(ctx context.Context, d *draft, m *messageState
 			Kind: problem.Conflict, Field: "version",
 			Msg: fmt.Sprintf("version: the message is at version %d, not %d; fetch it again and retry", m.version, op.Version),
 		}
-	case op.Kind == change.Edited && m.edits >= chat.EditsMax:
+	case op.Kind == change.Edited && m.edits >= chat.EditsMax && !op.Erasure:
 		return problem.New(problem.Conflict, "the message has reached the limit of %d edits; post a new message", chat.EditsMax)
 	case op.Kind == change.Reacted && m.counts[op.Emoji] == 0 && len(m.counts) >= chat.ReactionNamesMax:
 		return problem.New(problem.Conflict, "the message has reached the limit of %d different emoji; use one of them", chat.ReactionNamesMax)
@@ -137,6 +137,9 @@ func (op *amendOp) add(d *draft, m *messageState, key string) change.Change {
 		c.Removed = union(m.removedFiles, op.Removals()) // history keeps only the latest edit
 		if m.copyOf == nil {                             // the reply carries the mentions of a broadcast
 			c.Mentions, c.Subjects = op.mentions, m.mentions
+		}
+		if op.Erasure {
+			c.Mentions = c.Subjects
 		}
 	case change.MessageDeleted:
 		c.Subjects, c.Files = m.mentions, change.WithoutFiles(m.files, m.removedFiles)

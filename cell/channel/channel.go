@@ -47,8 +47,9 @@ type Amendment struct {
 	// Remove lists the IDs of the files to remove for Edited, and of one link preview for PreviewRemoved.
 	// It is a pointer so that an Amendment is comparable.
 	Remove *[]string
-	// Erasure marks an admin's deletion that is part of erasing a user. It applies to any channel, also a
+	// Erasure marks an admin's deletion or edit that is part of erasing a user. It applies to any channel, also a
 	// read-only one or a direct conversation, and waits for the history store instead of using a rate limit.
+	// Such an edit keeps the message's mentions.
 	Erasure bool
 }
 

@@ -176,6 +176,7 @@ type completeDirectory interface {
 	MutableDirectory
 	AccountDirectory
 	AppDirectory
+	BotDirectory
 	EmbeddedDirectory
 	FreshCopyChecker
 	GroupDirectory

@@ -31,6 +31,7 @@ func adaptDirectory(d Directory) completeDirectory { //nolint:ireturn // d is re
 		MutableDirectory
 		AccountDirectory
 		AppDirectory
+		BotDirectory
 		EmbeddedDirectory
 		FreshCopyChecker
 		GroupDirectory
@@ -40,6 +41,7 @@ func adaptDirectory(d Directory) completeDirectory { //nolint:ireturn // d is re
 		optional.Or[MutableDirectory](rules, defaults),
 		optional.Or[AccountDirectory](rules, defaults),
 		optional.Or[AppDirectory](rules, defaults),
+		optional.Or[BotDirectory](d, defaults),
 		optional.Or[EmbeddedDirectory](d, defaults),
 		optional.Or[FreshCopyChecker](d, defaults),
 		optional.Or[GroupDirectory](d, defaults),
@@ -73,6 +75,8 @@ func (directoryDefaults) Reopen(context.Context, topology.ChannelRef, topology.U
 func (directoryDefaults) Invalidate(topology.ChannelRef) {}
 
 func (directoryDefaults) Watch(func(topology.ChannelRef, topology.UserID)) func() { return func() {} }
+
+func (directoryDefaults) IsBot(context.Context, topology.Place, topology.UserID) bool { return false }
 
 func (directoryDefaults) IsEmbedded() bool { return false }
 

@@ -36,6 +36,8 @@ type Caller struct {
 	Owner bool
 	// Personal limits the export to the channels that User can read without admin rights.
 	Personal bool
+	// ByOperator extends a personal export to all channels. The caller is then a service token.
+	ByOperator bool
 }
 
 // secret returns the key that signs c's exports. Personal exports have their own, so that no release
@@ -43,6 +45,9 @@ type Caller struct {
 func (c Caller) secret(key string) []byte {
 	if c.Personal {
 		key += "/personal"
+	}
+	if c.ByOperator {
+		key += "/operator"
 	}
 	return []byte(key)
 }
@@ -67,7 +72,9 @@ func signingKey() directory.SettingKey { return directory.SettingKey{Name: "expo
 // Start records an export in the audit log and returns it.
 func (s *Service) Start(ctx context.Context, c Caller, private bool) (chat.Export, error) {
 	entry := directory.AuditEntry{Actor: c.User, Action: "export.start", Detail: "public channels"}
-	if c.Personal {
+	if c.ByOperator {
+		entry = directory.AuditEntry{Action: PersonalAction, Target: string(c.User)}
+	} else if c.Personal {
 		entry.Action, entry.Detail = PersonalAction, ""
 	} else if private {
 		if err := c.mayReadPrivate(); err != nil {
@@ -94,6 +101,13 @@ func (t terms) toWire(id string, c Caller) chat.Export {
 		ID: id, WorkspaceID: c.Place.Workspace, Private: t.Private, StartedTS: t.Started,
 		ExpiresTS: chat.Timestamp(t.ExpiresAt.UnixMicro()), DownloadPath: "/api/v1/admin/exports/" + id + "/download",
 	}
+}
+
+// OperatorOf returns the Caller with which a service token can open a personal export, which verifies the ID.
+func OperatorOf(p topology.Place, id string) Caller {
+	var t terms
+	_, _, _ = jwt.NewParser().ParseUnverified(id, &t) // Open refuses a malformed ID
+	return Caller{Place: p, User: topology.UserID(t.Subject), Personal: true, ByOperator: true}
 }
 
 // Open returns a reader for an export that c has started and is still allowed to read.

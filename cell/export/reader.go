@@ -44,11 +44,11 @@ func cursorAfter[T ~string](ids []T, limit int) string {
 
 // Channel returns a channel of the export, or NotFound.
 func (r *Reader) Channel(ctx context.Context, id topology.ChannelID) (directory.Channel, error) {
-	if r.caller.Personal {
+	if r.caller.Personal && !r.caller.ByOperator {
 		return directory.Readable(ctx, r.s.Directory, r.place, r.caller.User, false, id)
 	}
 	row, err := r.s.Directory.Channel(ctx, r.place, id)
-	if problem.Is(err, problem.NotFound) || err == nil && (row.Importing || row.Deleting || row.Private && !r.Export.Private) {
+	if problem.Is(err, problem.NotFound) || err == nil && (row.Importing || row.Deleting || row.Private && !r.Export.Private && !r.caller.ByOperator) {
 		return directory.Channel{}, problem.New(problem.NotFound, "no such channel")
 	}
 	return row, err

@@ -85,8 +85,8 @@ func checkPeople(t *testing.T, d *dev) {
 	if is := d.must(t, nil, "user", "list", "--workspace", "acme"); !strings.Contains(is, "deactivated") {
 		t.Errorf("user list does not show the deactivation:\n%s", is)
 	}
-	if is := d.must(t, nil, "audit"); !strings.Contains(is, "admin  parley user create zoe") {
-		t.Errorf("audit log does not record the service token's purpose:\n%s", is)
+	if is := d.must(t, nil, "audit"); !strings.Contains(is, "admin  parley user create NAME") || strings.Contains(is, "zoe") {
+		t.Errorf("audit log does not record the service token's purpose without the user's name:\n%s", is)
 	}
 	d.must(t, nil, "user", "restore", zoe.ID, "--workspace", "acme")
 	if _, err := at(signIn(), 0).Me(step(t)); err != nil {

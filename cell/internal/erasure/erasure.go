@@ -105,7 +105,7 @@ func Repeat(ctx context.Context, dir *directory.Cache, p topology.Place, o Order
 
 func begin(ctx context.Context, tx *directory.Tx, o Order, found references, due time.Time) error {
 	old, err := loadTx[job](ctx, tx, jobName(o.User))
-	if err != nil || old.Started != 0 && (old.Content || !o.Content) {
+	if err != nil || old.Labels && (old.Content || !o.Content) {
 		return err
 	}
 	if err := tx.EraseUser(ctx, o.User); err != nil {
@@ -117,12 +117,12 @@ func begin(ctx context.Context, tx *directory.Tx, o Order, found references, due
 	if err := found.erase(ctx, tx); err != nil {
 		return err
 	}
-	j := job{Content: o.Content, Started: tx.Now().UnixMicro(), Journal: tx.Replication().Position()}
+	j := job{Content: o.Content || old.Content, Labels: true, Started: tx.Now().UnixMicro(), Journal: tx.Replication().Position()}
 	if err := saveJob(ctx, tx, o.User, j, due); err != nil {
 		return err
 	}
 	detail := "identity"
-	if o.Content {
+	if j.Content {
 		detail += ", messages and files"
 	}
 	if tx.Replication().Restoring() {
@@ -171,7 +171,7 @@ func (s *Service) Preview(ctx context.Context, p topology.Place, u topology.User
 	if _, err := s.erasableUser(ctx, p, u); err != nil {
 		return chat.ErasurePreview{}, err
 	}
-	sc := scan{deps: s.deps, place: p, user: u, at: from, budget: previewBudget}
+	sc := scan{deps: s.deps, place: p, user: u, at: from, budget: previewBudget, content: true}
 	if err := sc.run(ctx); err != nil {
 		return chat.ErasurePreview{}, err
 	}

@@ -311,3 +311,22 @@ func TestErase_KeepsOneOfTwoOwnersWhoEraseEachOther(t *testing.T) {
 		t.Errorf("the erasures returned %v and %v, want one conflict", a, b)
 	}
 }
+
+func TestErasure_RemovesTheNameFromImportedMentions(t *testing.T) {
+	t.Parallel()
+	f, ref := newFixture(t), topology.ChannelRef{Place: place, Channel: "imported"}
+	f.ok(f.Roster.Create(t.Context(), place, directory.Channel{ID: ref.Channel, Name: "imported", CreatedBy: "bob"}, []topology.UserID{"ann", "bob"}))
+	root, err := f.Servers.Post(t.Context(), channel.Post{Channel: ref, Author: "bob", Text: "ask <@ann|Ann Ek> or <@bob|Bob>", Rich: `{"text":"\u003c@ann|Ann Ek\u003e"}`})
+	f.Must(err)
+	f.ok(f.Servers.Post(t.Context(), channel.Post{Channel: ref, Author: "ann", Text: "<@ann|Ann Ek> here", Root: root.ID, Broadcast: true}))
+	f.Must(directory.Update(t.Context(), f.Cache, place, func(tx *directory.Tx) error {
+		_, err := tx.Exec(t.Context(), `UPDATE channels SET import_digest = 'x' WHERE workspace = $1 AND generation = $2 AND id = 'imported'`)
+		return err
+	}))
+	f.erase(false)
+	page, err := f.Servers.Page(t.Context(), ref, history.PageQuery{Forward: true, Limit: 10})
+	f.Must(err)
+	if got := fmt.Sprintln(page[0].Text, page[0].Rich, page[0].Mentions, page[1].Text); got != `ask <@ann> or <@bob|Bob> {"text":"\u003c@ann\u003e"} [ann bob] <@ann> here`+"\n" {
+		t.Errorf("the messages are %s", got)
+	}
+}

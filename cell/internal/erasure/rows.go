@@ -5,6 +5,7 @@ import (
 
 	"parley/cell/directory"
 	"parley/cell/internal/keywords"
+	"parley/cell/internal/provision"
 	"parley/cell/readstate"
 	"parley/internal/topology"
 )
@@ -35,6 +36,9 @@ func deleteRows(ctx context.Context, tx *directory.Tx, u topology.UserID) error 
 	}
 	// The reports of LDAP runs can name any user.
 	if _, err := tx.Exec(ctx, `UPDATE ldap_servers SET last_run = '', last_dry_run = '' WHERE workspace = $1 AND generation = $2`); err != nil {
+		return err
+	}
+	if err := tx.PutSetting(ctx, provision.SettingSCIMDoubts, ""); err != nil { // so can these, and the provider's retries add them again
 		return err
 	}
 	for table, condition := range userRows() {

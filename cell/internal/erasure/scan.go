@@ -3,9 +3,12 @@ package erasure
 import (
 	"context"
 	"fmt"
+	"regexp"
+	"strconv"
 	"time"
 
 	"parley/cell/change"
+	"parley/cell/channel"
 	"parley/cell/directory"
 	"parley/cell/history"
 	"parley/internal/problem"
@@ -57,13 +60,17 @@ type scan struct {
 	user    topology.UserID
 	at      cursor
 	budget  int
-	collect bool // fill found
+	collect bool // fill found and edits
+	content bool // otherwise it looks only for the user's name in imported mentions
 
 	deadline time.Time
 	// participants are those of the current channel, and reminders those of the conversation in which a bot posts
 	// the reminders that the user wrote.
 	participants, reminders directory.UserList
 
+	label *regexp.Regexp // of a mention of the user
+
+	edits                      []channel.Amendment // they remove labels
 	found                      []match
 	messages, files, fileBytes int64 // excluding deleted messages
 }
@@ -75,9 +82,11 @@ type match struct {
 	deleted, hasFiles bool
 }
 
-// fromChannels selects the channels that can have messages of the user in the pattern $3. An imported
-// conversation can have authors who had left it.
-const fromChannels = ` FROM channels` + where + `(participants = '' OR import_digest <> '' OR participants LIKE $3)`
+// fromChannels selects the imported channels and, for content, those that can have messages of the user in the pattern $3. An
+// imported conversation can have authors who had left it.
+func (s *scan) fromChannels() string {
+	return ` FROM channels` + where + `(import_digest <> '' OR ` + strconv.FormatBool(s.content) + ` AND (participants = '' OR participants LIKE $3))`
+}
 
 func (s *scan) pattern() string { return "%" + string(s.user) + "%" }
 
@@ -86,8 +95,9 @@ func (s *scan) run(ctx context.Context) (err error) {
 	if s.reminders, err = s.deps.Directory.ReminderParticipants(ctx, s.place, s.user); err != nil {
 		return err
 	}
+	s.label = regexp.MustCompile(`((?:<|\\u003c)@` + regexp.QuoteMeta(string(s.user)) + `)\|[^<>]*?(>|\\u003e)`) // also in JSON
 	if s.at.Channel == "" {
-		total, err := directory.Query(ctx, s.deps.Directory, s.place, scanValue[int64], `SELECT COUNT(*)`+fromChannels, s.pattern())
+		total, err := directory.Query(ctx, s.deps.Directory, s.place, scanValue[int64], `SELECT COUNT(*)`+s.fromChannels(), s.pattern())
 		if err != nil {
 			return err
 		}
@@ -114,7 +124,7 @@ func (s *scan) seek(ctx context.Context, relation string) error {
 		return id, err
 	}
 	next, err := directory.Query(ctx, s.deps.Directory, s.place, scanChannel,
-		`SELECT id, participants`+fromChannels+` AND id `+relation+` $4 ORDER BY id LIMIT 1`, s.pattern(), string(s.at.Channel))
+		`SELECT id, participants`+s.fromChannels()+` AND id `+relation+` $4 ORDER BY id LIMIT 1`, s.pattern(), string(s.at.Channel))
 	switch {
 	case err != nil:
 	case len(next) == 0:
@@ -169,7 +179,8 @@ func (s *scan) readThread(ctx context.Context, root *history.Message) (finished 
 
 func (s *scan) visit(m *history.Message) {
 	s.budget--
-	if m.Author != s.user && (s.reminders == "" || s.participants != s.reminders) {
+	if !s.content || m.Author != s.user && (s.reminders == "" || s.participants != s.reminders) {
+		s.removeLabels(m)
 		return
 	}
 	if s.collect {
@@ -183,4 +194,16 @@ func (s *scan) visit(m *history.Message) {
 	for _, f := range m.Files {
 		s.files, s.fileBytes = s.files+1, s.fileBytes+f.Size
 	}
+}
+
+// removeLabels plans an edit of a message that has the user's name in a mention, as imports of release 0.2.0 stored it.
+func (s *scan) removeLabels(m *history.Message) {
+	text, rich := s.label.ReplaceAllString(m.Text, "$1$2"), s.label.ReplaceAllString(m.Rich, "$1$2")
+	if isCopy := m.Root == "" && m.Flags&change.Broadcast != 0; !s.collect || isCopy || text == m.Text && rich == m.Rich {
+		return // a copy changes with its reply
+	}
+	s.budget -= deletionCost
+	s.edits = append(s.edits, channel.Amendment{
+		Channel: s.channel(), Kind: change.Edited, Message: m.ID, User: m.Author, Text: text, Rich: rich, Version: m.Version(), Admin: true, Erasure: true,
+	})
 }

@@ -27,13 +27,14 @@ type phase int
 const (
 	phaseRecords  phase = iota // per-user records, and rows that requests in flight have added
 	phaseAudit                 // the user's IP addresses in the audit log
-	phaseMessages              // only with Content
+	phaseMessages              // the user's messages with Content, and the mentions in imported messages
 	phaseCleanup               // no API returns erased data any more; see step.cleanUp
 )
 
 // job is the stored state of an erasure.
 type job struct {
 	Content  bool               `json:"content"`
+	Labels   bool               `json:"labels"`  // the job removes the user's name from imported mentions, unlike those of release 0.2.0
 	Started  int64              `json:"started"` // µs
 	Journal  directory.Position `json:"journal"` // of the transaction that erased the identity
 	Phase    phase              `json:"phase"`
@@ -73,8 +74,7 @@ func saveJob(ctx context.Context, tx *directory.Tx, u topology.UserID, j job, du
 	if len(q) > 0 {
 		return store(ctx, tx, queueName, q)
 	}
-	_, err = tx.Exec(ctx, `DELETE FROM settings`+whereSetting, queueName)
-	return err
+	return tx.PutSetting(ctx, queueName, "")
 }
 
 func store(ctx context.Context, tx *directory.Tx, name string, v any) error {
@@ -82,9 +82,7 @@ func store(ctx context.Context, tx *directory.Tx, name string, v any) error {
 	if err != nil {
 		return err
 	}
-	_, err = tx.Exec(ctx, `INSERT INTO settings (workspace, generation, name, channel, value) VALUES ($1, $2, $3, '', $4)
-		ON CONFLICT (workspace, generation, name, channel) DO UPDATE SET value = excluded.value`, name, string(value))
-	return err
+	return tx.PutSetting(ctx, name, string(value))
 }
 
 // load returns a setting, or the zero value if it is absent.

@@ -85,10 +85,8 @@ func (s *step) eraseIPAddresses(ctx context.Context) error {
 		return err
 	case len(ids) == auditBatch:
 		s.next.AuditID = ids[auditBatch-1]
-	case s.next.Content:
-		s.next.Phase = phaseMessages
 	default:
-		s.next.Phase = phaseCleanup
+		s.next.Phase = phaseMessages
 	}
 	return s.commit(ctx, func(tx *directory.Tx) error {
 		for _, id := range ids {
@@ -101,7 +99,7 @@ func (s *step) eraseIPAddresses(ctx context.Context) error {
 }
 
 func (s *step) eraseMessages(ctx context.Context) error {
-	sc := scan{deps: s.deps, place: s.place, user: s.user, at: s.next.Cursor, budget: stepBudget, collect: true}
+	sc := scan{deps: s.deps, place: s.place, user: s.user, at: s.next.Cursor, budget: stepBudget, collect: true, content: s.next.Content}
 	if err := sc.run(ctx); err != nil {
 		return err
 	}
@@ -111,6 +109,12 @@ func (s *step) eraseMessages(ctx context.Context) error {
 		if !m.deleted {
 			g.Go(func() error { return s.deleteMessage(work, m) })
 		}
+	}
+	for _, edit := range sc.edits {
+		g.Go(func() error {
+			_, err := s.deps.Channels.Amend(work, edit)
+			return err
+		})
 	}
 	// Even NotFound fails the step, because an earlier release refuses a direct conversation with it. If the
 	// message has expired, the retry does not find it.

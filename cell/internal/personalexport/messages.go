@@ -29,7 +29,9 @@ type item struct {
 // filter them, because a cursor would otherwise reveal the ID of a hidden channel.
 func (r *reader) readableChannels() string {
 	readable := `EXISTS (SELECT 1 FROM members m WHERE m.workspace = $1 AND m.generation = $2 AND m.channel = c.id AND m.member = $3)`
-	if !r.caller.Guest {
+	if r.byOperator { // an imported conversation can have authors who had left it
+		readable = `c.participants = '' OR c.import_digest <> '' OR ` + readable
+	} else if !r.caller.Guest {
 		readable = `c.private = 0 OR ` + readable
 	}
 	return ` FROM channels c WHERE c.workspace = $1 AND c.generation = $2 AND c.importing = 0 AND (` + readable + `)`

@@ -1,7 +1,8 @@
 // Package personalexport lets users export their own data.
 //
 // An export consists of sections, each a paged list. It has only what its user can read at the time of
-// each request, and no text that another user wrote. Package export signs its ID and reads the channels.
+// each request, and no text that another user wrote. An operator's export of a user covers all channels, and
+// works for a deactivated user too. Package export signs its ID and reads the channels.
 package personalexport
 
 import (
@@ -20,6 +21,7 @@ import (
 	"parley/cell/internal/scheduler"
 	"parley/cell/notify"
 	"parley/internal/problem"
+	"parley/internal/topology"
 	"parley/internal/wire/chat"
 )
 
@@ -50,8 +52,13 @@ type handlers struct {
 type reader struct {
 	*handlers
 
-	caller route.Caller
-	source *export.Reader
+	caller     route.Caller // the user whose data it is
+	byOperator bool
+	source     *export.Reader
+}
+
+type userIn struct {
+	User topology.UserID `path:"user_id"`
 }
 
 type exportIn struct {
@@ -69,6 +76,8 @@ func Register(r *route.Router, d Deps) {
 	const one = chat.PersonalExportsPath + "/{export_id}"
 	h := &handlers{Deps: d, dir: r.Cache, now: r.Now}
 	route.Add(r, route.Guests, http.MethodPost, chat.PersonalExportsPath, "start-personal-export", "Start an audited export of the caller's own data", http.StatusCreated, 0, h.start)
+	route.Add(r, route.Owners, http.MethodPost, "/api/v1/admin/users/{user_id}/personal_exports", "admin-start-personal-export",
+		"Start an audited export of a user's data, with a service token", http.StatusCreated, 0, h.startForUser)
 	route.Add(r, route.Guests, http.MethodGet, one, "get-personal-export", "Get a personal export that the caller has started", http.StatusOK, 0, h.get)
 	route.Add(r, route.Guests, http.MethodGet, one+"/sections/{name}", "list-personal-export-section", "List the items of a personal export's section", http.StatusOK, 0, h.list)
 	r.OpenAPI().AddOperation(&huma.Operation{ // served by the edge
@@ -79,7 +88,7 @@ func Register(r *route.Router, d Deps) {
 }
 
 func (h *handlers) start(ctx context.Context, _ *struct{}) (*route.Body[chat.PersonalExport], error) {
-	c, err := h.exportCaller(ctx)
+	c, err := h.exportCaller(ctx, "")
 	if err != nil {
 		return nil, err
 	}
@@ -93,6 +102,25 @@ func (h *handlers) start(ctx context.Context, _ *struct{}) (*route.Body[chat.Per
 		return nil, problem.New(problem.Conflict, "you have reached the limit of %d exports per hour; try again later", startsPerHour)
 	}
 	started, err := h.Exports.Start(ctx, c, false)
+	if err != nil {
+		return nil, err
+	}
+	return h.get(ctx, &exportIn{started.ID})
+}
+
+func (h *handlers) startForUser(ctx context.Context, in *userIn) (*route.Body[chat.PersonalExport], error) {
+	c := route.CallerOf(ctx)
+	switch u, err := h.dir.User(ctx, c.Place, in.User); {
+	case c.User != "":
+		return nil, problem.New(problem.Denied, "only an operator can export another user's data")
+	case err != nil:
+		return nil, err
+	case u.Bot:
+		return nil, problem.New(problem.Conflict, "%s is a bot, which has no personal data", u.Name)
+	case h.Exports == nil:
+		return nil, errUnsupported()
+	}
+	started, err := h.Exports.Start(ctx, export.Caller{Place: c.Place, User: in.User, Personal: true, ByOperator: true}, false)
 	if err != nil {
 		return nil, err
 	}
@@ -131,21 +159,30 @@ func (h *handlers) list(ctx context.Context, in *pageIn) (*route.Body[chat.Perso
 }
 
 func (h *handlers) open(ctx context.Context, id string) (*reader, error) {
-	c, err := h.exportCaller(ctx)
+	c, err := h.exportCaller(ctx, id)
 	if err != nil {
 		return nil, err
 	}
-	source, err := h.Exports.Open(ctx, c, id)
-	return &reader{handlers: h, caller: route.CallerOf(ctx), source: source}, err
+	r := &reader{handlers: h, caller: route.CallerOf(ctx), byOperator: c.ByOperator}
+	r.caller.User = c.User
+	r.source, err = h.Exports.Open(ctx, c, id)
+	return r, err
 }
 
-func (h *handlers) exportCaller(ctx context.Context) (export.Caller, error) {
+// exportCaller returns the caller of a request for an export, whose ID is empty if it has not started.
+func (h *handlers) exportCaller(ctx context.Context, id string) (export.Caller, error) {
 	c := route.CallerOf(ctx)
 	switch {
+	case h.Exports == nil:
+		return export.Caller{}, errUnsupported()
+	case c.User == "" && c.Owner && id != "":
+		return export.OperatorOf(c.Place, id), nil
 	case c.User == "" || c.Bot:
 		return export.Caller{}, problem.New(problem.Denied, "a service token or a bot has no personal data to export; use a user's token")
-	case h.Exports == nil:
-		return export.Caller{}, problem.New(problem.Unsupported, "this cell does not support exports")
 	}
 	return export.Caller{Place: c.Place, User: c.User, Personal: true}, nil
+}
+
+func errUnsupported() error {
+	return problem.New(problem.Unsupported, "this cell does not support exports")
 }
