@@ -390,7 +390,7 @@ func (t *importJob) printResults(cmd *cobra.Command, im *importer.Importer, resu
 
 const (
 	// maxNotes limits the kinds of import warnings that are printed.
-	maxNotes = 8
+	maxNotes = 12
 	// maxExampleLen limits the example text of a warning, in characters.
 	maxExampleLen = 60
 )
@@ -421,6 +421,9 @@ func showNotes(w io.Writer, notes []slack.Note) {
 			how = "skipped"
 		}
 		printf(w, "%s: %d × %s (%s)\n", how, n.Count, n.What, firstOccurrence(n))
+		if len(n.Names) > 0 {
+			printf(w, "  %s\n", listNames(n.Names, n.Count))
+		}
 	}
 	if more := len(notes) - maxNotes; more > 0 {
 		fmt.Fprintf(w, "%d more kinds of warnings omitted; use --report FILE to see all\n", more)

@@ -60,6 +60,7 @@ func (im *Importer) countDifferences(c *channel, stored fingerprint, m *slack.Me
 
 // warnDifferences reports the counts of countDifferences.
 func (im *Importer) warnDifferences(c *channel) {
+	im.warnDeleted(c)
 	im.warn(warnEdited, c.edits, c.Channel, c.primary().Name)
 	im.warn(warnEarlierFormat, c.earlierFormat, c.Channel, c.primary().Name)
 	im.warn(warnExpired, c.expired, c.Channel, c.primary().Name)

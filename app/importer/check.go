@@ -53,6 +53,14 @@ func (im *Importer) checkUsers(ctx context.Context) error {
 	if err := im.putUsers(ctx, true); err != nil {
 		return err
 	}
+	us, err := listUsers(ctx, im.api)
+	if err != nil {
+		return err
+	}
+	im.bots = map[uint32]bool{}
+	for _, u := range us { // release 0.2.0 gave the posts of Mattermost's slash commands to bots
+		im.bots[hashString(string(u.ID))] = u.Bot && im.export.Product() != slack.Product
+	}
 	im.notes = nil // a check renames no users, so discard those warnings
 	for i, p := range im.userResults {
 		if p.Outcome != chat.UserFound {
@@ -114,9 +122,9 @@ func (im *Importer) compareMessage(p *part, got fingerprint, want *slack.Message
 	text, same := got.matchText(want)
 	switch {
 	case got.expired:
-	case got.author != hashString(string(im.users[want.User])):
+	case got.author != hashString(string(im.users[want.User])) && !im.bots[got.author]:
 		return mismatchf("channel %s: author of message at %s differs from the export (%s)", p.Name, want.TS, want.User)
-	case strict && !got.textReplaced(want) && (!same || got.text != hashString(im.rewriteMentions(text))):
+	case strict && !got.textReplaced(want) && want.Text != slack.NoticePlaceholder && (!same || got.text != hashText(im.rewriteMentions(text))):
 		return mismatchf("channel %s: text of message at %s differs from the export", p.Name, want.TS)
 	case (got.root == 0) != (root == 0), root != 0 && !p.expired(root) && topology.Seq(got.root) != p.seq(root):
 		return mismatchf("channel %s: thread of message at %s differs from the export", p.Name, want.TS)

@@ -131,17 +131,19 @@ type Importer struct {
 	progress    *Progress
 	userResults []Person
 
-	users     map[string]topology.UserID    // by Slack ID
-	channels  map[string]topology.ChannelID // by Slack ID
-	sameEmail map[string]chat.User          // by Slack ID: the other user who has the address
-	names     nameAllocator
-	defaults  []chat.Channel // the workspace's default channels before the import
-	scratch   spill.File     // holds the indexes of the parts, which grow with their messages
+	users    map[string]topology.UserID    // by Slack ID
+	channels map[string]topology.ChannelID // by Slack ID
+	matches  map[string]userMatch          // by Slack ID, for the users who have a candidate
+	names    nameAllocator
+	defaults []chat.Channel // the workspace's default channels before the import
+	scratch  spill.File     // holds the indexes of the parts, which grow with their messages
 
 	files     Files // nil if the workspace cannot store files
 	storage   chat.Storage
 	transfers chan struct{} // semaphore for fileConcurrency
 	probes    int           // downloads that a dry run has started
+
+	bots map[uint32]bool // the hashed IDs of the workspace's bots, for Check
 
 	mu    sync.Mutex
 	notes []slack.Note
@@ -211,7 +213,7 @@ func (im *Importer) Run(ctx context.Context) (_ []Result, err error) {
 		all = slices.DeleteFunc(all, func(c *channel) bool { return c.Direct })
 		return im.preview(ctx, all) // a legacy import matched users by name only, so they would all be duplicated
 	}
-	if err := im.checkEmailsFree(ctx); err != nil {
+	if err := im.checkUsersCertain(ctx); err != nil {
 		return nil, err
 	}
 	if err := im.putUsers(ctx, false); err != nil {
@@ -223,7 +225,7 @@ func (im *Importer) Run(ctx context.Context) (_ []Result, err error) {
 	if err := im.putEmoji(ctx); err != nil {
 		return nil, err
 	}
-	for _, step := range []func(context.Context, *channel) error{im.dropStale, im.takeOverDefault, im.createStaging} {
+	for _, step := range []func(context.Context, *channel) error{im.makePrivate, im.dropStale, im.takeOverDefault, im.createStaging} {
 		if err := forEach(ctx, all, step); err != nil {
 			return nil, err
 		}
@@ -280,6 +282,7 @@ func (im *Importer) plan(ctx context.Context) ([]*channel, error) {
 		return nil, err
 	}
 	im.indexExisting(all, made)
+	im.warnChannelChanges(all, made)
 	return all, im.chooseNames(ctx, all, made)
 }
 

@@ -30,8 +30,9 @@ func (im *Importer) Matches(ctx context.Context) ([]Match, error) {
 	for i, is := range im.userResults {
 		u := &im.export.Users[i]
 		m := Match{Person: is, Email: u.Email, DisplayName: u.DisplayName}
-		if other, ok := im.sameEmail[u.ID]; ok {
-			m.Candidates, m.Blocking = []chat.User{other}, splitsAccount(u, &other, is.Outcome)
+		if found, ok := im.matches[u.ID]; ok {
+			other, blocking := found.candidate(u)
+			m.Candidates, m.Blocking = []chat.User{other}, blocking
 		} else if is.Outcome != chat.UserJoined {
 			m.Candidates = slices.DeleteFunc(index.nameMatches(u), func(u chat.User) bool { return u.ID == is.ID })
 			m.Candidates = m.Candidates[:min(len(m.Candidates), maxLabels)]

@@ -57,6 +57,18 @@ var (
 	warnEmojiExists       = warning{"emoji-exists", false, "custom emoji that the workspace already has; it keeps its images"}
 	warnNickname          = warning{"nickname", false, "users shown by their full name, followed by their display name in Slack if it fits"}
 	warnNotDefault        = warning{"not-default", true, "general channel that could not be made a default channel"}
+	warnNameReused        = warning{"name-reused", true, "user names that may belong to another person than in an earlier import; the import stops until you map them with --users"}
+	warnUncertain         = warning{"person-uncertain", false, "users created separately from an existing user who may be the same person; map them with --users before the import if they are"}
+	warnStillActive       = warning{"person-still-active", true, "users who are deactivated in Slack but active in Parley; deactivate them with `parley user deactivate`"}
+	warnStillInactive     = warning{"person-still-inactive", true, "users who are active in Slack but deactivated in Parley"}
+	warnActivated         = warning{"person-activated", false, "users activated, whom the import of another team had created deactivated"}
+	warnGuestIsMember     = warning{"guest-is-member", false, "guests in Slack whose account in Parley is not a guest; change it with `parley user role`"}
+	warnMemberIsGuest     = warning{"member-is-guest", false, "members in Slack whose account in Parley is a guest"}
+	warnMadePrivate       = warning{"channel-made-private", false, "channels made private, as they are now in Slack"}
+	warnStillPublic       = warning{"channel-still-public", true, "channels that are private in Slack, but whose earlier history stays public because they are in use or archived in Parley"}
+	warnChannelGone       = warning{"channel-deleted-since", true, "imported channels that this export lacks; they may have been deleted in Slack, and stay in Parley"}
+	warnMessageGone       = warning{"deleted-since", true, "imported messages that this export lacks; they may have been deleted in Slack, and stay in Parley"}
+	warnOtherTeam         = warning{"other-team", false, "other teams in this workspace; all members can read the public channels of every team, and join their default channels"}
 	warnUserRenamed       = warning{"person-renamed", false, "users renamed because they share a name with another exported user"}
 )
 
@@ -82,6 +94,19 @@ func (im *Importer) warnAt(o warning, n int, file string, line int, example stri
 	im.notes = append(im.notes, slack.Note{Kind: o.kind, Left: o.skipped, What: o.text, Count: n, File: file, Line: line, Example: example})
 }
 
+// maxNames limits slack.Note.Names.
+const maxNames = 1000
+
+// list records one occurrence of a warning that an admin must review by name.
+func (im *Importer) list(o warning, file string, line int, name string) {
+	im.warnAt(o, 1, file, line, name)
+	im.mu.Lock()
+	defer im.mu.Unlock()
+	if n := &im.notes[slices.IndexFunc(im.notes, func(n slack.Note) bool { return n.Kind == o.kind })]; len(n.Names) < maxNames {
+		n.Names = append(n.Names, name)
+	}
+}
+
 // Notes returns the warnings of the export parser and the importer. Skipped content comes first,
 // then the most frequent warnings.
 func (im *Importer) Notes() []slack.Note {
@@ -97,13 +122,15 @@ func (im *Importer) Notes() []slack.Note {
 	return out
 }
 
-// weight ranks shared email addresses highest, then signs of an incomplete export, then other skipped
+// weight ranks shared email addresses highest, then the other notes with names, then signs of an incomplete export, then other skipped
 // content. Unrelated files, which every export has, rank lowest.
 func weight(n *slack.Note) int {
 	switch {
 	case n.Kind == "other-file":
 		return 0
-	case n.Kind == NoteEmailTaken, n.Kind == warnEmailShared.kind:
+	case n.Kind == NoteEmailTaken, n.Kind == warnEmailShared.kind, n.Kind == warnNameReused.kind:
+		return 5
+	case len(n.Names) > 0:
 		return 4
 	case n.Kind == slack.NoteUnknownLine, n.Kind == slack.NoteUnknownChannel, n.Kind == slack.NoteFileMissing:
 		return 3

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"hash/fnv"
+	"math/big"
 	"math/bits"
 	"slices"
 	"strings"
@@ -42,6 +43,10 @@ type part struct {
 	// rootCache holds the pages most recently fetched to look up a thread root. Threads with new
 	// replies tend to have started around the same time.
 	rootCache []chat.Message
+
+	madePrivate bool // the channel is public, and the import converts it
+	// found has a bit for each entry of existing that the export has.
+	found big.Int
 
 	counts counts // exported messages in this part
 }
@@ -105,7 +110,7 @@ type fingerprint struct {
 //nolint:gosec // a channel's message and reaction counts fit in 32 bits
 func fingerprintOf(m *chat.Message, root int) fingerprint {
 	f := fingerprint{
-		ts: m.TS, root: uint32(root), author: hashString(string(m.UserID)), text: hashString(m.Text), words: hashWords(m.Text),
+		ts: m.TS, root: uint32(root), author: hashString(string(m.UserID)), text: hashText(m.Text), words: hashWords(m.Text),
 		pinned: m.PinnedBy != "", broadcast: m.Broadcast, rich: m.Rich != nil, hidden: m.Deleted,
 	}
 	for i := range m.Files {
@@ -170,6 +175,19 @@ func hashString(s string) uint32 {
 	h := fnv.New32a()
 	_, _ = h.Write([]byte(s)) // hash writes never fail
 	return h.Sum32()
+}
+
+// hashText ignores the labels of mentioned users, which release 0.2.0 stored.
+func hashText(text string) uint32 {
+	if !strings.Contains(text, "<@") {
+		return hashString(text)
+	}
+	return hashString(markup.Rewrite(text, func(s markup.Span) string {
+		if s.Kind == markup.Person {
+			return "<@" + s.ID + ">"
+		}
+		return s.Raw
+	}))
 }
 
 func hashWords(text string) uint32 {

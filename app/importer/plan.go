@@ -96,7 +96,10 @@ func (im *Importer) planChannel(ctx context.Context, c *channel, made map[string
 		}
 		p.sameExport = a.ImportDigest == im.digestOf(c.Channel, takeOverSubset)
 		c.parts = append(c.parts, p)
-		if !a.Posted && !a.Archived && !c.Direct && !p.isDirect() && a.Private == c.Private { // never append private messages to a public part
+		if _, ok := im.api.(privacy); ok && c.Private && !a.Private && !a.Posted && !a.Archived && !a.Default {
+			p.Private, p.madePrivate = true, true
+		}
+		if !a.Posted && !a.Archived && !c.Direct && !p.isDirect() && p.Private == c.Private { // never append private messages to a public part
 			c.open = append(c.open, p)
 		}
 	}
@@ -154,6 +157,7 @@ func (c *channel) findExisting(m *slack.Message) (*part, fingerprint, bool) {
 			return p, fingerprint{hidden: true}, true
 		}
 		if s, ok := p.find(m); ok {
+			p.markFound(s)
 			return p, s, true
 		}
 	}

@@ -12,7 +12,7 @@ import (
 )
 
 // rewriteMentions replaces the Slack user and channel IDs in s with workspace IDs. Unknown mentions
-// are left unchanged, and clients show their labels.
+// are left unchanged, and clients show their labels. A known user's mention loses its label, which an erasure would have to remove.
 func (im *Importer) rewriteMentions(s string) string {
 	if !strings.Contains(s, "<") {
 		return s
@@ -21,7 +21,7 @@ func (im *Importer) rewriteMentions(s string) string {
 		switch s.Kind {
 		case markup.Person:
 			if id, ok := im.users[s.ID]; ok {
-				return "<@" + string(id) + s.Raw[2+len(s.ID):]
+				return "<@" + string(id) + ">"
 			}
 		case markup.Channel:
 			if id, ok := im.channels[s.ID]; ok {
@@ -49,7 +49,7 @@ func (im *Importer) rewriteMentions(s string) string {
 func (im *Importer) rewriteRich(rich *chat.Rich) *chat.Rich {
 	rich = slackref.Rewriter{Ref: func(ref slackref.Ref) slackref.Ref {
 		if id, ok := im.users[ref.ID]; ok && !ref.Channel {
-			ref.ID = string(id)
+			ref.ID, ref.Label = string(id), ""
 		} else if id, ok := im.channels[ref.ID]; ok && ref.Channel {
 			ref.ID = string(id)
 		}

@@ -35,16 +35,12 @@ func (im *Importer) userOrigin(u *slack.User) string {
 	return "slack:" + escapeID(u.Team) + "/" + escapeID(u.ID)
 }
 
-// putUsers matches the exported users to workspace users and, unless dryRun is set, creates the
-// missing ones.
-func (im *Importer) putUsers(ctx context.Context, dryRun bool) error {
-	us := im.export.Users
-	im.users = make(map[string]topology.UserID, len(us))
-	im.sameEmail = map[string]chat.User{}
-	im.userResults = make([]Person, 0, len(us))
-	seenNames, emails := map[string]bool{}, im.countEmails()
-	for batch := range slices.Chunk(us, chat.BulkMax) {
-		r := chat.PutUsersRequest{DryRun: dryRun, Users: make([]chat.NewUser, len(batch))}
+// matchUsers calls visit with the workspace's response for each exported user.
+func (im *Importer) matchUsers(ctx context.Context, dryRun bool, visit func(*slack.User, userMatch)) error {
+	emails := im.countEmails()
+	r := chat.PutUsersRequest{DryRun: dryRun, OtherTeams: im.otherSources()}
+	for batch := range slices.Chunk(im.export.Users, chat.BulkMax) {
+		r.Users = make([]chat.NewUser, len(batch))
 		for i := range batch {
 			r.Users[i] = im.newUser(&batch[i], emails)
 		}
@@ -55,14 +51,48 @@ func (im *Importer) putUsers(ctx context.Context, dryRun bool) error {
 		if len(done.Users) != len(batch) || len(done.Outcomes) != len(batch) {
 			return problem.New(problem.Internal, "sent %d users, but the response has %d", len(batch), len(done.Users))
 		}
-		for i := range batch {
-			im.recordUser(&batch[i], done.Users[i], done.Outcomes[i], seenNames)
-			if other, shared := done.SameEmail[r.Users[i].Origin]; shared {
-				im.warnSameEmail(&batch[i], &other, done.Outcomes[i])
-			}
+		for i, u := range r.Users {
+			visit(&batch[i], userMatch{done.Users[i], done.Outcomes[i], done.SameEmail[u.Origin], done.Uncertain[u.Origin], slices.Contains(done.Activated, u.Origin)})
 		}
 	}
 	return nil
+}
+
+// userMatch is the part of a chat.PutUsersResponse for one user. Absent users have no name.
+type userMatch struct {
+	user      chat.User
+	outcome   string
+	sameEmail chat.User
+	uncertain chat.UncertainMatch
+	activated bool
+}
+
+// candidate returns the user who may be the exported one, and whether the import must stop until an admin has decided.
+func (m *userMatch) candidate(u *slack.User) (_ chat.User, blocking bool) {
+	if m.sameEmail.Name != "" {
+		return m.sameEmail, splitsAccount(u, &m.sameEmail, m.outcome)
+	}
+	return m.uncertain.User, m.uncertain.Kind == chat.DoubtReusedName
+}
+
+// otherSources returns the sources of the export's other teams.
+func (im *Importer) otherSources() []string {
+	teams := im.export.OtherTeams[:min(len(im.export.OtherTeams), chat.BulkMax)]
+	return collect.Map(teams, func(team string) string { return strings.ToLower(im.export.Product()) + ":" + escapeID(team) })
+}
+
+// putUsers matches the exported users to workspace users and, unless dryRun is set, creates the
+// missing ones.
+func (im *Importer) putUsers(ctx context.Context, dryRun bool) error {
+	im.users, im.matches, im.userResults = map[string]topology.UserID{}, map[string]userMatch{}, make([]Person, 0, len(im.export.Users))
+	seenNames := map[string]bool{}
+	return im.matchUsers(ctx, dryRun, func(u *slack.User, m userMatch) {
+		im.recordUser(u, m.user, m.outcome, seenNames)
+		im.warnUserChanges(u, &m)
+		if other, _ := m.candidate(u); other.Name != "" {
+			im.matches[u.ID] = m
+		}
+	})
 }
 
 // splitsAccount reports whether importing u would create a second active account for the address of
@@ -76,34 +106,25 @@ func describeSameEmail(u *slack.User, other *chat.User) string {
 	return u.Name + " (" + u.ID + ") and " + other.Name + " have " + u.Email
 }
 
-func (im *Importer) warnSameEmail(u *slack.User, other *chat.User, outcome string) {
-	im.sameEmail[u.ID] = *other
-	kind := warnEmailShared
-	if splitsAccount(u, other, outcome) {
-		kind = warnEmailTaken
+// checkUsersCertain returns Conflict if an admin must decide on an exported user. It changes nothing.
+func (im *Importer) checkUsersCertain(ctx context.Context) error {
+	var taken, reused []string
+	err := im.matchUsers(ctx, true, func(u *slack.User, m userMatch) {
+		switch other, blocking := m.candidate(u); {
+		case !blocking:
+		case m.uncertain.Kind == chat.DoubtReusedName:
+			reused = append(reused, u.Name)
+		default:
+			taken = append(taken, describeSameEmail(u, &other))
+		}
+	})
+	if err != nil {
+		return err
 	}
-	im.warnAt(kind, 1, u.File, u.Line, describeSameEmail(u, other))
-}
-
-// checkEmailsFree returns Conflict if splitsAccount applies to an exported user. It changes nothing.
-func (im *Importer) checkEmailsFree(ctx context.Context) error {
-	emails := im.countEmails()
-	us := slices.DeleteFunc(slices.Clone(im.export.Users), func(u slack.User) bool { return im.newUser(&u, emails).Email == "" })
-	var taken []string
-	for batch := range slices.Chunk(us, chat.BulkMax) {
-		r := chat.PutUsersRequest{DryRun: true}
-		for i := range batch {
-			r.Users = append(r.Users, im.newUser(&batch[i], emails))
-		}
-		done, err := im.api.PutPeople(ctx, r)
-		if err != nil {
-			return err
-		}
-		for i := range min(len(batch), len(done.Outcomes)) {
-			if other, shared := done.SameEmail[r.Users[i].Origin]; shared && splitsAccount(&batch[i], &other, done.Outcomes[i]) {
-				taken = append(taken, describeSameEmail(&batch[i], &other))
-			}
-		}
+	if len(reused) > 0 {
+		return problem.New(problem.Conflict, "nothing was imported, because these user names may belong to other people than in an earlier import: %s. "+
+			"Their address or directory ID has changed, or their account is deactivated. Run with --dry-run --users users.csv to list all %d, "+
+			"and enter the existing user if they are the same person, or %q if not", strings.Join(reused[:min(len(reused), maxLabels)], ", "), len(reused), newUserKeyword)
 	}
 	if len(taken) == 0 {
 		return nil
@@ -127,7 +148,7 @@ func (im *Importer) recordUser(u *slack.User, user chat.User, outcome string, se
 		if seenNames[name] { // duplicate name within the export
 			kind = warnUserRenamed
 		}
-		im.warnAt(kind, 1, u.File, u.Line, u.Name+" → "+user.Name)
+		im.list(kind, u.File, u.Line, u.Name+" → "+user.Name)
 	}
 	seenNames[name] = true
 	if outcome == chat.UserAdded && hasNickname(u) {
@@ -178,7 +199,12 @@ func (im *Importer) newUser(u *slack.User, emails map[emailKey]int) chat.NewUser
 	if u.Bot || !strings.Contains(u.Email, "@") || emails[emailKeyOf(u)] > 1 { // bots have their creator's address; some users have "none"
 		n.Email = ""
 	}
+	if im.export.Product() != slack.Product { // its IDs are user names
+		n.Exported = chat.ExportedUser{ByName: true, LDAPID: u.LDAPID, ProviderID: u.ProviderID, Outside: u.Outside}
+	}
 	switch is := im.Mapping[u.ID]; {
+	case is.New && n.Exported.ByName:
+		n.Exported.Separate = true
 	case is.New:
 		n.Email = "" // the address could match an existing user
 	case is.Person != "":

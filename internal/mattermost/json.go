@@ -41,6 +41,8 @@ type userJSON struct {
 	DisplayName  string `json:"display_name"` // of a bot
 	Position     string `json:"position"`
 	Roles        string `json:"roles"`
+	AuthService  string `json:"auth_service"`
+	AuthData     string `json:"auth_data"`
 	DeleteAt     int64  `json:"delete_at"`
 	ProfileImage string `json:"profile_image"`
 	Teams        []struct {
@@ -90,6 +92,7 @@ type propsJSON struct {
 	FromBot          scalar       `json:"from_bot"`
 	FromWebhook      scalar       `json:"from_webhook"`
 	OverrideUsername string       `json:"override_username"`
+	WebhookName      *scalar      `json:"webhook_display_name"` // absent from the response to a slash command
 	Card             string       `json:"card"`
 	Attachments      []layoutJSON `json:"attachments"`
 }

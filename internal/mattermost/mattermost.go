@@ -15,8 +15,10 @@ import (
 	"encoding/json"
 	"errors"
 	"io"
+	"maps"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"time"
 
@@ -82,6 +84,7 @@ func read(ctx context.Context, f *os.File, files fileStore, o slack.Options) (_ 
 		return nil, err
 	}
 	r.listUsers()
+	r.contents.OtherTeams = slices.DeleteFunc(slices.Sorted(maps.Keys(r.teams)), func(team string) bool { return team == r.team })
 	r.contents.Team, r.contents.OpenFile = r.team, r.files.open
 	return r.out.Finish(ctx, &r.contents)
 }

@@ -74,6 +74,7 @@ func (r *reader) addMessage(p *postJSON, out *slack.Post) {
 			return
 		}
 		r.warn("thread-notice", 1, p.Message)
+		p.Message = slack.NoticePlaceholder
 	}
 	var props propsJSON
 	if len(p.Props) > len("null") && json.Unmarshal(p.Props, &props) != nil { // the other fields are still decoded

@@ -5,6 +5,7 @@ import (
 	"maps"
 	"slices"
 	"strings"
+	"unicode"
 
 	"parley/internal/slack"
 	"parley/internal/wire/chat"
@@ -27,6 +28,11 @@ func (r *reader) addUser(in *userJSON, bot bool) {
 		u.listed, u.Line, u.Bot, u.Title = true, r.lines.number, bot, in.Position
 		u.RealName = cmp.Or(strings.TrimSpace(in.FirstName+" "+in.LastName), in.DisplayName)
 		u.DisplayName, u.Email = cmp.Or(in.Nickname, u.RealName), in.Email
+		if id := directoryID(in.AuthData); in.AuthService == "ldap" {
+			u.LDAPID = id
+		} else if in.AuthService != "" {
+			u.ProviderID = id
+		}
 	}
 	if len(u.Email) > chat.EmailRunesMax || strings.Contains(u.Email, "\x00") {
 		u.Email = ""
@@ -51,6 +57,19 @@ func (r *reader) addUser(in *userJSON, bot bool) {
 	if in.ProfileImage != "" {
 		r.warn(notePicture, 1, in.Username)
 	}
+}
+
+// directoryID returns the form that Parley's LDAP client gives an ID, or "" if it is unusable. Mattermost can store a binary
+// one, such as an objectGUID, with the escapes of an LDAP filter.
+func directoryID(data string) string {
+	const maxBytes = 200
+	if digits := strings.ReplaceAll(data, `\`, ""); strings.HasPrefix(data, `\`) && 3*len(digits) == 2*len(data) {
+		data = "hex:" + strings.ToLower(digits)
+	}
+	if len(data) > maxBytes || strings.ContainsFunc(data, unicode.IsControl) {
+		return ""
+	}
+	return data
 }
 
 func (r *reader) addMember(channel, userID string) {
@@ -83,9 +102,9 @@ func (r *reader) isInTeam(name string) bool {
 }
 
 // author returns the ID of a post's author. Mattermost stores a webhook's posts under the user who created
-// the webhook, so each name that a webhook shows becomes a bot.
+// the webhook, so each name that a webhook shows becomes a bot. A slash command's post stays with the user who ran it.
 func (r *reader) author(name string, props *propsJSON) string {
-	if props.FromWebhook == "true" {
+	if props.FromWebhook == "true" && props.WebhookName != nil {
 		name = cmp.Or(props.OverrideUsername, "webhook")
 		u := r.userByID(hashID("WEBHOOK-", fold(name)), name)
 		u.listed, u.used, u.Bot = true, true, true
@@ -112,7 +131,7 @@ func (r *reader) listUsers() {
 			u.Left = true
 			r.out.Warn("stranger", 1, u.Line, u.Name)
 		case !u.Bot && !u.Left:
-			u.Left = true
+			u.Left, u.Outside = true, true
 			r.out.Warn(noteNonMember, 1, u.Line, u.Name)
 		}
 		r.contents.Users = append(r.contents.Users, u.User)

@@ -15,11 +15,12 @@ import (
 // Contents is what an export holds besides its messages. Names need not be valid in Parley, but IDs must be
 // unique, and safe to use in a mention.
 type Contents struct {
-	Team     string
-	Users    []User
-	Channels []ListedChannel
-	Emoji    []File                                 // images, named like their emoji
-	OpenFile func(id string) (io.ReadCloser, error) // must be safe for concurrent use
+	Team       string
+	OtherTeams []string
+	Users      []User
+	Channels   []ListedChannel
+	Emoji      []File                                 // images, named like their emoji
+	OpenFile   func(id string) (io.ReadCloser, error) // must be safe for concurrent use
 }
 
 // ListedChannel is a channel whose topic and purpose are plain text of any length.
@@ -31,6 +32,7 @@ type ListedChannel struct {
 // Finish sorts the messages and returns the export.
 func (b *Builder) Finish(ctx context.Context, c *Contents) (_ *Export, err error) {
 	r, e := b.r, b.r.export
+	e.OtherTeams = c.OtherTeams
 	e.Team, e.Emoji, e.openFile, e.sourceFile = c.Team, c.Emoji, c.OpenFile, b.File
 	for _, u := range c.Users {
 		u.File, u.RealName, u.Title = printable(b.File), cleanName(u.RealName), cleanLine(u.Title, maxTitleRunes)

@@ -40,6 +40,9 @@ type User struct {
 	Bot, Guest, Left                   bool   // Left means deactivated in Slack
 	File                               string // File and Line locate the user's first appearance
 	Line                               int
+
+	LDAPID, ProviderID string // in the company's directory, if the user signs in through it
+	Outside            bool   // Left is set only because the user is in another team
 }
 
 // Channel is a Slack channel. Its messages are stored in the export's spool file.
@@ -93,6 +96,9 @@ func (c *Channel) Messages() iter.Seq2[Message, error] {
 // Fault annotates err with the file and line that define the channel.
 func (c *Channel) Fault(err error) error { return fileError(c.File, c.Line, "%s", problem.Show(err)) }
 
+// NoticePlaceholder replaces a system notice that starts a thread. Its text names users, where no erasure could find them.
+const NoticePlaceholder = "(a system notice)"
+
 // Message is a message or a reply.
 type Message struct {
 	User string // ID of a user in Export.Users
@@ -111,14 +117,16 @@ type Message struct {
 
 // Export is a parsed Slack export. The caller must close it.
 type Export struct {
-	Digest   string // hex SHA-256 of the ZIP file
-	Team     string // Slack workspace ID; "" if the export has none
-	Users    []User
-	Groups   []Group
-	Emoji    []File // the images of custom emoji, named like them
-	Channels []Channel
-	Totals   Totals
-	Notes    []Note // warnings about skipped or adjusted data
+	Digest string // hex SHA-256 of the ZIP file
+	Team   string // Slack workspace ID; "" if the export has none
+	// OtherTeams lists the other teams of an export whose user IDs are names that apply to all of them.
+	OtherTeams []string
+	Users      []User
+	Groups     []Group
+	Emoji      []File // the images of custom emoji, named like them
+	Channels   []Channel
+	Totals     Totals
+	Notes      []Note // warnings about skipped or adjusted data
 	// ArchivedFiles and AbsentFiles count the messages' files whose content is and is not in the
 	// archive.
 	ArchivedFiles, AbsentFiles FileTotals

@@ -22,6 +22,8 @@ type Note struct {
 	Example string `json:"example"`
 	// Lines lists up to 1,000 lines with an occurrence, if a Builder has recorded them.
 	Lines []int `json:"lines,omitempty"`
+	// Names lists up to 1,000 of the users, channels or messages that an admin must review.
+	Names []string `json:"names,omitempty"`
 }
 
 // These kinds of Note indicate that an export in another format is incomplete or not fully understood.
