@@ -21,7 +21,7 @@ func (a *api) addFindings(out *controlv1.GetHealthResponse, loads map[topology.C
 	a.n.fsm.read(func(s *state.State) {
 		for _, c := range state.Sorted(s.Cells, "", len(s.Cells)) {
 			load := loads[topology.CellID(c.ID)]
-			out.Problems = slices.Concat(out.GetProblems(), lockFindings(s, load), jobFindings(load))
+			out.Problems = slices.Concat(out.GetProblems(), lockFindings(s, load), offboardingFindings(s, load), jobFindings(load))
 			if load.Repaired != "" {
 				out.Warnings = append(out.Warnings, repairs.Describe("cell "+c.ID, load.Repaired))
 			}
@@ -57,6 +57,16 @@ func lockFindings(s *state.State, load regions.Load) (findings []string) {
 		if w := s.Workspaces[string(id)]; w.Cell == string(load.Cell) && w.State == state.WorkspaceActive {
 			findings = append(findings, fmt.Sprintf("workspace %s is locked: it may have lost changes, and its users cannot sign in; "+
 				"run `parley workspace review %[1]s`, and then `parley workspace unlock %[1]s`", w.Slug))
+		}
+	}
+	return findings
+}
+
+// offboardingFindings describes the workspaces of a cell in which a person who has left may keep access.
+func offboardingFindings(s *state.State, load regions.Load) (findings []string) {
+	for _, id := range slices.Sorted(maps.Keys(load.Offboarding)) {
+		if w := s.Workspaces[string(id)]; w.Cell == string(load.Cell) && w.State == state.WorkspaceActive {
+			findings = append(findings, fmt.Sprintf("users who leave workspace %s may keep their access: %s; run: parley directory review --workspace %[1]s", w.Slug, load.Offboarding[id]))
 		}
 	}
 	return findings

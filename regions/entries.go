@@ -106,6 +106,8 @@ type Load struct {
 	UnhealthyEngines []string `json:"unhealthy_engines,omitempty"`
 	// EngineErrors holds the error of the latest check of those databases, by name.
 	EngineErrors map[string]string `json:"engine_errors,omitempty"`
+	// Offboarding says for each workspace why SCIM or LDAP cannot deactivate users, if that is so.
+	Offboarding map[topology.WorkspaceID]string `json:"offboarding,omitempty"`
 	// FailingJobs holds the latest error of each background job that keeps failing, by name.
 	FailingJobs map[string]string `json:"failing_jobs,omitempty"`
 	// Protections says which of the protections that package placement names the cell provides. A missing key

@@ -41,6 +41,9 @@ func addLoad(sum, p Load) Load {
 	if len(p.Locked) > len(sum.Locked) { // every process reports those of the whole cell
 		sum.Locked = p.Locked
 	}
+	if len(p.Offboarding) > len(sum.Offboarding) {
+		sum.Offboarding = p.Offboarding
+	}
 	sum.Connections += p.Connections
 	sum.PostsPerS += p.PostsPerS
 	sum.DeliveriesPerS += p.DeliveriesPerS

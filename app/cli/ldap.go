@@ -30,12 +30,13 @@ type ldapField struct {
 
 func ldapFields(c *chat.LDAPConfig) []ldapField {
 	return []ldapField{
-		{"server", "ldaps://HOST[:PORT], or ldap://HOST[:PORT] for StartTLS", &c.URL},
+		{"server", "ldaps://HOST[:PORT], or ldap://HOST[:PORT] for StartTLS; separate several with commas", &c.URL},
 		{"kind", "openldap or active_directory; selects the defaults of the filters and attributes", &c.Kind},
 		{"bind-dn", "account with which Parley searches", &c.BindDN},
 		{"user-base-dn", "subtree that has the users", &c.UserBaseDN},
 		{"user-filter", "filter that selects the users", &c.UserFilter},
 		{"disabled-filter", "filter that matches disabled users", &c.DisabledFilter},
+		{"guest-filter", "filter that matches the users whose new accounts are guests", &c.GuestFilter},
 		{"id-attribute", "attribute that identifies a user or a group, and never changes", &c.IDAttribute},
 		{"login-attribute", "attribute with the name that a user signs in with", &c.LoginAttribute},
 		{"email-attribute", "attribute with a user's email address", &c.EmailAttribute},
@@ -134,14 +135,21 @@ func ldapTest() *cobra.Command {
 				outcome = "failed"
 			}
 			t.add(step.Name, outcome, strings.Join(step.Sample, ", "))
+			if step.Disabled != nil {
+				t.add("disabled", "ok", strconv.Itoa(*step.Disabled)+" users match the filter")
+			}
 		}
-		return cmp.Or(showJSON(cmd, result, t), ldapTestError(result))
+		return cmp.Or(showJSON(cmd, result, t), ldapTestError(cmd, result))
 	})
 	return cmd
 }
 
-func ldapTestError(result chat.LDAPTest) error {
+// ldapTestError prints the warnings of a test, and returns its error.
+func ldapTestError(cmd *cobra.Command, result chat.LDAPTest) error {
 	for _, step := range result.Steps {
+		for _, text := range step.Warnings {
+			printf(cmd.ErrOrStderr(), "warning: %s\n", text)
+		}
 		if step.Error != "" {
 			return errors.New("step " + step.Name + " failed: " + printable(step.Error))
 		}
@@ -172,7 +180,7 @@ func ldapSet() *cobra.Command {
 		in.IntervalSeconds = flagOr(cmd, "interval", max(1, int(interval.Seconds())), in.IntervalSeconds) // 0 would select the default
 		if !*skip && flagOr(cmd, "enabled", *enabled, true) {
 			result, err := c.TestLDAP(cmd.Context(), in)
-			if err = cmp.Or(err, ldapTestError(result)); err != nil {
+			if err = cmp.Or(err, ldapTestError(cmd, result)); err != nil {
 				return err
 			}
 		}

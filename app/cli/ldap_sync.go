@@ -25,8 +25,8 @@ func ldapSync() *cobra.Command {
 		Example: "  parley ldap sync --workspace acme --dry-run",
 	}
 	var in chat.LDAPSyncRequest
-	cmd.Flags().BoolVar(&in.DryRun, "dry-run", false, "count the changes without making them")
-	cmd.Flags().StringVar(&in.Confirm, "confirm", "", "code from a run that would deactivate more than a fifth of the users")
+	cmd.Flags().BoolVar(&in.DryRun, "dry-run", false, "show the changes and uncertain matches without making any")
+	cmd.Flags().StringVar(&in.Confirm, "confirm", "", "code from a run that misses more than a fifth of the users")
 	cmd.RunE = withAdminClient(addWorkspaceFlag(cmd), func(cmd *cobra.Command, c *client.Client, _ []string) error {
 		if _, err := awaitLDAP(cmd, c); err != nil {
 			return err
@@ -106,9 +106,20 @@ func ldapRunTable(r *chat.LDAPRun) (t table) {
 	for _, name := range r.Deactivating {
 		t.add("deactivate", name)
 	}
+	for _, name := range r.Disabled {
+		t.add("already deactivated", name)
+	}
 	t.add("skipped", strconv.Itoa(r.Skipped))
 	for _, text := range r.Problems {
 		t.add("problem", text)
+	}
+	for _, d := range r.Doubts {
+		if d.Kind == chat.DoubtDuplicate || d.Kind == chat.DoubtGuest { // the others are among the problems
+			t.add("review", d.Entry+": "+d.Detail)
+		}
+	}
+	if r.Unmanaged > 0 {
+		t.add("not in the directory", fmt.Sprintf("%d active users: %s", r.Unmanaged, listNames(r.UnmanagedNames, r.Unmanaged)))
 	}
 	return t
 }
@@ -118,7 +129,7 @@ func ldapRunError(r *chat.LDAPRun) error {
 	case chat.LDAPFailed:
 		return errors.New(printable(r.Error))
 	case chat.LDAPNeedsConfirmation:
-		return problem.New(problem.Conflict, "nothing was changed, because the run would deactivate more than a fifth of the users (%d); "+
+		return problem.New(problem.Conflict, "only disabled users were deactivated, because more than a fifth of the users (%d) are missing from the directory; "+
 			"if that is intended, run: parley ldap sync --confirm %s", r.UsersDeactivated, r.Confirmation)
 	default:
 		return nil

@@ -42,6 +42,15 @@ func (p userFlags) connect(cmd *cobra.Command, region string) (s *session, token
 	return s, token, edges, err
 }
 
+// isOperator reports whether an operator has named a user, for whom there is no token or login.
+func (p userFlags) isOperator(s *session) bool {
+	if cmp.Or(*p.token, os.Getenv("PARLEY_USER_TOKEN")) != "" || *p.workspace == "" || *p.user == "" {
+		return false
+	}
+	login, err := s.findLogin(*p.workspace, *p.user)
+	return login == nil && err == nil && len(s.info.Control) > 0 && s.token != "" && !isWorkspaceToken(s.token)
+}
+
 // resolveToken returns the user's token from the flag, the environment, `parley login` or dev.json,
 // or else has the control plane issue one.
 func (p userFlags) resolveToken(cmd *cobra.Command, s *session) (string, error) {

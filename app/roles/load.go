@@ -80,6 +80,7 @@ func (w *cell) report(ctx context.Context, l load, at time.Time, seconds float64
 		r.BytesStored, r.Whole = w.sizes.sum()
 		r.Cores = w.cores
 		r.Protections, r.BackupMarker = w.protections(), w.staleBackupMarker()
+		r.Offboarding = w.offboardingFindings(ctx)
 	} else {
 		r.Whole = true
 	}

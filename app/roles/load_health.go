@@ -1,14 +1,17 @@
 package roles
 
 import (
+	"context"
 	"os"
 	"path/filepath"
 	"regexp"
 	"strings"
 	"time"
 
+	"parley/cell/api"
 	"parley/internal/background"
 	"parley/internal/disk"
+	"parley/internal/topology"
 	"parley/placement"
 )
 
@@ -49,12 +52,20 @@ func (c Cell) staleBackupMarker() string {
 	return file
 }
 
+// offboardingFindings returns the workspaces whose directory cannot deactivate users.
+func (w *cell) offboardingFindings(ctx context.Context) map[topology.WorkspaceID]string {
+	ctx, cancel := context.WithTimeout(ctx, loadInterval)
+	defer cancel()
+	findings, _ := api.OffboardingFindings(ctx, w.cached) // the directory reports its own outage
+	return findings
+}
+
 // failingJobs returns the latest error of each job that keeps failing.
 func failingJobs(states []background.State, now time.Time) map[string]string {
 	failing := map[string]string{}
 	for _, s := range states {
 		switch {
-		case s.Name == "ldap": // a workspace's owner configures its LDAP server, and sees these errors
+		case s.Name == "ldap": // see offboardingFindings
 		case s.Name == "backup": // the state of the backups has a finding of its own
 		case s.KeepsFailing(now) && s.LastError != nil:
 			failing[s.Name] = shortenError(s.LastError.Error())

@@ -65,6 +65,9 @@ func (a *API) putUsers(ctx context.Context, in *putUsersIn) (*route.Body[chat.Pu
 			User:   directory.User{ID: topology.UserID(ids.New(ids.User)), Name: u.Name, DisplayName: u.DisplayName, Admin: u.Admin, Owner: u.Owner, Guest: u.Guest, Bot: u.Bot, Inactive: u.Inactive},
 			Origin: u.Origin, Email: u.Email, Is: u.UserID, EmailConfirmed: u.EmailConfirmed,
 		}
+		if e := u.Exported; e != (chat.ExportedUser{}) {
+			users[i].Exported = directory.Exported{ByName: e.ByName, LDAPID: e.LDAPID, ProviderID: e.ProviderID, Outside: e.Outside, Separate: e.Separate, Teams: &in.Body.OtherTeams}
+		}
 		users[i].Profile = directory.Profile{Title: u.Title, Pronouns: u.Pronouns, Phone: u.Phone}
 		if _, err := a.dnd.Zone(u.TimeZone); err == nil { // the caller's time zone database may be newer
 			users[i].Profile.TimeZone = u.TimeZone
@@ -75,17 +78,31 @@ func (a *API) putUsers(ctx context.Context, in *putUsersIn) (*route.Body[chat.Pu
 		return nil, err
 	}
 	a.roster.LogDefaultJoins(ctx, c.Place)
-	out := chat.PutUsersResponse{Users: make([]chat.User, len(placed)), Outcomes: make([]string, len(placed)), SameEmail: map[string]chat.User{}}
+	return route.Respond(a.reportPlaced(ctx, users, placed, in.Body.DryRun)), nil
+}
+
+// reportPlaced returns the response to putUsers, and tells users about the addresses that they have got.
+func (a *API) reportPlaced(ctx context.Context, users []directory.Person, placed []directory.Placed, dryRun bool) chat.PutUsersResponse {
+	c := route.CallerOf(ctx)
+	out := chat.PutUsersResponse{
+		Users: make([]chat.User, len(placed)), Outcomes: make([]string, len(placed)), SameEmail: map[string]chat.User{}, Uncertain: map[string]chat.UncertainMatch{},
+	}
 	for i, u := range placed {
 		out.Users[i], out.Outcomes[i] = u.Wire(c.Place.Workspace, a.now()), string(u.Outcome)
-		if mapped := users[i]; u.Outcome == directory.Joined && mapped.Is != "" && mapped.Email != "" && !in.Body.DryRun && a.accounts != nil {
+		if mapped := users[i]; u.Outcome == directory.Joined && mapped.Is != "" && mapped.Email != "" && !dryRun && a.accounts != nil {
 			a.accounts.AddressAdded(ctx, c.Place, u.ID, mapped.Email)
 		}
 		if u.SameEmail.ID != "" && users[i].Origin != "" {
 			out.SameEmail[users[i].Origin] = u.SameEmail.Wire(c.Place.Workspace, a.now())
 		}
+		if u.Doubt != "" {
+			out.Uncertain[users[i].Origin] = chat.UncertainMatch{Kind: string(u.Doubt), User: u.Candidate.Wire(c.Place.Workspace, a.now())}
+		}
+		if u.Activated {
+			out.Activated = append(out.Activated, users[i].Origin)
+		}
 	}
-	return route.Respond(out), nil
+	return out
 }
 
 // checkMayPut authorizes the parts of a new user that need an owner.

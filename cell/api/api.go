@@ -33,7 +33,7 @@ import (
 	"parley/cell/internal/permissions"
 	"parley/cell/internal/personalexport"
 	"parley/cell/internal/previewsapi"
-	"parley/cell/internal/provision"
+	"parley/cell/internal/reviewapi"
 	"parley/cell/internal/route"
 	"parley/cell/internal/scimapi"
 	"parley/cell/internal/sidebarapi"
@@ -217,7 +217,8 @@ func Handler(d Deps) http.Handler {
 	importapi.Register(r, d.Roles, d.Accounts)
 	addressapi.Register(r, d.Accounts, d.Notify)
 	channelapi.Register(r, d.Roster)
-	scimapi.Register(r, provision.Deps{Cache: d.Roles, Accounts: d.Accounts, Roster: d.Roster, Bus: d.Bus})
+	scimapi.Register(r, provisionDeps(d))
+	reviewapi.Register(r, provisionDeps(d))
 	ldapapi.Register(r, d.LDAP)
 	workspaceapi.Register(r)
 	erasure.Register(r, NewErasure(d, ""))

@@ -132,6 +132,9 @@ func (a *API) downloadableFile(ctx context.Context, c route.Caller, id topology.
 		return a.readableFile(ctx, c, id)
 	}
 	r, err := a.openExport(ctx, exportID)
+	if personal := export.OperatorOf(c.Place, exportID); problem.Is(err, problem.Denied) && c.User == "" && c.Admin && personal.User != "" {
+		r, err = a.exports.Open(ctx, personal, exportID)
+	}
 	if err != nil {
 		return directory.File{}, err
 	}

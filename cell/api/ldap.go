@@ -1,9 +1,14 @@
 package api
 
 import (
+	"context"
+
+	"parley/cell/directory"
 	"parley/cell/internal/ldapapi"
 	"parley/cell/internal/provision"
+	"parley/cell/internal/reviewapi"
 	"parley/internal/outbound"
+	"parley/internal/topology"
 )
 
 // LDAP signs users in through their workspace's LDAP server, and synchronizes them while its Run method is running.
@@ -12,8 +17,17 @@ type LDAP = ldapapi.Service
 // NewLDAP returns a value for Deps.LDAP, and makes d.Accounts use it. The dialer must refuse the addresses that a
 // workspace's owner may not choose.
 func NewLDAP(d Deps, dialer outbound.Dialer) *LDAP {
-	users := provision.New(provision.LDAP, provision.Deps{Cache: d.Roles, Accounts: d.Accounts, Roster: d.Roster, Bus: d.Bus})
+	users := provision.New(provision.LDAP, provisionDeps(d))
 	s := ldapapi.New(ldapapi.Deps{Directory: d.Roles, Provision: users, Dialer: dialer, Jobs: d.Jobs, Now: d.Now, Log: d.Log})
 	d.Accounts.UseLDAP(s)
 	return s
+}
+
+func provisionDeps(d Deps) provision.Deps {
+	return provision.Deps{Cache: d.Roles, Accounts: d.Accounts, Roster: d.Roster, Bus: d.Bus}
+}
+
+// OffboardingFindings returns why SCIM or LDAP cannot deactivate users, for each workspace of a cell where that is so.
+func OffboardingFindings(ctx context.Context, dir *directory.Cache) (map[topology.WorkspaceID]string, error) {
+	return reviewapi.Findings(ctx, dir)
 }
