@@ -168,7 +168,7 @@ test('an imported user signs in through LDAP, and is signed out when disabled af
 }, 600_000)
 
 test('the owner confirms a synchronization that deactivates more than a fifth of the users', async () => {
-  for (const uid of ['eva', 'ida', 'max']) ldap.disable(uid)
+  for (const uid of ['eva', 'ida', 'max']) ldap.remove(uid)
   await openAdmin('directory')
   await click(owner.page, 'Synchronize now')
   await lastRun()
@@ -176,12 +176,37 @@ test('the owner confirms a synchronization that deactivates more than a fifth of
     .waitFor(slowly)
   const deactivate = lastRun().getByRole('button', { name: /^Deactivate \d accounts/ })
   const name = await deactivate.innerText()
+  await owner.page.getByText('the LDAP synchronization needs confirmation').waitFor()
   await inspect(owner, 'directory-confirmation')
+  await owner.page.goto(`${origin}/w/acme`)
+  await owner.page.getByText('People who leave may keep their access').waitFor()
+  await inspect(owner, 'directory-banner')
+  await click(owner.page, 'Review')
   await deactivate.click()
   await confirm(name)
   await lastRun().getByText('The synchronization stopped').waitFor({ state: 'hidden' })
   await openAdmin('audit')
   await owner.page.getByText(/deactivated .*max/).waitFor()
+})
+
+test('the owner links a likely duplicate, and deactivates an account outside the directory', async () => {
+  const { page } = owner
+  for (const name of ['kim', 'lee']) await survivor.run('user', 'create', name, '--workspace', 'acme')
+  ldap.addUser('kim', 'Kim Roth', 'kim@example.test', 'kim-secret')
+  await openAdmin('directory')
+  await click(page, 'Synchronize now')
+  const doubt = page.getByText('Directory entry kim and account @kim')
+  await doubt.waitFor(slowly)
+  await inspect(owner, 'directory-review')
+  await click(page, 'Same person')
+  await confirm('Same person')
+  await doubt.waitFor({ state: 'hidden' })
+  await click(page, 'Deactivate lee')
+  await confirm('Deactivate lee')
+  await page.getByText('@lee').waitFor({ state: 'hidden' })
+  const users = await survivor.run('user', 'list', '--workspace', 'acme')
+  expect(users).toMatch(/lee.*deactivated/)
+  expect(users).not.toMatch(/ kim .*deactivated/)
 })
 
 test('an open tab is signed out at the maximum session age, and keeps its draft', async () => {

@@ -52,6 +52,10 @@ export class LdapServer {
     this.#modify(`uid=${uid},${this.baseDn}`, { changetype: 'modify', add: 'employeeType', employeeType: 'disabled' })
   }
 
+  remove(uid: string): void {
+    this.#modify(`uid=${uid},${this.baseDn}`, { changetype: 'delete' })
+  }
+
   #modify(dn: string, record: Record<string, string>): void {
     const lines = Object.entries({ dn, ...record }).map(([name, value]) => `${name}: ${value}\n`)
     const server = ['-H', this.url, '-o', `tls_cacert=${this.#dir}/tls/ca.pem`]

@@ -29,6 +29,11 @@
     <div><FailedNotice count={failed} /></div>
   {/await}
 {/if}
+{#if workspace.me.owner && !nav.route.admin}
+  {#await import('./admin/directory/ReviewNotice.svelte') then { default: ReviewNotice }}
+    <ReviewNotice {workspace} />
+  {/await}
+{/if}
 {#if workspace.status === 'reconnecting' || workspace.status === 'offline'}
   <div>
     <Notice kind="warn">

@@ -13,6 +13,7 @@
   import { defaultIntervalSeconds, getSettings, removeConfig, saveConfig } from './api'
   import LdapForm from './LdapForm.svelte'
   import LdapSync from './LdapSync.svelte'
+  import Review from './Review.svelte'
   import Scim from './Scim.svelte'
   import { d } from './strings'
 
@@ -22,6 +23,8 @@
   const ldap = loaded(() => getSettings(workspace))
   const { owner } = $derived(workspace.me)
   let editing = $state(false)
+  /** Counts the changes that can affect the review. */
+  let changes = $state(0)
   let opener = $state<HTMLButtonElement>()
 
   function close() {
@@ -46,6 +49,7 @@
 </script>
 
 {#if !owner}<Notice>{a.ownersOnly}</Notice>{/if}
+<Review {workspace} {changes} />
 <Section title={d.ldap} hint={d.ldapHint}>
   {#snippet actions()}
     {#if owner && ldap.value}
@@ -75,6 +79,6 @@
   </Loaded>
 </Section>
 {#if ldap.value?.configured && !editing}
-  {#key ldap.value}<LdapSync {workspace} enabled={!!ldap.value.config.enabled} />{/key}
+  {#key ldap.value}<LdapSync {workspace} enabled={!!ldap.value.config.enabled} onfinish={() => changes++} />{/key}
 {/if}
-<Scim {workspace} />
+<Scim {workspace} onchange={() => changes++} />

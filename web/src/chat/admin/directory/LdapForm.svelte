@@ -132,12 +132,16 @@
   {:else if steps}
     <Notice>
       <p>{d.testPassed}</p>
-      {#each steps as { name, sample } (name)}
+      {#each steps as { name, sample, disabled } (name)}
         {#if name === 'users' || name === 'groups'}<p>
             {d.samples[name]}: <bdi>{sample?.join(', ') ?? d.none}</bdi>
           </p>{/if}
+        {#if disabled !== undefined}<p>{d.disabledUsers}: {disabled}</p>{/if}
       {/each}
     </Notice>
+    {#each steps.flatMap((step) => step.warnings ?? []) as warning, index (index)}
+      <Notice kind="warn">{warning}</Notice>
+    {/each}
   {/if}
   <div class="buttons">
     <Button type="submit" kind="primary" busy={busy === 'save'}>{t.save}</Button>

@@ -20,6 +20,7 @@
   <Summary {title} details={[formatFull(Date.parse(run.finished_ts)), !failed && d.found(run.users, run.groups)]} />
   {#if failed}<Notice kind="bad">{run.error}</Notice>{/if}
   {#if stopped}<Notice kind="warn">{dry ? d.wouldStop : d.stopped}</Notice>{/if}
+  {#if run.disabled}<p>{d.alreadyDeactivated}: <bdi>{run.disabled.join(', ')}</bdi></p>{/if}
   {#if changes.length > 0}
     {#if dry || stopped}<p>{d.planned}</p>{/if}
     <ul>

@@ -1,4 +1,5 @@
 <script lang="ts">
+  import { untrack } from 'svelte'
   import Button from '../../../ui/Button.svelte'
   import Progress from '../../../ui/Progress.svelte'
   import { toast } from '../../../ui/toasts.svelte'
@@ -12,7 +13,7 @@
   import { d } from './strings'
 
   /** Starts synchronizations and dry runs, and shows their results. */
-  let { workspace, enabled }: { workspace: Workspace; enabled: boolean } = $props()
+  let { workspace, enabled, onfinish }: { workspace: Workspace; enabled: boolean; onfinish: () => void } = $props()
   const nav = getNavigation()
 
   const pendingPollMs = 1_000
@@ -25,6 +26,11 @@
     if (status.loading) return
     const timer = setTimeout(status.load, pending && !status.problem ? pendingPollMs : idlePollMs)
     return () => clearTimeout(timer)
+  })
+
+  const finished = $derived(`${status.value?.last_run?.finished_ts} ${status.value?.last_dry_run?.finished_ts}`)
+  $effect(() => {
+    if (finished) untrack(onfinish)
   })
 
   const start = (request: SyncRequest) => startSync(workspace, request).then(status.load)

@@ -8,7 +8,7 @@ const en = {
   url: 'SCIM URL',
   urlHint: 'Your provider may call it the tenant URL or base URL.',
   token: 'SCIM token',
-  tokenHint: 'It is revoked if you are signed out everywhere, deactivated or no longer an owner.',
+  tokenHint: 'It belongs to the workspace, and keeps working if you leave.',
   enabled: 'Token is active',
   disabled: 'No token',
   totals: (users: number, groups: number) =>
@@ -29,7 +29,7 @@ const de: typeof en = {
   url: 'SCIM-URL',
   urlHint: 'Bei deinem Anbieter heißt sie eventuell Mandanten-URL oder Basis-URL.',
   token: 'SCIM-Token',
-  tokenHint: 'Es wird widerrufen, wenn du überall abgemeldet, deaktiviert oder herabgestuft wirst.',
+  tokenHint: 'Es gehört zum Workspace und bleibt gültig, wenn du ihn verlässt.',
   enabled: 'Token ist aktiv',
   disabled: 'Kein Token',
   totals: (users, groups) =>

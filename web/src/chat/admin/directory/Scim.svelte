@@ -22,7 +22,7 @@
     groups: number
   }
 
-  let { workspace }: { workspace: Workspace } = $props()
+  let { workspace, onchange }: { workspace: Workspace; onchange: () => void } = $props()
   const nav = getNavigation()
 
   const path = '/api/v1/admin/scim'
@@ -38,6 +38,7 @@
     const { token } = await workspace.api.call<{ token: string }>('POST', `${path}/token`, { idempotent: false })
     revealed = { title: s.title, text: s.copyNow, secrets: [url, { label: s.token, value: token, hint: s.tokenHint }] }
     void status.load()
+    onchange()
   }
 
   async function create() {
@@ -59,6 +60,7 @@
     async function run() {
       await workspace.api.call('DELETE', `${path}/token`)
       await status.load()
+      onchange()
     }
     nav.confirm({ title: s.revoke, text: s.revokeText, action: s.revoke, run })
   }

@@ -3,6 +3,7 @@ import type { Workspace } from '../../model/types'
 export const schemaFields = [
   'user_filter',
   'disabled_filter',
+  'guest_filter',
   'id_attribute',
   'login_attribute',
   'email_attribute',
@@ -36,6 +37,9 @@ export interface Step {
   name: 'connect' | 'tls' | 'bind' | 'users' | 'groups'
   error?: string
   sample?: string[]
+  /** The number of users who match the filter for disabled users. */
+  disabled?: number
+  warnings?: string[]
 }
 
 export const changeKinds = [
@@ -60,6 +64,8 @@ export interface Run extends Record<(typeof changeKinds)[number], number> {
   deactivating?: string[]
   skipped: number
   problems?: string[]
+  /** The users whom a run deactivated before it stopped for confirmation. */
+  disabled?: string[]
 }
 
 export interface Status {

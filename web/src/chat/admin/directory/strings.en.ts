@@ -25,6 +25,7 @@ export const en = {
     group_base_dn: 'Group base DN (optional)',
     user_filter: 'User filter',
     disabled_filter: 'Filter for disabled users',
+    guest_filter: 'Filter for guests',
     id_attribute: 'ID attribute',
     login_attribute: 'Username attribute',
     email_attribute: 'Email attribute',
@@ -34,7 +35,7 @@ export const en = {
     member_attribute: 'Member attribute',
   },
   hints: {
-    url: 'An ldap:// URL uses StartTLS. Parley always verifies the server’s certificate.',
+    url: 'Separate several servers with commas. An ldap:// URL uses StartTLS. Parley always verifies the server’s certificate.',
     ca: 'If a private certificate authority issued the server’s certificate, paste its certificate in PEM format.',
     bind_dn: 'The account with which Parley searches. It needs only read access.',
     group_base_dn: 'Leave it empty to synchronize no groups.',
@@ -50,6 +51,8 @@ export const en = {
   testPassed: 'The connection works.',
   samples: { users: 'First users found', groups: 'First groups found' },
   none: 'none',
+  disabledUsers: 'Users who match the filter for disabled users',
+  alreadyDeactivated: 'Deactivated, because they are disabled in the directory',
   sync: 'LDAP synchronization',
   dryRun: 'Start dry run',
   syncNow: 'Synchronize now',
@@ -73,8 +76,8 @@ export const en = {
   },
   skipped: (n: number) => `Parley could not apply ${plural(n, 'entry', 'entries')}:`,
   stopped:
-    'The synchronization stopped because it would deactivate more than a fifth of the users. Check the base DN and the filters. If the result is correct, an owner can confirm it.',
-  wouldStop: 'A synchronization would need confirmation, because it would deactivate more than a fifth of the users.',
+    'The synchronization stopped because more than a fifth of the users are missing from the directory. Check the base DN and the filters. If the result is correct, an owner can confirm it.',
+  wouldStop: 'A synchronization would need confirmation, because more than a fifth of the users are missing.',
   deactivate: (n: number) => `Deactivate ${plural(n, 'account', 'accounts')}`,
   confirmDeactivate:
     'Parley reads the directory again and signs these users out. Their messages stay. If the list has changed, Parley asks again.',

@@ -18,7 +18,7 @@
             title="{formatNumber(note.count)} × {i.noteTexts[note.kind] ?? note.what}"
             details={[
               note.left_out ? i.skipped : i.adjusted,
-              note.example,
+              note.names?.join('; ') ?? note.example,
               note.line ? i.position(note.file, note.line) : !note.example && note.file,
             ]}
           />
