@@ -52,7 +52,10 @@
 {#if findings.length + doubts.length + tokens.length > 0}
   <Section title={r.title}>
     {#each findings as finding (finding)}
-      <Notice kind="bad"><p>{r.stopped}</p><p dir="auto">{finding}</p></Notice>
+      <Notice kind="bad">
+        <p>{r.stopped}</p>
+        <p dir="auto">{finding}</p>
+      </Notice>
     {/each}
     {#if doubts.length > 0}
       <ul aria-label={r.doubts}>
@@ -69,7 +72,9 @@
               >
                 {r.same}
               </Button>
-              {#if doubt.kind !== 'linked_account'}<Button small onclick={() => differ(doubt)}>{r.different}</Button>{/if}
+              {#if doubt.kind !== 'linked_account'}<Button small onclick={() => differ(doubt)}>
+                  {r.different}
+                </Button>{/if}
             {/if}
           </li>
         {/each}
@@ -93,7 +98,9 @@
       {#snippet row(user)}
         <Summary title={user.display_name || user.name} details={[`@${user.name}`]} />
         {#if user.id !== workspace.me.id && (owner || !user.owner)}
-          <Button small aria-label={r.deactivateUser(user.name)} onclick={() => deactivate(user)}>{r.deactivate}</Button>
+          <Button small aria-label={r.deactivateUser(user.name)} onclick={() => deactivate(user)}>
+            {r.deactivate}
+          </Button>
         {/if}
       {/snippet}
     </List>

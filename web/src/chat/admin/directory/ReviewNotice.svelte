@@ -23,7 +23,11 @@
     if (Date.now() - (known[slug]?.at ?? 0) < reloadMs / 2) return
     known[slug] = { ...known[slug], at: Date.now() }
     const review = await getReview(workspace).catch(() => undefined) // the next interval tries again
-    const text = review?.findings.length ? 'stopped' : review?.doubts.length || review?.tokens.length ? 'needsReview' : undefined
+    const text = review?.findings.length
+      ? 'stopped'
+      : review?.doubts.length || review?.tokens.length
+        ? 'needsReview'
+        : undefined
     if (review && text !== known[slug].text) known[slug] = { at: Date.now(), text }
   }
 

@@ -41,7 +41,16 @@ export interface Report {
   product?: string
   channels: { channel: string; from: string; messages: number; added: number; members: number; direct?: boolean }[]
   people: Match[]
-  notes: { kind: string; left_out: boolean; what: string; count: number; file: string; line: number; example: string; names?: string[] }[]
+  notes: {
+    kind: string
+    left_out: boolean
+    what: string
+    count: number
+    file: string
+    line: number
+    example: string
+    names?: string[]
+  }[]
   linked_files: number
   partial?: boolean
 }

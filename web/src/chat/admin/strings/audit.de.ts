@@ -66,7 +66,8 @@ export const auditActions: typeof en.auditActions = {
   'provisioning.link': (actor, target) => `${actor} hat ${target} mit dem Firmenverzeichnis verknüpft`,
   'provisioning.separate': (actor, target) => `${actor} hat Adressen und Verknüpfungen von ${target} entfernt`,
   'provisioning.dismiss': (actor) => `${actor} hat einen Eintrag der Verzeichnisprüfung ausgeblendet`,
-  'provisioning.refuse_deactivation': (actor, target) => `${actor} konnte ${target} als letzten Inhaber nicht deaktivieren`,
+  'provisioning.refuse_deactivation': (actor, target) =>
+    `${actor} konnte ${target} als letzten Inhaber nicht deaktivieren`,
   'user.rename': (actor, target) => `${actor} hat den Benutzernamen von ${target} geändert`,
   'provisioning.unlink': (actor, target) => `${actor} hat ${target} vom Firmenverzeichnis getrennt`,
   'provisioning.unlink_all': (actor) => `${actor} hat alle Konten und Gruppen vom Firmenverzeichnis getrennt`,
