@@ -8,6 +8,7 @@ import (
 	"net/http"
 
 	"golang.org/x/sync/errgroup"
+	"time"
 
 	"parley/cell/accounts"
 	"parley/cell/channel"
@@ -78,25 +79,25 @@ func (a *API) putUsers(ctx context.Context, in *putUsersIn) (*route.Body[chat.Pu
 		return nil, err
 	}
 	a.roster.LogDefaultJoins(ctx, c.Place)
-	return route.Respond(a.reportPlaced(ctx, users, placed, in.Body.DryRun)), nil
+	for i, u := range placed {
+		if mapped := users[i]; u.Outcome == directory.Joined && mapped.Is != "" && mapped.Email != "" && !in.Body.DryRun && a.accounts != nil {
+			a.accounts.AddressAdded(ctx, c.Place, u.ID, mapped.Email)
+		}
+	}
+	return route.Respond(describePlaced(c.Place.Workspace, a.now(), users, placed)), nil
 }
 
-// reportPlaced returns the response to putUsers, and tells users about the addresses that they have got.
-func (a *API) reportPlaced(ctx context.Context, users []directory.Person, placed []directory.Placed, dryRun bool) chat.PutUsersResponse {
-	c := route.CallerOf(ctx)
+func describePlaced(w topology.WorkspaceID, now time.Time, users []directory.Person, placed []directory.Placed) chat.PutUsersResponse {
 	out := chat.PutUsersResponse{
 		Users: make([]chat.User, len(placed)), Outcomes: make([]string, len(placed)), SameEmail: map[string]chat.User{}, Uncertain: map[string]chat.UncertainMatch{},
 	}
 	for i, u := range placed {
-		out.Users[i], out.Outcomes[i] = u.Wire(c.Place.Workspace, a.now()), string(u.Outcome)
-		if mapped := users[i]; u.Outcome == directory.Joined && mapped.Is != "" && mapped.Email != "" && !dryRun && a.accounts != nil {
-			a.accounts.AddressAdded(ctx, c.Place, u.ID, mapped.Email)
-		}
+		out.Users[i], out.Outcomes[i] = u.Wire(w, now), string(u.Outcome)
 		if u.SameEmail.ID != "" && users[i].Origin != "" {
-			out.SameEmail[users[i].Origin] = u.SameEmail.Wire(c.Place.Workspace, a.now())
+			out.SameEmail[users[i].Origin] = u.SameEmail.Wire(w, now)
 		}
 		if u.Doubt != "" {
-			out.Uncertain[users[i].Origin] = chat.UncertainMatch{Kind: string(u.Doubt), User: u.Candidate.Wire(c.Place.Workspace, a.now())}
+			out.Uncertain[users[i].Origin] = chat.UncertainMatch{Kind: string(u.Doubt), User: u.Candidate.Wire(w, now)}
 		}
 		if u.Activated {
 			out.Activated = append(out.Activated, users[i].Origin)

@@ -13,6 +13,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -102,9 +103,10 @@ func (c *cell) seen() (names []string) {
 func TestImport_ChannelNameTakenConcurrently(t *testing.T) {
 	c := newCell(t)
 	last := fmt.Sprintf("old-%d", importChannels)
+	takeName := sync.OnceFunc(func() { c.channel(last, false) })
 	tool := c.admin(func(r *http.Request) {
-		if strings.HasSuffix(r.URL.Path, "/admin/users") { // the request after the name check
-			c.channel(last, false)
+		if r.Method == http.MethodPost && strings.HasSuffix(r.URL.Path, "/admin/channels") {
+			takeName()
 		}
 	})
 	rs, err := importer.New(tool, exported(t), importer.Options{}).Run(t.Context())

@@ -20,6 +20,7 @@ var boundedLists = map[string]string{
 	"/api/v1/account":                                     "one user's email addresses",
 	"/api/v1/admin/apps/{bot_id}":                         "the size of a manifest",
 	"/api/v1/admin/channels":                              "one channel, with up to chat.PostersMax posters",
+	"/api/v1/admin/directory/review":                      "provision.DoubtsMax and 500 tokens",
 	"/api/v1/admin/sso":                                   "100 domains",
 	"/api/v1/channels/{channel_id}":                       "one channel, with up to chat.PostersMax posters",
 	"/api/v1/channels/{channel_id}/bookmarks":             "chat.BookmarksMax",

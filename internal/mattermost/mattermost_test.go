@@ -185,7 +185,7 @@ func TestOpen_ReportsIrregularLines(t *testing.T) {
 		"no text":            {post(`"message":" "`), []string{"1 blank [4]"}},
 		"notice of old form": {post(`"message":"ida joined the channel."`), []string{"1 system-message [4]"}},
 		"typed notice":       {post(`"type":"","message":"ida left the team."`), []string{"0 ida: ida left the team."}},
-		"notice with reply":  {post(`"type":"system_generic",` + reply), []string{"1 thread-notice [4]", "0 ida: hi", "1000 ida: re root=0"}},
+		"notice with reply":  {post(`"type":"system_generic",` + reply), []string{"1 thread-notice [4]", "0 ida: (a system notice)", "1000 ida: re root=0"}},
 		"early reply":        {post(`"create_at":1700000000002,` + reply), []string{"1 early-reply [4]", "1 same-time [4]", "2000 ida: hi", "2001 ida: re root=2000"}},
 		"simultaneous roots": {post(reply) + post(reply), []string{"2 same-time [5]", "0 ida: hi", "1 ida: hi", "1000 ida: re root=0", "1001 ida: re root=1"}},
 		"props of a plugin":  {post(`"props":{"attachments":7,"replies":[1]}`), []string{"1 odd-field [4]", "0 ida: hi"}},

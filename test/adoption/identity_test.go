@@ -94,7 +94,7 @@ func history(t *testing.T, c *client.Client) (text string) {
 
 func TestIdentity_LDAPAfterAnImport(t *testing.T) {
 	t.Parallel()
-	twoAddresses := strings.Replace(ldaptest.User("mary", "Mary", "m.new@example.com", ldapPassword), "\n\n", "\nmail: mary@example.com\n\n", 1)
+	twoAddresses := strings.Replace(ldaptest.User("mary", "Mary", "m.new@example.com", ldapPassword), "userPassword", "mail: mary@example.com\nuserPassword", 1)
 	server, s := ldaptest.Slapd(t, ldapUsers(ldaptest.User, 8)+twoAddresses+ldaptest.User("nomail", "N", "", ldapPassword)+
 		ldaptest.User("twin", "Twin", "twin@other.example", ldapPassword)+ldaptest.User("visitor", "Visitor", "visitor@example.com", ldapPassword)), startServe(t)
 	s.createWorkspace("acme", "olga")
@@ -206,10 +206,14 @@ func TestIdentity_ImportsAfterLDAP(t *testing.T) {
 func TestIdentity_OffboardingOutlastsAnOwnerAndARestore(t *testing.T) {
 	t.Parallel()
 	server, s := ldaptest.Slapd(t, ldapUsers(ldaptest.User, 8)), startServe(t)
-	_, users := s.createWorkspace("acme", "olga", "otto", "mia", "sam")
+	s.createWorkspace("acme", "olga", "otto", "mia", "sam")
 	w := connectLDAP(s, "acme", server, "--enabled", "--disabled-filter", lockedFilter)
 	w.sync()
-	provider := &scimProvider{t: t, URL: s.url + chat.SCIMPath, Token: valueOf(users[0].CreateSCIMToken(t.Context()))}
+	var issued struct{ Token string }
+	s.Decode(&issued, "workspace", "token", "acme", "--user", "olga", "--role", "admin")
+	olga := valueOf(client.New(client.Config{URL: s.url, Token: issued.Token}))
+	defer olga.Close()
+	provider := &scimProvider{t: t, URL: s.url + chat.SCIMPath, Token: valueOf(olga.CreateSCIMToken(t.Context()))}
 	deactivate := func(status int, name string) {
 		t.Helper()
 		provider.call(status, "PATCH", "/Users/"+string(s.user(name).ID), scimDeactivation)
@@ -229,7 +233,7 @@ func TestIdentity_OffboardingOutlastsAnOwnerAndARestore(t *testing.T) {
 	deactivate(200, "mia")
 	server.Modify(t, lock("ann"))
 	w.sync()
-	s.shows([]string{"ann", "mia"}, "backup", "restore", "--from", location, "--key", key, "--replace", "--yes")
+	s.shows([]string{"ann", "mia"}, "backup", "restore", "--from", location, "--key", key, "--replace")
 	s.Eventually("workspace", "unlock", "acme")
 	if !s.user("mia").Inactive || !s.user("ann").Inactive {
 		t.Error("the restore has undone a deactivation")
