@@ -331,6 +331,7 @@ func (c *userMatcher) match(ctx context.Context, i int, u *Person) (Placed, erro
 		return c.add(u), nil
 	}
 	earlier, known := c.users[c.earlierAccount(u)]
+	known = known && !c.hasOtherAccount(u, earlier)
 	var d identity.Decision
 	switch doubted := known && c.mayBeAnother(u, earlier); {
 	case known && (earlier.Erased() || u.Is == earlier.ID && c.origins[u.Origin] == u.Is || u.Is == "" && !doubted):

@@ -140,9 +140,18 @@ func (c *userMatcher) mayBeAnother(u *Person, a User) bool {
 		return false
 	case other, a.Inactive && !u.hasLeft() && (a.SignedOut != 0 || has(u.seenAs(true))):
 		return true
-	default:
-		return address != "" && c.hasAddress[a.ID] && !slices.Contains(c.addresses[address], a.ID) && !has(u.seenAs(false)) && !has(u.seenAs(true))
+	case address == "" || !c.hasAddress[a.ID] || slices.Contains(c.addresses[address], a.ID):
+		return false
+	default: // a directory that has changed the account's address may have given the earlier one to another person
+		return c.managed[a.ID] || !has(u.seenAs(false)) && !has(u.seenAs(true))
 	}
+}
+
+// hasOtherAccount reports whether u's directory ID belongs to another account than the one of u's user name.
+func (c *userMatcher) hasOtherAccount(u *Person, byName User) bool {
+	id := u.directoryID()
+	same, _ := identity.Compare(c.originsByUser[byName.ID], id)
+	return !same && identity.IsGenerated(id) && cmp.Or(c.origins[id], c.provisioned[id]) != ""
 }
 
 // decide matches a user whom no earlier import has.

@@ -10,6 +10,8 @@ const (
 	OriginPrefix   = "directory:"
 	LDAPPrefix     = OriginPrefix + "ldap/"
 	ProviderPrefix = OriginPrefix + "provider/" // for SCIM and single sign-on
+	// ReplacedPrefix precedes the ID of an account that an owner has replaced. A SCIM provider keeps using that ID.
+	ReplacedPrefix = OriginPrefix + "replaced/"
 )
 
 // Origin returns the stored form of a directory ID, or "" if id is empty.

@@ -1,6 +1,7 @@
 package kindtest_test
 
 import (
+	"cmp"
 	"fmt"
 	"math/rand/v2"
 	"slices"
@@ -38,11 +39,12 @@ type company struct {
 	// exportsIDs means that exports have directory IDs, and so may be arbitrarily old.
 	exportsIDs bool
 
-	people  []*person
-	exports [][]person
-	backups []*backup.Snapshot
-	owners  map[topology.UserID]string // the ID of the person whose conversations an account has
-	log     []string
+	people   []*person
+	exports  [][]person
+	backups  []*backup.Snapshot
+	owners   map[topology.UserID]string // the ID of the person whose conversations an account has
+	imported map[string]string          // the ID of the person who had a name in the imports
+	log      []string
 }
 
 func TestPeople_AnAccountStaysWithItsPerson(t *testing.T) {
@@ -52,7 +54,7 @@ func TestPeople_AnAccountStaysWithItsPerson(t *testing.T) {
 		seed := first + i
 		t.Run(fmt.Sprint(i), func(t *testing.T) {
 			t.Parallel()
-			c := &company{cell: newErasureCell(t), rnd: rand.New(rand.NewPCG(seed, 0)), source: provision.LDAP, owners: map[topology.UserID]string{}}
+			c := &company{cell: newErasureCell(t), rnd: rand.New(rand.NewPCG(seed, 0)), source: provision.LDAP, owners: map[topology.UserID]string{}, imported: map[string]string{}}
 			if c.exportsIDs = seed%3 == 0; seed%3 == 1 {
 				c.source = provision.SCIM
 			}
@@ -164,7 +166,7 @@ func (c *company) signIn() {
 
 // send does what an identity provider does. Without a stored ID, it looks for the user name before or after it tries to
 // create the user, and takes over what it finds.
-func (c *company) send(p *person) {
+func (c *company) send(p *person) (accepted bool) {
 	ctx, s := c.t.Context(), c.service()
 	update := func(id topology.UserID) (provision.UserRecord, error) {
 		return s.UpdateUser(ctx, c.place(), id, func(u *provision.User) error { *u = p.entry(); return nil })
@@ -188,6 +190,7 @@ func (c *company) send(p *person) {
 		p.known = u.ID
 		c.gets(p.id, u.ID)
 	}
+	return err == nil
 }
 
 // synchronize sends the whole directory, and returns the doubts.
@@ -244,7 +247,8 @@ func (c *company) settle() {
 		case p == nil || u.Inactive || p.employed && !reported:
 		case !reported:
 			c.fail("the leaver %s keeps the account %s", p.id, u.ID)
-		case !p.employed || !c.tolerate(errOf(s.Link(ctx, c.place(), chat.LinkAccountRequest{UserID: u.ID, Entry: p.id}, doubts))):
+		case !p.employed || !c.tolerate(errOf(s.Link(ctx, c.place(), chat.LinkAccountRequest{UserID: u.ID, Entry: p.id}, doubts))),
+			c.source == provision.SCIM && !c.send(p): // as the manual says, the provider must send the user after a link
 			c.note("the owner deactivates %s", u.ID)
 			c.Must(errOf(c.Cache.PutStanding(ctx, c.place(), u.ID, directory.Deactivate, time.Now())))
 		}
@@ -281,6 +285,12 @@ func (c *company) importOne() {
 	}
 	people := c.exports[c.rnd.IntN(len(c.exports))]
 	for _, p := range people {
+		// Without IDs, a leaver looks exactly like an earlier leaver with that name and address.
+		if first := cmp.Or(c.imported[p.name], p.id); !c.exportsIDs && !p.employed && first != p.id {
+			continue
+		} else if c.imported[p.name] = first; first != p.id {
+			c.imported[p.name] = "several people"
+		}
 		u := directory.Person{
 			User:   directory.User{ID: topology.UserID(ids.New(ids.User)), Name: p.name, Inactive: !p.employed},
 			Origin: "mattermost:team/" + p.name, Email: p.entry().UserName, Exported: directory.Exported{ByName: true},
@@ -318,5 +328,26 @@ func (c *company) backUpOrRestore() {
 	if c.backups = append(c.backups, c.backUp()); len(c.backups) == 3 { // once, because it is slow
 		c.note("restore")
 		c.cell = c.restore(c.backups[0], c.backups[1:]...)
+	}
+}
+
+func TestPeople_AProviderDeactivatesTheAccountThatReplacedItsOwn(t *testing.T) {
+	t.Parallel()
+	c, ann := &company{cell: newErasureCell(t), source: provision.SCIM}, person{id: "1", name: "ann", employed: true}
+	ctx, s := t.Context(), c.service()
+	created, err := s.CreateUser(ctx, c.place(), ann.entry())
+	c.Must(err)
+	others, err := c.Cache.Directory.PutUsers(ctx, c.place(), []directory.User{{ID: "Uwrong", Name: "wrong"}, {ID: "Uright", Name: "right"}})
+	c.Must(err)
+	for _, u := range others {
+		c.Must(errOf(s.Link(ctx, c.place(), chat.LinkAccountRequest{UserID: u.ID, Entry: ann.id}, nil)))
+	}
+	got, err := s.UpdateUser(ctx, c.place(), created.ID, func(u *provision.User) error { u.Active = false; return nil })
+	if err != nil || got.ID != "Uright" || got.Active {
+		t.Errorf("the deactivation returned %+v, %v", got, err)
+	}
+	c.Must(s.Separate(ctx, c.place(), "Uright"))
+	if _, err := s.User(ctx, c.place(), created.ID); !problem.Is(err, problem.NotFound) {
+		t.Errorf("after a separation, the provider's ID returns %v", err)
 	}
 }

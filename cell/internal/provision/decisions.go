@@ -46,9 +46,27 @@ func (s *Service) Link(ctx context.Context, p topology.Place, in chat.LinkAccoun
 		if err != nil || in.DryRun || earlier.ID == a.ID {
 			return err
 		}
-		return cmp.Or(w.retire(ctx, earlier), w.link(ctx, a, u))
+		replaced, err := column[string](ctx, w.reader, `SELECT origin`+replacedBy, earlier.ID, identity.ReplacedPrefix+"%")
+		if earlier.ID != "" && s.source == SCIM {
+			replaced = append(replaced, identity.ReplacedPrefix+string(earlier.ID))
+		}
+		return cmp.Or(err, w.retire(ctx, earlier), w.link(ctx, a, u), w.redirect(ctx, replaced, a.ID))
 	})
 	return out, err
+}
+
+// replacedBy selects the origins of the accounts that a user's account has replaced.
+const replacedBy = ` FROM origins` + inWorkspace + ` AND person = $3 AND origin LIKE $4`
+
+// redirect makes the requests for replaced accounts apply to another.
+func (w *writer) redirect(ctx context.Context, replaced []string, to topology.UserID) error {
+	for _, origin := range replaced {
+		if _, err := w.tx.Exec(ctx, `INSERT INTO origins (workspace, generation, origin, person) VALUES ($1, $2, $3, $4)
+			ON CONFLICT (workspace, generation, origin) DO UPDATE SET person = excluded.person`, origin, to); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // findEntry prefers a doubt, because an entry can have the user name of a leaver.
@@ -57,7 +75,9 @@ func (r reader) findEntry(ctx context.Context, key string, doubts []chat.Directo
 		return d.ExternalID == key || markup.Fold(d.Entry) == markup.Fold(key)
 	}); i >= 0 {
 		d := doubts[i]
-		u, key = User{ExternalID: d.ExternalID, UserName: d.Entry, Email: d.Email, Active: d.Kind == string(identity.Deactivated)}, cmp.Or(d.ExternalID, d.Entry)
+		// A SCIM provider reactivates the account with its retry. Without one it has no ID, and so could not deactivate it again.
+		active := d.Kind == string(identity.Deactivated) && r.source == LDAP
+		u, key = User{ExternalID: d.ExternalID, UserName: d.Entry, Email: d.Email, Active: active}, cmp.Or(d.ExternalID, d.Entry)
 	}
 	l, err := r.entry(ctx, key)
 	if l.link.user != "" {
@@ -150,7 +170,11 @@ func (w *writer) unlink(ctx context.Context, id topology.UserID) (wasLinked bool
 	if n, err := w.tx.Exec(ctx, `DELETE FROM provisioned_users`+inWorkspace+` AND person = $3 AND source = $4`, id, w.source); err != nil || n == 0 {
 		return false, err
 	}
-	if err := w.tx.Audit(ctx, w.auditEntry("provisioning.unlink", id)); err != nil || !w.source.authenticates() {
+	if err := w.tx.Audit(ctx, w.auditEntry("provisioning.unlink", id)); err != nil {
+		return true, err
+	}
+	if !w.source.authenticates() {
+		_, err := w.tx.Exec(ctx, `DELETE`+replacedBy, id, identity.ReplacedPrefix+"%")
 		return true, err
 	}
 	return true, w.tx.Accounts(func(t *directory.AccountTx) error { return t.EndSessions(ctx, id, "", w.tx.Now()) })

@@ -100,9 +100,23 @@ func (s *Service) Count(ctx context.Context, p topology.Place) (users, groups in
 func (r reader) user(ctx context.Context, id topology.UserID) (linked, error) {
 	l, err := first(r.users(ctx, []topology.UserID{id}))
 	if err == nil && l.account.ID == "" {
+		l, err = r.replacementOf(ctx, id)
+	}
+	if err == nil && l.account.ID == "" {
 		err = problem.New(problem.NotFound, "no such user")
 	}
 	return l, err
+}
+
+// replacementOf returns the linked account that an owner has put in the place of another, or the zero value.
+func (r reader) replacementOf(ctx context.Context, id topology.UserID) (linked, error) {
+	scan := func(s directory.Scanner) (u topology.UserID, err error) { err = s.Scan(&u); return u, err }
+	us, err := directory.SelectIn(ctx, r.AccountReader, scan, `person`, `origins`, `origin`, []string{identity.ReplacedPrefix + string(id)})
+	if err != nil {
+		return linked{}, err
+	}
+	found, err := r.users(ctx, us)
+	return first(slices.DeleteFunc(found, func(l linked) bool { return l.link.user == "" }), err)
 }
 
 // users returns those of the given users that visibleUsers selects. For an unlinked account, the link has no user and

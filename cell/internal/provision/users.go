@@ -74,7 +74,7 @@ func (s *Service) UpdateUser(ctx context.Context, p topology.Place, id topology.
 		}
 		c, err := pl.planEdit(ctx, old, u)
 		if err == nil && c.failure == nil {
-			c.released, err = pl.checkUnique(ctx, id, u)
+			c.released, err = pl.checkUnique(ctx, old.account.ID, u)
 		}
 		return c, cmp.Or(err, c.refusal)
 	})
