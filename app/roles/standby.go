@@ -66,7 +66,15 @@ func (w *cell) wireStandbys(target replica.Target) (*standby.Manager, error) {
 	}
 	witness := &checkpoint.Witness{}
 	w.add(lifecycle.Part{Name: "partner checkpoints", Run: func(ctx context.Context, ready func()) error {
-		witness.Persist(ctx, ready, filepath.Join(w.Dir, "partner-checkpoints.json"), w.log)
+		loaded := func() {
+			if store, ok := w.messages.(checkpoint.WitnessStore); ok {
+				if err := witness.StoreIn(ctx, store); err != nil {
+					w.log.Warn("ignoring the checkpoints of partner cells in the message log", "err", err)
+				}
+			}
+			ready()
+		}
+		witness.Persist(ctx, loaded, filepath.Join(w.Dir, "partner-checkpoints.json"), w.log)
 		return nil
 	}})
 	w.files.OnRepair(func(what string) { repairs.Record(w.Dir, what, w.log) })

@@ -14,9 +14,13 @@ import (
 // checkpointPrefix precedes the key of a checkpoint. No row type starts with its first byte.
 const checkpointPrefix = "#checkpoint/"
 
+// witnessPrefix precedes the name of a partner cell, whose latest checkpoint is the value.
+const witnessPrefix = "#witness/"
+
 var (
-	_ checkpoint.Store       = (*logStore)(nil)
-	_ checkpoint.CommitStore = (*logStore)(nil)
+	_ checkpoint.Store        = (*logStore)(nil)
+	_ checkpoint.CommitStore  = (*logStore)(nil)
+	_ checkpoint.WitnessStore = (*logStore)(nil)
 )
 
 // commitCheckpoint holds the arguments of CheckpointCommits.
@@ -31,6 +35,22 @@ func (l *logStore) CheckpointCommits(key int32, next func() int64, durable func(
 	l.checkpointMu.Lock()
 	defer l.checkpointMu.Unlock()
 	l.inCommits = &commitCheckpoint{checkpointKey(key), next, durable}
+}
+
+// WitnessCommits implements checkpoint.WitnessStore.
+func (l *logStore) WitnessCommits(ctx context.Context, next func() map[string][]byte) (map[string][]byte, error) {
+	if err := l.db.begin(ctx); err != nil {
+		return nil, err
+	}
+	defer l.db.end()
+	l.checkpointMu.Lock()
+	defer l.checkpointMu.Unlock()
+	l.witnessed = next
+	stored := map[string][]byte{}
+	return stored, l.db.scan([]byte(witnessPrefix), keyEnd([]byte(witnessPrefix)), func(k, v []byte) (bool, error) {
+		stored[string(k[len(witnessPrefix):])] = slices.Clone(v)
+		return true, nil
+	})
 }
 
 // appliedRows is a batch that is visible, but may not be on disk yet.
@@ -51,6 +71,13 @@ func (l *logStore) applyRows(b *pebble.Batch) (appliedRows, error) {
 		var value [binary.MaxVarintLen64]byte
 		if err := b.Set(c.key, binary.AppendVarint(value[:0], a.seq), nil); err != nil {
 			return a, problem.Wrap(err, problem.Internal, "cannot write a checkpoint")
+		}
+	}
+	if l.witnessed != nil && !b.Empty() {
+		for cell, value := range l.witnessed() {
+			if err := b.Set([]byte(witnessPrefix+cell), value, nil); err != nil {
+				return a, problem.Wrap(err, problem.Internal, "cannot write a partner's checkpoint")
+			}
 		}
 	}
 	return a, l.db.apply(b)

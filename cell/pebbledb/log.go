@@ -36,8 +36,9 @@ type logStore struct {
 	listMu sync.Mutex // serializes updates of list; acquired after shard locks
 	list   atomic.Pointer[[]msglog.Fence]
 
-	checkpointMu sync.Mutex        // held from choosing a checkpoint until it is applied, so that none decreases
-	inCommits    *commitCheckpoint // nil unless commits include a checkpoint
+	checkpointMu sync.Mutex               // held from choosing a checkpoint until it is applied, so that none decreases
+	inCommits    *commitCheckpoint        // nil unless commits include a checkpoint
+	witnessed    func() map[string][]byte // nil unless they include the checkpoints of partner cells
 }
 
 type shardState struct {

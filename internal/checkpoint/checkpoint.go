@@ -44,6 +44,13 @@ type CommitStore interface {
 	CheckpointCommits(key int32, next func() int64, durable func(int64))
 }
 
+// WitnessStore is a message log that can write what a Witness has admitted atomically with each commit. A standby then
+// knows after a power loss how far its primary had come, even if that has lost its last commit.
+type WitnessStore interface {
+	// WitnessCommits returns the stored values, and makes every later write of changes also store the ones from next.
+	WitnessCommits(ctx context.Context, next func() map[string][]byte) (map[string][]byte, error)
+}
+
 // Keys of the directory that belong to no run. They are stored and must not be changed.
 const (
 	// FloorKey holds the sequence number up to which checkpoints may be missing, because they were

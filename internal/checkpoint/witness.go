@@ -32,6 +32,8 @@ const saveInterval = 5 * time.Second
 type Witness struct {
 	mu    sync.Mutex
 	cells map[topology.CellID]map[string]*observed // by store
+	// unstored holds the latest admitted claims that no commit has written yet. It is nil without a WitnessStore.
+	unstored map[topology.CellID]Claim
 }
 
 // observed holds the checkpoints of one store.
@@ -98,7 +100,43 @@ func (w *Witness) Admit(cell topology.CellID, c Claim) bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	o := w.of(cell, c)
-	return o.session == c.Session && o.record(c) || failpoint.Mutant(failpoint.AnyCheckpoint)
+	before := last(o.Runs[c.Run])
+	admitted := o.session == c.Session && o.record(c)
+	if w.unstored != nil && last(o.Runs[c.Run]) > before {
+		w.unstored[cell] = c
+	}
+	return admitted || failpoint.Mutant(failpoint.AnyCheckpoint)
+}
+
+// StoreIn adds the checkpoints that a log has stored, and has it store later ones. Call it after Persist is ready.
+func (w *Witness) StoreIn(ctx context.Context, log WitnessStore) error {
+	stored, err := log.WitnessCommits(ctx, w.takeUnstored)
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.unstored = map[topology.CellID]Claim{}
+	for cell, value := range stored {
+		if c, err := ParseClaim(string(value)); err == nil {
+			if o := w.of(topology.CellID(cell), c); last(c.Sent) > last(o.Runs[c.Run]) {
+				o.Runs[c.Run] = c.Sent
+			}
+		}
+	}
+	return err
+}
+
+func (w *Witness) takeUnstored() map[string][]byte {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if len(w.unstored) == 0 {
+		return nil
+	}
+	values := make(map[string][]byte, len(w.unstored))
+	for cell, c := range w.unstored {
+		c.Sent = c.Sent[len(c.Sent)-1:]
+		values[string(cell)] = []byte(c.String())
+	}
+	clear(w.unstored)
+	return values
 }
 
 // Expect is called before a request to a cell. The result is Admit for the claim in the response, which

@@ -44,6 +44,27 @@ func damageLastRecord(t *testing.T, m fleetMachine, text string) {
 	t.Fatal("no WAL has the text")
 }
 
+func TestCopies_APrimaryThatLostItsLastPostNeverServesWithoutIt(t *testing.T) {
+	t.Parallel()
+	w := newTrio(t)
+	ann := w.primary.client("acme", "ann")
+	w.post(ann, 3)
+	const text = "acknowledged just before the power failed"
+	w.send(ann, chat.PostRequest{Text: text})
+	for _, m := range []fleetMachine{w.standby, w.primary, w.third} {
+		testutil.Must(t, m.Pause())
+	}
+	for _, m := range w.all() {
+		m.kill()
+	}
+	damageLastRecord(t, w.primary, text)
+	for _, m := range w.all() {
+		testutil.Must(t, m.Launch())
+	}
+	w.third.awaitPrimary("main-2") // without a post, whose conflict would also reveal the loss
+	w.verify(w.third)
+}
+
 func TestCopies_APostThatTheSuccessorLostIsServedOrReported(t *testing.T) {
 	t.Parallel()
 	w := newTrio(t)
