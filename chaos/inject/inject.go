@@ -74,7 +74,8 @@ func (in *Injector) Run(ctx context.Context, s Step) (report.Fault, error) {
 	if err == nil && s.Do.RollsBack() {
 		err = j.rollBack(ctx)
 	}
-	if err == nil && s.Reverting != nil {
+	notifies := err == nil && s.Reverting != nil
+	if notifies && len(s.BootOrder) == 0 {
 		s.Reverting()
 	}
 	if err != nil && ctx.Err() == nil {
@@ -86,6 +87,9 @@ func (in *Injector) Run(ctx context.Context, s Step) (report.Fault, error) {
 		err = errors.Join(err, fmt.Errorf("cannot revert fault %s: %w", s, revertErr))
 	} else if len(j.undos) > 0 {
 		in.Announce("reverted " + out.Label())
+	}
+	if notifies && len(s.BootOrder) > 0 { // until now, the next fault's target may not have been running
+		s.Reverting()
 	}
 	if err == nil && s.Do == scenario.Corrupt {
 		if err = j.scrub(ctx); ctx.Err() != nil {

@@ -20,7 +20,7 @@ type Step struct {
 	// Late means that the fault chooses among Targets when it starts, because the leader or the canary's
 	// placement may have changed by then.
 	Late bool
-	// Reverting, if set, is called when the revert of a fault that was injected begins.
+	// Reverting, if set, is called when the revert of a fault that was injected begins, or after the last boot of a boot order.
 	Reverting func()
 }
 
