@@ -36,7 +36,7 @@ const (
 
 // PlacesWithOffboardingProblems returns up to limit workspaces that this cell serves, and in which a directory may be
 // unable to deactivate a user.
-func (d *Directory) PlacesWithOffboardingProblems(ctx context.Context, limit int) ([]topology.Place, error) {
+func PlacesWithOffboardingProblems(ctx context.Context, d *Directory, limit int) ([]topology.Place, error) {
 	scan := func(s scanner) (p topology.Place, err error) {
 		err = s.Scan(&p.Workspace, &p.Generation)
 		return p, err

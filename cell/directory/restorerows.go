@@ -48,7 +48,7 @@ type Deactivation struct {
 
 // DeactivatedInReplaced returns the users who are active in a generation that is being restored, but deactivated in the
 // generation that it replaces.
-func (d *Directory) DeactivatedInReplaced(ctx context.Context, p topology.Place) ([]Deactivation, error) {
+func DeactivatedInReplaced(ctx context.Context, d *Directory, p topology.Place) ([]Deactivation, error) {
 	scan := func(s scanner) (v Deactivation, err error) { err = s.Scan(&v.User, &v.Source); return v, err }
 	return queryAll(ctx, d, scan, `SELECT u.id, COALESCE((SELECT MIN(source) FROM provisioned_users l
 			WHERE l.workspace = $1 AND l.generation = u.generation AND l.person = u.id AND l.deactivated = 1), '')

@@ -42,7 +42,7 @@ type Parting struct {
 
 // PartingFrom returns the Parting of the former copy in row. The primary is at an epoch, and base is its row's Copied. See
 // IsJournalGap for a copy that parted earlier than the journals reach.
-func (d *Directory) PartingFrom(ctx context.Context, row Workspace, epoch topology.Epoch, base Position) (Parting, error) {
+func PartingFrom(ctx context.Context, d *Directory, row Workspace, epoch topology.Epoch, base Position) (Parting, error) {
 	switch {
 	case row.Copied == Position{}:
 		rows, err := d.RowsToRewind(ctx, row.Place(), base)
@@ -60,7 +60,7 @@ func (d *Directory) PartingFrom(ctx context.Context, row Workspace, epoch topolo
 }
 
 // ChangedSince returns the rows that the primary or a former copy has changed since they parted, as in RowDifference.
-func (d *Directory) ChangedSince(ctx context.Context, p topology.Place, since Parting) (map[RowCursor]bool, error) {
+func ChangedSince(ctx context.Context, d *Directory, p topology.Place, since Parting) (map[RowCursor]bool, error) {
 	j, err := d.ReadJournalWith(ctx, p, since.From, since.Rows)
 	changed := map[RowCursor]bool{}
 	for _, page := range j.Pages {

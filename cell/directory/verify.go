@@ -97,7 +97,7 @@ func (d *Directory) ComparePage(ctx context.Context, p topology.Place, theirs Ta
 }
 
 // HasPage reports whether a copy's rows equal a page, so that PutTable would change nothing.
-func (d *Directory) HasPage(ctx context.Context, p topology.Place, theirs TablePage) (same bool, err error) {
+func HasPage(ctx context.Context, d *Directory, p topology.Place, theirs TablePage) (same bool, err error) {
 	after, t, err := theirs.check()
 	if err != nil || t.copying != replicated {
 		return false, err

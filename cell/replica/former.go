@@ -58,7 +58,7 @@ func (s *Source) stamps(ctx context.Context, row grant, r *http.Request) ([]byte
 		return nil, problem.Field("base", "must be a journal position, and come with an epoch")
 	}
 	if after == "" && row.Retained() {
-		if out.Parting, err = s.Directory.PartingFrom(ctx, row.Workspace, topology.Epoch(epoch), base); err != nil && !directory.IsJournalGap(err) {
+		if out.Parting, err = directory.PartingFrom(ctx, s.Directory.Directory, row.Workspace, topology.Epoch(epoch), base); err != nil && !directory.IsJournalGap(err) {
 			return nil, err
 		}
 	}
@@ -241,7 +241,7 @@ func (c *formerComparison) compareRows(ctx context.Context) error {
 			return err
 		}
 	}
-	changed, err := c.local.Directory.ChangedSince(ctx, c.place, c.parting) // last, because the primary keeps changing
+	changed, err := directory.ChangedSince(ctx, c.local.Directory.Directory, c.place, c.parting) // last, because the primary keeps changing
 	if err != nil {
 		return err
 	}

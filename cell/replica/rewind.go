@@ -46,7 +46,7 @@ func (f *Follower) rewind(ctx context.Context, row directory.Workspace) (directo
 	if err != nil {
 		return row, err
 	}
-	parting, err := c.Directory.PartingFrom(ctx, row, row.Epoch, directory.Position{Epoch: source.BaseEpoch, Writes: source.BaseWrites})
+	parting, err := directory.PartingFrom(ctx, c.Directory.Directory, row, row.Epoch, directory.Position{Epoch: source.BaseEpoch, Writes: source.BaseWrites})
 	if err != nil && !directory.IsJournalGap(err) {
 		return row, err
 	}

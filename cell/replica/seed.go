@@ -67,7 +67,7 @@ func (s *seeding) add(ctx context.Context, page directory.TablePage) error {
 	if s.writing {
 		return s.PutTable(ctx, page)
 	}
-	if same, err := s.Directory.HasPage(ctx, s.place, page); err != nil || same {
+	if same, err := directory.HasPage(ctx, s.Directory.Directory, s.place, page); err != nil || same {
 		return err
 	}
 	if s.staged, s.bytes = append(s.staged, page), s.bytes+page.Size(); s.bytes > maxStagedBytes {

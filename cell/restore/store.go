@@ -155,7 +155,7 @@ func (r *Receiver) conclude(ctx context.Context, p topology.Place, b *batch) (re
 	if err := notify.SilenceRestored(ctx, dir, p, r.now()); err != nil {
 		return res, err
 	}
-	if res.Deactivated, err = dir.DeactivatedInReplaced(ctx, p); err != nil {
+	if res.Deactivated, err = directory.DeactivatedInReplaced(ctx, dir.Directory, p); err != nil {
 		return res, err
 	}
 	res.Counts, err = dir.CountRestored(ctx, p)

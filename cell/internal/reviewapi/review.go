@@ -57,7 +57,7 @@ func (st *state) has(id string) bool {
 // Findings returns the first finding of each workspace of a cell whose offboarding has stopped, without any user's name.
 func Findings(ctx context.Context, dir *directory.Cache) (map[topology.WorkspaceID]string, error) {
 	const maxWorkspaces = 100
-	places, err := dir.PlacesWithOffboardingProblems(ctx, maxWorkspaces)
+	places, err := directory.PlacesWithOffboardingProblems(ctx, dir.Directory, maxWorkspaces)
 	s, out := newSources(provision.Deps{Cache: dir}), map[topology.WorkspaceID]string{}
 	for i := 0; i < len(places) && err == nil; i++ {
 		var st state
