@@ -56,6 +56,12 @@ func (w *tenant) awaitOverdue() {
 	})
 }
 
+// awaitDeposed waits until a former primary has learned of its successor from a refused lease.
+func (w *tenant) awaitDeposed() {
+	w.t.Helper()
+	w.primary.deliver(func(s cellapi.AssignmentState) bool { return s.Role == cellapi.RoleRetained }, cellapi.AssignmentOrder{Assignment: w.Assignment})
+}
+
 // degrade stores a degraded assignment in the primary, and checks that a waiting post then succeeds.
 func (w *tenant) degrade(waiting <-chan error, text string) {
 	w.t.Helper()
@@ -139,7 +145,7 @@ func TestStandby_PromotedCellRefusesTheOldPrimary(t *testing.T) {
 	go func() {
 		channel <- old.try(t.Context(), old.ann, http.MethodPost, "/api/v1/channels", chat.CreateChannelRequest{Name: "split-brain"}, nil)
 	}()
-	old.awaitOverdue()
+	old.awaitDeposed()
 	if s := old.primary.deliver(nil, w.order())[0]; s.Role != cellapi.RoleNone {
 		t.Errorf("the old primary has state %+v", s)
 	}
@@ -161,17 +167,14 @@ func TestStandby_RefusesAFormerPartner(t *testing.T) {
 	t.Parallel()
 	w := protected(t)
 	old, third := *w, w.startCell("eu-4")
+	old.Version, old.Standby.Cell = w.next(), "eu-4" // no control plane would send this
+	old.primary.deliver(nil, old.order())
+	post := old.postAsync("from a former primary")
 	w.promote()
 	w.attach(third)
 	w.join()
-	old.Version, old.Standby.Cell = w.Version, "eu-4" // no control plane would send this
-	old.primary.deliver(nil, old.order())
-	post := old.postAsync("from a former primary")
-	old.awaitOverdue()
 	w.post(w.general, "from the primary")
 	w.survivesFailover()
-	old.Version, old.Epoch, old.Primary, old.Promoted, old.Standby = w.next(), w.Epoch, w.Primary, true, cellapi.Standby{}
-	old.primary.deliver(nil, old.order())
 	if <-post == nil {
 		t.Error("another primary's standby confirmed a post")
 	}
@@ -327,7 +330,7 @@ func TestStandby_InvalidRequests(t *testing.T) {
 			t.Errorf("%s %s: got %v, want %q", tc.method, tc.path, err, tc.want)
 		}
 	}
-	if report := c.report(); !gocmp.Equal(report, cellapi.ReplicationReport{Checkpoint: report.Checkpoint, Repairs: true}) {
+	if report := c.report(); !gocmp.Equal(report, cellapi.ReplicationReport{Checkpoint: report.Checkpoint, Repairs: true, Compares: true}) {
 		t.Errorf("a cell without standbys reports %+v", report)
 	}
 }

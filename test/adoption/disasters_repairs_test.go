@@ -106,7 +106,7 @@ func TestRepairs_ADamagedRaftEntryIsNeverApplied(t *testing.T) {
 	w.third.startOrFail()
 	w.third.Eventually("node", "wait")
 	w.third.becomeLeader()
-	if list := w.third.Eventually("workspace", "list").Stdout; !strings.Contains(list, "acme") {
+	if list := w.third.Eventually("workspace", "list").Stdout; strings.Count(list, "acme") != 2 { // the slug and the name
 		t.Errorf("the new leader lists:\n%s", list)
 	}
 }
