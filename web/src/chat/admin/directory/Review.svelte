@@ -21,7 +21,9 @@
   const review = new Resource(() => getReview(workspace))
   const unmanaged = new Pager((after) => listUnmanaged(workspace, after))
   const { owner } = $derived(workspace.me)
-  const { findings = [], doubts = [], tokens = [], managed = false } = $derived(review.value ?? {})
+  const { findings, doubts, tokens, managed } = $derived(
+    review.value ?? { findings: [], doubts: [], tokens: [], managed: false },
+  )
 
   async function reload() {
     await review.load()
