@@ -31,6 +31,6 @@ func TestFeatureQueries(t *testing.T) {
 		TestUpdateUser_RespectsAdminsAndTheLastOwner,
 		TestUsers_JoinDefaultChannelsOnceActive,
 		TestUnlink_LetsAnotherEntryLinkTheAccount,
-		TestPutUser_GivesAnErasedUserANewAccount,
+		TestPutUser_RefusesAnErasedUserUntilAnOwnerAllowsIt,
 	)
 }
