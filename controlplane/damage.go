@@ -24,10 +24,8 @@ func (s *scrubber) handleDamage(ctx context.Context) {
 	s.n.fsm.read(func(st *state.State) {
 		for id, c := range st.Cells {
 			load, scrub := loads[topology.CellID(id)], st.ScrubOf(id)
-			current := load.Store == "" || string(load.Store) == c.Store
-			if outdated, _ := s.scrubs.outdated.Load(id); outdated == load.At.UnixNano() {
-				current = false
-			}
+			outdated, _ := s.scrubs.outdated.Load(id)
+			current := (load.Store == "" || string(load.Store) == c.Store) && outdated != load.At.UnixNano()
 			if scrub.Damage == "" && load.Damage != "" && current {
 				body.Damage = map[string]string{id: load.Damage}
 			}
@@ -40,16 +38,21 @@ func (s *scrubber) handleDamage(ctx context.Context) {
 			}
 		}
 	})
-	for cell, what := range body.Damage {
-		if s.noteIntegrity(callerInfo{actor: "control plane"}, "cell.damaged", cell, state.IntegrityBody{Damage: body.Damage}) == nil {
-			s.n.log.Error("a cell's stores are damaged; its workspaces fail over if they can", "cell", cell, "damage", what)
-		}
-	}
+	s.recordDamage(body.Damage)
 	if len(body.Cells) > 0 {
 		_ = s.noteIntegrity(callerInfo{}, "", "", state.IntegrityBody{Cells: body.Cells}) // the next round repeats it
 	}
 	if rebuild.ID != "" && s.n.checkEntrySupport(ctx, state.RebuildCell) == nil && s.proposeForStandbys(ctx, state.RebuildCell, rebuild) {
 		s.n.log.Warn("a damaged cell starts again with empty stores, because other cells have intact copies of all its workspaces", "cell", rebuild.ID)
+	}
+}
+
+// recordDamage stores and logs what each cell has reported.
+func (s *scrubber) recordDamage(damage map[string]string) {
+	for cell, what := range damage {
+		if s.noteIntegrity(callerInfo{actor: "control plane"}, "cell.damaged", cell, state.IntegrityBody{Damage: damage}) == nil {
+			s.n.log.Error("a cell's stores are damaged; its workspaces fail over if they can", "cell", cell, "damage", what)
+		}
 	}
 }
 

@@ -172,6 +172,17 @@ type scrubBatch struct {
 	index uint64 // see state.Scrub.BeganIndex
 }
 
+// add includes a workspace if there is room, and if it has the same cells and the same trust as the others.
+func (b *scrubBatch) add(st *state.State, id string, quick bool) {
+	cells, trust := [2]string{st.Workspaces[id].Cell}, st.Verifications[id].TrustPrimary
+	if standby := st.Replication[id].Standby; standby.Ready() && !quick {
+		cells[1] = standby.Cell
+	}
+	if len(b.ids) == 0 || cells == b.cells && trust == b.trust && len(b.ids) < maxScrubBatch {
+		b.cells, b.trust, b.ids = cells, trust, append(b.ids, id)
+	}
+}
+
 func (s *scrubber) nextBatch(quick bool) (b scrubBatch, order cellapi.ScrubOrder) {
 	awaited := s.awaitedComparisons()
 	if quick && len(awaited) == 0 {
@@ -188,13 +199,7 @@ func (s *scrubber) nextBatch(quick bool) (b scrubBatch, order cellapi.ScrubOrder
 			if _, up := loads[topology.CellID(w.Cell)]; !up || w.State != state.WorkspaceActive || !due || !s.ready(id) {
 				continue
 			}
-			cells, trust := [2]string{w.Cell}, st.Verifications[id].TrustPrimary
-			if standby := st.Replication[id].Standby; standby.Ready() && !quick {
-				cells[1] = standby.Cell
-			}
-			if len(b.ids) == 0 || cells == b.cells && trust == b.trust && len(b.ids) < maxScrubBatch {
-				b.cells, b.trust, b.ids = cells, trust, append(b.ids, id)
-			}
+			b.add(st, id, quick)
 		}
 		if len(b.ids) > 0 { // a comparison that an operator's trust is about to overrule would renew the finding
 			b.index = st.Index + 1

@@ -117,14 +117,18 @@ func (w *cell) wireIndexRepair() {
 			}
 		}
 	}
+	rebuild := func(ctx context.Context) error {
+		places, err := w.placesWithData(ctx)
+		if err != nil {
+			return err
+		}
+		return db.Rebuild(ctx, slices.DeleteFunc(places, func(p topology.Place) bool { return p.Generation == 0 }), reindex)
+	}
 	w.add(lifecycle.Part{Name: "search repair", Run: func(ctx context.Context, ready func()) error {
 		ready()
 		for range sleep.Wakeups(ctx, db.Damaged()) {
 			for retry := backoff.New(time.Second, expungeDelay); ; {
-				places, err := w.placesWithData(ctx)
-				if err == nil {
-					err = db.Rebuild(ctx, slices.DeleteFunc(places, func(p topology.Place) bool { return p.Generation == 0 }), reindex)
-				}
+				err := rebuild(ctx)
 				if err == nil || ctx.Err() != nil {
 					break
 				}

@@ -6,9 +6,9 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
+	"time"
 
 	"golang.org/x/sync/errgroup"
-	"time"
 
 	"parley/cell/accounts"
 	"parley/cell/channel"

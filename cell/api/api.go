@@ -217,9 +217,7 @@ func Handler(d Deps) http.Handler {
 	importapi.Register(r, d.Roles, d.Accounts)
 	addressapi.Register(r, d.Accounts, d.Notify)
 	channelapi.Register(r, d.Roster)
-	scimapi.Register(r, provisionDeps(d))
-	reviewapi.Register(r, provisionDeps(d))
-	ldapapi.Register(r, d.LDAP)
+	registerProvisioning(r, d)
 	workspaceapi.Register(r)
 	erasure.Register(r, NewErasure(d, ""))
 	permissions.Register(r)
@@ -237,6 +235,12 @@ func Handler(d Deps) http.Handler {
 	})
 	a.registerForProcesses(root, d)
 	return a.withTimeoutAndRecovery(r)
+}
+
+func registerProvisioning(r *route.Router, d Deps) {
+	scimapi.Register(r, provisionDeps(d))
+	reviewapi.Register(r, provisionDeps(d))
+	ldapapi.Register(r, d.LDAP)
 }
 
 // registerForProcesses registers the routes that only Parley's own processes call.

@@ -171,7 +171,7 @@ type Directory interface {
 }
 
 // completeDirectory is everything that a server calls. Directory is released and cannot grow, so new methods go here.
-type completeDirectory interface {
+type completeDirectory interface { //nolint:interfacebloat // only combines the others
 	Directory
 	MutableDirectory
 	AccountDirectory

@@ -14,6 +14,8 @@ type Firewall interface {
 }
 
 // FirewallOf returns the firewall of a host, or an error if it has none.
+//
+//nolint:ireturn // each kind of host has its own
 func FirewallOf(h Host) (Firewall, error) {
 	if f, ok := h.(Firewall); ok {
 		return f, nil

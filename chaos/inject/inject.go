@@ -83,9 +83,11 @@ func (in *Injector) Run(ctx context.Context, s Step) (report.Fault, error) {
 	} else {
 		err = nil
 	}
-	if revertErr := in.revertAll(context.WithoutCancel(ctx), j.undos); revertErr != nil {
+	revertErr := in.revertAll(context.WithoutCancel(ctx), j.undos)
+	switch {
+	case revertErr != nil:
 		err = errors.Join(err, fmt.Errorf("cannot revert fault %s: %w", s, revertErr))
-	} else if len(j.undos) > 0 {
+	case len(j.undos) > 0:
 		in.Announce("reverted " + out.Label())
 	}
 	if notifies && len(s.BootOrder) > 0 { // until now, the next fault's target may not have been running

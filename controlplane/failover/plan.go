@@ -192,14 +192,8 @@ func (p *planner) attach() {
 		if p.healthy(v.PrimaryUp) {
 			p.propose(p.attachType(), v.Policy.Cell, "")
 		}
-	case p.diverged() && v.Compared != nil && !v.OldNodes:
-		if p.due(rejoinTime(p.b)) && p.healthy(v.PrimaryUp) {
-			p.propose(state.DetachStandby, "", "the standby's copy had diverged")
-		}
 	case p.diverged():
-		if p.due(rejoinTime(p.b)) && p.healthy(v.Connected) {
-			p.propose(p.attachType(), p.b.Cell, "the standby's copy had diverged")
-		}
+		p.replaceDiverged()
 	case v.Policy.Mode != state.StandbyAuto:
 	case !p.b.Ready():
 		if p.healthy(v.StandbyLost && v.PrimaryUp) {
@@ -209,6 +203,20 @@ func (p *planner) attach() {
 		if p.healthy(v.PrimaryUp && p.primaryCell().Repairs) {
 			p.propose(state.ReplaceStandby, "", "the standby's cell is damaged")
 		}
+	}
+}
+
+// replaceDiverged makes a diverged standby a former copy if the cells can compare it, and otherwise seeds it again.
+func (p *planner) replaceDiverged() {
+	const why = "the standby's copy had diverged"
+	switch v := p.v; {
+	case !p.due(rejoinTime(p.b)):
+	case v.Compared != nil && !v.OldNodes:
+		if p.healthy(v.PrimaryUp) {
+			p.propose(state.DetachStandby, "", why)
+		}
+	case p.healthy(v.Connected):
+		p.propose(p.attachType(), p.b.Cell, why)
 	}
 }
 

@@ -82,14 +82,15 @@ func exportedDirectPost(n int, from, to, text string) string {
 }
 
 // history returns the text of the top-level messages in a user's channels and conversations.
-func history(t *testing.T, c *client.Client) (text string) {
+func history(t *testing.T, c *client.Client) string {
 	t.Helper()
+	var text strings.Builder
 	for _, ch := range append(valueOf(c.Channels(t.Context(), "", 100)).Channels, valueOf(c.DMs(t.Context(), false, "", 100)).Channels...) {
 		for _, m := range valueOf(c.After(t.Context(), ch.ID, "0", 100)).Messages {
-			text += m.Text + "\n"
+			text.WriteString(m.Text + "\n")
 		}
 	}
-	return text
+	return text.String()
 }
 
 func TestIdentity_LDAPAfterAnImport(t *testing.T) {

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"slices"
+	"strconv"
 	"testing"
 	"time"
 
@@ -52,7 +53,7 @@ func TestPeople_AnAccountStaysWithItsPerson(t *testing.T) {
 	first := randomtest.Seed(t)
 	for i := range uint64(6) {
 		seed := first + i
-		t.Run(fmt.Sprint(i), func(t *testing.T) {
+		t.Run(strconv.FormatUint(i, 10), func(t *testing.T) {
 			t.Parallel()
 			c := &company{cell: newErasureCell(t), rnd: rand.New(rand.NewPCG(seed, 0)), source: provision.LDAP, owners: map[topology.UserID]string{}, imported: map[string]string{}}
 			if c.exportsIDs = seed%3 == 0; seed%3 == 1 {
@@ -239,7 +240,7 @@ func (c *company) settle() {
 	doubts := c.synchronize()
 	unmanaged, err := s.Unmanaged(ctx, c.place(), "", 1000)
 	c.Must(err)
-	users, err := c.Cache.Directory.Users(ctx, c.place(), "", 1000)
+	users, err := c.Cache.Users(ctx, c.place(), "", 1000)
 	c.Must(err)
 	for _, u := range users {
 		reported := slices.ContainsFunc(unmanaged, func(other directory.User) bool { return other.ID == u.ID })
@@ -313,7 +314,7 @@ func (c *company) importOne() {
 }
 
 func (c *company) erase() {
-	users, err := c.Cache.Directory.Users(c.t.Context(), c.place(), "", 1000)
+	users, err := c.Cache.Users(c.t.Context(), c.place(), "", 1000)
 	c.Must(err)
 	if u := users[c.rnd.IntN(len(users))]; u.Inactive && !u.Erased() {
 		c.note("erase %s", u.ID)

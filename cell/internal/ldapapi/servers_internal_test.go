@@ -3,8 +3,7 @@ package ldapapi
 import (
 	"crypto/tls"
 	"fmt"
-	"io"
-	"log"
+	"log/slog"
 	"net"
 	"net/http/httptest"
 	"strings"
@@ -33,7 +32,7 @@ func TestConnect_UsesTheNextServer(t *testing.T) {
 
 func TestConnect_ExplainsAFailedHandshake(t *testing.T) {
 	f, rsaOnly := newFixture(t), httptest.NewUnstartedServer(nil)
-	rsaOnly.Config.ErrorLog = log.New(io.Discard, "", 0)
+	rsaOnly.Config.ErrorLog = slog.NewLogLogger(slog.DiscardHandler, slog.LevelError)
 	rsaOnly.TLS = &tls.Config{MaxVersion: tls.VersionTLS12, CipherSuites: []uint16{tls.TLS_RSA_WITH_AES_128_GCM_SHA256}}
 	rsaOnly.StartTLS()
 	defer rsaOnly.Close()

@@ -36,6 +36,13 @@ func (run *syncRun) reviewUnmanaged(ctx context.Context) error {
 			break
 		}
 	}
+	slices.Sort(r.Unmanaged)
+	run.reviewDuplicates(byName)
+	return nil
+}
+
+// reviewDuplicates reports the active entries that have the name of an unmanaged user.
+func (run *syncRun) reviewDuplicates(byName map[string]directory.User) {
 	delete(byName, "")
 	for i := 0; i < len(run.snapshot.Users) && len(byName) > 0; i++ {
 		entry := run.snapshot.Users[i]
@@ -46,8 +53,6 @@ func (run *syncRun) reviewUnmanaged(ctx context.Context) error {
 			}
 		}
 	}
-	slices.Sort(r.Unmanaged)
-	return nil
 }
 
 func (run *syncRun) recordDoubts(doubts ...chat.DirectoryDoubt) {

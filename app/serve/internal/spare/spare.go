@@ -68,8 +68,8 @@ func (f Files) check(name string, info fs.FileInfo) (damaged bool, _ error) {
 	if now, err := os.Lstat(file); err != nil || !now.ModTime().Equal(info.ModTime()) || !os.SameFile(now, info) {
 		return false, nil //nolint:nilerr // it is being changed, and the next check copies it
 	}
-	modified := binary.BigEndian.AppendUint64(nil, uint64(info.ModTime().UnixNano())) //nolint:gosec // only compared
-	saved, _ := os.ReadFile(copyFile)                                                 // a missing or damaged copy is replaced
+	modified := binary.BigEndian.AppendUint64(nil, uint64(info.ModTime().UnixNano()))
+	saved, _ := os.ReadFile(copyFile) // a missing or damaged copy is replaced
 	matches := len(saved) >= headerBytes && binary.BigEndian.Uint32(saved) == crc32.ChecksumIEEE(saved[4:]) && bytes.Equal(saved[4:headerBytes], modified)
 	switch {
 	case matches && readErr == nil && bytes.Equal(saved[headerBytes:], content):
