@@ -2,6 +2,7 @@ package importer
 
 import (
 	"context"
+	"fmt"
 	"slices"
 
 	"parley/internal/collect"
@@ -251,6 +252,10 @@ func (im *Importer) results(all []*channel) []Result {
 				Members: im.memberCount(c), Already: !p.Importing && added == 0 && !c.takeOver, Added: added, From: c.Name,
 				Direct: c.Direct, Archived: c.Archived, Totals: p.counts.amendments, FileTotals: p.counts.files,
 			})
+			if r := &out[len(out)-1]; c.takeOver {
+				r.Replaces, r.Members = c.replaces, max(r.Members, im.defaultMemberCount(c))
+				im.warn(warnTakeOver, 1, c.Channel, fmt.Sprintf("#%s becomes #%s, with %d members", c.replaces, name, r.Members))
+			}
 		}
 	}
 	return out

@@ -4,6 +4,7 @@ import (
 	"context"
 	"slices"
 
+	"parley/internal/collect"
 	"parley/internal/problem"
 	"parley/internal/wire/chat"
 )
@@ -47,6 +48,7 @@ func (im *Importer) planTakeOver(ctx context.Context, all []*channel) error {
 		return err
 	}
 	delete(im.names.taken, name)
+	c.replaces, c.earlierMembers = name, a.MemberCount
 	a.Name, a.Origin = im.names.choose(c.Name), im.origin(c.ID)
 	c.name, c.takeOver, c.needsStaging = a.Name, true, false
 	c.parts, c.lasts = []*part{im.newPart(a)}, []chat.Timestamp{0}
@@ -82,4 +84,16 @@ func (im *Importer) makeDefault(ctx context.Context, c *channel, p *part) error 
 		return nil
 	}
 	return err
+}
+
+// defaultMemberCount returns the size of a channel that was taken over. Like any default channel, it gets all new members
+// of the workspace. The count misses earlier users who had not been in it.
+func (im *Importer) defaultMemberCount(c *channel) int {
+	n, listed := c.earlierMembers, collect.Set(c.Members)
+	for i, p := range im.userResults {
+		if u := &im.export.Users[i]; p.Outcome == chat.UserAdded && (listed[u.ID] || !u.Left && !u.Guest && !u.Bot) {
+			n++
+		}
+	}
+	return n
 }

@@ -102,6 +102,7 @@ type Result struct {
 	From     string             `json:"from"`              // the channel's name in the export
 	Direct   bool               `json:"direct,omitempty"`
 	Archived bool               `json:"archived,omitempty"` // archived in the export
+	Replaces string             `json:"replaces,omitempty"` // the earlier name of the unused default channel that this one has taken over
 
 	slack.Totals     // of the exported messages
 	slack.FileTotals // attached by this run

@@ -56,6 +56,7 @@ var (
 	warnEmojiRefused      = warning{"emoji-refused", true, "custom emoji that the workspace refused"}
 	warnEmojiExists       = warning{"emoji-exists", false, "custom emoji that the workspace already has; it keeps its images"}
 	warnNickname          = warning{"nickname", false, "users shown by their full name, followed by their display name in Slack if it fits"}
+	warnTakeOver          = warning{"default-taken-over", false, "unused default channel that gets the general channel's name and history; all new members join it"}
 	warnNotDefault        = warning{"not-default", true, "general channel that could not be made a default channel"}
 	warnNameReused        = warning{"name-reused", true, "user names that may belong to another person than in an earlier import; the import stops until you map them with --users"}
 	warnUncertain         = warning{"person-uncertain", false, "users created separately from an existing user who may be the same person; map them with --users before the import if they are"}

@@ -25,13 +25,15 @@ type channel struct {
 
 	// staging is a hidden part that receives the messages that fit no existing part. It is nil if
 	// there are none.
-	staging      *part
-	needsStaging bool                // some messages fit no existing part
-	digest       string              // identifies the staging part's content, so that a rerun finds it
-	name         string              // name for the staging part
-	stale        []chat.AdminChannel // hidden channels left by other imports
-	takeOver     bool                // the only part is the workspace's unused default channel
-	openFor      []topology.UserID   // members for whom a direct conversation starts open
+	staging        *part
+	needsStaging   bool                // some messages fit no existing part
+	digest         string              // identifies the staging part's content, so that a rerun finds it
+	name           string              // name for the staging part
+	stale          []chat.AdminChannel // hidden channels left by other imports
+	replaces       string              // the default channel's name before the takeover
+	earlierMembers int                 // and the number of its members
+	takeOver       bool                // the only part is the workspace's unused default channel
+	openFor        []topology.UserID   // members for whom a direct conversation starts open
 
 	added         map[topology.ChannelID]int // messages imported by this run
 	warned        bool                       // the destination warning has been recorded
@@ -81,7 +83,7 @@ func (im *Importer) findParts(c *channel, made map[string][]chat.AdminChannel) (
 func (im *Importer) planChannel(ctx context.Context, c *channel, made map[string][]chat.AdminChannel) error {
 	visible, hidden := im.findParts(c, made)
 	whole := im.digestOf(c.Channel, "")
-	*c = channel{Channel: c.Channel, added: c.added, warned: c.warned, takeOver: c.takeOver, needsStaging: true, digest: whole}
+	*c = channel{Channel: c.Channel, added: c.added, warned: c.warned, takeOver: c.takeOver, replaces: c.replaces, earlierMembers: c.earlierMembers, needsStaging: true, digest: whole}
 	for _, a := range visible {
 		if a.ImportDigest == whole || a.Origin == "" {
 			c.parts, c.needsStaging = []*part{im.newPart(a)}, false
@@ -90,17 +92,8 @@ func (im *Importer) planChannel(ctx context.Context, c *channel, made map[string
 		}
 	}
 	for _, a := range visible {
-		p, err := im.read(ctx, a)
-		if err != nil {
+		if err := im.addPart(ctx, c, a); err != nil {
 			return err
-		}
-		p.sameExport = a.ImportDigest == im.digestOf(c.Channel, takeOverSubset)
-		c.parts = append(c.parts, p)
-		if _, ok := im.api.(privacy); ok && c.Private && !a.Private && !a.Posted && !a.Archived && !a.Default {
-			p.Private, p.madePrivate = true, true
-		}
-		if !a.Posted && !a.Archived && !c.Direct && !p.isDirect() && p.Private == c.Private { // never append private messages to a public part
-			c.open = append(c.open, p)
 		}
 	}
 	if len(c.parts) > 0 {
@@ -120,6 +113,23 @@ func (im *Importer) planChannel(ctx context.Context, c *channel, made map[string
 		}
 	}
 	return im.scratch.Err()
+}
+
+// addPart reads a visible part of c, and records whether it can take further messages.
+func (im *Importer) addPart(ctx context.Context, c *channel, a chat.AdminChannel) error {
+	p, err := im.read(ctx, a)
+	if err != nil {
+		return err
+	}
+	p.sameExport = a.ImportDigest == im.digestOf(c.Channel, takeOverSubset)
+	c.parts = append(c.parts, p)
+	if _, ok := im.api.(privacy); ok && c.Private && !a.Private && !a.Posted && !a.Archived && !a.Default {
+		p.Private, p.madePrivate = true, true
+	}
+	if !a.Posted && !a.Archived && !c.Direct && !p.isDirect() && p.Private == c.Private { // never append private messages to a public part
+		c.open = append(c.open, p)
+	}
+	return nil
 }
 
 func (im *Importer) newPart(a chat.AdminChannel) *part {

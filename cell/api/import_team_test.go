@@ -95,6 +95,13 @@ func TestImport_IntoANewWorkspace(t *testing.T) {
 	results := c.importAndCheck(e)
 	ida, holm, eva := string(owner.ID), c.adminUsers("q=Holm")[0], c.adminUsers("q=eva")[0]
 
+	t.Log("The plan has named the takeover, and the number of members after it.")
+	var members chat.UserPage
+	c.as(ida, "GET", "/api/v1/channels/"+string(general.ID)+"/members", nil).into(200, &members)
+	if planned[0].Replaces != "general" || planned[0].Members != len(members.Users) {
+		t.Errorf("planned %+v; the members are %+v", planned[0], members.Users)
+	}
+
 	t.Log("The owner is matched, and the others keep their profiles.")
 	if same := c.adminUsers("q=ida@example.org"); len(same) != 1 {
 		t.Errorf("users with the owner's address: %+v", same)
