@@ -244,7 +244,13 @@ func (s *session) handleTyping(f chat.ClientFrame) error {
 	if err := checkChannel(f.ChannelID); err != nil {
 		return err
 	}
-	s.presence.typing(f.ChannelID)
+	var root topology.MessageID
+	if f.ThreadRoot != nil {
+		if root = *f.ThreadRoot; len(root) > idBytesMax {
+			return problem.Field("thread_root", "is longer than %d bytes", idBytesMax)
+		}
+	}
+	s.presence.typing(f.ChannelID, root)
 	s.promote(priorityWaiting)
 	return nil
 }

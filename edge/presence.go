@@ -61,11 +61,11 @@ func (p *clientPresence) disconnect() {
 }
 
 // typing forwards a typing notification, or drops it if the session is not open.
-func (p *clientPresence) typing(ch topology.ChannelID) {
+func (p *clientPresence) typing(ch topology.ChannelID, root topology.MessageID) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if a := p.target; a != nil {
-		a.link.send(frame.LaneOf(string(ch)), frame.Typing{Session: a.id, Channel: ch})
+	if a := p.target; a != nil && (root == "" || a.link.conn.Threads()) {
+		a.link.send(frame.LaneOf(string(ch)), frame.Typing{Session: a.id, Channel: ch, ThreadRoot: root})
 	}
 }
 

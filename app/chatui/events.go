@@ -48,7 +48,7 @@ func (m *screen) handleEvent(e client.Event) tea.Cmd {
 		}
 	case chat.TypeTyping:
 		var v chat.TypingEvent
-		if open && json.Unmarshal(e.Raw, &v) == nil && v.UserID != m.s.me.ID {
+		if open && json.Unmarshal(e.Raw, &v) == nil && v.UserID != m.s.me.ID && v.ThreadRoot == m.target().root {
 			return tea.Batch(m.typing.start(m.ctx, v.UserID), m.resolveUsers(nil, v.UserID))
 		}
 	case chat.TypeChannel:

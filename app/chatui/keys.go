@@ -115,8 +115,8 @@ func (m *screen) notifyTyping() tea.Cmd {
 		return nil
 	}
 	m.lastTyping = time.Now()
-	ch := m.current.channel.ID
-	return func() tea.Msg { m.s.sendTyping(ch); return nil }
+	to := m.target()
+	return func() tea.Msg { m.s.sendTyping(to); return nil }
 }
 
 // quit exits. If there are unsent messages or running transfers, the first call only shows a warning.

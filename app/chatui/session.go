@@ -274,8 +274,12 @@ func (s *session) unread(ctx context.Context) (chat.UnreadResponse, error) {
 }
 
 // sendTyping sends a typing indicator if the stream is connected.
-func (s *session) sendTyping(ch topology.ChannelID) {
-	_ = s.stream.Send(chat.ClientFrame{Type: chat.TypeTypingStart, ChannelID: ch}) // best effort
+func (s *session) sendTyping(to target) {
+	f := chat.ClientFrame{Type: chat.TypeTypingStart, ChannelID: to.channel}
+	if to.root != "" {
+		f.ThreadRoot = &to.root
+	}
+	_ = s.stream.Send(f) // best effort
 }
 
 // describeEvent returns the notice text for a channel event.

@@ -393,8 +393,8 @@ func (f *follower) skipToHead(ctx context.Context) error {
 }
 
 // typing sends a typing event to all groups.
-func (f *follower) typing(u topology.UserID) {
-	payload := chat.Encode(chat.TypingEvent{Type: chat.TypeTyping, ChannelID: f.ref.Channel, UserID: u})
+func (f *follower) typing(u topology.UserID, root topology.MessageID) {
+	payload := chat.Encode(chat.TypingEvent{Type: chat.TypeTyping, ChannelID: f.ref.Channel, UserID: u, ThreadRoot: root})
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	for key, gr := range f.groups {

@@ -238,7 +238,7 @@ func (p *peer) handleFrame(f frame.Frame) bool {
 		}
 	case frame.Typing:
 		if s := p.find(f.Session); s != nil {
-			p.deps.requests.typing(s, f.Channel)
+			p.deps.requests.typing(s, f.Channel, f.ThreadRoot)
 		}
 	default:
 		return false

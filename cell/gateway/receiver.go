@@ -87,7 +87,8 @@ func (r *receiver) handleMessage(m router.Message) error {
 	case strings.HasSuffix(m.Topic, typingSuffix):
 		id := strings.TrimSuffix(m.Topic[len(channelPrefix):], typingSuffix)
 		if f := r.followers.byID(topology.ChannelID(id)); f != nil {
-			f.typing(topology.UserID(m.Payload))
+			user, root, _ := strings.Cut(string(m.Payload), " ")
+			f.typing(topology.UserID(user), topology.MessageID(root))
 		}
 	default:
 		e, err := router.DecodeEvent(m.Payload)

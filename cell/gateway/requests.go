@@ -3,6 +3,7 @@ package gateway
 import (
 	"context"
 	"errors"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -109,12 +110,12 @@ const (
 
 // typing publishes a typing event. The session must be subscribed to the channel, which implies
 // membership.
-func (h *requestHandler) typing(s *session, ch topology.ChannelID) {
+func (h *requestHandler) typing(s *session, ch topology.ChannelID, root topology.MessageID) {
 	if s.followerFor(ch) == nil || !s.isLive() {
 		return
 	}
 	if s.user.allowTyping(ch, h.now()) {
-		h.bus.Publish(router.TypingTopic(ch), []byte(s.open.User))
+		h.bus.Publish(router.TypingTopic(ch), []byte(strings.TrimSpace(string(s.open.User)+" "+string(root))))
 	}
 }
 

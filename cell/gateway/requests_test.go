@@ -359,7 +359,9 @@ func TestGateway_TypingReachesMembersOnly(t *testing.T) {
 	a.live("C1")
 	b.live("C1")
 	out.live("C2")
-	typing := func(s *client) { e.send(frame.LaneOf("C1"), frame.Typing{Session: s.id, Channel: "C1"}) }
+	typing := func(s *client) {
+		e.send(frame.LaneOf("C1"), frame.Typing{Session: s.id, Channel: "C1", ThreadRoot: "M1"})
+	}
 	typing(out) // not in the channel
 	for range 5 {
 		typing(a)
@@ -368,7 +370,7 @@ func TestGateway_TypingReachesMembersOnly(t *testing.T) {
 	b.see("typing", func() bool { return slices.ContainsFunc(b.events, isTyping) })
 	var ev chat.TypingEvent
 	decode(t, b.got(chat.TypeTyping)[0].raw, &ev)
-	if want := (chat.TypingEvent{Type: chat.TypeTyping, ChannelID: "C1", UserID: us[0]}); ev != want {
+	if want := (chat.TypingEvent{Type: chat.TypeTyping, ChannelID: "C1", UserID: us[0], ThreadRoot: "M1"}); ev != want {
 		t.Fatalf("typing %+v", ev)
 	}
 	b.reach("C1", c.head(ref))

@@ -109,7 +109,8 @@ const MembersTopic = "members"
 // ChannelTopic returns the topic for a channel's events.
 func ChannelTopic(ch topology.ChannelID) string { return "channel:" + string(ch) }
 
-// TypingTopic returns the topic for a channel's typing notices. The payload is the user ID.
+// TypingTopic returns the topic for a channel's typing notices. The payload is the user ID, followed in a
+// thread by a space and the ID of its root.
 func TypingTopic(ch topology.ChannelID) string { return "channel:" + string(ch) + ":typing" }
 
 // UserTopic returns the topic for a user's notices. The payload is an encoded Notice.

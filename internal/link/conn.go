@@ -246,7 +246,10 @@ func (c *Conn) Moving() bool { return c.protocol == alpnMoving || c.Presence() }
 func (c *Conn) Presence() bool { return c.protocol == alpnPresence || c.Hints() }
 
 // Hints reports whether the peer supports frame.Changed.
-func (c *Conn) Hints() bool { return c.protocol == alpnHints }
+func (c *Conn) Hints() bool { return c.protocol == alpnHints || c.Threads() }
+
+// Threads reports whether the peer supports frame.Typing.ThreadRoot.
+func (c *Conn) Threads() bool { return c.protocol == alpnThreads }
 
 // Remote returns the peer's address.
 func (c *Conn) Remote() string { return c.wire.RemoteAddr().String() }

@@ -41,6 +41,9 @@ const alpnTraces = "parley-link/1+traces"
 // alpnMoving is alpnTraces with added support for frame.Moving.
 const alpnMoving = "parley-link/1+traces+moving"
 
+// alpnThreads is alpnHints with added support for frame.Typing.ThreadRoot.
+const alpnThreads = alpnHints + "+threads"
+
 // alpnHints is alpnPresence with added support for frame.Changed.
 const alpnHints = "parley-link/1+traces+moving+presence+hints"
 
@@ -133,7 +136,7 @@ func quicConfig() *quic.Config {
 // withALPN returns a copy of c configured for the link protocol.
 func withALPN(c *tls.Config) *tls.Config {
 	c = c.Clone()
-	c.NextProtos = []string{alpnHints, alpnPresence, alpnMoving, alpnTraces, ALPN}
+	c.NextProtos = []string{alpnThreads, alpnHints, alpnPresence, alpnMoving, alpnTraces, ALPN}
 	c.MinVersion = tls.VersionTLS13
 	return c
 }

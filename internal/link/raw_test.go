@@ -126,7 +126,7 @@ func TestVersion_OtherALPNIsRefused(t *testing.T) {
 func TestTraces_RequireSupportOnBothSides(t *testing.T) {
 	w := newWorld(t)
 	s := w.serve(t, serverOptions{handler: newRecorder()})
-	if c := w.mustDial(t, s.Addr(), newRecorder()); !c.Traces() || !c.Moving() || !c.Presence() || !c.Hints() {
+	if c := w.mustDial(t, s.Addr(), newRecorder()); !c.Traces() || !c.Moving() || !c.Presence() || !c.Hints() || !c.Threads() {
 		t.Error("two current builds did not negotiate all extensions")
 	}
 	for _, earlier := range []string{link.ALPN, "parley-link/1+traces", "parley-link/1+traces+moving"} {

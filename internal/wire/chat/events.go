@@ -78,9 +78,10 @@ type HelloChannel struct {
 
 // TypingEvent reports that a user is typing. It expires after TypingTTL.
 type TypingEvent struct {
-	Type      string             `json:"type"`
-	ChannelID topology.ChannelID `json:"channel_id"`
-	UserID    topology.UserID    `json:"user_id"`
+	Type       string             `json:"type"`
+	ChannelID  topology.ChannelID `json:"channel_id"`
+	UserID     topology.UserID    `json:"user_id"`
+	ThreadRoot topology.MessageID `json:"thread_root,omitempty" doc:"set if the user is typing a reply"`
 }
 
 // ResumedEvent marks the end of catch-up for one channel or for UserCursor. Live events follow,

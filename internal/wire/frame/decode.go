@@ -103,6 +103,8 @@ func (d *decoder) frame(t byte) (Frame, string) {
 		}, "MarkRead"
 	case typeTyping:
 		return Typing{Session: d.session(), Channel: d.channel()}, "Typing"
+	case typeThreadTyping:
+		return Typing{Session: d.session(), Channel: d.channel(), ThreadRoot: topology.MessageID(d.str())}, "Typing"
 	case typePresenceSubscribe:
 		return PresenceSubscribe{Session: d.session(), Users: d.users()}, "PresenceSubscribe"
 	case typePing:

@@ -39,6 +39,7 @@ const (
 
 	typePresenceSubscribe byte = 26 // sent only to peers that support presence subscriptions
 	typeChanged           byte = 27 // sent only to peers that support hints
+	typeThreadTyping      byte = 28 // sent only to peers that support typing in threads
 )
 
 // StringBytesMax is the maximum length of any string in a frame except a post's text. IDs, keys and
@@ -112,7 +113,11 @@ func (e *encoder) frame(f Frame) {
 	case MarkRead:
 		e.kind(typeMarkRead).num(uint64(f.Session)).num(f.Req).str(string(f.Channel)).str(string(f.Message))
 	case Typing:
-		e.kind(typeTyping).num(uint64(f.Session)).str(string(f.Channel))
+		if f.ThreadRoot == "" {
+			e.kind(typeTyping).num(uint64(f.Session)).str(string(f.Channel))
+		} else {
+			e.kind(typeThreadTyping).num(uint64(f.Session)).str(string(f.Channel)).str(string(f.ThreadRoot))
+		}
 	case PresenceSubscribe:
 		e.kind(typePresenceSubscribe).num(uint64(f.Session)).users(f.Users)
 	case Ping:

@@ -179,8 +179,9 @@ type (
 	}
 	// Typing reports that the user is typing in a channel. It has no response.
 	Typing struct {
-		Session topology.SessionID
-		Channel topology.ChannelID
+		Session    topology.SessionID
+		Channel    topology.ChannelID
+		ThreadRoot topology.MessageID // only for a peer that supports it
 	}
 )
 
