@@ -174,7 +174,7 @@ func (d *Directory) FindChannels(ctx context.Context, p topology.Place, u topolo
 	}
 	if f.Name != "" {
 		which += ` AND (name LIKE $7 ESCAPE '!' OR normalized LIKE $8 ESCAPE '!')`
-		pattern := "%" + likeEscaper.Replace(strings.ToLower(f.Name)) + "%"
+		pattern := "%" + strings.ReplaceAll(likeEscaper.Replace(strings.ToLower(f.Name)), " ", "_") + "%" // a space matches any separator
 		args = append(args, pattern, norm.NFC.String(pattern))
 	}
 	if f.Member != "" {

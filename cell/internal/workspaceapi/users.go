@@ -20,6 +20,7 @@ type usersIn struct {
 
 type membersIn struct {
 	Channel topology.ChannelID `path:"channel_id"`
+	Query   string             `query:"q" maxLength:"80" doc:"each word must be part of the display name, name or title; case and accents are ignored"`
 	After   string             `query:"after" doc:"pagination cursor: the next field of the previous page"`
 	Limit   int                `query:"limit" minimum:"1" maximum:"200" default:"50"`
 }
@@ -41,7 +42,7 @@ func (h *handlers) listMembers(ctx context.Context, in *membersIn) (*route.Body[
 	if _, err := directory.Readable(ctx, h.router.Directory, c.Place, c.User, c.Admin, in.Channel); err != nil {
 		return nil, err
 	}
-	return h.page(ctx, directory.UserQuery{Channel: in.Channel}, in.After, in.Limit)
+	return h.page(ctx, directory.UserQuery{Channel: in.Channel, Text: in.Query}, in.After, in.Limit)
 }
 
 func (h *handlers) page(ctx context.Context, q directory.UserQuery, cursor string, limit int) (*route.Body[chat.UserPage], error) {
