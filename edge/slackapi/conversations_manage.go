@@ -95,9 +95,6 @@ func conversationsSetTopic(ctx context.Context, r *request) (object, error) {
 }
 
 func conversationsSetPurpose(ctx context.Context, r *request) (object, error) {
-	if r.args["purpose"] != "" {
-		r.warn("purpose_not_shown", "the purpose is stored, but Parley shows users only the topic; set that with conversations.setTopic")
-	}
 	return r.setDescription(ctx, "purpose", func(text *string) chat.UpdateChannelRequest { return chat.UpdateChannelRequest{Purpose: text} })
 }
 

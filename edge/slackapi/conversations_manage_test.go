@@ -24,7 +24,7 @@ func TestConversations_Settings(t *testing.T) {
 	w, ctx := newWorkspace(t), t.Context()
 	b, general := w.newBot("incidents"), string(w.general)
 	id := must(b.api.CreateConversation(slack.CreateConversationParams{ChannelName: "inc-1"})).ID
-	if r := b.wantResult("", "conversations.setPurpose", "channel", id, "purpose", "a &lt; b"); r.field("warning") != "purpose_not_shown" {
+	if r := b.wantResult("", "conversations.setPurpose", "channel", id, "purpose", "a &lt; b"); strings.Contains(r.body, "warning") {
 		t.Errorf("setting a purpose: %s", r.body)
 	}
 	must(b.api.SetTopicOfConversation(id, "db is down"))

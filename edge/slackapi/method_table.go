@@ -153,7 +153,7 @@ func conversationMethods() map[string]method {
 			"The bot must be a member. A page has at most 200 messages"),
 
 		"conversations.setPurpose": botMethod(conversationsSetPurpose, manageScopes+"channels:write.topic groups:write.topic", "channel purpose",
-			"Bots can read the purpose, but the web client shows only the topic"),
+			"The web client shows the purpose as the channel's description"),
 
 		"conversations.setTopic": botMethod(conversationsSetTopic, manageScopes+"channels:write.topic groups:write.topic", "channel topic",
 			"Direct conversations have no topic"),
