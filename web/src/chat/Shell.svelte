@@ -6,14 +6,15 @@
   import { toastOnError } from '../ui/toasts.svelte'
   import { channelLabel } from './channels'
   import ChannelPage from './channel/ChannelPage.svelte'
+  import LoadFailed from './LoadFailed.svelte'
   import { getNavigation } from './navigation.svelte'
   import Dialogs from './dialogs/Dialogs.svelte'
   import ViewPage from './feeds/ViewPage.svelte'
   import { guardFileDrop } from './files/drag'
-  import { maintainPush, watchNotifications } from './notifications'
+  import { playback } from './files/media/playback.svelte'
+  import { closeObsolete, maintainPush, nameWorkspaces, watchNotifications } from './notifications'
   import Files from './panes/Files.svelte'
   import Pins from './panes/Pins.svelte'
-  import Search from './panes/Search.svelte'
   import Thread from './panes/Thread.svelte'
   import { applyPreferences } from './preferences'
   import Rail from './Rail.svelte'
@@ -21,6 +22,7 @@
   import Sidebar from './sidebar/Sidebar.svelte'
   import { showBadge } from './badge'
   import { t } from './t'
+  import { checkVersion } from './version.svelte'
 
   const nav = getNavigation()
   const ws = $derived(nav.workspace)
@@ -28,9 +30,7 @@
   const admin = $derived(nav.route.admin)
   const paneChannelId = $derived(nav.channelId || nav.route.channelId)
   /** The pane closes when the user loses access to its channel. */
-  const pane = $derived(
-    nav.pane?.kind !== 'search' && (!paneChannelId || ws?.channel(paneChannelId)?.noAccess) ? undefined : nav.pane,
-  )
+  const pane = $derived(!paneChannelId || ws?.channel(paneChannelId)?.noAccess ? undefined : nav.pane)
 
   /** An object, so that screen readers also announce a repeated text. */
   let announcement = $state.raw({ text: '' })
@@ -43,6 +43,12 @@
   $effect(() => showBadge(mentions, unread))
   $effect(() => watchNotifications(nav, (text) => (announcement = { text })))
   $effect(() => nav.app.workspaces.forEach(maintainPush))
+  $effect(() => nameWorkspaces(nav.app.workspaces))
+  $effect(() => closeObsolete(nav.app.workspaces))
+  // An upgrade of the server ends the connection.
+  $effect(() => {
+    if (ws?.connections) void checkVersion()
+  })
   $effect(() => {
     if (ws) toastOnError(applyPreferences(ws.account.preferences))
   })
@@ -52,7 +58,11 @@
   onMount(() => {
     const onKeydown = (event: KeyboardEvent) => shortcut(event, nav)
     addEventListener('keydown', onKeydown)
-    return () => removeEventListener('keydown', onKeydown)
+    addEventListener('vite:preloadError', checkVersion)
+    return () => {
+      removeEventListener('keydown', onKeydown)
+      removeEventListener('vite:preloadError', checkVersion)
+    }
   })
 
   /** A phone shows only one of the channel list, the channel and the side pane. */
@@ -73,7 +83,7 @@
   {:then { default: Admin }}
     {#key ws.id}<Admin workspace={ws} page={admin} ontitle={(text) => (adminTitle = text)} />{/key}
   {:catch}
-    <Empty title={t.pageNotLoaded}><Button onclick={() => location.reload()}>{t.reload}</Button></Empty>
+    <Empty title={t.partNotLoaded}><Button onclick={() => location.reload()}>{t.reload}</Button></Empty>
   {/await}
 {:else if ws}
   {#if shown === 'all'}<a class="skip" href="#messages">{t.toMessages}</a>{/if}
@@ -98,14 +108,12 @@
       {#key `${ws.id} ${paneChannelId} ${pane.rootId}`}
         <Thread workspace={ws} channelId={paneChannelId} rootId={pane.rootId} replyId={pane.replyId} />
       {/key}
-    {:else if pane?.kind === 'search'}
-      {#key ws.id}<Search workspace={ws} query={pane.query} />{/key}
     {:else if pane && nav.channel}
       {#key `${ws.id} ${nav.channelId}`}
         {#if pane.kind === 'about'}
           {#await import('./panes/About.svelte') then { default: About }}
             <About workspace={ws} channel={nav.channel} />
-          {/await}
+          {:catch}<LoadFailed onclose={() => nav.closePane()} />{/await}
         {:else}
           {const Current = $derived({ pins: Pins, files: Files }[pane.kind])}
           <Current workspace={ws} channel={nav.channel} />
@@ -113,6 +121,11 @@
       {/key}
     {/if}
   </div>
+{/if}
+{#if playback.detached && nav.app.workspaces.some((w) => w.files === playback.detached?.files)}
+  {#await import('./files/media/NowPlaying.svelte') then { default: NowPlaying }}
+    {#key playback.detached}<NowPlaying {...playback.detached} />{/key}
+  {:catch}<LoadFailed />{/await}
 {/if}
 {#if ws}{#key ws.id}<Dialogs workspace={ws} />{/key}{/if}
 
@@ -139,19 +152,26 @@
   }
 
   .shell.beside {
-    grid-template-columns: auto minmax(0, 1fr) clamp(20rem, 32vw, 30rem);
+    grid-template-columns: auto minmax(0, 1fr) min(var(--pane, clamp(20rem, 32vw, 30rem)), 48vw);
   }
 
   .nav {
     display: flex;
-    width: clamp(15rem, 22vw, 18rem);
+    width: min(var(--sidebar, clamp(15rem, 22vw, 18rem)), 30vw);
     min-height: 0;
     border-inline-end: 1px solid var(--line);
     background: var(--side);
   }
 
   .nav:has(> :global(:nth-child(2))) {
-    width: clamp(18rem, 25vw, 21.5rem);
+    width: auto;
+  }
+
+  @media (min-width: 48rem) {
+    .nav:has(> :global(:nth-child(2))) > :global(.side) {
+      flex: none;
+      width: min(var(--sidebar, clamp(14.5rem, 20vw, 18rem)), 30vw);
+    }
   }
 
   #messages {

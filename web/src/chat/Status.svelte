@@ -7,6 +7,7 @@
   import type { Workspace } from './model/types'
   import { declineNotifications, enableNotifications } from './notifications'
   import { t } from './t'
+  import { version } from './version.svelte'
 
   /** Banners for the connection status, a locked workspace and the notification prompt. */
   let { workspace }: { workspace: Workspace } = $props()
@@ -32,6 +33,7 @@
 {#if workspace.me.owner && !nav.route.admin}
   {#await import('./admin/directory/ReviewNotice.svelte') then { default: ReviewNotice }}
     <ReviewNotice {workspace} />
+  {:catch}<!-- The notice appears after the next reload. -->
   {/await}
 {/if}
 {#if workspace.status === 'reconnecting' || workspace.status === 'offline'}
@@ -45,6 +47,13 @@
   </div>
 {:else if recovery?.unreviewed}
   <div><Locked loss={recovery.unreviewed} onunlock={() => recovery.unlock()} /></div>
+{:else if version.outdated}
+  <div>
+    <Notice>
+      {t.newVersion}
+      {#snippet actions()}<Button small onclick={() => location.reload()}>{t.reload}</Button>{/snippet}
+    </Notice>
+  </div>
 {:else if nav.missed}
   <div>
     <Notice>

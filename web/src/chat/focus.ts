@@ -1,3 +1,6 @@
+/** Selects the input of an editor. */
+export const textInput = 'textarea, [contenteditable]'
+
 /** Moves the focus to the next or previous one of the sidebar, the main area and the side pane. */
 export function focusRegion(step: 1 | -1): void {
   const visible = (root: ParentNode | undefined, selector: string) =>
@@ -6,7 +9,7 @@ export function focusRegion(step: 1 | -1): void {
   const at = regions.findIndex((region) => region.contains(document.activeElement))
   const region = regions.at(at < 0 && step < 0 ? -1 : (at + step) % regions.length)
   const target =
-    visible(region, '[aria-current="page"], textarea').at(-1) ??
+    visible(region, `[aria-current="page"], ${textInput}`).at(-1) ??
     visible(region, 'h1[tabindex], input:enabled')[0] ??
     visible(region, 'button:enabled')[0]
   target?.focus()
@@ -21,4 +24,15 @@ export function focusRow(event: KeyboardEvent & { currentTarget: HTMLElement }):
   if (at < 0 || to === undefined) return
   event.preventDefault()
   rows[to]?.focus()
+}
+
+/** Returns an element in the pane if that has the focus or hides the main area, and else in the main area. */
+export function inConversation(selector: string): HTMLElement | undefined {
+  const own = document.activeElement?.closest('main, aside')?.querySelector<HTMLElement>(selector)
+  return own ?? [...document.querySelectorAll<HTMLElement>(selector)].find((element) => element.offsetWidth > 0)
+}
+
+/** Focuses the composer of the open conversation. During a keydown event, the composer then receives the key. */
+export function focusComposer(): void {
+  inConversation(`:is(main, aside) > .composer :is(${textInput})`)?.focus()
 }

@@ -17,3 +17,9 @@ export function shortcutKey({ key, code, shiftKey }: KeyboardEvent): string {
   if (/^[\p{ASCII}\p{Script=Latin}]+$/u.test(key)) return key.toLowerCase()
   return /^Key[A-Z]$/.test(code) ? code.slice(-1).toLowerCase() : (punctuation[code] ?? key)
 }
+
+/** Reports whether a key starts or pastes text. Space does not, because it also presses buttons and scrolls. */
+export function isTyping(event: KeyboardEvent): boolean {
+  const command = (event.ctrlKey || event.metaKey) && !event.getModifierState('AltGraph')
+  return command ? shortcutKey(event) === 'v' : event.key === 'Dead' || /^\S$/u.test(event.key)
+}

@@ -16,6 +16,7 @@ import type { StoredFile } from './model/file-types'
 import type { RetentionPeriod } from './model/policy-types'
 import type { App, Channel, Message, User, UserGroup, Workspace } from './model/types'
 import type { When } from './scheduled/times'
+import { t } from './t'
 
 export type DialogName =
   | 'switcher'
@@ -55,6 +56,16 @@ export type Overlay =
   | { readonly kind: 'user'; readonly user: User; readonly anchor: Element }
   | { readonly kind: 'group'; readonly group: UserGroup; readonly anchor: Element }
 
+/** What the page stores with each entry of the browser's history. */
+interface Entry {
+  readonly workspaceId?: string
+  /** The kind of screen in the previous entry, if this page has made that one too. */
+  readonly from?: 'list' | 'other'
+}
+
+type Place = Omit<Route, 'slug'>
+
+const home: Place = { channelId: '', messageId: '' }
 const lastWorkspace = 'parley.workspace'
 const lastChannel = (workspaceId: string) => `parley.channel.${workspaceId}`
 
@@ -71,12 +82,29 @@ export class Navigation {
   missed = $state.raw<Workspace>()
   /** Incremented on each navigation, so that following the same link again scrolls to the message again. */
   visit = $state(0)
+  /** True if the user has returned to the route, through the history or another workspace. */
+  returned = false
+  /** The screen that `previous` leads to. */
+  from = $state<Entry['from']>()
+  /** The number of forms with unsaved changes. Leaving them needs a confirmation. */
+  unsavedForms = 0
+  /** Each workspace's last route outside the admin pages. */
+  // eslint-disable-next-line svelte/prefer-svelte-reactivity -- nothing renders it
+  readonly #lastRoutes = new Map<string, Route>()
+  /** The thread that is open beside each channel. */
+  // eslint-disable-next-line svelte/prefer-svelte-reactivity -- nothing renders it
+  readonly #openThreads = new Map<string, Pane>()
 
   readonly #wide = new MediaQuery('min-width: 64rem')
   readonly #phone = new MediaQuery('max-width: 47.99rem')
   /** Reports whether the viewport is too narrow for both the sidebar and the messages. */
   get phone(): boolean {
     return this.#phone.current
+  }
+
+  /** Reports whether the viewport has room for a pane beside the messages. */
+  get wide(): boolean {
+    return this.#wide.current
   }
 
   constructor(readonly app: App) {
@@ -115,46 +143,92 @@ export class Navigation {
 
   /** Starts following browser history navigation. Returns a function that stops it. */
   listen = (): (() => void) => {
-    const follow = () => this.#syncFromUrl()
+    const follow = () => {
+      const { workspace, route } = this
+      this.#remember()
+      if (this.unsavedForms === 0 || !workspace) return this.#syncFromUrl()
+      // The browser has already left the entry, so this adds it again.
+      history.pushState({ workspaceId: workspace.id, from: 'other' } satisfies Entry, '', formatRoute(route))
+      this.#confirmLeaving(() => history.back())
+    }
     addEventListener('popstate', follow)
     return () => removeEventListener('popstate', follow)
   }
 
   #syncFromUrl() {
-    const state = history.state as { workspaceId?: string } | null
+    const state = history.state as Entry | null
     this.#workspaceId = state?.workspaceId ?? linkedAccount() ?? localStorage.getItem(lastWorkspace) ?? ''
-    this.route = currentRoute()
     this.dialog = this.overlay = undefined
+    this.#show(currentRoute(), state?.from, true)
+  }
+
+  #show(route: Route, from: Entry['from'], returned: boolean) {
+    Object.assign(this, { route, from, returned })
     this.visit++
   }
 
-  #go(workspace: Workspace, route: Omit<Route, 'slug'>, replace = false) {
+  /** Records the current route, before the user leaves it. */
+  #remember() {
+    const { workspace, route } = this
+    if (!workspace || route.admin || (route.slug && !isNamed(workspace, route.slug))) return
+    this.#lastRoutes.set(workspace.id, route)
+    if (route.view) return
+    const key = `${workspace.id}/${route.channelId}`
+    if (route.pane?.kind === 'thread') this.#openThreads.set(key, { kind: 'thread', rootId: route.pane.rootId })
+    else this.#openThreads.delete(key)
+  }
+
+  #go(workspace: Workspace, place: Place, { replace = false, returned = false } = {}) {
+    if (this.unsavedForms > 0) return this.#confirmLeaving(() => this.#go(workspace, place, { replace, returned }))
+    this.#remember()
+    const [route, old] = [{ ...place, slug: workspace.slug }, this.route]
+    replace ||= workspace.id === this.#workspaceId && formatRoute(route) === formatRoute(old)
+    const from = replace ? this.from : old.channelId || old.view || old.admin ? 'other' : 'list'
     this.#workspaceId = workspace.id
     if (this.overlay?.kind === 'user') this.overlay = undefined
-    this.route = { ...route, slug: workspace.slug }
-    this.visit++
+    this.#show(route, from, returned)
     localStorage.setItem(lastWorkspace, workspace.id)
-    if (route.channelId) localStorage.setItem(lastChannel(workspace.id), route.channelId)
-    history[replace ? 'replaceState' : 'pushState']({ workspaceId: workspace.id }, '', formatRoute(this.route))
+    if (route.channelId && !route.view) localStorage.setItem(lastChannel(workspace.id), route.channelId)
+    history[replace ? 'replaceState' : 'pushState'](
+      { workspaceId: workspace.id, from } satisfies Entry,
+      '',
+      formatRoute(route),
+    )
   }
 
+  #confirmLeaving(leave: () => void) {
+    const run = async () => {
+      this.unsavedForms = 0
+      leave()
+    }
+    this.confirm({ title: t.unsaved, text: t.confirmUnsaved, action: t.discard, run })
+  }
+
+  /** Returns to where the user was in a workspace's chat. A phone shows its channel list. */
   openWorkspace(workspace: Workspace) {
-    this.#go(workspace, { channelId: '', messageId: '' })
+    this.#remember()
+    this.#go(workspace, (!this.phone && this.#lastRoutes.get(workspace.id)) || home, { returned: true })
   }
 
   /** Puts the default channel in the URL, so that changes to the channel list do not replace it while it is open. */
   keepChannel() {
     if (!this.workspace || !this.channelId || this.route.channelId) return
     if (this.route.slug && !isNamed(this.workspace, this.route.slug)) return
-    this.#go(this.workspace, { ...this.route, channelId: this.channelId }, true)
+    this.#go(this.workspace, { ...this.route, channelId: this.channelId }, { replace: true })
   }
 
-  /** Opens a channel. The search, pins or files pane stays open if there is room for it. */
+  /** Opens a channel. If there is room, its pins or files stay open, and the thread that it had returns. */
   openChannel(channelId: string, messageId = '', workspace = this.workspace) {
     if (!workspace) return
-    const kind = this.pane?.kind
-    const keep = kind === 'search' || ((kind === 'pins' || kind === 'files') && channelId === this.channelId)
-    this.#go(workspace, { channelId, messageId, pane: keep && this.#wide.current ? this.pane : undefined })
+    const same = channelId === this.channelId
+    const kept = same && (this.pane?.kind === 'pins' || this.pane?.kind === 'files') ? this.pane : undefined
+    const thread = same || messageId ? undefined : this.#openThreads.get(`${workspace.id}/${channelId}`)
+    this.#go(workspace, { channelId, messageId, pane: this.wide ? (kept ?? thread) : undefined })
+  }
+
+  /** Returns the URL of a place in the current workspace, for a link that can open in another tab. */
+  href(place: Partial<Place>): string {
+    return formatRoute({ ...home, ...place, slug: this.workspace?.slug ?? '' })
   }
 
   /** Opens the direct conversation with these users, creating it if necessary. */
@@ -189,8 +263,9 @@ export class Navigation {
 
   /** Opens a thread beside the current view, or else beside its channel. */
   openThread(channelId: string, rootId: string, replyId?: string, workspace = this.workspace) {
-    const { view } = this.route
-    if (workspace) this.#go(workspace, { channelId, messageId: '', view, pane: { kind: 'thread', rootId, replyId } })
+    const { view, query } = workspace === this.workspace ? this.route : home
+    const pane = { kind: 'thread', rootId, replyId } as const
+    if (workspace) this.#go(workspace, { channelId, messageId: '', view, query, pane })
   }
 
   showUser(user: User, anchor: Element) {
@@ -208,8 +283,9 @@ export class Navigation {
   }
 
   search(query: string) {
-    const replace = this.pane?.kind === 'search'
-    if (this.workspace) this.#setPane({ kind: 'search', query }, replace)
+    const replace = this.route.view === 'search' && !this.route.query
+    const place = { channelId: this.channelId || this.route.channelId, messageId: '', view: 'search', query } as const
+    if (this.workspace) this.#go(this.workspace, place, { replace })
   }
 
   togglePane(kind: 'about' | 'pins' | 'files') {
@@ -217,17 +293,25 @@ export class Navigation {
   }
 
   closePane() {
-    this.#setPane(undefined)
+    if (this.phone && this.from) history.back()
+    else this.#setPane(undefined, this.phone)
   }
 
   #setPane(pane: Pane | undefined, replace = false) {
-    const { view } = this.route
-    if (this.workspace) this.#go(this.workspace, { channelId: this.channelId, messageId: '', view, pane }, replace)
+    const { view, query } = this.route
+    const place = { channelId: this.channelId, messageId: '', view, query, pane }
+    if (this.workspace) this.#go(this.workspace, place, { replace, returned: true })
+  }
+
+  /** Returns to the previous screen, or else to the channel list. */
+  previous() {
+    if (this.from) history.back()
+    else if (this.workspace) this.#go(this.workspace, home, { replace: true })
   }
 
   /** Returns to the channel list on a phone, and to the default channel otherwise. */
   back() {
-    if (this.workspace) this.#go(this.workspace, { channelId: '', messageId: '' })
+    if (this.workspace) this.#go(this.workspace, home)
   }
 
   linkTo(message: Message, workspace = this.workspace): string {
@@ -242,6 +326,15 @@ export class Navigation {
 
 function isNamed(workspace: Workspace, slugOrId: string): boolean {
   return workspace.slug === slugOrId || workspace.id.split('.')[0] === slugOrId
+}
+
+/** Returns a link's click handler. It leaves a click with a modifier key to the browser, which opens another tab. */
+export function inPage(open: () => void): (event: MouseEvent) => void {
+  return (event) => {
+    if (event.ctrlKey || event.metaKey || event.shiftKey || event.altKey) return
+    event.preventDefault()
+    open()
+  }
 }
 
 export const [getNavigation, setNavigation] = createContext<Navigation>()

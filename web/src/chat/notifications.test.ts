@@ -2,15 +2,15 @@ import { afterEach, expect, test, vi } from 'vitest'
 import { openFakeApp } from './model/fake.svelte'
 import type { Notice, Workspace } from './model/types'
 import type { Navigation } from './navigation.svelte'
-import { watchNotifications } from './notifications'
+import { watchNotifications, type NotificationItem } from './notifications'
 
 afterEach(() => vi.unstubAllGlobals())
 
 /** Delivers a direct message to a background tab. Returns the notifications and whether the user is prompted. */
 async function deliver(prepare?: (workspace: Workspace) => Promise<void>, permission = 'granted') {
   const shown: string[] = []
-  const showNotification = async (title: string, { body }: NotificationOptions) => shown.push(`${title}: ${body}`)
-  const serviceWorker = Object.assign(new EventTarget(), { getRegistration: async () => ({ showNotification }) })
+  const postMessage = ({ show }: { show: NotificationItem }) => shown.push(`${show.title}: ${show.body}`)
+  const serviceWorker = Object.assign(new EventTarget(), { getRegistration: async () => ({ active: { postMessage } }) })
   vi.stubGlobal('navigator', { serviceWorker })
   vi.stubGlobal('Notification', { permission })
   vi.spyOn(document, 'hasFocus').mockReturnValue(false)

@@ -1,9 +1,10 @@
 import { channelLabel } from './channels'
 import type { Navigation } from './navigation.svelte'
+import { standardEmoji } from './model/emoji.svelte'
 import { settingsMaxAgeMs } from './model/notifications.svelte'
 import type { Message, Notice, Workspace } from './model/types'
 import { plain } from './plain'
-import { deviceId, subscribe, unsubscribe } from './push'
+import { deviceId, scopeOf, subscribe, unsubscribe } from './push'
 import { t } from './t'
 
 /** The message that a notification opens. A test notification has none. */
@@ -12,6 +13,25 @@ export interface NotificationTarget {
   message?: Pick<Message, 'id' | 'channelId' | 'threadRoot'>
   url: string
 }
+
+/** One message of a notification. */
+export interface NotificationItem extends NotificationTarget {
+  id: string
+  title: string
+  body: string
+}
+
+/** The data of a notification, which combines the unread messages of a conversation and opens the first. */
+export interface NotificationData extends NotificationTarget {
+  items?: NotificationItem[]
+}
+
+/** A request to the service worker, which shows all notifications so that they combine with those of push messages. */
+export type WorkerRequest = { show: NotificationItem } | { forget: string[] }
+
+/** worker.ts repeats these names, because a classic worker cannot import a module. */
+const lockName = 'parley-notifications'
+const namesCache = 'parley-workspaces'
 
 const declinedKey = 'parley.notifications-declined'
 const choiceKey = (workspace: Workspace) => `parley.notifications.${workspace.id}`
@@ -30,6 +50,45 @@ function choiceOf(workspace: Workspace): boolean | undefined {
 /** Reports whether this browser shows the workspace's notifications. */
 export function isEnabled(workspace: Workspace): boolean {
   return 'Notification' in window && Notification.permission === 'granted' && choiceOf(workspace) === true
+}
+
+/** Reports whether the user has yet to choose whether this browser shows the workspace's notifications. */
+export function isUndecided(workspace: Workspace): boolean {
+  if (!('Notification' in window) || Notification.permission === 'denied') return false
+  return !isEnabled(workspace) && choiceOf(workspace) !== false && !localStorage.getItem(declinedKey)
+}
+
+/** Stores the names that notifications mention if the browser is signed in to several workspaces. */
+export function nameWorkspaces(workspaces: readonly Workspace[]): void {
+  const names = Object.fromEntries(workspaces.length > 1 ? workspaces.map((w) => [w.id, w.name]) : [])
+  void globalThis.caches
+    ?.open(namesCache)
+    .then((cache) => cache.put('/names', Response.json(names)))
+    .catch(() => undefined)
+}
+
+const closeDelayMs = 300
+let closeTimer: ReturnType<typeof setTimeout> | undefined
+
+/** Removes read and deleted messages from the notifications. Call it in an effect, which then follows the workspaces. */
+export function closeObsolete(workspaces: readonly Workspace[]): void {
+  for (const workspace of workspaces) void workspace.notices?.version
+  if (!('Notification' in window) || Notification.permission !== 'granted') return
+  const isObsolete = ({ workspaceId, message }: NotificationTarget) =>
+    message && workspaces.find((w) => w.id === workspaceId)?.notices?.isObsolete(message)
+  // Chromium loses a notification that is being shown while they are listed.
+  const close = () =>
+    navigator.locks.request(lockName, async () => {
+      for (const registration of await navigator.serviceWorker.getRegistrations()) {
+        const items = (await registration.getNotifications()).flatMap((n) => (n.data as NotificationData).items ?? [])
+        const forget = items.filter(isObsolete).map((item) => item.id)
+        if (forget.length > 0) registration.active?.postMessage({ forget } satisfies WorkerRequest)
+      }
+    })
+  closeTimer ??= setTimeout(() => {
+    closeTimer = undefined
+    close().catch(() => undefined)
+  }, closeDelayMs)
 }
 
 /** Turns notifications on in this browser, if the user permits them. Browsers ask only during a click. */
@@ -125,16 +184,22 @@ async function notify(nav: Navigation, workspace: Workspace, { kind, message, ch
     if (!localStorage.getItem(declinedKey)) nav.missed = workspace
     return
   }
-  const worker = await navigator.serviceWorker?.getRegistration()
-  const title = titleOf({ kind, message, channel })
+  // The account's worker exists only with a push subscription, and may still be starting.
+  const activeAt = async (scope: string) => (await navigator.serviceWorker?.getRegistration(scope))?.active
+  const worker = (await activeAt(scopeOf(workspace))) ?? (await activeAt('/'))
+  if (/:\S+:/.test(message.text)) await standardEmoji.load()
   const { id, channelId, threadRoot } = message
-  const url = nav.linkTo(message, workspace)
-  const data: NotificationTarget = { workspaceId: workspace.id, message: { id, channelId, threadRoot }, url }
   // Without the settings, the workspace's policy is unknown.
   const hidden = workspace.notifications.settings?.hideText ?? true
-  const body = hidden ? t.newMessage : plain(message, workspace).slice(0, 200)
-  // The tag collapses the notifications of all tabs and the push message. Permission may have been revoked meanwhile.
-  await worker?.showNotification(title, { body, tag: id, icon: '/icon-192.png', data }).catch(() => undefined)
+  const show: NotificationItem = {
+    id,
+    title: titleOf({ kind, message, channel }),
+    body: hidden ? t.newMessage : plain(message, workspace).slice(0, 200),
+    workspaceId: workspace.id,
+    message: { id, channelId, threadRoot },
+    url: nav.linkTo(message, workspace),
+  }
+  if (!workspace.notices?.isObsolete(message)) worker?.postMessage({ show } satisfies WorkerRequest)
 }
 
 function titleOf({ kind, message, channel }: Notice): string {

@@ -7,7 +7,7 @@ import { viewInfo } from './views'
  */
 export async function preload(): Promise<void> {
   await Promise.allSettled([
-    ...Object.values(viewInfo).map((view) => view !== viewInfo.apps && view.load()),
+    ...Object.values(viewInfo).map((view) => view !== viewInfo.apps && view.load?.()),
     import('tus-js-client'),
     import('./calls/StartCall.svelte'),
     import('./calls/start'),
@@ -18,7 +18,11 @@ export async function preload(): Promise<void> {
     import('./commands/Usage.svelte'),
     import('./commands/describe'),
     import('./commands/run'),
+    import('./dialogs/ChannelSettings.svelte'),
+    import('./dialogs/DoNotDisturb.svelte'),
+    import('./dialogs/EditProfile.svelte'),
     import('./dialogs/Keys.svelte'),
+    import('./dialogs/SetStatus.svelte'),
     import('./dialogs/NotificationSettings.svelte'),
     import('./dialogs/Preferences.svelte'),
     import('./dialogs/WhyNotified.svelte'),
@@ -27,6 +31,9 @@ export async function preload(): Promise<void> {
     import('./files/media/AnimationBadge.svelte'),
     import('./files/media/MediaCard.svelte'),
     import('./groups/GroupCard.svelte'),
+    import('./files/media/NowPlaying.svelte'),
+    import('./messages/ActionSheet.svelte'),
+    import('./messages/RichInput.svelte'),
     import('./messages/EphemeralMessage.svelte'),
     import('./messages/NonMembers.svelte'),
     import('./messages/RichMessage.svelte'),

@@ -8,7 +8,7 @@ import type { Workspace } from './model/types'
 /** Browsers wait indefinitely for a push service that they cannot reach. */
 const timeoutMs = 20_000
 
-const scopeOf = (workspace: Workspace) => new URL(`/push/${workspace.id}/`, location.origin).href
+export const scopeOf = (workspace: Workspace) => new URL(`/push/${workspace.id}/`, location.origin).href
 const deviceKey = (workspace: Workspace) => pushDeviceKey(workspace.id)
 const supported = () => 'serviceWorker' in navigator && 'PushManager' in window
 

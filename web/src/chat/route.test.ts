@@ -13,7 +13,7 @@ test.each<[string, Route]>([
   ],
   [
     '/w/acme/C1?search=%22new+deploy%22+from%3Abob',
-    { slug: 'acme', channelId: 'C1', messageId: '', pane: { kind: 'search', query: '"new deploy" from:bob' } },
+    { slug: 'acme', channelId: 'C1', messageId: '', view: 'search', query: '"new deploy" from:bob' },
   ],
   ['/w/acme/C1?about=', { slug: 'acme', channelId: 'C1', messageId: '', pane: { kind: 'about' } }],
   ['/w/acme/C1?pins=', { slug: 'acme', channelId: 'C1', messageId: '', pane: { kind: 'pins' } }],

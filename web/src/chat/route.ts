@@ -1,7 +1,6 @@
 /** The content of the side pane. */
 export type Pane =
   | { readonly kind: 'thread'; readonly rootId: string; readonly replyId?: string }
-  | { readonly kind: 'search'; readonly query: string }
   | { readonly kind: 'about' | 'pins' | 'files' }
 
 /** The lists that replace the channel in the main area. */
@@ -16,6 +15,7 @@ export const views = [
   'scheduled',
   'people',
   'apps',
+  'search',
 ] as const
 export type View = (typeof views)[number]
 
@@ -43,8 +43,10 @@ export interface Route {
   readonly channelId: string
   /** The message to scroll to and highlight. */
   readonly messageId: string
-  /** If set, `channelId` only identifies the channel of the thread in the pane. */
+  /** If set, `channelId` only identifies the channel of the thread in the pane, or the one that a search began in. */
   readonly view?: View
+  /** The text of the search view. */
+  readonly query?: string
   readonly pane?: Pane
   /** The admin page that replaces the chat. */
   readonly admin?: AdminPage
@@ -72,31 +74,30 @@ export function parseRoute(url: URL): Route {
   if (channelId === 'admin') {
     return { ...emptyRoute, slug, admin: adminPages.find((name) => name === messageId) ?? adminPages[0] }
   }
-  const view = views.find((name) => name === url.searchParams.get('view'))
-  return { slug, channelId, messageId, view, pane: paneOf(url.searchParams) }
+  const query = url.searchParams.get('search') ?? undefined
+  const view = query === undefined ? views.find((name) => name === url.searchParams.get('view')) : 'search'
+  return { slug, channelId, messageId, view, query, pane: paneOf(url.searchParams) }
 }
 
 function paneOf(query: URLSearchParams): Pane | undefined {
   const rootId = query.get('thread')
   if (rootId) return { kind: 'thread', rootId, replyId: query.get('reply') ?? undefined }
-  const search = query.get('search')
-  if (search !== null) return { kind: 'search', query: search }
   if (query.has('pins')) return { kind: 'pins' }
   if (query.has('files')) return { kind: 'files' }
   return query.has('about') ? { kind: 'about' } : undefined
 }
 
-export function formatRoute({ slug, channelId, messageId, view, pane, admin }: Route): string {
+export function formatRoute({ slug, channelId, messageId, view, query: text, pane, admin }: Route): string {
   if (!slug) return '/'
   if (admin) return `/w/${encodeURIComponent(slug)}/admin/${admin}`
   const path = ['w', slug, channelId, messageId].filter(Boolean).map(encodeURIComponent).join('/')
   const query = new URLSearchParams()
-  if (view) query.set('view', view)
+  if (view === 'search') query.set('search', text ?? '')
+  else if (view) query.set('view', view)
   if (pane?.kind === 'thread') {
     query.set('thread', pane.rootId)
     if (pane.replyId) query.set('reply', pane.replyId)
   }
-  if (pane?.kind === 'search') query.set('search', pane.query)
   if (pane?.kind === 'about' || pane?.kind === 'pins' || pane?.kind === 'files') query.set(pane.kind, '')
   return `/${path}${query.size ? `?${query}` : ''}`
 }

@@ -1,7 +1,7 @@
 import { toastOnError } from '../ui/toasts.svelte'
 import { isUnread, markAllRead } from './channels'
-import { focusRegion } from './focus'
-import { isComposing, shortcutKey } from './keyboard'
+import { focusComposer, focusRegion, inConversation } from './focus'
+import { isComposing, isTyping, shortcutKey } from './keyboard'
 import type { Navigation } from './navigation.svelte'
 import type { Channel } from './model/types'
 import { listConversations } from './sidebar/sections'
@@ -11,6 +11,21 @@ export function shortcut(event: KeyboardEvent, nav: Navigation): void {
   if (event.defaultPrevented || isComposing(event)) return
   const command = event.ctrlKey || event.metaKey
   if (run(event, command, nav)) event.preventDefault()
+  else if (isTyping(event) && !typing(event.target) && !hasOverlay()) focusComposer()
+}
+
+const hasOverlay = () => !!document.querySelector('dialog[open], [popover]')
+
+/** Scrolls the messages by a page, unless the focus is in something else that scrolls. */
+function scrollMessages(target: EventTarget | null, direction: 1 | -1): boolean {
+  const list = inConversation('[data-messages]')
+  if (!list || !(target instanceof Element) || hasOverlay()) return false
+  const draft = target.closest('.composer [data-draft]')
+  if (draft ? draft.scrollHeight > draft.clientHeight + 1 : typing(target) || target.closest('[data-region]'))
+    return false
+  if (target.closest('aside') && !list.closest('aside')) return false
+  list.scrollBy(0, direction * list.clientHeight * 0.85)
+  return true
 }
 
 /** The shortcuts with Ctrl+Shift. Threads uses Y because browsers reserve T. */
@@ -54,6 +69,8 @@ function run(event: KeyboardEvent, command: boolean, nav: Navigation): boolean {
   if (event.altKey && !command && (key === 'arrowdown' || key === 'arrowup')) {
     return toChannel(nav, key === 'arrowdown' ? 1 : -1, event.shiftKey)
   }
+  if ((key === 'pageup' || key === 'pagedown') && !command && !event.altKey && !event.shiftKey)
+    return scrollMessages(event.target, key === 'pageup' ? -1 : 1)
   if (key === '?' && !typing(event.target)) return open(nav, 'keys')
   return false
 }

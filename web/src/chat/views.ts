@@ -7,6 +7,7 @@ import {
   LayoutGrid,
   MessagesSquare,
   Pencil,
+  Search,
   SmilePlus,
   Users,
   type IconNode,
@@ -18,7 +19,7 @@ import type { View } from './route'
 interface ViewInfo {
   readonly icon: IconNode
   /** Loads the content below the page's header. */
-  load(): Promise<{ default: Component<{ workspace: Workspace }> }>
+  load?(): Promise<{ default: Component<{ workspace: Workspace }> }>
   /** Returns the number of unread entries. */
   unread?(workspace: Workspace): number
   /** Highlights the row without a badge. */
@@ -51,4 +52,6 @@ export const viewInfo: Record<View, ViewInfo> = {
     load: () => import('./apps/index').then((ui) => ({ default: ui.AppList })),
     listed: (ws) => !!ws.apps?.list?.length,
   },
+  // It is in the initial download, so that its field catches the keystrokes right after the shortcut.
+  search: { icon: Search, listed: () => false },
 }

@@ -96,21 +96,57 @@ test('API documents bypass the worker', () => {
   expect(navigate('/api/v1/openapi.json')).toBeUndefined()
 })
 
-/** Delivers a push message, and returns the notification that the worker shows. */
-function push(body: string): [string, NotificationOptions] {
-  const showNotification = vi.fn()
-  vi.stubGlobal('registration', { showNotification })
-  self.dispatchEvent(Object.assign(new Event('push'), { data: { json: () => JSON.parse(body) }, waitUntil() {} }))
-  return showNotification.mock.lastCall as [string, NotificationOptions]
+/** Stubs the browser's notifications, and returns those that are open. */
+function stubNotifications(names = {}) {
+  const open = new Map<string, { title: string; tag: string; body: string; silent: boolean; data: { url: string } }>()
+  vi.stubGlobal('navigator', { locks: { request: (_: string, work: () => unknown) => work() } })
+  Object.assign(caches, { match: async () => Response.json(names) })
+  vi.stubGlobal('registration', {
+    showNotification: (title: string, options: never) =>
+      open.set(options['tag'], { title, ...(options as object) } as never),
+    getNotifications: ({ tag = '' } = {}) =>
+      [...open.values()].filter((n) => !tag || n.tag === tag).map((n) => ({ ...n, close: () => open.delete(n.tag) })),
+  })
+  return () => [...open.values()]
 }
 
-test('a push message shows a notification that opens the message in its account', () => {
-  const ids = { id: 'M1', workspace_id: 'W1', user_id: 'U1', channel_id: 'C1', message_id: 'M1' }
-  const [title, { body, tag, data }] = push(JSON.stringify({ ...ids, title: 'Bob', body: 'hi', path: '/w/W1/C1/M1' }))
-  expect([title, body, tag, data.url]).toEqual(['Bob', 'hi', 'M1', `${location.origin}/w/W1/C1/M1?account=W1.U1`])
+function deliver(type: 'push' | 'message', data: unknown): Promise<void> {
+  return new Promise((waitUntil) => self.dispatchEvent(Object.assign(new Event(type), { data, waitUntil })))
+}
+
+const push = (body: string) => deliver('push', { json: () => JSON.parse(body) })
+const pushMessage = (id: string, channel_id = 'C1') =>
+  push(
+    JSON.stringify({
+      id,
+      workspace_id: 'W1',
+      user_id: 'U1',
+      channel_id,
+      message_id: id,
+      title: 'Bob',
+      body: `text ${id}`,
+      path: `/w/W1/C1/${id}`,
+    }),
+  )
+
+test('a conversation has one notification, which opens its first message in its account', async () => {
+  const shown = stubNotifications({ 'W1.U1': 'Acme' })
+  for (const id of ['M1', 'M2', 'M3', 'M4', 'M4']) await pushMessage(id)
+  await pushMessage('M5', 'C2')
+  expect(shown().map(({ title, body, silent }) => [title, body, silent])).toEqual([
+    ['Bob (4) · Acme', 'text M2\ntext M3\ntext M4', true],
+    ['Bob · Acme', 'text M5', false],
+  ])
+  expect(shown()[0]?.data.url).toBe(`${location.origin}/w/W1/C1/M1?account=W1.U1`)
+  await deliver('message', { forget: ['M3', 'M4', 'M5'] })
+  expect(shown().map(({ title, body }) => [title, body])).toEqual([['Bob (2) · Acme', 'text M1\ntext M2']])
 })
 
-test.each(['not JSON', 'null', '{"path":"//other.test/"}'])('the push message %s opens the start page', (body) => {
-  const [title, { data }] = push(body)
-  expect([title, data.url]).toEqual(['Parley', `${location.origin}/`])
-})
+test.each(['not JSON', 'null', '{"path":"//other.test/"}'])(
+  'the push message %s opens the start page',
+  async (body) => {
+    const shown = stubNotifications()
+    await push(body)
+    expect(shown().map(({ title, data }) => [title, data.url])).toEqual([['Parley', `${location.origin}/`]])
+  },
+)

@@ -4,7 +4,7 @@
  * The worker also receives what other apps share, shows push messages as notifications and opens the message when one
  * is clicked. For push messages, each account registers this script again under its own scope (see push.ts).
  */
-import type { NotificationTarget } from './notifications'
+import type { NotificationData, NotificationItem, NotificationTarget, WorkerRequest } from './notifications'
 
 interface Extended extends Event {
   waitUntil(work: Promise<unknown>): void
@@ -58,6 +58,12 @@ const downloadTimeoutMs = 120_000
 const shareCache = 'parley-share'
 const sharePath = '/share'
 const shareMaxBytes = 200 * 2 ** 20
+/** notifications.ts repeats these two. */
+const lockName = 'parley-notifications'
+const namesCache = 'parley-workspaces'
+/** The number of messages that a notification remembers, and the number whose text it shows. */
+const itemsMax = 20
+const linesMax = 3
 const registerTimeoutMs = 20_000
 /** Enough for the assets of several client versions. */
 const filesMax = 500
@@ -90,6 +96,9 @@ scope.addEventListener('fetch', (e: Fetched) => {
 })
 scope.addEventListener('notificationclick', (e: Clicked) => e.waitUntil(openNotification(e.notification)))
 scope.addEventListener('push', (e: Pushed) => e.waitUntil(showPush(payloadOf(e))))
+scope.addEventListener('message', (e: Extended & { data: WorkerRequest }) =>
+  e.waitUntil('show' in e.data ? show(e.data.show) : forget(e.data.forget)),
+)
 scope.addEventListener('pushsubscriptionchange', (e: SubscriptionChanged) => e.waitUntil(resubscribe(e)))
 
 function payloadOf({ data }: Pushed): Payload {
@@ -109,14 +118,51 @@ function showPush(p: Payload): Promise<void> {
   if (p.user_id) url.searchParams.set('account', workspaceId)
   const { message_id: id, channel_id: channelId, thread_root: threadRoot = '' } = p
   const message = id && channelId ? { id, channelId, threadRoot } : undefined
-  const data: NotificationTarget = { workspaceId, message, url: url.href }
-  return scope.registration.showNotification(p.title || 'Parley', {
-    body: p.body,
-    // A message's notification has the message's ID, as does the one that an open page shows.
-    tag: p.id,
-    icon: '/icon-192.png',
-    data,
+  return show({ id: p.id ?? '', title: p.title || 'Parley', body: p.body ?? '', workspaceId, message, url: url.href })
+}
+
+const itemsOf = (notification: Notification | undefined) =>
+  (notification?.data as NotificationData | undefined)?.items ?? []
+
+/** Adds a message to its conversation's notification. Each tab and a push message can report the same message. */
+async function show(item: NotificationItem): Promise<void> {
+  const { workspaceId, message } = item
+  const tag = message ? [workspaceId, message.channelId, message.threadRoot].join('/') : item.id
+  await navigator.locks.request(lockName, async () => {
+    const earlier = tag ? itemsOf((await scope.registration.getNotifications({ tag }))[0]) : []
+    const isNew = !earlier.some(({ id }) => id === item.id)
+    const items = isNew ? [...earlier, item].sort((a, b) => (a.id < b.id ? -1 : 1)) : earlier
+    await display(tag, items.slice(-itemsMax), isNew)
   })
+}
+
+async function forget(ids: readonly string[]): Promise<void> {
+  await navigator.locks.request(lockName, async () => {
+    for (const notification of await scope.registration.getNotifications()) {
+      const left = itemsOf(notification).filter(({ id }) => !ids.includes(id))
+      if (left.length === itemsOf(notification).length) continue
+      if (left.length > 0) await display(notification.tag, left, false)
+      else notification.close()
+    }
+  })
+}
+
+async function display(tag: string, items: NotificationItem[], alert: boolean): Promise<void> {
+  const [first, last] = [items[0], items.at(-1)]
+  if (!first || !last) return
+  const names = await caches
+    .match('/names', { cacheName: namesCache })
+    .then((stored) => stored?.json() as Promise<Record<string, string>> | undefined)
+    .catch(() => undefined)
+  const count = items.length > 1 ? ` (${items.length}${items.length === itemsMax ? '+' : ''})` : ''
+  const title = [last.title + count, names?.[last.workspaceId]].filter(Boolean).join(' · ')
+  const body = items
+    .slice(-linesMax)
+    .map((item) => item.body)
+    .join('\n')
+  const data: NotificationData = { workspaceId: first.workspaceId, message: first.message, url: first.url, items }
+  const options = { body, tag, icon: '/icon-192.png', data, renotify: alert && tag !== '', silent: !alert }
+  await scope.registration.showNotification(title, options)
 }
 
 /** Registers the subscription that replaces an expired one. If this fails, the next page load subscribes again. */

@@ -85,6 +85,7 @@
 <style>
   .button {
     display: inline-flex;
+    vertical-align: middle;
     flex: none;
     align-items: center;
     justify-content: center;

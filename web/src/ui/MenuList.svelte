@@ -115,6 +115,10 @@
   }
 
   @media (pointer: coarse) {
+    button {
+      min-height: var(--control);
+    }
+
     kbd {
       display: none;
     }

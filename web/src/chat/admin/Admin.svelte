@@ -20,8 +20,8 @@
   import BackButton from '../BackButton.svelte'
   import { mayOpenPage } from '../model/permissions'
   import type { Workspace } from '../model/types'
-  import { getNavigation } from '../navigation.svelte'
-  import { adminPages, emptyRoute, formatRoute, type AdminPage } from '../route'
+  import { getNavigation, inPage } from '../navigation.svelte'
+  import { adminPages, type AdminPage } from '../route'
   import Status from '../Status.svelte'
   import Audit from './audit/Audit.svelte'
   import Channels from './channels/Channels.svelte'
@@ -66,28 +66,21 @@
   const Content = $derived(pages[page].content)
 
   $effect(() => ontitle(a.pages[page]))
-
-  function open(event: MouseEvent, target: AdminPage) {
-    // With a modifier key, the browser opens the link in a new tab or window.
-    if (event.ctrlKey || event.metaKey || event.shiftKey) return
-    event.preventDefault()
-    nav.openAdmin(target)
-  }
 </script>
 
 <div class="admin">
   <header data-region>
     <div class="back">
-      <BackButton label={a.backToChat} onclick={() => nav.back()} />
+      <BackButton label={a.backToChat} onclick={() => nav.openWorkspace(workspace)} />
       <bdi class="cut">{workspace.name}</bdi>
     </div>
     {#if allowed.length > 0}
       <nav aria-label={a.administration}>
         {#each allowed as name (name)}
           <a
-            href={formatRoute({ ...emptyRoute, slug: workspace.slug, admin: name })}
+            href={nav.href({ admin: name })}
             aria-current={name === page ? 'page' : undefined}
-            onclick={(event) => open(event, name)}
+            onclick={inPage(() => nav.openAdmin(name))}
             {@attach (link) =>
               void (nav.phone && name === page && link.scrollIntoView({ block: 'nearest', inline: 'center' }))}
           >

@@ -8,6 +8,7 @@
   import Loaded from './Loaded.svelte'
   import { loaded } from './resource.svelte'
   import Section from './Section.svelte'
+  import Unsaved from './Unsaved.svelte'
 
   let { workspace }: { workspace: Workspace } = $props()
 
@@ -28,6 +29,7 @@
     error = ''
     try {
       await workspace.api.call('PUT', path, { body: { link_template: template } })
+      settings.value = template
       workspace.callsOff = !template.trim()
       toast(workspace.callsOff ? callText.turnedOff : callText.saved)
     } catch (err) {
@@ -51,6 +53,7 @@
         spellcheck={false}
       />
       <div><Button type="submit" {busy}>{callText.save}</Button></div>
+      {#if template !== settings.value}<Unsaved />{/if}
     </form>
   </Loaded>
 </Section>

@@ -6,6 +6,7 @@
   import type { Workspace } from '../model/types'
   import { iconText } from '../workspace-icon'
   import { a } from './strings'
+  import Unsaved from './Unsaved.svelte'
 
   let { workspace }: { workspace: Workspace } = $props()
 
@@ -41,6 +42,7 @@
     bind:value={typed}
   />
   <div><Button type="submit" {busy}>{a.setIcon}</Button></div>
+  {#if typed.trim() !== (workspace.icon ?? '')}<Unsaved />{/if}
 </form>
 
 <style>

@@ -7,6 +7,7 @@
   import Section from './Section.svelte'
   import { a } from './strings'
   import WorkspaceIcon from './WorkspaceIcon.svelte'
+  import Unsaved from './Unsaved.svelte'
 
   let { workspace }: { workspace: Workspace } = $props()
 
@@ -37,6 +38,7 @@
   <form onsubmit={save}>
     <Field label={a.workspaceName} hint={a.workspaceNameHint} maxlength={80} error={problem} bind:value={name} />
     <Button type="submit" {busy}>{a.rename}</Button>
+    {#if name !== workspace.name}<Unsaved />{/if}
   </form>
   <WorkspaceIcon {workspace} />
 </Section>

@@ -8,6 +8,7 @@
   import { appsUi } from '../apps/lazy.svelte'
   import ChannelIcon from '../ChannelIcon.svelte'
   import { channelLabel } from '../channels'
+  import LoadFailed from '../LoadFailed.svelte'
   import { getNavigation } from '../navigation.svelte'
   import Composer from '../messages/Composer.svelte'
   import MessageList from '../messages/MessageList.svelte'
@@ -16,6 +17,7 @@
   import { t } from '../t'
   import Header from './Header.svelte'
   import ReadOnly from './ReadOnly.svelte'
+  import Topic from './Topic.svelte'
 
   let { workspace, channelId }: { workspace: Workspace; channelId: string } = $props()
   const nav = getNavigation()
@@ -29,6 +31,7 @@
   let composer = $state<Composer>()
   let target = $state.raw<{ messageId: string; visit: number }>()
   let visit = 0
+  let seeking = $state(false)
 
   const app = $derived(channel?.users.length === 1 ? workspace.apps?.of(channel.users[0]) : undefined)
   const apps = $derived(app?.home_tab ? appsUi(workspace) : undefined)
@@ -39,16 +42,20 @@
   /** Loads the messages around a target and scrolls to it. */
   async function jump(place: JumpTarget) {
     const requestId = ++visit
-    const landing = await workspace.jump(channelId, place)
+    seeking = true
+    const landing = await workspace.jump(channelId, place).finally(() => (seeking &&= requestId !== visit))
     if (requestId !== visit) return
     if (landing.thread) nav.openThread(channelId, landing.thread.rootId, landing.thread.replyId)
     if (landing.messageId) target = { messageId: landing.messageId, visit }
   }
 
+  // A user who returns to a linked message may have scrolled on from it.
+  let resumes = nav.returned && !!room?.position
   $effect(() => {
     void nav.visit
     const { messageId } = nav.route
-    if (room && messageId) untrack(() => toastOnError(jump({ messageId })))
+    if (room && messageId && !resumes) untrack(() => toastOnError(jump({ messageId })))
+    resumes = false
   })
 
   // Opening a channel dismisses the notice that the user was added to it.
@@ -64,9 +71,13 @@
     return channel.users[0]?.id === workspace.me.id ? t.notesStart : t.directStart(channel.name)
   })
 
-  /** Loads the retention period when the start of the history is displayed. */
-  function loadRetention() {
-    if (workspace.status === 'online') void untrack(() => workspace.retention.load(channelId)).catch(() => undefined)
+  /** Loads the retention period and the description when the start of the history is displayed. */
+  function loadDetails() {
+    if (workspace.status !== 'online') return
+    untrack(() => {
+      const describe = !channel?.direct && channel?.description === undefined
+      void Promise.allSettled([workspace.retention.load(channelId), describe && workspace.describe(channelId)])
+    })
   }
 
   // Mentions that remain after the user has read the channel are in threads. The count is kept while a new message is
@@ -104,7 +115,10 @@
 {:else}
   <Header {channel} onjump={(date) => toastOnError(jump({ date }))} />
   {#if channel?.bookmarksVersion}
-    {#await import('./Bookmarks.svelte') then { default: Bookmarks }}<Bookmarks {workspace} {channel} />{/await}
+    {#await import('./Bookmarks.svelte') then { default: Bookmarks }}<Bookmarks
+        {workspace}
+        {channel}
+      />{:catch}<LoadFailed />{/await}
   {/if}
   <Status {workspace} />
   {#if app && apps}<apps.AppTabs {workspace} {app} bind:home />{/if}
@@ -125,12 +139,14 @@
     firstUnread={room.firstUnread}
     unread={channel?.unread}
     {target}
+    {seeking}
     onleave={() => composer?.focus()}
   >
     {#snippet start()}
-      <div class="start" {@attach loadRetention}>
+      <div class="start" {@attach loadDetails}>
         <h2><ChannelIcon {channel} size={26} /><bdi>{channel?.name}</bdi></h2>
         <p>{introduction}</p>
+        {#if channel?.description}<p class="description" dir="auto"><Topic text={channel.description} /></p>{/if}
         {#if workspace.me.admin && channel?.default && channel.memberCount === 1}
           <p class="explanation">{t.inviteHint}</p>
           {@render invite()}
@@ -159,6 +175,12 @@
 <style>
   .explanation {
     padding-bottom: var(--s4);
+  }
+
+  .description {
+    padding-top: var(--s1);
+    color: var(--text);
+    overflow-wrap: anywhere;
   }
 
   .banner {

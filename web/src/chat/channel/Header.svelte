@@ -21,7 +21,11 @@
 </script>
 
 <header>
-  {#if nav.phone}<BackButton except={channel} label={t.toChannels} onclick={() => nav.back()} />{/if}
+  {#if nav.phone}<BackButton
+      except={channel}
+      label={nav.from === 'other' ? t.back : t.toChannels}
+      onclick={() => nav.previous()}
+    />{/if}
   <div class="about">
     <button
       class="bare"

@@ -4,6 +4,7 @@
   import Menu, { type MenuItem } from '../../ui/Menu.svelte'
   import { commandText } from '../messages/command-strings'
   import type { Channel } from '../model/types'
+  import LoadFailed from '../LoadFailed.svelte'
   import { getNavigation } from '../navigation.svelte'
   import { t } from '../t'
   import DateJump from './DateJump.svelte'
@@ -38,13 +39,7 @@
       onclick={onselect}
     />
   {/each}
-  <Button
-    kind="plain"
-    icon={Search}
-    label={t.search}
-    aria-pressed={nav.pane?.kind === 'search'}
-    onclick={() => (nav.pane?.kind === 'search' ? nav.closePane() : nav.search(''))}
-  />
+  <Button kind="plain" icon={Search} label={t.search} onclick={() => nav.search('')} />
   {#if nav.phone}<Menu icon={EllipsisVertical} label={t.conversationActions} align="end" {items} />{/if}
 </div>
 
@@ -52,7 +47,7 @@
 {#if calling && workspace && channel}
   {#await import('../calls/StartCall.svelte') then { default: StartCall }}
     <StartCall {workspace} {channel} onclose={() => (calling = false)} />
-  {/await}
+  {:catch}<LoadFailed onclose={() => (calling = false)} />{/await}
 {/if}
 
 <style>

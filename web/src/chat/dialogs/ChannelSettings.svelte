@@ -1,5 +1,5 @@
 <script lang="ts">
-  import { untrack } from 'svelte'
+  import { onMount, untrack } from 'svelte'
   import Checkbox from '../../ui/Checkbox.svelte'
   import Field from '../../ui/Field.svelte'
   import FormDialog from '../../ui/FormDialog.svelte'
@@ -17,11 +17,15 @@
   })
   const form = $state({ ...initial })
 
+  let description = $derived(channel.description ?? '')
+  onMount(() => void workspace.describe(channel.id).catch(() => undefined))
+
   const can = (setting: keyof ChannelSettings) => channel.editable.includes(setting)
   const name = $derived(form.name === initial.name ? form.name : normalizeName(form.name))
 
   async function save() {
     const change = changedFields(initial, { ...$state.snapshot(form), name, topic: form.topic.trim() })
+    if (description.trim() !== (channel.description ?? '')) await workspace.describe(channel.id, description.trim())
     if (change) await workspace.updateChannel(channel.id, change)
   }
 </script>
@@ -39,6 +43,7 @@
   {/if}
   {#if can('topic')}
     <Field label={t.topic} autofocus={!can('name')} placeholder={t.topicHint} maxlength={250} bind:value={form.topic} />
+    <Field label={t.description} hint={t.descriptionHint} maxlength={250} bind:value={description} />
   {/if}
   {#if can('default') && !channel.private}
     <Checkbox label={t.defaultChannel} hint={t.defaultChannelHint} bind:checked={form.default} />

@@ -82,6 +82,12 @@
       onchange={(enterSends) => set({ enterSends })}
     />
     <Switch
+      label={s.plainText}
+      hint={s.plainTextHint}
+      checked={preferences.plainText ?? false}
+      onchange={(plainText) => set({ plainText })}
+    />
+    <Switch
       label={s.sound}
       hint={s.soundHint}
       checked={preferences.sound ?? false}

@@ -51,18 +51,14 @@
       return
     }
     let canceled = false
-    const bare = text.replace(/^[@#]/, '')
-    const kinds = text.startsWith('#')
-      ? (['channel'] as const)
-      : text.startsWith('@')
-        ? (['person'] as const)
-        : undefined
+    const bare = text.replace(/^[@＠#＃]/, '')
+    const kinds = /^[#＃]/.test(text) ? (['channel'] as const) : /^[@＠]/.test(text) ? (['person'] as const) : undefined
     const showResults = (found: Found) => {
       if (!canceled) ({ channels, users } = found)
     }
     untrack(() => {
       void workspace.find(bare, { limit: 6, kinds, known: true }).then(showResults)
-      void workspace.find(bare, { limit: 6, kinds }).then(showResults)
+      void workspace.find(bare, { limit: 6, kinds, patient: true }).then(showResults)
     })
     const wait = setTimeout(async () => {
       const page = await workspace.search(text).catch(() => undefined)
@@ -96,10 +92,10 @@
     ...users.map((user) => ({ key: user.id, kind: 'person' as const, user })),
     ...groups.map((channel) => ({ key: channel.id, kind: 'channel' as const, channel })),
     ...shortcuts.map((item, i) => ({ key: `shortcut ${i}`, kind: 'shortcut' as const, item })),
+    ...(query.trim() ? [{ key: 'search', kind: 'search' as const }] : []),
     ...hits
       .filter((hit) => isVisible(hit, workspace))
       .map((hit) => ({ key: hit.message.id, kind: 'hit' as const, hit })),
-    ...(query.trim() ? [{ key: 'search', kind: 'search' as const }] : []),
   ])
 
   const at = $derived(
@@ -108,6 +104,17 @@
       entries.findIndex((e) => e.key === chosen),
     ),
   )
+
+  /** Returns a message's text from shortly before its first match. */
+  function excerpt(hit: SearchHit): string {
+    const text = plain(hit.message, workspace)
+    const matches = fold(query).match(/[\p{L}\p{N}]{2,}/gu) ?? []
+    // Search also finds other forms of a word, which share its start.
+    const at = Math.min(...matches.map((word) => text.toLowerCase().indexOf(word.slice(0, 5))).filter((i) => i >= 0))
+    return at > 16 && at < text.length
+      ? `…${text.slice(at - 12, at).replace(/^\S*\s|^[\udc00-\udfff]/, '')}${text.slice(at)}`
+      : text
+  }
 
   function go(entry: Entry | undefined) {
     if (!entry) return
@@ -185,7 +192,7 @@
               <span class="about cut">{entry.user.title || t.directMessage}</span>
             {:else if entry.kind === 'hit'}
               <Icon icon={MessageSquare} />
-              <bdi class="cut">{entry.hit.message.author.label}: {plain(entry.hit.message, workspace)}</bdi>
+              <bdi class="cut">{entry.hit.message.author.label}: {excerpt(entry.hit)}</bdi>
               <span class="about cut">{channelLabel(entry.hit.channel)} · {formatShort(entry.hit.message.time)}</span>
             {:else if entry.kind === 'shortcut'}
               {#if entry.item.icon}<Icon icon={entry.item.icon} />{/if}

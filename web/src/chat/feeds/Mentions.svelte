@@ -4,7 +4,7 @@
   import { t } from '../t'
   import ActivityTabs from './ActivityTabs.svelte'
   import FeedList from './FeedList.svelte'
-  import Result from './Result.svelte'
+  import ThreadCard from './ThreadCard.svelte'
 
   let { workspace }: { workspace: Workspace } = $props()
 </script>
@@ -17,5 +17,5 @@
   empty={t.noMentions}
   hint={t.noMentionsHint}
 >
-  {#snippet row(entry)}<Result {entry} unread={entry.unread} />{/snippet}
+  {#snippet row(entry)}<ThreadCard {workspace} {entry} unread={entry.unread} />{/snippet}
 </FeedList>

@@ -5,9 +5,8 @@
   import MessageFiles from '../files/MessageFiles.svelte'
   import Body from '../messages/Body.svelte'
   import Replies from '../messages/Replies.svelte'
-  import type { Block, Entry, Message } from '../model/types'
+  import type { Block, Entry } from '../model/types'
   import { getNavigation } from '../navigation.svelte'
-  import { plain } from '../plain'
   import { t } from '../t'
   import { formatFull, formatShort } from '../time'
 
@@ -15,19 +14,14 @@
     entry: Entry
     /** Replaces the message's body, to highlight search matches. */
     body?: readonly Block[]
-    unread?: boolean
-    /** The latest replies. If set, the entry opens the message's thread instead of its channel. */
-    thread?: readonly Message[]
     /** A button that acts on the entry. */
     children?: Snippet
     /** Content below the message. */
     footer?: Snippet
-    /** Set if a heading names the conversation. The time is then the link. */
-    grouped?: boolean
   }
 
   /** A message in a feed or in search results. It links to the message in its conversation. */
-  let { entry, body, unread = false, thread, children, footer, grouped = false }: Props = $props()
+  let { entry, body, children, footer }: Props = $props()
   const nav = getNavigation()
   const { message, channel } = $derived(entry)
 
@@ -39,27 +33,23 @@
   function open(event: MouseEvent) {
     if ((event.target as Element).closest('a:not(.place), button') || event.ctrlKey || event.metaKey) return
     event.preventDefault()
-    if (thread) nav.openThread(message.channelId, message.id)
-    else nav.openMessage(message)
+    nav.openMessage(message)
   }
 </script>
 
 <!-- The whole result is clickable. The link supports keyboard use and opening in a new tab. -->
 <!-- svelte-ignore a11y_click_events_have_key_events, a11y_no_noninteractive_element_interactions -->
-<li class={['hit', { current, unread, grouped }]} onclick={open}>
-  {#if !grouped}<div class="context">
-      <a class="place cut" href={nav.linkTo(message)}>{message.threadRoot ? t.threadIn(place) : place}</a>
-      {#if unread && !thread}<b>{t.new}</b>{/if}
-      {@render children?.()}
-    </div>{/if}
+<li class={['hit', { current }]} onclick={open}>
+  <div class="context">
+    <a class="place cut" href={nav.linkTo(message)}>{message.threadRoot ? t.threadIn(place) : place}</a>
+    {@render children?.()}
+  </div>
   <Avatar user={message.author} />
   <div>
     <div class="author">
       <bdi class="cut">{message.author.label}</bdi>
       <time datetime={new Date(message.time).toISOString()} title={formatFull(message.time)}>
-        {#if grouped}<a class="place" href={nav.linkTo(message)}>{formatShort(message.time)}</a>{:else}{formatShort(
-            message.time,
-          )}{/if}
+        {formatShort(message.time)}
       </time>
     </div>
     <div class="text">
@@ -69,12 +59,6 @@
         />{/if}
     </div>
     {#if message.files.length > 0}<MessageFiles {message} compact />{/if}
-    {#each thread ?? [] as reply (reply.id)}
-      <p class="reply">
-        <Avatar user={reply.author} size={20} />
-        <span class="cut"><bdi>{reply.author.label}</bdi> <span dir="auto">{plain(reply, nav.workspace)}</span></span>
-      </p>
-    {/each}
     {#if message.replyCount > 0}<Replies {message} />{/if}
     {@render footer?.()}
   </div>
@@ -92,18 +76,8 @@
     cursor: pointer;
   }
 
-  .grouped {
-    margin: 0;
-    padding-bottom: var(--s2);
-    border: 0;
-  }
-
   li:hover {
     background: var(--hover);
-  }
-
-  .unread {
-    border-color: var(--accent);
   }
 
   li.current {
@@ -130,10 +104,6 @@
     text-decoration: none;
   }
 
-  b {
-    color: var(--accent);
-  }
-
   .author {
     display: flex;
     align-items: baseline;
@@ -148,13 +118,6 @@
   time {
     flex: none;
     font-size: var(--tiny);
-  }
-
-  .reply {
-    display: flex;
-    align-items: center;
-    gap: var(--s2);
-    padding-top: var(--s2);
   }
 
   .text {

@@ -1,11 +1,23 @@
 <script lang="ts">
   import type { Snippet } from 'svelte'
+  import { getNavigation } from '../navigation.svelte'
+  import { keepScroll } from '../scroll'
+
+  interface Props {
+    busy?: boolean
+    /** Distinguishes the lists of one view, which each keep their position. */
+    name?: string
+    children: Snippet
+  }
 
   /** The scrolling area of a view. */
-  let { busy, children }: { busy?: boolean; children: Snippet } = $props()
+  let { busy, name = '', children }: Props = $props()
+  const { workspace, route } = getNavigation()
 </script>
 
-<div aria-busy={busy}>{@render children()}</div>
+<div aria-busy={busy} data-messages {@attach keepScroll(`${workspace?.id} ${route.view ?? route.channelId} ${name}`)}>
+  {@render children()}
+</div>
 
 <style>
   div {

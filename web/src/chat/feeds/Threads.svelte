@@ -5,7 +5,7 @@
   import type { Workspace } from '../model/types'
   import { t } from '../t'
   import FeedList from './FeedList.svelte'
-  import Result from './Result.svelte'
+  import ThreadCard from './ThreadCard.svelte'
 
   let { workspace }: { workspace: Workspace } = $props()
 </script>
@@ -18,7 +18,7 @@
   hint={t.noThreadsHint}
 >
   {#snippet row(entry)}
-    <Result {entry} thread={entry.latest} unread={entry.message.newReplies > 0}>
+    <ThreadCard {workspace} {entry} replies={entry.latest} unread={entry.message.newReplies > 0}>
       {#if entry.message.following}
         <Button
           kind="plain"
@@ -28,6 +28,6 @@
           onclick={() => toastOnError(entry.message.follow(false))}
         />
       {/if}
-    </Result>
+    </ThreadCard>
   {/snippet}
 </FeedList>

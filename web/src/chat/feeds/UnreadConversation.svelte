@@ -5,11 +5,14 @@
   import Progress from '../../ui/Progress.svelte'
   import { toastOnError } from '../../ui/toasts.svelte'
   import ChannelIcon from '../ChannelIcon.svelte'
+  import { channelLabel } from '../channels'
+  import MessageRow from '../messages/Message.svelte'
   import type { Channel, Workspace } from '../model/types'
   import { getNavigation } from '../navigation.svelte'
   import { s } from '../sidebar/strings'
   import { t } from '../t'
-  import Result from './Result.svelte'
+  import InlineReply from './InlineReply.svelte'
+  import { onCardClick } from './open'
 
   /** A conversation in the Unreads view, with its latest unread messages. */
   let { workspace, channel }: { workspace: Workspace; channel: Channel } = $props()
@@ -54,14 +57,23 @@
     <Progress label={t.loading} />
   {/if}
   <ul>
-    {#each feed.items as entry (entry.message.id)}<Result {entry} grouped />{/each}
+    {#each feed.items as { message } (message.id)}
+      <!-- Each message's time is a link to it. -->
+      <!-- svelte-ignore a11y_click_events_have_key_events, a11y_no_noninteractive_element_interactions -->
+      <li onclick={onCardClick(() => nav.openMessage(message))}><MessageRow {message} dated reachable /></li>
+    {/each}
   </ul>
   {#if hidden > 0 && !feed.loading && !feed.problem}
     <Button kind="plain" small onclick={() => nav.openChannel(channel.id)}>{s.earlierUnread(hidden)}</Button>
   {/if}
+  <InlineReply {workspace} channelId={channel.id} label={t.writeTo(channelLabel(channel))} shown={[]} />
 </section>
 
 <style>
+  li {
+    list-style: none;
+  }
+
   section {
     padding: var(--s1);
     border: 1px solid var(--line);

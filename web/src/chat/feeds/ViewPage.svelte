@@ -9,6 +9,7 @@
   import type { Workspace } from '../model/types'
   import { getNavigation } from '../navigation.svelte'
   import type { View } from '../route'
+  import Search from '../search/Search.svelte'
   import Status from '../Status.svelte'
   import { t } from '../t'
   import { viewInfo } from '../views'
@@ -19,7 +20,7 @@
 </script>
 
 <header>
-  {#if nav.phone}<BackButton label={t.toChannels} onclick={() => nav.back()} />{/if}
+  {#if nav.phone}<BackButton label={nav.from === 'other' ? t.back : t.toChannels} onclick={() => nav.previous()} />{/if}
   <!-- The heading takes focus, so that Tab continues in the list. -->
   <h1 tabindex="-1" {@attach (heading) => heading.focus()}><Icon icon={info.icon} />{t.views[view]}</h1>
   {#if info.unread && view !== 'updates'}<Button
@@ -30,13 +31,13 @@
     />{/if}
 </header>
 <Status {workspace} />
-{#await info.load()}
-  <Progress label={t.loading} />
-{:then { default: Content }}
-  <Content {workspace} />
-{:catch}
-  <Empty title={t.pageNotLoaded}><Button onclick={() => location.reload()}>{t.reload}</Button></Empty>
-{/await}
+{#if info.load}{#await info.load()}
+    <Progress label={t.loading} />
+  {:then { default: Content }}
+    <Content {workspace} />
+  {:catch}
+    <Empty title={t.partNotLoaded}><Button onclick={() => location.reload()}>{t.reload}</Button></Empty>
+  {/await}{:else}<Search {workspace} />{/if}
 
 <style>
   header {

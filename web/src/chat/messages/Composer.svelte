@@ -10,7 +10,8 @@
   import Uploads from '../files/Uploads.svelte'
   import { filesPerMessage } from '../model/file-types'
   import { quoteLine } from '../model/message-links'
-  import type { Timeline, Workspace } from '../model/types'
+  import type { Thread, Timeline, Workspace } from '../model/types'
+  import LoadFailed from '../LoadFailed.svelte'
   import { getNavigation } from '../navigation.svelte'
   import SendLater from '../scheduled/SendLater.svelte'
   import { t } from '../t'
@@ -19,6 +20,7 @@
   import { commandText } from './command-strings'
   import { maxLength, toMessageText } from './edit.svelte'
   import Editor from './Editor.svelte'
+  import { pickedNamesOf } from './picked.svelte'
 
   interface Props {
     workspace: Workspace
@@ -28,9 +30,9 @@
     label: string
     /** If set, a checkbox with this label also sends the reply to the channel. */
     broadcastLabel?: string
-    onpost: () => void
+    onpost?: () => void
     /** Called on Arrow Up in an empty input, to edit the user's last message or, with Shift, to focus the list. */
-    onup: (edit: boolean) => void
+    onup?: (edit: boolean) => void
   }
 
   let { workspace, channelId, timeline, label, broadcastLabel, onpost, onup }: Props = $props()
@@ -51,6 +53,13 @@
   const blocked = $derived(attachments.items.some(({ state }) => state === 'failed' || state === 'interrupted'))
   const empty = $derived(timeline.draft.trim() === '' && attachments.items.length === 0)
   const sendable = $derived(!empty && !blocked && !attachments.waiting && timeline.draft.length <= maxLength)
+
+  /** Returns the IDs of the other users who have written here, most recent first. */
+  function participants(): string[] {
+    const { root } = timeline as Partial<Thread>
+    const messages = [...(root ? [root] : []), ...timeline.items.slice(-100)].reverse()
+    return [...new Set(messages.filter((m) => !m.mine).map((m) => m.author.id))]
+  }
 
   export function focus() {
     editor?.focus()
@@ -82,7 +91,7 @@
     const context = { nav, workspace, channelId, timeline, broadcast: broadcast && !!broadcastLabel }
     target.draft = ''
     running = typed.name
-    onpost()
+    onpost?.()
     focus()
     const error = await import('../commands/run').then(
       ({ runCommand }) => runCommand(context, typed),
@@ -139,7 +148,7 @@
       target.post(text, { ...options, files })
       target.draft = ''
       broadcast = false
-      if (editor) done()
+      if (editor) done?.()
     })
     focus()
   }
@@ -164,7 +173,7 @@
   function onKeydown(event: KeyboardEvent) {
     if (event.key !== 'ArrowUp' || event.altKey || timeline.draft !== '') return
     event.preventDefault()
-    onup(!event.shiftKey)
+    onup?.(!event.shiftKey)
   }
 
   const note = $derived.by(() => {
@@ -182,7 +191,7 @@
   {#if timeline.nonMembers.length > 0}
     {#await import('./NonMembers.svelte') then { default: NonMembers }}
       <NonMembers {workspace} {channelId} {timeline} />
-    {/await}
+    {:catch}<LoadFailed />{/await}
   {/if}
   {#if quote}
     {#await import('../previews') then { Quote }}
@@ -206,6 +215,8 @@
     {channelId}
     {label}
     commands
+    names={pickedNamesOf(timeline)}
+    {participants}
     onsubmit={submit}
     oninput={onInput}
     onfiles={attach}

@@ -1,4 +1,13 @@
 <script lang="ts" module>
+  import type RichInput from './RichInput.svelte'
+
+  let Rich = $state.raw<typeof RichInput>()
+
+  /** Loads the input that shows formatting. If that fails, the plain one stays. */
+  async function loadRich() {
+    Rich ??= (await import('./RichInput.svelte').catch(() => undefined))?.default
+  }
+
   let formatPaste: typeof import('./paste').formatPaste | undefined
 
   /** Loads the conversion of pasted content. If that fails, the editor pastes plain text. */
@@ -23,8 +32,9 @@
     TextQuote,
     Type,
   } from 'lucide'
-  import type { Snippet } from 'svelte'
+  import { tick, untrack, type Snippet } from 'svelte'
   import Button from '../../ui/Button.svelte'
+  import { recordUse } from '../emoji/frequent.svelte'
   import { emojiText } from '../emoji/lookup'
   import { isComposing, shortcutKey } from '../keyboard'
   import { getNavigation } from '../navigation.svelte'
@@ -37,7 +47,9 @@
   import { startMention, toggleFence, toggleInline, type Replacement } from './format'
   import { linkSelection, startLink } from './format-link'
   import { continueList, toggleList } from './format-list'
+  import type { TextInput } from './input'
   import { PickedNames } from './picked.svelte'
+  import PlainInput from './PlainInput.svelte'
   import Suggestions from './Suggestions.svelte'
 
   interface Props {
@@ -50,6 +62,9 @@
     commands?: boolean
     /** The maximum length of `value`. */
     limit?: number
+    names?: PickedNames
+    /** Returns the IDs of the users to suggest first. */
+    participants?: () => readonly string[]
     onsubmit: () => void
     oninput?: () => void
     /** Called with files that the user picks or pastes. Without it, the editor accepts only text. */
@@ -70,6 +85,8 @@
     label,
     commands = false,
     limit = maxLength,
+    names = new PickedNames(),
+    participants,
     onsubmit,
     oninput,
     onfiles,
@@ -80,7 +97,8 @@
   const nav = getNavigation()
   const id = $props.id()
 
-  let field = $state<HTMLTextAreaElement>()
+  let field = $state.raw<TextInput>()
+  let box = $state<HTMLElement>()
   let emojiButton = $state<HTMLButtonElement>()
   let picker = $state<HTMLInputElement>()
   let picking = $state(false)
@@ -90,7 +108,6 @@
   let suggestions = $state.raw<readonly Suggestion[]>([])
   let chosen = $state(0)
 
-  const names = new PickedNames()
   const value = $derived(names.shown(draft))
   const setValue = (text: string) => (draft = names.toDraft(text))
 
@@ -105,12 +122,27 @@
   function insert(text: string, from = field?.selectionStart ?? 0, to = field?.selectionEnd ?? from) {
     if (!field) return
     field.focus()
-    field.setSelectionRange(from, to)
-    // Only execCommand preserves the undo history. Set the text directly if the browser does not support it.
-    if (!document.execCommand(text || from === to ? 'insertText' : 'delete', false, text)) {
-      field.setRangeText(text, from, to, 'end')
-      setValue(field.value)
-    }
+    field.replace(text, from, to)
+  }
+
+  const wantsRich = $derived(!workspace.account.preferences.plainText)
+  let rich = $state(untrack(() => wantsRich && !!Rich))
+  let composing = $state(false)
+
+  // The inputs replace each other with their focus and selection, but never while an input method is active.
+  $effect(() => {
+    if (wantsRich && !Rich) void loadRich()
+    else if (wantsRich !== rich && !composing) untrack(() => void swapInput())
+  })
+
+  async function swapInput() {
+    const [from, to] = [field?.selectionStart ?? 0, field?.selectionEnd ?? 0]
+    const focused = box?.contains(document.activeElement)
+    rich = wantsRich
+    await tick()
+    if (!focused) return
+    field?.focus()
+    field?.setSelectionRange(from, to)
   }
 
   async function suggest() {
@@ -122,11 +154,11 @@
       suggestions = []
       return
     }
-    const first = await findSuggestions(now, nav.app, workspace, channelId, true)
+    const first = await findSuggestions(now, nav.app, workspace, channelId, true, participants?.())
     if (trigger !== now) return
     suggestions = first
     chosen = 0
-    const all = await findSuggestions(now, nav.app, workspace, channelId)
+    const all = await findSuggestions(now, nav.app, workspace, channelId, false, participants?.())
     if (trigger !== now || suggestions !== first) return
     const selectedId = first[chosen]?.id
     suggestions = all
@@ -138,6 +170,7 @@
 
   function acceptSuggestion(choice: Suggestion | undefined) {
     if (choice?.mention) names.add(choice.insert.trim(), choice.mention)
+    if (choice?.emoji) recordUse(choice.emoji)
     if (trigger && choice) insert(choice.insert, trigger.start, trigger.end)
     trigger = undefined
     suggestions = []
@@ -253,6 +286,25 @@
     // Otherwise, picking the same file again would not be reported.
     input.value = ''
   }
+
+  const attributes = $derived({
+    'aria-label': label,
+    'aria-autocomplete': 'list',
+    'aria-controls': suggestions.length > 0 ? `${id}-choices` : undefined,
+    'aria-activedescendant': suggestions.length > 0 ? `${id}-${chosen}` : undefined,
+    enterkeyhint: touch ? 'enter' : 'send',
+  })
+  const handlers = {
+    onkeydown: onKeydown,
+    oninput() {
+      oninput?.()
+      void suggest()
+    },
+    onfocus: loadPaste,
+    onclick: suggest,
+    onblur: () => (suggestions = []),
+    onpaste: paste,
+  }
 </script>
 
 <div class="editor">
@@ -261,29 +313,26 @@
   {/if}
 
   <div class={['frame', { bad: tooLong }]}>
-    <!-- A hidden copy of the text sets the input's height, which avoids measuring on each keystroke. -->
-    <div class="grow">
-      <div class="copy" aria-hidden="true">{value}&nbsp;</div>
-      <textarea
-        bind:this={field}
-        bind:value={() => value, setValue}
-        rows="1"
-        dir="auto"
-        placeholder={label}
-        aria-label={label}
-        aria-autocomplete="list"
-        aria-controls={suggestions.length > 0 ? `${id}-choices` : undefined}
-        aria-activedescendant={suggestions.length > 0 ? `${id}-${chosen}` : undefined}
-        enterkeyhint={touch ? 'enter' : 'send'}
-        onkeydown={onKeydown}
-        oninput={() => {
-          oninput?.()
-          void suggest()
-        }}
-        onfocus={loadPaste}
-        onclick={suggest}
-        onblur={() => (suggestions = [])}
-        onpaste={paste}></textarea>
+    <div
+      class="draft"
+      data-draft
+      bind:this={box}
+      oncompositionstart={() => (composing = true)}
+      oncompositionend={() => (composing = false)}
+    >
+      {#if rich && Rich}
+        <Rich
+          bind:input={field}
+          bind:value={() => value, setValue}
+          {workspace}
+          {names}
+          {label}
+          {attributes}
+          {...handlers}
+        />
+      {:else}
+        <PlainInput bind:input={field} bind:value={() => value, setValue} {label} {attributes} {...handlers} />
+      {/if}
     </div>
     {@render options?.()}
     <div class="tools" role="toolbar" aria-label={t.formatting}>
@@ -358,41 +407,9 @@
     border-color: var(--bad);
   }
 
-  .grow {
-    display: grid;
+  .draft {
     max-height: min(40dvh, 24rem);
     overflow: auto;
-  }
-
-  .copy,
-  textarea {
-    grid-area: 1 / 1;
-    width: 100%;
-    min-height: 2.6rem;
-    padding: var(--s2) var(--s3);
-    border: 0;
-    background: none;
-    font: inherit;
-    line-height: 1.47;
-    white-space: pre-wrap;
-    overflow-wrap: anywhere;
-    resize: none;
-    overflow: hidden;
-  }
-
-  .copy {
-    visibility: hidden;
-  }
-
-  textarea {
-    outline: none;
-  }
-
-  textarea::placeholder {
-    color: var(--quiet);
-    opacity: 1;
-    white-space: nowrap;
-    overflow: hidden;
   }
 
   .tools {
@@ -442,8 +459,7 @@
 
   @media (max-width: 47.99rem) {
     /* Mobile browsers zoom in on inputs with a smaller font. */
-    .copy,
-    textarea {
+    .draft {
       font-size: 1rem;
     }
   }

@@ -1,11 +1,15 @@
 <script lang="ts">
+  import { tick } from 'svelte'
   import Button from '../../ui/Button.svelte'
+  import { toastOnError } from '../../ui/toasts.svelte'
   import EmojiView from '../emoji/Emoji.svelte'
+  import { frequentEmoji } from '../emoji/frequent.svelte'
   import { asChoice, findEmoji } from '../emoji/lookup'
   import { isComposing } from '../keyboard'
   import { may } from '../model/permissions'
   import type { Emoji } from '../model/types'
   import { getNavigation } from '../navigation.svelte'
+  import { s } from '../sidebar/strings'
   import { t } from '../t'
 
   let { onpick }: { onpick: (emoji: Emoji) => void } = $props()
@@ -18,15 +22,48 @@
 
   const custom = $derived(nav.workspace?.emoji?.all ?? [])
   const customGroup = $derived({ name: t.customEmoji, emoji: custom.slice(0, customMax).map(asChoice) })
+  const frequent = $derived({
+    name: t.frequentEmoji,
+    emoji: frequentEmoji(nav.app, nav.workspace, 16).map((name): Emoji => {
+      const symbol = nav.app.emoji.symbol(name)
+      return symbol ? { name, symbol } : asChoice({ name })
+    }),
+  })
+  const standard = $derived(nav.app.emoji.groups)
+  const categories = $derived([
+    ...(standard.length > 0 ? [frequent] : []),
+    ...(custom.length > 0 ? [customGroup] : []),
+    ...standard,
+  ])
   const groups = $derived(
-    query.trim()
-      ? [{ name: t.found, emoji: findEmoji(nav.app, nav.workspace, query, 80) }]
-      : [...(custom.length > 0 ? [customGroup] : []), ...nav.app.emoji.groups],
+    query.trim() ? [{ name: t.found, emoji: findEmoji(nav.app, nav.workspace, query, 80) }] : categories,
   )
+
+  const tone = $derived(nav.workspace?.account.preferences.skinTone ?? 1)
+  const hands = ['✋', '✋🏻', '✋🏼', '✋🏽', '✋🏾', '✋🏿']
+
+  /** Applies the user's skin tone, if the emoji has such a form. */
+  function withTone(emoji: Emoji): Emoji {
+    const name = `${emoji.name}::skin-tone-${tone}`
+    const symbol = tone > 1 && !emoji.custom && !emoji.name.includes(':') && nav.app.emoji.symbol(name)
+    return symbol ? { name, symbol } : emoji
+  }
+
+  function setTone(skinTone: number) {
+    if (nav.workspace) toastOnError(nav.workspace.account.setPreferences({ skinTone }))
+  }
+
+  let list = $state<HTMLElement>()
+
+  async function showCategory(index: number) {
+    query = ''
+    await tick()
+    list?.children[index]?.scrollIntoView({ block: 'start' })
+  }
 
   /** Handles arrow key navigation by visual row and column. The whole grid is a single tab stop. */
   function onKeydown(event: KeyboardEvent & { currentTarget: HTMLElement }) {
-    if (isComposing(event)) return
+    if (isComposing(event) || event.target instanceof HTMLSelectElement) return
     const all = [...event.currentTarget.querySelectorAll<HTMLElement>('.grid button')]
     const at = all.indexOf(event.target as HTMLElement)
     const step = { ArrowRight: 1, ArrowLeft: -1 }[event.key]
@@ -56,30 +93,39 @@
 <!-- svelte-ignore a11y_no_static_element_interactions -->
 <div class="picker" onkeydown={onKeydown}>
   <input bind:this={field} bind:value={query} type="search" placeholder={t.searchEmoji} aria-label={t.searchEmoji} />
-  <div class="groups">
+  <div class="categories" role="group" aria-label={s.categories}>
+    {#each categories as group, i (group.name)}
+      {const name = $derived(t.emojiGroups[group.name] ?? group.name)}
+      <button type="button" aria-label={name} title={name} onclick={() => showCategory(i)}>
+        {group === frequent ? '🕘' : group === customGroup ? '⭐' : group.emoji[0]?.symbol}
+      </button>
+    {/each}
+  </div>
+  <div class="groups" bind:this={list}>
     {#each groups as group (group.name)}
-      {#if group.emoji.length > 0}
-        <h2>{t.emojiGroups[group.name] ?? group.name}</h2>
-        <div class="grid">
-          {#each group.emoji as one (one.name)}
-            <button
-              type="button"
-              tabindex={one === groups[0]?.emoji[0] ? 0 : -1}
-              aria-label={one.name.replaceAll('_', ' ')}
-              onclick={() => onpick(one)}
-              onpointerenter={() => (shown = one)}
-              onfocus={() => (shown = one)}
-            >
-              {#if one.custom}<EmojiView name={one.name} fallback="" />{:else}{one.symbol}{/if}
-            </button>
-          {/each}
-        </div>
-        {#if group === customGroup && custom.length > customMax}
-          <Button small kind="plain" onclick={() => (customMax += 160)}>
-            {t.moreEmoji(custom.length - customMax)}
-          </Button>
-        {/if}
-      {/if}
+      {#if group.emoji.length > 0}<div>
+          <h2>{t.emojiGroups[group.name] ?? group.name}</h2>
+          <div class="grid" style:--rows={Math.ceil(group.emoji.length / 8)}>
+            {#each group.emoji as base (base.name)}
+              {const one = $derived(group === frequent ? base : withTone(base))}
+              <button
+                type="button"
+                tabindex={group === groups[0] && base === group.emoji[0] ? 0 : -1}
+                aria-label={one.name.replaceAll('_', ' ')}
+                onclick={() => onpick(one)}
+                onpointerenter={() => (shown = one)}
+                onfocus={() => (shown = one)}
+              >
+                {#if one.custom}<EmojiView name={one.name} fallback="" />{:else}{one.symbol}{/if}
+              </button>
+            {/each}
+          </div>
+          {#if group === customGroup && custom.length > customMax}
+            <Button small kind="plain" onclick={() => (customMax += 160)}>
+              {t.moreEmoji(custom.length - customMax)}
+            </Button>
+          {/if}
+        </div>{/if}
     {:else}
       <p>{t.loading}</p>
     {/each}
@@ -87,6 +133,9 @@
   </div>
   <div class="footer">
     <span class="cut">{shown ? `${shown.custom ? '' : shown.symbol} :${shown.name}:` : ''}</span>
+    <select aria-label={s.skinTone} value={tone} onchange={(event) => setTone(Number(event.currentTarget.value))}>
+      {#each hands as hand, i (hand)}<option value={i + 1} aria-label={s.skinTones[i]}>{hand}</option>{/each}
+    </select>
     {#if nav.workspace?.emoji && may(nav.workspace, 'manage_emoji')}
       <Button small aria-haspopup="dialog" onclick={() => (nav.overlay = { kind: 'emoji' })}>{t.manageEmoji}</Button>
     {/if}
@@ -98,7 +147,7 @@
     display: flex;
     flex-direction: column;
     width: min(22rem, calc(100vw - 16px));
-    height: min(24rem, calc(100dvh - 16px));
+    height: min(27rem, calc(100dvh - 16px));
   }
 
   input {
@@ -111,6 +160,27 @@
     background: var(--page);
   }
 
+  .categories {
+    display: flex;
+    flex: none;
+    padding: 0 var(--s2) var(--s1);
+    border-bottom: 1px solid var(--line);
+  }
+
+  .categories > button {
+    flex: 1;
+    height: calc(var(--control) - 0.25rem);
+    font-size: var(--body);
+  }
+
+  select {
+    min-height: calc(var(--control) - 0.5rem);
+    margin-inline-start: auto;
+    border: 0;
+    background: var(--raised);
+    font-size: var(--large);
+  }
+
   .groups {
     flex: 1;
     padding: 0 var(--s2);
@@ -120,6 +190,7 @@
   h2 {
     position: sticky;
     top: 0;
+    z-index: 1;
     padding: var(--s1);
     background: var(--raised);
     color: var(--quiet);
@@ -130,7 +201,8 @@
     display: grid;
     grid-template-columns: repeat(auto-fill, minmax(2.4rem, 1fr));
     content-visibility: auto;
-    contain-intrinsic-height: auto 600px;
+    /* Close to the real height, so that a jump to a category lands there. */
+    contain-intrinsic-height: auto calc(var(--rows) * 2.4rem);
   }
 
   button {

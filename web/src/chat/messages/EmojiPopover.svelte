@@ -1,6 +1,8 @@
 <script lang="ts">
   import Popover from '../../ui/Popover.svelte'
+  import { recordUse } from '../emoji/frequent.svelte'
   import type { Emoji } from '../model/types'
+
   import EmojiPicker from './EmojiPicker.svelte'
 
   interface Props {
@@ -14,6 +16,7 @@
   let { anchor, align, onpick, onclose }: Props = $props()
 
   function pick(emoji: Emoji) {
+    recordUse(emoji.name)
     onpick(emoji)
     onclose()
   }

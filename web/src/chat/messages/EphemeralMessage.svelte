@@ -21,7 +21,7 @@
   const icon = $derived(message.rich?.icon_emoji ?? '')
 </script>
 
-<div class="ephemeral" role="note" aria-label={t.messageBy(name, formatFull(message.time))}>
+<div class="ephemeral" role="note" aria-label={t.saidBy(name, formatFull(message.time))}>
   <p class="private"><Icon icon={Eye} size={14} />{commandText.onlyYou}</p>
   <div class="face" aria-hidden="true">
     {#if icon && isEmoji(nav.app, nav.workspace, icon)}<Emoji name={icon} />{:else if message.author}<Avatar

@@ -5,7 +5,7 @@
   import type { Inline } from '../model/types'
   import { isOwnId, lineText } from '../model/body'
   import { isGroupId } from '../model/groups.svelte'
-  import { getNavigation } from '../navigation.svelte'
+  import { getNavigation, inPage } from '../navigation.svelte'
   import { t } from '../t'
   import Line from './Line.svelte' // oxlint-disable-line import/no-cycle -- renders itself recursively
 
@@ -52,7 +52,7 @@
 {:else if part.type === 'person' && isGroupId(part.id)}{const group = $derived(nav.workspace?.groups?.get(part.id))}<button class={['called', { me: group?.is_member, hit: part.hit }]} disabled={!group || nav.workspace?.me.guest} aria-haspopup="dialog" onclick={(event) => group && (nav.overlay = { kind: 'group', group, anchor: event.currentTarget })}>@{group?.handle ?? (part.label || '…')}</button>
 {:else if part.type === 'person'}<button class={['called', { me: part.id === nav.workspace?.me.id, hit: part.hit }]} disabled={!part.id} aria-haspopup="dialog" onclick={(event) => nav.workspace && nav.showUser(nav.workspace.user(part.id), event.currentTarget)}>@{user(part.id, part.label)}</button>
 {:else if part.type === 'everyone'}<span class={['called', 'me', { hit: part.hit }]}>{part.text}</span>
-{:else if part.type === 'channel'}{const name = $derived(nav.workspace?.channel(part.id)?.name || part.label)}{#if part.id && name}<button class={['called', { hit: part.hit }]} onclick={() => nav.openChannel(part.id)}>#{name}</button>{:else}<span class={['called', { hit: part.hit }]}>#{part.label || t.privateChannel}</span>{/if}
+{:else if part.type === 'channel'}{const name = $derived(nav.workspace?.channel(part.id)?.name || part.label)}{#if part.id && name}<a class={['called', { hit: part.hit }]} href={nav.href({ channelId: part.id })} onclick={inPage(() => nav.openChannel(part.id))}>#{name}</a>{:else}<span class={['called', { hit: part.hit }]}>#{part.label || t.privateChannel}</span>{/if}
 {:else if part.type === 'emoji'}<Emoji name={part.name} labeled />{/if}{/each}
 
 <style>
@@ -66,6 +66,7 @@
   }
 
   .called {
+    text-decoration: none;
     unicode-bidi: plaintext;
     padding: 0 0.15em;
     border: 0;

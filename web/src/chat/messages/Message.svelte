@@ -1,3 +1,9 @@
+<script lang="ts" module>
+  import { MediaQuery } from 'svelte/reactivity'
+
+  const touch = new MediaQuery('pointer: coarse')
+</script>
+
 <script lang="ts">
   import { CircleAlert, RotateCcw, Trash2 } from 'lucide'
   import { untrack } from 'svelte'
@@ -6,13 +12,17 @@
   import { toastOnError } from '../../ui/toasts.svelte'
   import Avatar from '../Avatar.svelte'
   import { callLink } from '../calls/link'
+  import { contextMenu } from '../context-menu'
   import Emoji from '../emoji/Emoji.svelte'
   import { isEmoji } from '../emoji/lookup'
   import MessageFiles from '../files/MessageFiles.svelte'
-  import { shortcutKey } from '../keyboard'
-  import { getNavigation } from '../navigation.svelte'
+  import { focusComposer } from '../focus'
+  import { isTyping, shortcutKey } from '../keyboard'
+  import LoadFailed from '../LoadFailed.svelte'
+  import { getNavigation, inPage } from '../navigation.svelte'
   import type { Message } from '../model/types'
   import StatusEmoji from '../people/StatusEmoji.svelte'
+  import { plain } from '../plain'
   import { isReminder } from '../scheduled/reminder'
   import { t } from '../t'
   import { clock, formatDated, formatFull } from '../time'
@@ -37,15 +47,29 @@
     pointed?: boolean
     /** Makes this message the list's tab stop. The arrow keys reach the others. */
     reachable?: boolean
+    /** Whether the message is in a view without date headings. */
+    dated?: boolean
+    /** Hides the summary of the thread, because its replies follow. */
+    expanded?: boolean
   }
 
-  let { message, follows = false, inThread = false, pointed = false, reachable = false }: Props = $props()
+  let {
+    message,
+    follows = false,
+    inThread = false,
+    pointed = false,
+    reachable = false,
+    dated = false,
+    expanded = false,
+  }: Props = $props()
   const nav = getNavigation()
 
   let hovered = $state(false)
   let focused = $state(false)
   /** True if a click focused the row. Typing must then not pin or delete the message by accident. */
   let clicked = false
+  let showsSheet = $state(false)
+  let row = $state<HTMLElement>()
   let pickerAnchor = $state.raw<Element>()
   /** The toolbar is rendered only for an active row. On a touch screen, a tap focuses the row. */
   const active = $derived(hovered || focused || !!pickerAnchor)
@@ -77,6 +101,10 @@
   const showAuthor = (event: { currentTarget: Element }) => nav.showUser(message.author, event.currentTarget)
 
   function onKeydown(event: KeyboardEvent & { currentTarget: Element }) {
+    if (clicked && event.target === event.currentTarget && isTyping(event)) {
+      event.stopPropagation()
+      return focusComposer()
+    }
     if (clicked || event.target !== event.currentTarget || event.ctrlKey || event.metaKey || event.altKey) return
     const key = shortcutKey(event).replace(/^(delete|backspace)$/, 'del')
     const action = messageActions(nav, message, inThread)
@@ -98,12 +126,28 @@
   }
 </script>
 
+{#snippet time(text: string)}
+  <a
+    class="time"
+    href={sent ? nav.linkTo(message) : undefined}
+    tabindex={active && sent ? 0 : -1}
+    title={formatFull(message.time)}
+    onclick={inPage(() => sent && nav.openMessage(message))}
+  >
+    <time datetime={new Date(message.time).toISOString()}>{text}</time>
+  </a>
+{/snippet}
+
 <!-- Handles the message list's keyboard shortcuts. See docs/users/web.md. -->
 <!-- svelte-ignore a11y_no_noninteractive_tabindex, a11y_no_noninteractive_element_interactions -->
 <article
   class={{ follows: compact, pointed, mentioned: message.mentionsMe, waits: !sent }}
   tabindex={reachable ? 0 : -1}
-  aria-label={message.deleted ? t.deletedMessage : t.messageBy(name, formatFull(message.time))}
+  aria-label={message.deleted
+    ? t.deletedMessage
+    : t.messageBy(name, plain(message, nav.workspace).slice(0, 300), formatFull(message.time))}
+  bind:this={row}
+  {@attach touch.current && !session && contextMenu('article', () => (showsSheet = true))}
   onkeydown={onKeydown}
   onpointerenter={(event) => (hovered = event.pointerType !== 'touch')}
   onmousedown={() => (clicked = true)}
@@ -115,9 +159,7 @@
   {#if message.deleted}
     <div class="face removed"><Icon icon={Trash2} /></div>
   {:else if compact}
-    <time class="beside" datetime={new Date(message.time).toISOString()} title={formatFull(message.time)}>
-      {clock(message.time)}
-    </time>
+    <span class="beside">{@render time(clock(message.time))}</span>
   {:else}
     <button class="face bare" tabindex="-1" aria-hidden="true" onclick={showAuthor}>
       {#if icon}<span class="app-icon"><Emoji name={icon} /></span>{:else}<Avatar user={message.author} />{/if}
@@ -138,9 +180,7 @@
         </button>
         {#if fromApp}<span class="app">{t.appBadge}</span>{/if}
         {#if message.author.status}<StatusEmoji status={message.author.status} />{/if}
-        <time datetime={new Date(message.time).toISOString()} title={formatFull(message.time)}>
-          {inThread && !message.threadRoot ? formatDated(message.time) : clock(message.time)}
-        </time>
+        {@render time(dated || (inThread && !message.threadRoot) ? formatDated(message.time) : clock(message.time))}
       </header>
     {/if}
     {#if cards?.quoted}<Previews {message} above />{/if}
@@ -173,7 +213,7 @@
       {/await}
     {/if}
     {#if message.reactions.length > 0}<Reactions {message} {active} {onreact} />{/if}
-    {#if message.replyCount > 0 && !inThread}<Replies {message} />{/if}
+    {#if message.replyCount > 0 && !inThread && !expanded}<Replies {message} />{/if}
   </div>
   {#if sent && active && !session}<Toolbar {message} {inThread} {onreact} />{/if}
   {#if pickerAnchor}
@@ -185,6 +225,11 @@
     />
   {/if}
 </article>
+{#if showsSheet}
+  {#await import('./ActionSheet.svelte') then { default: ActionSheet }}
+    <ActionSheet {message} {inThread} onreact={() => (pickerAnchor = row)} onclose={() => (showsSheet = false)} />
+  {:catch}<LoadFailed onclose={() => (showsSheet = false)} />{/await}
+{/if}
 
 <style>
   article {
@@ -274,7 +319,11 @@
     font-weight: var(--strong);
   }
 
-  time {
+  .time:not(:hover) {
+    text-decoration: none;
+  }
+
+  .time {
     flex: none;
     color: var(--quiet);
     font-size: var(--tiny);
@@ -287,6 +336,10 @@
     font-size: 0.6875rem;
     text-align: end;
     white-space: nowrap;
+  }
+
+  .beside > .time {
+    font-size: inherit;
   }
 
   article:hover .beside,
@@ -311,6 +364,15 @@
     padding: var(--s1) 0;
     color: var(--bad);
     font-size: var(--small);
+  }
+
+  /* A long press opens the action sheet, which can copy the text. */
+  @media (pointer: coarse) {
+    article:not(:has(:global(.editor))) {
+      -webkit-user-select: none;
+      user-select: none;
+      -webkit-touch-callout: none;
+    }
   }
 
   @media (max-width: 47.99rem) {

@@ -2,13 +2,15 @@
   import { onMount, tick, untrack } from 'svelte'
   import Button from '../../ui/Button.svelte'
   import type { Message, Problem } from '../model/types'
+  import { focusComposer, textInput } from '../focus'
+  import LoadFailed from '../LoadFailed.svelte'
   import { getNavigation } from '../navigation.svelte'
   import { permissionText } from '../permission-strings'
   import { t } from '../t'
   import { confirmDelete } from './actions'
   import { addsCommand, checkMembers, confirmMention, refusalOf, type Outgoing } from './checks'
   import { commandText } from './command-strings'
-  import { maxLength, type EditSession } from './edit.svelte'
+  import { maxLength, unfinishedEdits, type EditSession } from './edit.svelte'
   import Editor from './Editor.svelte'
 
   let { message, session: current }: { message: Message; session: EditSession } = $props()
@@ -32,9 +34,13 @@
   async function close() {
     const row = box?.closest('article')
     if (nav.editing === session) nav.editing = undefined
+    unfinishedEdits.delete(session.message)
     await tick()
-    // The menu that started the edit no longer exists, so the row takes its place.
-    if (document.activeElement === document.body) (session.opener?.isConnected ? session.opener : row)?.focus()
+    if (document.activeElement !== document.body) return
+    if (session.opener?.isConnected && session.opener.matches(`article, ${textInput}`)) return session.opener.focus()
+    // The edit began in a menu. Do not open the on-screen keyboard, though.
+    row?.focus()
+    if (!matchMedia('(pointer: coarse)').matches) focusComposer()
   }
 
   function save() {
@@ -95,7 +101,7 @@
   {#if files.length > 0}
     {#await import('../previews/EditFiles.svelte') then { default: EditFiles }}
       <EditFiles {files} onremove={removeFile} />
-    {/await}
+    {:catch}<LoadFailed />{/await}
   {/if}
   {#if problem}<p class="reason" role="alert">{problem}</p>{/if}
 </div>

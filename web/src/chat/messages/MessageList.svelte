@@ -1,11 +1,12 @@
 <script lang="ts">
-  import { ArrowDown } from 'lucide'
+  import { ArrowDown, ArrowUp } from 'lucide'
   import { tick, untrack, type Snippet } from 'svelte'
   import Button from '../../ui/Button.svelte'
   import Empty from '../../ui/Empty.svelte'
   import Progress from '../../ui/Progress.svelte'
   import { toastOnError } from '../../ui/toasts.svelte'
   import { isComposing, shortcutKey } from '../keyboard'
+  import LoadFailed from '../LoadFailed.svelte'
   import { getNavigation } from '../navigation.svelte'
   import type { Ephemeral, Message, Timeline } from '../model/types'
   import { plain } from '../plain'
@@ -23,6 +24,8 @@
     firstUnread?: string
     /** The message to scroll to. `visit` distinguishes repeated jumps to the same message. */
     target?: { readonly messageId: string; readonly visit: number }
+    /** True while a target is loading. The messages that appear until then stay unread. */
+    seeking?: boolean
     inThread?: boolean
     /** The unread count, shown on the jump button while the user is scrolled up. */
     unread?: number
@@ -32,7 +35,17 @@
     onleave?: () => void
   }
 
-  let { timeline, label, firstUnread = '', target, inThread = false, unread = 0, start, onleave }: Props = $props()
+  let {
+    timeline,
+    label,
+    firstUnread = '',
+    target,
+    seeking = false,
+    inThread = false,
+    unread = 0,
+    start,
+    onleave,
+  }: Props = $props()
   const nav = getNavigation()
 
   /** The number of rows rendered per batch, and the number rendered above a jump target. */
@@ -52,7 +65,7 @@
   const ephemerals = $derived(nav.workspace?.commands?.ephemerals(timeline) ?? [])
 
   // The list is virtualized. It renders the messages from `head` to `tail`, or to the end if there is no `tail`.
-  const begin = untrack(() => around(indexOf(target?.messageId || firstUnread)))
+  const begin = untrack(() => around(indexOf(target?.messageId || timeline.position?.messageId || firstUnread)))
   let head = $state.raw(begin.head)
   let tail = $state.raw(begin.tail)
 
@@ -73,11 +86,16 @@
   let scrolledUp = $state(false)
   /** The time of the top visible message, or 0 while no date needs to be shown above the list. */
   let topTime = $state(0)
+  /** True if messages above the viewport are unread. Nothing becomes read until the user sees or skips them. */
+  let unreadAbove = $state(false)
+  /** True if the user has scrolled down or jumped to the end since the last frame. */
+  let skipped = false
   let marked = ''
   let busy = false
   let placed = false
   let wasProvisional = false
   let visited: number | undefined
+  let earlier = untrack(() => timeline.position)
 
   /** Returns the index of a range boundary, or of its successor if it was deleted, or -1 if it is outside the window. */
   function locate(boundary: Message | undefined) {
@@ -101,34 +119,39 @@
     }
   }
 
-  /** Scrolls a message to just below the top of the viewport, or scrolls to the end if it is not loaded. */
-  async function scrollToMessage(messageId: string) {
+  /** Scrolls a message to near the top of the viewport, or scrolls to the end if it is not loaded. */
+  async function scrollToMessage(messageId: string, offset?: number) {
     const at = indexOf(messageId)
     ;({ head, tail } = around(at))
     await tick()
     if (!box || !anchor || !list) return
     const row = at < 0 ? undefined : list.children[at - from]
-    if (row) box.scrollTop += row.getBoundingClientRect().top - box.getBoundingClientRect().top - box.clientHeight / 5
-    else box.scrollTop = box.scrollHeight
-    anchor.reset(complete)
+    if (row) anchor.place(row, offset ?? box.clientHeight / 5, complete)
+    else {
+      box.scrollTop = box.scrollHeight
+      anchor.reset(complete)
+    }
     drawn = false
     scheduleUpdate()
   }
 
-  // When the first messages arrive, scroll to the target, the first unread message or the end, in that order of
-  // preference. After that, scroll only for a new target, or when the server's messages replace provisional ones.
+  // When the first messages arrive, scroll to the target, the user's earlier position, the first unread message or the
+  // end, in that order of preference. After that, scroll only for a new target, or when the server's messages replace provisional ones.
   $effect(() => {
     if (items.length === 0 || !box) return
     const replaced = wasProvisional && !timeline.provisional
     wasProvisional = !!timeline.provisional
     if (replaced) visited = undefined
     const wanted = target && target.visit !== visited && indexOf(target.messageId) >= 0 ? target : undefined
-    if (placed && !wanted && !(replaced && firstUnread)) return
+    if (placed && !wanted && !(replaced && (firstUnread || earlier))) return
     untrack(() => {
       placed = true
       visited = wanted?.visit
       pointed = ''
-      void scrollToMessage(wanted?.messageId ?? firstUnread).then(() => (pointed = wanted?.messageId ?? ''))
+      const place = wanted ?? (earlier && indexOf(earlier.messageId) >= 0 ? earlier : { messageId: firstUnread })
+      void scrollToMessage(place.messageId, place === earlier ? earlier.offset : undefined).then(
+        () => (pointed = wanted?.messageId ?? ''),
+      )
     })
   })
 
@@ -138,11 +161,24 @@
     void timeline.atEnd
     void disconnected
     untrack(() => {
-      if (!placed || !anchor) return
-      anchor.restore(complete)
-      scheduleUpdate()
+      if (placed) restore()
     })
   })
+
+  /** Keeps the scroll position. At the end, it follows new messages until an unseen one would leave the viewport. */
+  function restore() {
+    if (!anchor || !box) return
+    const followed = anchor.atEnd
+    anchor.restore(complete)
+    const held =
+      followed && !skipped && !unreadAbove && box.clientHeight > 0 ? timeline.holdAt || timeline.nextUnread : ''
+    const row = list?.children[indexOf(held) - from]
+    if (held && row && row.getBoundingClientRect().top < box.getBoundingClientRect().top) {
+      anchor.place(row, stickyDatePx, complete)
+      timeline.atBottom = anchor.atEnd
+    }
+    scheduleUpdate()
+  }
 
   let frame = 0
   /**
@@ -199,17 +235,46 @@
     )
   }
 
-  /** Marks fully visible messages as read if the page is visible and focused. */
+  const isWatched = () => document.visibilityState === 'visible' && document.hasFocus() && !!box?.clientHeight
+
+  /** Records the scroll position, and marks the visible messages as read if the page is visible and focused. */
   function markVisibleRead(box: HTMLElement) {
     if (!list) return
+    const edge = box.getBoundingClientRect()
+    const at = firstBelow(list.children, edge.top + 4)
+    const first = rows[at]?.id
+    const offset = (list.children[at]?.getBoundingClientRect().top ?? 0) - edge.top
     scrolledUp = !(complete && anchor?.atEnd)
     timeline.atBottom = !scrolledUp
-    if (document.visibilityState !== 'visible' || !document.hasFocus()) return
-    const seen = firstBelow(list.children, box.getBoundingClientRect().bottom + 4)
-    const id = rows.slice(0, seen).findLast((m) => m.id)?.id
-    if (!id || id === marked || timeline.provisional) return
-    marked = id
-    timeline.markRead(id)
+    if (timeline.provisional || seeking) return
+    timeline.position = scrolledUp && first ? { messageId: first, offset } : undefined
+    const last = rows.slice(0, firstBelow(list.children, edge.bottom + 4)).findLast((m) => m.id)?.id
+    if (last && (skipped || (isWatched() && `${first} ${last}` !== marked))) {
+      if (skipped) timeline.markRead(last)
+      else timeline.markSeen(first || last, last)
+      marked = `${first} ${last}`
+    }
+    skipped = false
+    unreadAbove = !!first && timeline.hasUnreadBefore(first)
+  }
+
+  // The read position can also change on another device.
+  $effect(() => {
+    void unread
+    void seeking
+    untrack(scheduleUpdate)
+  })
+
+  function onScroll() {
+    const moved = anchor?.scrolled(complete) ?? 0
+    if (Math.abs(moved) > 1) [timeline.holdAt, earlier] = ['', undefined]
+    skipped ||= moved > 1 && !unreadAbove && isWatched()
+    scheduleUpdate()
+  }
+
+  async function toUnread() {
+    if (timeline.hasUnreadBefore(timeline.nextUnread) || !timeline.nextUnread) await timeline.toUnread()
+    await scrollToMessage(timeline.nextUnread || firstUnread)
   }
 
   /** Finds the top visible message. Its date sticks to the top unless a date heading is there. */
@@ -228,30 +293,37 @@
     anchor = new ScrollAnchor(element, () => (list ?? element).children, firstMayShrink)
     // Runs between layout and paint, for example when images or fonts load or the on-screen keyboard opens.
     const size = new ResizeObserver(() => {
-      if (!placed) return
-      anchor?.restore(complete)
-      scheduleUpdate()
+      timeline.watched = isWatched()
+      if (placed) restore()
     })
     size.observe(element)
     for (const part of element.children) size.observe(part)
     const toggled = () => anchor?.reset(complete)
     element.addEventListener('messagetoggle', toggled)
-    const back = () => scheduleUpdate()
+    const back = () => {
+      timeline.watched = isWatched()
+      scheduleUpdate()
+    }
     addEventListener('focus', back)
+    addEventListener('blur', back)
     document.addEventListener('visibilitychange', back)
     return () => {
       size.disconnect()
       element.removeEventListener('messagetoggle', toggled)
       removeEventListener('focus', back)
+      removeEventListener('blur', back)
       document.removeEventListener('visibilitychange', back)
       cancelAnimationFrame(frame)
       frame = 0
     }
   }
 
+  /** Jumps to the newest message, and so skips the unread ones before it. */
   export async function toEnd() {
+    timeline.holdAt = ''
     if (!timeline.atEnd) await timeline.toEnd()
     await scrollToMessage('')
+    skipped = true
   }
 
   /** Moves focus to the last message. */
@@ -271,12 +343,12 @@
 
   function onKeydown(event: KeyboardEvent) {
     const row = (event.target as Element).closest('article')
-    if (!row || !list || event.ctrlKey || event.metaKey || event.altKey) return
+    if (!row || !box || event.ctrlKey || event.metaKey || event.altKey) return
     if (event.defaultPrevented || isComposing(event) || (event.shiftKey && event.key === 'Escape')) return
     if (event.key === 'Escape') onleave?.()
     else if (event.target !== row) return
     else {
-      const all = [...list.querySelectorAll<HTMLElement>('article')]
+      const all = [...box.querySelectorAll<HTMLElement>('article')]
       const at = all.indexOf(row)
       const next = { arrowup: at - 1, arrowdown: at + 1, j: at + 1, k: at - 1 }[shortcutKey(event)]
       if (next === undefined) return
@@ -331,7 +403,7 @@
   {#each messages as message (message.id)}
     {#await import('./EphemeralMessage.svelte') then { default: EphemeralMessage }}
       <EphemeralMessage {message} ondismiss={() => dismiss(message.id)} />
-    {/await}
+    {:catch}<LoadFailed />{/await}
   {/each}
 {/snippet}
 
@@ -342,10 +414,8 @@
     bind:this={box}
     {@attach watch}
     aria-label={label}
-    onscroll={() => {
-      anchor?.scrolled(complete)
-      scheduleUpdate()
-    }}
+    data-messages
+    onscroll={onScroll}
     onkeydown={onKeydown}
   >
     <div class={['top', { inThread }]}>
@@ -398,6 +468,11 @@
   {#if topTime && items.length > 0}
     <!-- Screen readers have the headings, and the date in each message's label. -->
     <div class="date" aria-hidden="true" data-date={dayName(topTime)}></div>
+  {/if}
+  {#if unreadAbove && items.length > 0}
+    <div class="jump above">
+      <Button icon={ArrowUp} onclick={() => toastOnError(toUnread())}>{t.toFirstUnread}</Button>
+    </div>
   {/if}
   {#if scrolledUp && items.length > 0}
     <div class="jump">
@@ -513,6 +588,10 @@
     display: grid;
     justify-content: center;
     pointer-events: none;
+  }
+
+  .above {
+    inset: var(--s8) 0 auto;
   }
 
   .jump > :global(button) {

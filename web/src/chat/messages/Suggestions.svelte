@@ -48,6 +48,7 @@
       {#if choice.emoji}<span class="symbol"><Emoji name={choice.emoji} fallback="" /></span>{/if}
       <bdi class="cut">{choice.label}</bdi>
       {#if choice.about}<bdi class="about cut">{choice.about}</bdi>{/if}
+      {#if choice.nonMember}<small>{t.notInChannel}</small>{/if}
     </div>
   {/each}
 </div>
@@ -92,5 +93,12 @@
   .about {
     color: var(--quiet);
     font-size: var(--small);
+  }
+
+  small {
+    flex: none;
+    margin-inline-start: auto;
+    color: var(--quiet);
+    font-size: var(--tiny);
   }
 </style>

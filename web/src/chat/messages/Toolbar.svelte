@@ -3,6 +3,8 @@
   import Button from '../../ui/Button.svelte'
   import Menu from '../../ui/Menu.svelte'
   import { toastOnError } from '../../ui/toasts.svelte'
+  import Emoji from '../emoji/Emoji.svelte'
+  import { defaultEmoji, frequentEmoji } from '../emoji/frequent.svelte'
   import type { Message } from '../model/types'
   import { getNavigation } from '../navigation.svelte'
   import { t } from '../t'
@@ -18,7 +20,8 @@
   let { message, inThread, onreact }: Props = $props()
   const nav = getNavigation()
 
-  const quickReactions = Object.entries({ white_check_mark: '✅', eyes: '👀', '+1': '👍' })
+  // The buttons must not change places under the pointer.
+  const quickReactions = frequentEmoji(nav.app, nav.workspace, 3)
   const items = $derived(
     messageActions(nav, message, inThread)
       .flatMap((group) => ['line' as const, ...group])
@@ -29,9 +32,9 @@
 <div class="track">
   <div class="tools" role="group" aria-label={t.messageActions}>
     {#if canReact(nav, message)}
-      {#each quickReactions as [name, symbol] (name)}
+      {#each quickReactions as name (name)}
         <Button kind="plain" small label={t.reactWith(name)} onclick={() => toggleReaction(message, name)}>
-          {symbol}
+          {#if defaultEmoji[name]}{defaultEmoji[name]}{:else}<Emoji {name} />{/if}
         </Button>
       {/each}
       <Button
@@ -86,5 +89,12 @@
     border-radius: var(--round);
     background: var(--raised);
     box-shadow: 0 0 0 1px var(--line);
+  }
+
+  @media (pointer: coarse) {
+    .tools > :global(button.small) {
+      min-width: var(--control);
+      min-height: var(--control);
+    }
   }
 </style>

@@ -20,12 +20,15 @@ import { tick } from 'svelte'
 import type { MenuItem } from '../../ui/Menu.svelte'
 import { toast, toastOnError } from '../../ui/toasts.svelte'
 import { appsUi } from '../apps/lazy.svelte'
+import { recordUse } from '../emoji/frequent.svelte'
+import { textInput } from '../focus'
 import { inEditWindow } from '../model/permissions'
 import type { Message, Reaction, Workspace } from '../model/types'
 import type { Navigation } from '../navigation.svelte'
 import { permissionText } from '../permission-strings'
+import { readable } from '../plain'
 import { t } from '../t'
-import { EditSession } from './edit.svelte'
+import { EditSession, unfinishedEdits } from './edit.svelte'
 
 /** Returns the actions that the user may take on a message, in groups. The menu and the shortcuts both use them. */
 export function messageActions(nav: Navigation, message: Message, inThread: boolean): MenuItem[][] {
@@ -33,7 +36,7 @@ export function messageActions(nav: Navigation, message: Message, inThread: bool
     label: t.copyText,
     icon: Copy,
     shortcut: 'C',
-    onselect: () => run(copy(message.text), t.textCopied),
+    onselect: () => run(copy(readable(message.text, nav.workspace)), t.textCopied),
   }
   if (message.state !== 'sent') return [[copyText]]
   const channel = nav.workspace?.channel(message.channelId)
@@ -42,8 +45,7 @@ export function messageActions(nav: Navigation, message: Message, inThread: bool
   const groups: (MenuItem | false)[][] = [
     [
       member &&
-        !deleted &&
-        !message.threadRoot && {
+        !deleted && {
           label: t.markUnread,
           icon: MessageSquareDot,
           shortcut: 'U',
@@ -82,6 +84,7 @@ export function messageActions(nav: Navigation, message: Message, inThread: bool
       },
       !deleted && { label: t.forward, icon: Forward, onselect: () => (nav.overlay = { kind: 'forward', message }) },
       !deleted &&
+        (inThread || !nav.route.view) &&
         !!(inThread ? channel?.canReply : channel?.canPost) && {
           label: t.quoteMessage,
           icon: Quote,
@@ -138,7 +141,9 @@ export function canReact(nav: Navigation, message: Message): boolean {
 }
 
 export function toggleReaction(message: Message, name: string): void {
-  toastOnError(message.react(name, !message.reactions.some((r) => r.name === name && r.mine)))
+  const on = !message.reactions.some((r) => r.name === name && r.mine)
+  if (on) recordUse(name)
+  toastOnError(message.react(name, on))
 }
 
 /** Lists up to `limit` users who reacted, followed by the number of others. */
@@ -160,14 +165,17 @@ export function startEdit(nav: Navigation, message: Message, inThread: boolean):
   if (!nav.workspace) return
   if (!inEditWindow(nav.workspace, message.time)) return void toast(permissionText.editWindowClosed)
   const session = new EditSession(nav.workspace, message, inThread)
-  // Keep unsaved text if the user returns to the same edit.
-  if (nav.editing?.isFor(message, inThread))
-    Object.assign(session, { text: nav.editing.text, version: nav.editing.version, removed: nav.editing.removed })
+  const earlier = unfinishedEdits.get(message)
+  if (earlier && earlier.text !== earlier.original)
+    Object.assign(session, { text: earlier.text, version: earlier.version, removed: earlier.removed })
+  unfinishedEdits.set(message, session)
   nav.editing = session
 }
 
 export function confirmDelete(nav: Navigation, message: Message): void {
-  const composer = document.activeElement?.closest('main, aside')?.querySelector<HTMLElement>('.composer textarea')
+  const composer = document.activeElement
+    ?.closest('main, aside')
+    ?.querySelector<HTMLElement>(`.composer :is(${textInput})`)
   async function run() {
     await message.delete()
     nav.overlay = undefined

@@ -24,10 +24,21 @@ export class ScrollAnchor {
     readonly firstMayShrink: () => boolean,
   ) {}
 
-  /** Handles a scroll event. `newest` is true if the last rendered row is the newest message. */
-  scrolled(newest: boolean): void {
-    if (this.atEnd && newest && this.box.scrollTop >= this.#top - 1) return
+  /**
+   * Handles a scroll event, and returns how far down the user has scrolled. `newest` is true if the last rendered row
+   * is the newest message.
+   */
+  scrolled(newest: boolean): number {
+    const moved = this.box.scrollTop - this.#top
+    if (this.atEnd && newest && moved >= -1) return 0
     this.#compensate()
+    this.reset(newest)
+    return moved
+  }
+
+  /** Scrolls a row to a distance from the top, and anchors there. */
+  place(row: Element, offset: number, newest: boolean): void {
+    this.box.scrollTop = this.#offsetOf(row) - offset
     this.reset(newest)
   }
 

@@ -47,3 +47,12 @@ test.each(['தமிழ்', 'ข่าว', 'g++', 'f#', 'crème'])('#%s becom
   expect(channelNames(typed)).toContain(name)
   expect(linkChannels(typed, { channels: [{ id: 'C1', name, private: false }] })).toBe(`see _<#C1|${name}>_.`)
 })
+
+test.each([
+  ['＠山田', '@', '山田'],
+  ['＃rust', '#', 'rust'],
+  ['お願いします、@山田', '@', '山田'],
+  ['これは＠ya', '@', 'ya'],
+])('%s starts a suggestion', (text, kind, word) => {
+  expect(findTrigger(text, text.length)).toMatchObject({ kind, word })
+})

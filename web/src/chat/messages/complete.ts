@@ -20,19 +20,27 @@ export interface Suggestion {
   readonly about?: string
   readonly emoji?: string
   readonly userId?: string
+  readonly nonMember?: boolean
 }
+
+/** Text without spaces, such as Japanese, can have a mention after any letter or punctuation. */
+const unspacedText = String.raw`[\p{sc=Han}\p{sc=Hiragana}\p{sc=Katakana}\p{sc=Thai}ー、。，！？「（](?=[@＠#＃])`
+const triggerStart = String.raw`(?:^|^\+(?=:)|[\s(["'*_~>]|${unspacedText})`
+const wordTrigger = new RegExp(String.raw`${triggerStart}([@＠#＃:])([\p{L}\p{M}\p{N}._+-]*)$`, 'u')
+const nameTrigger = new RegExp(
+  String.raw`${triggerStart}([@＠])((?:[\p{L}\p{N}][\p{L}\p{M}\p{N}.'’_-]* ){1,3}[\p{L}\p{M}\p{N}.'’_-]*)$`,
+  'u',
+)
 
 export function findTrigger(text: string, caret: number, commands = false): Trigger | undefined {
   const command = commands && /^[/／]([\p{L}\p{M}\p{N}_-]*)$/u.exec(text.slice(0, caret))
   if (command) return { kind: '/', word: command[1] ?? '', start: 0, end: caret }
   const line = text.slice(text.lastIndexOf('\n', caret - 1) + 1, caret)
-  const found =
-    /(?:^|^\+(?=:)|[\s(["'*_~>])([@#:])([\p{L}\p{M}\p{N}._+-]*)$/u.exec(line) ??
-    /(?:^|[\s(["'*_~>])(@)((?:[\p{L}\p{N}][\p{L}\p{M}\p{N}.'’_-]* ){1,3}[\p{L}\p{M}\p{N}.'’_-]*)$/u.exec(line)
+  const found = wordTrigger.exec(line) ?? nameTrigger.exec(line)
   if (!found || (text.slice(0, caret).split('```').length + 1) % 2) return undefined
   const [, kind, word = ''] = found
   if (kind === ':' && !startsShortcode(word)) return undefined
-  return { kind: kind as Trigger['kind'], word, start: caret - word.length - 1, end: caret }
+  return { kind: kind?.normalize('NFKC') as Trigger['kind'], word, start: caret - word.length - 1, end: caret }
 }
 
 /** Excludes ports such as :80 and smileys such as :-P or :DD, which Enter must send as typed. */
@@ -49,6 +57,7 @@ export async function findSuggestions(
   ws: Workspace,
   channelId: string,
   cachedOnly = false,
+  participants: readonly string[] = [],
 ): Promise<Suggestion[]> {
   if (kind === '/') {
     const loaded = await import('../commands/describe').catch(() => undefined)
@@ -64,10 +73,15 @@ export async function findSuggestions(
     }))
   }
   if (kind === '#') {
-    const { channels } = await ws.find(word, { kinds: ['channel'], limit: maxSuggestions, known: cachedOnly })
+    const { channels } = await ws.find(word, {
+      kinds: ['channel'],
+      limit: maxSuggestions,
+      known: cachedOnly,
+      patient: true,
+    })
     return channels.map(({ id, name, topic }) => ({ id, insert: `#${name} `, label: `#${name}`, about: topic }))
   }
-  return findMentions(word, ws, channelId, cachedOnly)
+  return findMentions(word, ws, channelId, cachedOnly, participants)
 }
 
 const groupsMaxAgeMs = 10_000
@@ -77,15 +91,17 @@ async function findMentions(
   ws: Workspace,
   channelId: string,
   cachedOnly: boolean,
+  preferred: readonly string[],
 ): Promise<Suggestion[]> {
-  const find = async (text: string, known: boolean) =>
-    (await ws.find(text, { kinds: ['person'], limit: maxSuggestions, channelId, known })).users
+  const find = (text: string, known: boolean) =>
+    ws.find(text, { kinds: ['person'], limit: maxSuggestions, channelId, known, preferred, patient: true })
   const want = fold(word)
   const [first = '', second] = want.split(' ')
   // The words after a complete username are normally the message, and not worth a request each.
-  const known = cachedOnly || (second !== undefined && fold((await find(first, true))[0]?.name ?? '') === first)
+  const known = cachedOnly || (second !== undefined && fold((await find(first, true)).users[0]?.name ?? '') === first)
   if (!known) void ws.groups?.load(groupsMaxAgeMs)
-  const users = (await find(word, known)).map(suggestUser)
+  const found = await find(word, known)
+  const users = found.users.map((user) => ({ ...suggestUser(user), nonMember: found.nonMembers?.includes(user.id) }))
   const other = (id: string, name: string, about?: string) => ({ id, insert: `@${name} `, label: `@${name}`, about })
   const groups = (ws.groups?.all ?? [])
     .filter((g) => word && (g.handle.startsWith(want) || ` ${fold(g.name)}`.includes(` ${want}`)))
@@ -104,7 +120,7 @@ function suggestUser({ id, name, label }: User): Suggestion {
   return { id, insert: `@${shown} `, mention, label, about: `@${name}`, userId: id }
 }
 
-const typedChannel = /(?<![\p{L}\p{N}#/&<|-]|[\p{L}\p{N}]_)#([\p{L}\p{M}\p{N}\p{So}._+#-]{1,80})/gu
+export const typedChannel = /(?:(?<![\p{L}\p{N}#/&<|-]|[\p{L}\p{N}]_)#|＃)([\p{L}\p{M}\p{N}\p{So}._+#-]{1,80})/gu
 
 /** Returns the names that a typed word may stand for: all of it, or the part before trailing punctuation. */
 function candidates(word: string): string[] {
@@ -122,7 +138,7 @@ export function linkChannels(
   text: string,
   ws: { channels: readonly Pick<Channel, 'id' | 'name' | 'private'>[] },
 ): string {
-  if (!text.includes('#')) return text
+  if (!/[#＃]/.test(text)) return text
   const byName = new Map(ws.channels.map((c) => [fold(c.name), c]))
   const link = (typed: string, word: string) => {
     for (const name of candidates(word)) {

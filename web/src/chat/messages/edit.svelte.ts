@@ -20,6 +20,9 @@ export function toInput(text: string, workspace: Workspace): string {
   return linkChannels(input, workspace) === linkChannels(text, workspace) ? input : text
 }
 
+/** The edits that were neither saved nor canceled. Editing such a message again continues with their text. */
+export const unfinishedEdits = new WeakMap<Message, EditSession>()
+
 /** The unsaved edit of one message. */
 export class EditSession {
   text = $state('')

@@ -17,6 +17,13 @@ export class PickedNames {
     this.#picked = [...others, [shown, mention] as const].sort((a, b) => b[0].length - a[0].length)
   }
 
+  /** Returns the picked name that starts at an index of the editor's text, with its form in the draft. */
+  at(shown: string, index: number): readonly [string, string] | undefined {
+    return this.#picked.find(
+      ([name]) => shown.startsWith(name, index) && !restOfWord.test(shown.slice(index + name.length)),
+    )
+  }
+
   /** Returns the editor's text for a draft. */
   shown(draft: string): string {
     return draft === this.#latest.draft ? this.#latest.shown : draft
@@ -26,9 +33,7 @@ export class PickedNames {
   toDraft(shown: string): string {
     let [draft, copied, at] = ['', 0, 0]
     for (const { kind, raw } of this.#picked.length > 0 ? spans(shown) : []) {
-      const matches = ([name]: readonly [string, string]) =>
-        shown.startsWith(name, at) && !restOfWord.test(shown.slice(at + name.length))
-      const found = kind === 'name' && at >= copied && this.#picked.find(matches)
+      const found = kind === 'name' && at >= copied && this.at(shown, at)
       if (found) {
         draft += shown.slice(copied, at) + found[1]
         copied = at + found[0].length
@@ -38,4 +43,13 @@ export class PickedNames {
     this.#latest = { shown, draft: draft + shown.slice(copied) }
     return this.#latest.draft
   }
+}
+
+const byTimeline = new WeakMap<object, PickedNames>()
+
+/** Returns the names in a conversation's draft, which outlast its composer. */
+export function pickedNamesOf(timeline: object): PickedNames {
+  const names = byTimeline.get(timeline) ?? new PickedNames()
+  byTimeline.set(timeline, names)
+  return names
 }

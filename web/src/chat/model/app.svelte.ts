@@ -2,7 +2,7 @@ import { deleteShare } from '../share/storage'
 import { Activity } from './activity'
 import { Api, browser, PublicApi, Edges, idempotencyKey, sleep, type Transport } from './api'
 import { deviceName, pushDeviceKey } from './device'
-import { EmojiModel } from './emoji.svelte'
+import { standardEmoji } from './emoji.svelte'
 import { deleteStore, openStore, type Store } from './store'
 import { toApiError, ApiError } from './problem'
 import { openTabs, type Tabs } from './tabs'
@@ -40,7 +40,7 @@ export function openApp(env: Partial<Environment> = {}): T.App {
 export class AppModel implements T.App {
   ready = $state(false)
   workspaces = $state.raw<readonly WorkspaceModel[]>([])
-  readonly emoji = new EmojiModel()
+  readonly emoji = standardEmoji
   readonly #edges: Edges
   readonly #publicApi: PublicApi
   #closed = false

@@ -40,13 +40,23 @@ export function mentionsUser(text: string, userId: string, resolveUser: ResolveU
   })
 }
 
+/** Functions that return the name of a channel and the symbol of an emoji, or '' if it is unknown. */
+export interface Names {
+  channel?(id: string): string
+  emoji?(name: string): string
+}
+
 /** Renders inline content as plain text. `user` returns the name of a user, or '' if it is unknown. */
-export function lineText(content: readonly Inline[], user: (id: string) => string = () => ''): string {
+export function lineText(
+  content: readonly Inline[],
+  user: (id: string) => string = () => '',
+  names: Names = {},
+): string {
   const text = (i: Inline): string => {
-    if ('content' in i) return lineText(i.content, user)
+    if ('content' in i) return lineText(i.content, user, names)
     if (i.type === 'person') return `@${user(i.id) || i.label || i.id}`
-    if (i.type === 'channel') return `#${i.label}`
-    return i.type === 'emoji' ? `:${i.name}:` : i.text
+    if (i.type === 'channel') return `#${names.channel?.(i.id) || i.label}`
+    return i.type === 'emoji' ? names.emoji?.(i.name) || `:${i.name}:` : i.text
   }
   return content.map(text).join('')
 }
@@ -55,14 +65,18 @@ export function lineText(content: readonly Inline[], user: (id: string) => strin
 export const isOwnId = (id: string) => /^[A-Z][0-9A-Z]{26}$/.test(id)
 
 /** Renders blocks as one line of plain text, for example for a notification. */
-export function toPlainText(blocks: readonly Block[], user: (id: string) => string): string {
+export function toPlainText(blocks: readonly Block[], user: (id: string) => string, names?: Names): string {
   const of = (b: Block): string => {
     if (b.type === 'code') return b.text
     if (b.type === 'list')
       return b.items
-        .flatMap((i) => [i.number === undefined ? '•' : `${i.number}.`, lineText(i.content, user), ...i.lists.map(of)])
+        .flatMap((i) => [
+          i.number === undefined ? '•' : `${i.number}.`,
+          lineText(i.content, user, names),
+          ...i.lists.map(of),
+        ])
         .join(' ')
-    return b.type === 'quote' ? b.content.map(of).join(' ') : lineText(b.content, user)
+    return b.type === 'quote' ? b.content.map(of).join(' ') : lineText(b.content, user, names)
   }
   return blocks.map(of).join(' ').replace(/\s+/g, ' ').trim()
 }

@@ -26,6 +26,7 @@ export class ChannelModel implements Channel {
   info = $state.raw<WireChannel>()
   /** The latest change of the topic that the stream has delivered. */
   topicChange = $state.raw<{ topic: string; by?: string }>()
+  description = $state<string>()
   noAccess = $state(false)
   unread = $state(0)
   /** The number of unread mentions in top-level messages. */

@@ -3,7 +3,7 @@ import type { Drafts } from './drafts'
 import { Journal } from './journal'
 import { channelPath } from './paths'
 import { toApiError } from './problem'
-import { fold } from './spans'
+import { noMatch, rankName } from './match'
 import type { Store, Writes } from './store'
 import type { Message, Page, RequestOptions, Workspace } from './types'
 import type { UserCache } from './users.svelte'
@@ -225,15 +225,12 @@ export class Channels {
 
   /** Returns the cached channels whose names contain the text, best match first. */
   find(text: string, limit: number): ChannelModel[] {
-    const want = fold(text.replace(/^#/, ''))
-    const rank = (name: string) => {
-      const at = name.indexOf(want)
-      return at < 0 ? 9 : name === want ? 0 : at === 0 ? 1 : /[-_.]/.test(name[at - 1] ?? '') ? 2 : 3
-    }
+    const want = text.replace(/^[#＃]/, '')
     return [...this.#all.values()]
       .filter((c) => !c.direct && !c.noAccess && (c.isMember || !this.ws.me.guest))
-      .map((c) => ({ c, rank: rank(fold(c.name)) + (c.isMember && !c.archived ? 0 : 4) }))
-      .filter((x) => x.rank < 9)
+      .map((c) => ({ c, rank: rankName(c.name, want) }))
+      .filter((x) => x.rank < noMatch)
+      .map(({ c, rank }) => ({ c, rank: rank + (c.isMember && !c.archived ? 0 : 3.5) }))
       .sort((a, b) => a.rank - b.rank || b.c.lastActivity - a.c.lastActivity || order.compare(a.c.name, b.c.name))
       .slice(0, limit)
       .map((x) => x.c)

@@ -78,3 +78,6 @@ function toneOf(symbol: string): string {
   const modifiers = new Set(symbol.match(/\p{Emoji_Modifier}/gu))
   return [...modifiers].map((m) => (m.codePointAt(0) ?? 0) - 0x1f3fb + 2).join('-')
 }
+
+/** The table that all workspaces share. */
+export const standardEmoji = new EmojiModel()

@@ -51,6 +51,9 @@ const demoGet = <R>(path: string): Promise<R> =>
 class FakeTimeline implements T.ChannelTimeline, T.Thread {
   loading = false
   atBottom = true
+  watched = true
+  holdAt = ''
+  nextUnread = ''
   from = $state(0)
   to = $state(0)
   typists = $state<T.User[]>([])
@@ -151,6 +154,11 @@ class FakeTimeline implements T.ChannelTimeline, T.Thread {
     send()
   }
   typing() {}
+  hasUnreadBefore = () => false
+  async toUnread() {}
+  markSeen(_firstId: string, lastId: string) {
+    this.markRead(lastId)
+  }
   markRead(messageId: string) {
     if (this.root) {
       this.root.newReplies = 0
@@ -448,6 +456,9 @@ class FakeWorkspace implements T.Workspace {
   }
   directory(query: string) {
     return this.users({ query })
+  }
+  async describe(channelId: string, text?: string) {
+    if (text !== undefined) Object.assign(this.channel(channelId)!, { description: text })
   }
   async members() {
     await simulateLatency()

@@ -7,6 +7,8 @@ const refreshDelayMs = 300
 const entriesMax = 2_000
 /** The maximum number of consecutive pages without a new entry that one load skips. */
 const emptyPagesMax = 40
+/** A feed that is displayed again loads as many pages as it had, up to this limit. */
+const restoredPagesMax = 10
 
 interface State<E> {
   entries: readonly E[]
@@ -29,6 +31,7 @@ export class FeedModel<E> implements Feed<E> {
   #notify?: () => void
   #queue: Promise<void> = Promise.resolve()
   #refreshScheduled = false
+  #earlierPages = 0
 
   readonly #subscribe = createSubscriber((notify) => {
     this.#notify = notify
@@ -39,6 +42,7 @@ export class FeedModel<E> implements Feed<E> {
     )
     return () => {
       this.#notify = undefined
+      this.#earlierPages = Math.min(this.#state.pages, restoredPagesMax)
       this.#state = { entries: [], pages: 0 }
     }
   })
@@ -82,7 +86,7 @@ export class FeedModel<E> implements Feed<E> {
   reload(): Promise<void> {
     return this.#enqueue(() => {
       this.#refreshScheduled = false
-      return this.#load({ entries: [], pages: 0 }, this.#state.pages)
+      return this.#load({ entries: [], pages: 0 }, this.#state.pages || this.#earlierPages)
     }).catch((err) => this.#set({ ...this.#state, problem: toApiError(err).message }))
   }
 

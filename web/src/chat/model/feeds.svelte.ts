@@ -114,6 +114,7 @@ export class Feeds {
   onEvent(e: Change): void {
     if (e.type === 'pin_added') this.#pins.get(e.channel_id)?.invalidate()
     if (e.type === 'message' && !e.message.thread_root) this.#unread.get(e.channel_id)?.invalidate()
+    if (e.type === 'message' && e.message.thread_root && e.message.user_id === this.ws.me.id) this.threads.invalidate()
     if (e.type === 'reaction_added' && e.by !== this.ws.me.id) this.#onReaction(e.channel_id, e.message_id)
     if (e.type === 'inbox') this.saved.invalidate()
     if (e.type === 'inbox' || e.type === 'thread_state') this.threads.invalidate()

@@ -1,14 +1,7 @@
 import type { Api } from './api'
 import { channelPath, messagePath } from './paths'
-import type { MessageRange } from './timeline.svelte'
+import type { MessageRange, Position } from './timeline.svelte'
 import type { WireMessage, WirePage } from './wire'
-
-/** The ID of the message that a range ends before, starts after or surrounds. The default is the newest range. */
-export interface Position {
-  before?: string
-  after?: string
-  around?: string
-}
 
 /** The page size and page limit for threads, which the API only paginates forward. */
 const repliesPage = 200
@@ -73,7 +66,7 @@ export async function loadReplies(
     run.push(...page.messages)
     after = run.at(-1)?.message_id
     const goal = p.before ?? p.around
-    const at = goal ? run.findIndex((m) => m.message_id >= goal) : -1
+    const at = run.findIndex((m) => (goal ? m.message_id >= goal : m.seq >= (p.aroundSeq ?? Infinity)))
     if (p.before && at >= 0) {
       return { messages: run.slice(Math.max(0, at - limit), at), before: before || at > limit, after: true }
     }

@@ -155,6 +155,8 @@ export class Inbox {
 function validPreferences({
   enterSends,
   sound,
+  plainText,
+  skinTone,
   sortByActivity,
   notices,
   theme,
@@ -163,6 +165,8 @@ function validPreferences({
   return {
     ...(typeof enterSends === 'boolean' && { enterSends }),
     ...(typeof sound === 'boolean' && { sound }),
+    ...(typeof plainText === 'boolean' && { plainText }),
+    ...(typeof skinTone === 'number' && { skinTone }),
     ...(Array.isArray(sortByActivity) && { sortByActivity }),
     ...((notices === 'mentions' || notices === 'none') && { notices }),
     ...(typeof theme === 'string' && { theme }),

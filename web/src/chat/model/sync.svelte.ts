@@ -1,7 +1,7 @@
 import type { AccountModel } from './account.svelte'
 import type { Api } from './api'
 import type { AppsModel } from './apps.svelte'
-import type { MessageCache } from './cache'
+import { tailId, type MessageCache } from './cache'
 import type { ChannelNoticesModel } from './channel-notices.svelte'
 import type { Channels } from './channels.svelte'
 import type { CommandsModel } from './commands.svelte'
@@ -12,7 +12,7 @@ import type { FilesModel } from './files'
 import type { Inbox } from './inbox.svelte'
 import type { Lookup } from './lookup'
 import type { Messages } from './messages'
-import type { Notices } from './notices'
+import type { Notices } from './notices.svelte'
 import { settingsMaxAgeMs } from './notifications.svelte'
 import type { Outbox } from './outbox.svelte'
 import type { PresenceSubscription } from './presence'
@@ -51,7 +51,7 @@ interface Deps extends Pick<Workspace, 'me' | 'notifications' | 'permissions' | 
   readonly inbox: Pick<Inbox, 'load' | 'onEvent'>
   readonly lookup: Pick<Lookup, 'onMembersChanged'>
   readonly messages: Pick<Messages, 'apply' | 'erase' | 'expire' | 'intern' | 'invalidate'>
-  readonly notices: Pick<Notices, 'onMessage' | 'onThreadState'>
+  readonly notices: Pick<Notices, 'onEvent' | 'onMessage' | 'onThreadState'>
   readonly outbox: Pick<Outbox, 'drain' | 'dropAcked'>
   readonly presence: Pick<PresenceSubscription, 'apply' | 'resend'>
   readonly readState: Pick<
@@ -79,7 +79,7 @@ export class Sync implements Listener {
   /** True between the browser's `offline` and `online` events. */
   browserOffline = $state(false)
   outage = $state('')
-  #hasConnected = false
+  connections = $state(0)
   #disconnectTimer?: ReturnType<typeof setTimeout>
   #keyTimer?: ReturnType<typeof setInterval>
   /** The latest retention cutoff of each channel that waits for its reload. */
@@ -176,8 +176,7 @@ export class Sync implements Listener {
     ws.presence.resend()
     ws.userCache.retry()
     // On later connections, the presence subscription reports whether the user's profile or role has changed.
-    if (!this.#hasConnected) void ws.userCache.refresh(ws.me.id)
-    this.#hasConnected = true
+    if (this.connections++ === 0) void ws.userCache.refresh(ws.me.id)
     ws.threads.invalidate()
     ws.emoji.invalidate()
     ws.apps.invalidate()
@@ -196,6 +195,7 @@ export class Sync implements Listener {
     const { ws } = this
     ws.feeds.onEvent(e)
     ws.files.onEvent(e)
+    ws.notices.onEvent(e)
     if (isMessageChange(e)) return this.#message(e, replayed)
     switch (e.type) {
       case 'channel':
@@ -220,7 +220,7 @@ export class Sync implements Listener {
       case 'thread_status':
         return ws.timelines.setStatus(e.channel_id, e.thread_root, e.user_id, e.status)
       case 'typing':
-        return ws.timelines.onTyping(e.channel_id, e.user_id)
+        return ws.timelines.onTyping(tailId(e.channel_id, e.thread_root ?? ''), e.user_id)
       case 'presence':
         return ws.userCache.presence(e.status, e.user_id)
       case 'presence_batch':
@@ -262,7 +262,7 @@ export class Sync implements Listener {
     const m = ws.messages.intern(e.message)
     const mention = m.mentionsMe && !m.broadcastOf
     if (c.live && (c.direct || mention)) this.#keep(e)
-    ws.timelines.onMessage(m)
+    ws.timelines.onMessage(m, replayed)
     if (!m.threadRoot) c.lastActivity = Math.max(c.lastActivity, m.time)
     ws.channelList.markDirty(c)
     if (!m.incoming || m.imported || m.deleted) return

@@ -39,6 +39,11 @@ export class Threads {
     return this.#all.get(rootId)
   }
 
+  /** Returns a thread's read position, including a mark that the server has not acknowledged. */
+  lastReadSeq(rootId: string): number {
+    return this.#reading.get(rootId) ?? this.get(rootId)?.last_read_seq ?? 0
+  }
+
   apply(s: WireThreadState): void {
     if (s.last_read_seq < (this.#reading.get(s.thread_root) ?? 0)) return
     this.#all.set(s.thread_root, s)
@@ -87,7 +92,7 @@ export class Threads {
   /** Advances the local read position and reports whether it changed. `settle` must follow once it has been sent. */
   mark(t: { rootId: string; atEnd: boolean; sent: readonly (Message & { seq: number })[] }, seq: number): boolean {
     const was = this.get(t.rootId)
-    if (seq <= (this.#reading.get(t.rootId) ?? was?.last_read_seq ?? 0)) return false
+    if (seq <= this.lastReadSeq(t.rootId)) return false
     this.#reading.set(t.rootId, seq)
     if (!was || !t.atEnd) return true
     const left = t.sent.filter((m) => m.seq > seq && !m.mine && !m.deleted)

@@ -4,7 +4,7 @@ import type { Attachments } from './file-types'
 import type { MessageModel } from './message.svelte'
 import type { UserModel } from './user.svelte'
 import { toApiError } from './problem'
-import type { Message, ChannelTimeline, PostOptions, Thread, User } from './types'
+import type { Message, ChannelTimeline, PostOptions, ScrollPosition, Thread, User } from './types'
 
 /** A contiguous range of messages, oldest first, and whether more exist before and after it. */
 export interface MessageRange<M = MessageModel> {
@@ -13,14 +13,19 @@ export interface MessageRange<M = MessageModel> {
   after: boolean
 }
 
+/** The ID of the message that a range ends before, starts after or surrounds. The default is the newest range. */
+export interface Position {
+  before?: string
+  after?: string
+  around?: string
+  /** Like `around`, but for the seq of a reply. */
+  aroundSeq?: number
+}
+
 /** The workspace operations that a timeline depends on. */
 export interface Source {
   /** Loads the messages before, after or around a message. By default, it loads the newest. */
-  load(
-    t: TimelineModel,
-    place: { before?: string; after?: string; around?: string },
-    limit: number,
-  ): Promise<MessageRange>
+  load(t: TimelineModel, place: Position, limit: number): Promise<MessageRange>
   /**
    * Returns a promise while unread counts are loading. Opening at the end before then would mark everything as read.
    */
@@ -29,8 +34,8 @@ export interface Source {
   tail(t: TimelineModel): Promise<MessageRange | undefined>
   /** Loads a thread's root message. */
   loadRoot(t: TimelineModel): void
-  /** Returns the seq of a thread's last read reply, or undefined if it has no unread replies. */
-  lastReadReply(t: TimelineModel): number | undefined
+  /** Returns the seq of a thread's last read reply, and whether the server counts later replies as unread. */
+  lastReadReply(t: TimelineModel): { seq: number; hasUnread: boolean }
   pending(t: TimelineModel): readonly MessageModel[]
   send(t: TimelineModel, text: string, options: PostOptions): void
   sendTyping(t: TimelineModel): void
@@ -76,6 +81,14 @@ export class TimelineModel implements ChannelTimeline, Thread {
   #refreshing = false
   #draft = $state('')
   atBottom = true
+  watched = true
+  position?: ScrollPosition
+  holdAt = ''
+  /** The ID of the first message from another user since the timeline was opened. */
+  #firstArrival = ''
+  #replaying = false
+  /** True once the window has moved past messages that it never held. */
+  #jumped = false
   /** The ID of the last message before the user joined, if they have read nothing since. Empty if unknown. */
   #joinedAfter = ''
   /** The latest messages from the stream, which an in-flight history page may not include. */
@@ -135,15 +148,22 @@ export class TimelineModel implements ChannelTimeline, Thread {
   }
 
   /**
-   * Positions the window at the first unread message, or else at the end. Messages already in memory are available
-   * synchronously, before the first await.
+   * Positions the window where the user left it, or at the first unread message, or else at the end. Messages already
+   * in memory are available synchronously, before the first await.
    */
   async open(): Promise<void> {
-    this.atBottom = true
-    this.keepUnread = false
+    const { position } = this
+    this.atBottom = !position
+    this.keepUnread = this.#jumped = false
+    this.holdAt = this.#firstArrival = ''
     this.source.loadRoot(this)
     const countsReady = this.source.countsReady(this)
-    if (!countsReady && this.#loaded && !this.stale && this.atEnd && this.#findUnread()) return this.#fill()
+    if (!countsReady && this.#sent.some((m) => m.id === position?.messageId)) {
+      this.#findUnread()
+      return this.retry()
+    }
+    if (!countsReady && !position && this.#loaded && !this.stale && this.atEnd && this.#findUnread())
+      return this.#fill()
     // Clear the window, because the list picks its scroll position as soon as it has messages.
     this.#sent = []
     this.#loaded = false
@@ -155,6 +175,12 @@ export class TimelineModel implements ChannelTimeline, Thread {
     await countsReady
     if (generation !== this.#generation) return
     if (this.channel.noAccess) return this.clear()
+    if (position) {
+      const found = await this.source.load(this, { around: position.messageId }, pageSize).catch(() => undefined)
+      if (generation !== this.#generation) return
+      if (found) return this.#show(found, false)
+      this.position = undefined
+    }
     if (!this.channel.isMember) return this.reload().then(() => this.#fill())
     const tail = await this.source.tail(this).catch(() => undefined)
     if (generation !== this.#generation) return
@@ -186,16 +212,23 @@ export class TimelineModel implements ChannelTimeline, Thread {
   /** Reports whether a range starts before the first unread message. */
   #reaches(s: MessageRange): boolean {
     const { unread, lastRead } = this.channel
-    if (this.rootId !== '' || unread === 0 || !s.before) return true
+    if (!s.before) return true
+    if (this.rootId) {
+      const read = this.source.lastReadReply(this)
+      return !read.hasUnread || (s.messages[0]?.seq ?? 0) <= read.seq + 1
+    }
+    if (unread === 0) return true
     return lastRead ? (s.messages[0]?.id ?? '') <= lastRead : countable(s).length > unread
   }
 
   /** Moves the window to the read position if there are unread messages. Returns false to open at the end instead. */
   async #toUnread(): Promise<boolean> {
     const { unread, lastRead } = this.channel
-    if (this.rootId || unread === 0) return false
+    const read = this.source.lastReadReply(this)
+    if (this.rootId ? !read.hasUnread : unread === 0) return false
     const expired = (err: unknown) => (isNotFound(err) ? this.#countBack(unread) : Promise.reject(err))
-    return (lastRead ? this.#toReadPosition(lastRead, unread).catch(expired) : this.#countBack(unread)).then(
+    const inChannel = () => (lastRead ? this.#toReadPosition(lastRead, unread).catch(expired) : this.#countBack(unread))
+    return (this.rootId ? this.#move({ aroundSeq: read.seq + 1 }) : inChannel()).then(
       () => true,
       (err) => {
         if (this.provisional) this.#fail(err)
@@ -252,9 +285,8 @@ export class TimelineModel implements ChannelTimeline, Thread {
     const lastRead = this.channel.lastRead || this.#joinedAfter
     this.firstUnread = ''
     if (this.rootId) {
-      const read = this.source.lastReadReply(this) ?? Infinity
-      this.firstUnread = this.#sent.find((m) => m.seq > read && m.incoming && !m.deleted)?.id ?? ''
-      return true
+      this.firstUnread = this.#sent.find((m) => this.#isUnread(m))?.id ?? ''
+      return this.#reaches({ messages: this.#sent, before: !this.atStart, after: !this.atEnd })
     }
     if (unread === 0) return true
     const others = this.#sent.filter((m) => m.incoming && !m.deleted && m.id > lastRead)
@@ -283,14 +315,19 @@ export class TimelineModel implements ChannelTimeline, Thread {
   }
 
   /** Moves the window to a message. */
-  async around(messageId: string): Promise<void> {
+  around(messageId: string): Promise<void> {
+    return this.#move({ around: messageId })
+  }
+
+  async #move(place: Position): Promise<void> {
     const generation = ++this.#generation
-    const found = await this.source.load(this, { around: messageId }, pageSize)
+    const found = await this.source.load(this, place, pageSize)
     if (generation === this.#generation) this.#show(found, false)
   }
 
   async toEnd(): Promise<void> {
     this.atBottom = true
+    this.holdAt = ''
     if (this.atEnd || this.provisional) return
     const generation = ++this.#generation
     const tail = await this.source.tail(this).catch(() => undefined)
@@ -352,6 +389,7 @@ export class TimelineModel implements ChannelTimeline, Thread {
     const [from, to] = [page[0]?.seq ?? 0, page.at(-1)?.seq ?? 0]
     const touches = join && this.#sent.some((m) => m.seq === from - 1) // the window adjoins or overlaps the page
     // If the history starts with this page, earlier messages in the window have expired.
+    this.#jumped ||= join && this.#loaded && !touches && s.before && from > (this.#sent.at(-1)?.seq ?? from)
     const before = touches && s.before ? this.#sent.filter((m) => m.seq < from) : []
     const all = [...before, ...page, ...(touches ? this.#sent.filter((m) => m.seq > to) : [])]
     this.#sent = all.slice(-capacity(all))
@@ -374,11 +412,25 @@ export class TimelineModel implements ChannelTimeline, Thread {
   }
 
   /** Handles a new message from the stream. */
-  onMessage(m: MessageModel): void {
+  onMessage(m: MessageModel, replayed = false): void {
+    if (m.incoming && !m.deleted) this.#onArrival(m, replayed)
     this.#recent = [...this.#recent.slice(1 - recentMax), m]
     if (this.#loaded) this.#append(m)
     else this.#extendFallback(m)
     if (this.stale || this.provisional) this.retry()
+  }
+
+  /** Moves the "New" divider to the first of the messages that arrive while the user is away or disconnected. */
+  #onArrival(m: MessageModel, replayed: boolean): void {
+    if (!this.#loaded || m.seq <= (this.#sent.at(-1)?.seq ?? 0)) return
+    const continues = replayed && this.#replaying
+    this.#replaying = replayed
+    this.#firstArrival ||= m.id
+    if (continues || !this.atEnd) return
+    const first = this.#sent.find((other) => this.#isUnread(other))
+    if (!replayed && this.watched) {
+      if (!first) this.holdAt = ''
+    } else if (!this.keepUnread) this.holdAt = this.firstUnread = (first ?? m).id
   }
 
   #append(m: MessageModel): void {
@@ -481,12 +533,13 @@ export class TimelineModel implements ChannelTimeline, Thread {
     this.nonMembers = []
     this.root = this.problem = undefined
     this.#loaded = this.loading = this.stale = false
+    this.position = undefined
   }
 
   /** Moves the "New" divider to the read position and keeps the messages after it unread. */
   onMarkedUnread(): void {
     this.keepUnread = true
-    this.#joinedAfter = ''
+    this.#joinedAfter = this.holdAt = ''
     this.#findUnread()
   }
 
@@ -498,6 +551,44 @@ export class TimelineModel implements ChannelTimeline, Thread {
 
   typing(): void {
     this.source.sendTyping(this)
+  }
+
+  #isUnread(m: MessageModel): boolean {
+    if (!m.incoming || m.deleted || m.imported || !this.channel.isMember) return false
+    const arrived = this.#firstArrival !== '' && m.id >= this.#firstArrival
+    if (this.rootId) {
+      const read = this.source.lastReadReply(this)
+      return m.seq > read.seq && (read.hasUnread || arrived)
+    }
+    const { lastRead, unread } = this.channel
+    if (lastRead) return m.id > lastRead && (unread > 0 || arrived)
+    return arrived || (this.firstUnread !== '' && m.id >= this.firstUnread)
+  }
+
+  get nextUnread(): string {
+    return this.#sent.find((m) => this.#isUnread(m))?.id ?? ''
+  }
+
+  hasUnreadBefore(messageId: string): boolean {
+    const [first, next] = [this.#sent[0], this.nextUnread]
+    if (next !== '' && next < messageId) return true
+    if (!first || this.atStart || !this.channel.isMember) return false
+    if (this.rootId) {
+      const read = this.source.lastReadReply(this)
+      return first.seq > read.seq + 1 && (read.hasUnread || this.#jumped)
+    }
+    const { lastRead, unread } = this.channel
+    if (first.id <= (lastRead || this.#joinedAfter)) return false
+    return this.#jumped || unread > (this.atEnd ? this.#sent.filter((m) => this.#isUnread(m)).length : 0)
+  }
+
+  markSeen(firstId: string, lastId: string): void {
+    if (!this.hasUnreadBefore(firstId)) this.markRead(lastId)
+  }
+
+  toUnread(): Promise<void> {
+    this.position = undefined
+    return this.open()
   }
 
   markRead(messageId: string): void {

@@ -4,21 +4,22 @@ import type { ChannelModel } from './channel.svelte'
 import type { Channels } from './channels.svelte'
 import type { DraftSync } from './draft-sync'
 import type { Drafts } from './drafts'
-import { loadHistory, loadReplies, type Position } from './history'
+import { loadHistory, loadReplies } from './history'
 import type { Lookup } from './lookup'
 import type { MessageModel } from './message.svelte'
 import type { Messages } from './messages'
 import type { Outbox } from './outbox.svelte'
 import type { Stream } from './stream'
 import type { Threads } from './threads.svelte'
-import type { PostOptions, Workspace } from './types'
+import type { PostOptions, ScrollPosition, Workspace } from './types'
 import type { Uploads } from './uploads.svelte'
 import type { UserModel } from './user.svelte'
-import { TimelineModel, type Source, type MessageRange } from './timeline.svelte'
+import { TimelineModel, type Source, type MessageRange, type Position } from './timeline.svelte'
 import type { UserCache } from './users.svelte'
 
 /** The number of timelines kept in memory, so that returning to one restores it immediately. */
 const maxTimelines = 12
+const positionsMax = 200
 const typingTimeoutMs = 5_000
 const typingIntervalMs = 3_000
 const statusTimeoutMs = 120_000
@@ -33,7 +34,7 @@ interface Deps extends Pick<Workspace, 'me' | 'openDirect'> {
   readonly messages: Pick<Messages, 'get' | 'fetch' | 'load'>
   readonly outbox: Pick<Outbox, 'add' | 'items'>
   readonly stream: Pick<Stream, 'rev' | 'send'>
-  readonly threads: Pick<Threads, 'get'>
+  readonly threads: Pick<Threads, 'get' | 'lastReadSeq'>
   readonly uploads: Pick<Uploads, 'of'>
   readonly userCache: Pick<UserCache, 'get'>
   readonly readState: { countsReady(): Promise<void> | undefined; mark(t: TimelineModel, messageId: string): void }
@@ -42,6 +43,8 @@ interface Deps extends Pick<Workspace, 'me' | 'openDirect'> {
 /** An LRU cache of open and recently opened timelines. */
 export class Timelines implements Source {
   #open = new Map<string, TimelineModel>()
+  /** The scroll positions of evicted timelines. */
+  #positions = new Map<string, ScrollPosition>()
   #typing = $state.raw<ReadonlyMap<string, readonly UserModel[]>>(new Map())
   #typingTimers = new Map<string, ReturnType<typeof setTimeout>>()
   #typingSentAt = 0
@@ -60,9 +63,18 @@ export class Timelines implements Source {
       this.#open.get(id) ?? new TimelineModel(this, channel, rootId, this.ws.drafts.get(id), this.ws.uploads.of(id))
     this.#open.delete(id)
     this.#open.set(id, room)
-    if (this.#open.size > maxTimelines) this.#open.delete(this.#open.keys().next().value ?? '')
+    room.position ??= this.#positions.get(id)
+    this.#positions.delete(id)
+    if (this.#open.size > maxTimelines) this.#evict(this.#open.keys().next().value ?? '')
     this.ws.cache.touch(channel.id)
     return room
+  }
+
+  #evict(id: string): void {
+    const position = this.#open.get(id)?.position
+    this.#open.delete(id)
+    if (position) this.#positions.set(id, position)
+    if (this.#positions.size > positionsMax) this.#positions.delete(this.#positions.keys().next().value ?? '')
   }
 
   loadRoot(t: TimelineModel): void {
@@ -86,9 +98,8 @@ export class Timelines implements Source {
     return this.ws.messages.load(channelId, read, (m, model) => m && model(m)).catch(() => undefined)
   }
 
-  lastReadReply(t: TimelineModel): number | undefined {
-    const state = this.ws.threads.get(t.rootId)
-    return state?.unread_count ? state.last_read_seq : undefined
+  lastReadReply({ rootId }: TimelineModel): { seq: number; hasUnread: boolean } {
+    return { seq: this.ws.threads.lastReadSeq(rootId), hasUnread: !!this.ws.threads.get(rootId)?.unread_count }
   }
 
   get all(): TimelineModel[] {
@@ -101,9 +112,9 @@ export class Timelines implements Source {
   }
 
   /** Handles a message from the stream. */
-  onMessage(m: MessageModel): void {
-    this.get(m.channelId, m.threadRoot)?.onMessage(m)
-    this.#clearTyping(m.channelId, m.author.id)
+  onMessage(m: MessageModel, replayed: boolean): void {
+    this.get(m.channelId, m.threadRoot)?.onMessage(m, replayed)
+    this.#clearTyping(tailId(m.channelId, m.threadRoot), m.author.id)
     if (this.#statuses.length) this.setStatus(m.channelId, m.threadRoot, m.author.id, '')
   }
 
@@ -167,33 +178,33 @@ export class Timelines implements Source {
     const now = Date.now()
     if (now - this.#typingSentAt < typingIntervalMs) return
     this.#typingSentAt = now
-    this.ws.stream.send({ type: 'typing_start', channel_id: t.channel.id })
+    this.ws.stream.send({ type: 'typing_start', channel_id: t.channel.id, thread_root: t.rootId || undefined })
   }
 
   typists(t: TimelineModel): readonly UserModel[] {
-    return t.rootId ? [] : (this.#typing.get(t.channel.id) ?? [])
+    return this.#typing.get(tailId(t.channel.id, t.rootId)) ?? []
   }
 
-  onTyping(channelId: string, userId: string): void {
+  onTyping(timelineId: string, userId: string): void {
     const user = this.ws.userCache.get(userId)
-    if (user === this.ws.me || !this.get(channelId)) return
-    const key = `${channelId}/${userId}`
+    if (user === this.ws.me || !this.#open.has(timelineId)) return
+    const key = `${timelineId}/${userId}`
     clearTimeout(this.#typingTimers.get(key))
     this.#typingTimers.set(
       key,
-      setTimeout(() => this.#clearTyping(channelId, userId), typingTimeoutMs),
+      setTimeout(() => this.#clearTyping(timelineId, userId), typingTimeoutMs),
     )
-    const existing = this.#typing.get(channelId) ?? []
-    if (!existing.includes(user)) this.#typing = new Map(this.#typing).set(channelId, [...existing, user])
+    const existing = this.#typing.get(timelineId) ?? []
+    if (!existing.includes(user)) this.#typing = new Map(this.#typing).set(timelineId, [...existing, user])
   }
 
-  #clearTyping(channelId: string, userId: string): void {
-    const key = `${channelId}/${userId}`
+  #clearTyping(timelineId: string, userId: string): void {
+    const key = `${timelineId}/${userId}`
     if (!this.#typingTimers.has(key)) return
     clearTimeout(this.#typingTimers.get(key))
     this.#typingTimers.delete(key)
-    const rest = (this.#typing.get(channelId) ?? []).filter((p) => p.id !== userId)
-    this.#typing = new Map(this.#typing).set(channelId, rest)
+    const rest = (this.#typing.get(timelineId) ?? []).filter((p) => p.id !== userId)
+    this.#typing = new Map(this.#typing).set(timelineId, rest)
   }
 
   status(t: TimelineModel): string {

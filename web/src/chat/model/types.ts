@@ -4,7 +4,7 @@
  * All properties are reactive: read them in markup or in `$derived`, without subscribing. Async methods reject with a
  * `Problem`, whose `message` can be shown to the user.
  *
- * The model never marks messages as read on its own. The UI calls `markRead` when the user has seen them.
+ * The model never marks messages as read on its own. The UI calls `markSeen` when the user has seen them.
  */
 import type { Apps } from './app-types'
 import type { CustomEmojiTable } from './emoji-types'
@@ -121,6 +121,10 @@ export interface Workspace {
   readonly lookup?: {
     /** Returns the active users whom a text mentions but who are not in the channel. */
     nonMembers(channelId: string, text: string): Promise<User[]>
+    /** Reports whether a name is that of a cached user or group. */
+    isName(name: string): boolean
+    /** Returns those of up to 200 user IDs that belong to a channel's members. */
+    membersAmong(channelId: string, ids: readonly string[]): Promise<Set<string>>
   }
   /** Missing in the demo. */
   readonly groups?: {
@@ -177,8 +181,8 @@ export interface Workspace {
   users(options?: { query?: string; cursor?: string }): Promise<Page<User>>
   /** Lists the active users by name. Each word of the query must be part of a user's name or title. */
   directory(query: string, cursor?: string): Promise<Page<User>>
-  /** Lists a channel's members by name. */
-  members(channelId: string, cursor?: string): Promise<Page<User>>
+  /** Lists a channel's members by name. The query works as in `directory`. */
+  members(channelId: string, cursor?: string, query?: string): Promise<Page<User>>
 
   createChannel(channel: { name: string; topic?: string; private?: boolean }): Promise<Channel>
   join(channelId: string): Promise<Channel>
@@ -189,6 +193,8 @@ export interface Workspace {
   /** Mutes or unmutes a channel on all devices. A muted channel has no badge or notifications. */
   mute(channelId: string, muted: boolean): Promise<void>
   updateChannel(channelId: string, change: Partial<ChannelSettings>): Promise<void>
+  /** Loads a channel's description, or replaces it with `text`. No event reports a change by another user. */
+  describe(channelId: string, text?: string): Promise<void>
   /** Marks a channel as read up to a message, or else up to its latest one. */
   markRead(channelId: string, messageId?: string): Promise<void>
   /** Marks all channels, threads and mentions as read. */
@@ -210,6 +216,15 @@ export interface Workspace {
    * function that unsubscribes.
    */
   onNotice(listener: (notice: Notice) => void): () => void
+  /** Missing in the demo. */
+  readonly notices?: {
+    /** Changes whenever the result of `isObsolete` may have. */
+    readonly version: number
+    /** Reports whether a message is known to be read or deleted. */
+    isObsolete(message: Pick<Message, 'id' | 'channelId' | 'threadRoot'>): boolean
+  }
+  /** Counts the connections to the server, including those that replace another without a change of `status`. */
+  readonly connections?: number
 }
 
 /** Sends a session's requests, with retries and failover. */
@@ -331,6 +346,10 @@ export interface Preferences {
   readonly enterSends: boolean
   /** Whether a message that notifies the user also plays a sound. */
   readonly sound?: boolean
+  /** If true, the composer does not show formatting. */
+  readonly plainText?: boolean
+  /** The default skin tone of emoji, from 2 to 6. */
+  readonly skinTone?: number
   /** The IDs of the sidebar's sections that list the most recently active conversation first. */
   readonly sortByActivity?: readonly string[]
   /** Set by earlier clients. It applies to browsers in which the user has not turned notifications on or off. */
@@ -443,6 +462,8 @@ export interface Channel extends ChannelInfo {
   readonly bookmarksVersion?: number
   /** Whether the channel has an unsent draft. */
   readonly hasDraft: boolean
+  /** What the channel is for. It is undefined until `Workspace.describe` has loaded it. */
+  readonly description?: string
   /** The time of the last message in Unix ms, or 0 if unknown. */
   readonly lastActivity: number
 }
@@ -565,6 +586,17 @@ export interface Timeline {
 
   /** Set to false while the user is scrolled up, so that new messages do not evict the ones being read. */
   atBottom: boolean
+  /** Set to false while the user cannot see the timeline. Messages that arrive then get the "New" divider. */
+  watched: boolean
+  /** Where the user has scrolled to, or undefined at the end. The timeline opens there again. */
+  position?: ScrollPosition
+  /** The ID of a message that following new ones must not scroll out of view, or ''. Scrolling by the user clears it. */
+  holdAt: string
+  /** The ID of the first unread one of `items`, or ''. */
+  readonly nextUnread: string
+  hasUnreadBefore(messageId: string): boolean
+  /** Moves the window to the first unread message. */
+  toUnread(): Promise<void>
 
   /** Queues a message and shows it immediately as `sending`. `broadcast` also sends a reply to the channel. */
   post(text: string, options?: PostOptions): void
@@ -578,8 +610,16 @@ export interface Timeline {
   /** The unsent text. It persists across reloads, and is synchronized with the user's other devices. */
   draft: string
   readonly attachments: Attachments
-  /** Marks everything up to this message as read. The read position only moves forward. */
+  /** Marks a range of messages that are on the screen as read, unless an earlier message is unread. */
+  markSeen(firstId: string, lastId: string): void
+  /** Marks everything up to this message as read, because the user has chosen to skip to it. */
   markRead(messageId: string): void
+}
+
+/** The top visible message, and the distance in pixels from the top of the list to its own. */
+export interface ScrollPosition {
+  readonly messageId: string
+  readonly offset: number
 }
 
 export interface PostOptions {
@@ -641,14 +681,20 @@ export interface FindOptions {
   readonly kinds?: readonly ('channel' | 'person')[]
   /** Ranks the members of this channel first. */
   readonly channelId?: string
+  /** The IDs of the users who rank before all others, best first. */
+  readonly preferred?: readonly string[]
   /** Searches only the cache, so that results arrive before the next keystroke. */
   readonly known?: boolean
+  /** Waits longer for the server, for a caller that already shows the cached results. */
+  readonly patient?: boolean
 }
 
 export interface Found {
   /** Never includes direct conversations. */
   readonly channels: readonly ChannelInfo[]
   readonly users: readonly User[]
+  /** The IDs of those users who are known not to be in the channel of the options. */
+  readonly nonMembers?: readonly string[]
 }
 
 export interface Device {

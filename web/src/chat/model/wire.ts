@@ -289,7 +289,7 @@ export type Change =
   | { type: 'user_updated'; user: WireUser }
   | ({ type: 'read_state' } & WireReadState)
   | { type: 'thread_status'; channel_id: string; thread_root: string; user_id: string; status: string }
-  | { type: 'typing'; channel_id: string; user_id: string }
+  | { type: 'typing'; channel_id: string; user_id: string; thread_root?: string }
   | { type: 'presence'; user_id?: string; status: 'online' | 'away' | 'offline' | 'unknown' }
   /** The retention period has removed the channel's messages from before `before_ts`. */
   | { type: 'messages_expired'; channel_id: string; rev: number; before_ts: string }

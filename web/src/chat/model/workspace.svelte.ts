@@ -15,7 +15,7 @@ import { FilesModel } from './files'
 import { Inbox } from './inbox.svelte'
 import { Lookup } from './lookup'
 import { Messages } from './messages'
-import { Notices } from './notices'
+import { Notices } from './notices.svelte'
 import { NotificationsModel, settingsMaxAgeMs } from './notifications.svelte'
 import { Outbox } from './outbox.svelte'
 import { channelPath } from './paths'
@@ -126,6 +126,9 @@ export class WorkspaceModel implements T.Workspace {
   }
   get status() {
     return this.sync.status
+  }
+  get connections() {
+    return this.sync.connections
   }
   get outage() {
     return this.sync.outage
@@ -266,7 +269,7 @@ export class WorkspaceModel implements T.Workspace {
     const room = this.timelines.getOrCreate(channel)
     if (channel.noAccess) return { room, messageId: '' }
     if ('unread' in place) {
-      await room.open()
+      await room.toUnread()
       return { room, messageId: room.firstUnread || (room.sent.at(-1)?.id ?? '') }
     }
     if ('date' in place) {
@@ -324,8 +327,8 @@ export class WorkspaceModel implements T.Workspace {
     return this.lookup.sortedUsers('/api/v1/users/directory', { q, after })
   }
 
-  members(channelId: string, after?: string): Promise<T.Page<T.User>> {
-    return this.lookup.sortedUsers(`${channelPath(channelId)}/users`, { after, limit: 100 })
+  members(channelId: string, after?: string, query?: string): Promise<T.Page<T.User>> {
+    return this.lookup.members(channelId, query, after)
   }
 
   pins(channelId: string): T.Feed<T.Entry> {
@@ -366,6 +369,16 @@ export class WorkspaceModel implements T.Workspace {
 
   async updateChannel(channelId: string, change: Partial<T.ChannelSettings>): Promise<void> {
     await this.channelList.request('PATCH', channelPath(channelId), change)
+  }
+
+  async describe(channelId: string, text?: string): Promise<void> {
+    const request = text === undefined ? { query: { purpose: true } } : { body: { purpose: text } }
+    const got = await this.api.call<{ purpose?: string }>(
+      request.body ? 'PATCH' : 'GET',
+      channelPath(channelId),
+      request,
+    )
+    this.channelList.getOrPlaceholder(channelId).description = got.purpose ?? ''
   }
 
   unreadMessages(channelId: string): T.Feed<T.Entry> {

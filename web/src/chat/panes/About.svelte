@@ -1,9 +1,11 @@
 <script lang="ts">
   import { UserMinus, UserPlus } from 'lucide'
+  import { onMount } from 'svelte'
   import Button from '../../ui/Button.svelte'
   import Field from '../../ui/Field.svelte'
   import Progress from '../../ui/Progress.svelte'
   import { toastOnError, toast } from '../../ui/toasts.svelte'
+  import { loadOnChange } from '../admin/resource.svelte'
   import Avatar from '../Avatar.svelte'
   import RetentionNote from '../channel/RetentionNote.svelte'
   import Topic from '../channel/Topic.svelte'
@@ -12,6 +14,7 @@
   import type { Channel, User, Workspace } from '../model/types'
   import RoleTag from '../people/RoleTag.svelte'
   import StatusEmoji from '../people/StatusEmoji.svelte'
+  import { s } from '../sidebar/strings'
   import { t } from '../t'
   import { dayName } from '../time'
   import ChannelActions from './ChannelActions.svelte'
@@ -26,30 +29,40 @@
   let next = $state<string>()
   let loading = $state(true)
   let problem = $state('')
+  let memberQuery = $state('')
+  let requestId = 0
   let inviteQuery = $state('')
   let found = $state.raw<readonly User[]>([])
 
   async function load(cursor?: string) {
+    const request = ++requestId
     loading = true
     problem = ''
     try {
-      const page = await workspace.members(channel.id, cursor)
+      const page = await workspace.members(channel.id, cursor, memberQuery.trim().replace(/^[@＠]/, ''))
+      if (request !== requestId) return
       members = cursor ? [...members, ...page.items] : page.items
       next = page.next
     } catch (err) {
-      problem = err instanceof Error ? err.message : String(err)
+      if (request === requestId) problem = err instanceof Error ? err.message : String(err)
     } finally {
-      loading = false
+      if (request === requestId) loading = false
     }
   }
 
-  void load()
+  const memberCount = $derived(channel.memberCount)
+  loadOnChange(() => [memberQuery, memberCount], load)
+  onMount(() => void (channel.direct || workspace.describe(channel.id).catch(() => undefined)))
 
   async function findUsers(query: string) {
-    const { users } = query.trim() ? await workspace.find(query.trim(), { kinds: ['person'], limit: 6 }) : { users: [] }
+    const { users } = query.trim()
+      ? await workspace.find(query.trim(), { kinds: ['person'], limit: 50, patient: true })
+      : { users: [] }
+    const ids = users.map((user) => user.id)
+    const joined = (await workspace.lookup?.membersAmong(channel.id, ids)) ?? new Set(members.map((m) => m.id))
     // Only admins choose a guest's channels.
-    const addable = users.filter((user) => workspace.me.admin || !user.guest)
-    if (query === inviteQuery) found = addable.filter((user) => !members.some((m) => m.id === user.id))
+    const addable = users.filter((user) => !joined.has(user.id) && (workspace.me.admin || !user.guest))
+    if (query === inviteQuery) found = addable.slice(0, 6)
   }
 
   $effect(() => {
@@ -83,6 +96,7 @@
         {#key channel.topic}<TopicAuthor {workspace} channelId={channel.id} />{/key}
       </div>
     {/if}
+    {#if channel.description}<p class="topic" dir="auto"><Topic text={channel.description} /></p>{/if}
     <p class="quiet">
       {channel.direct ? t.directAbout : channel.private ? t.privateAbout : t.publicAbout}
       {#if channel.default}{t.defaultChannelHint}{/if}
@@ -111,6 +125,10 @@
     {/if}
 
     <h2>{t.memberCount(channel.memberCount)}</h2>
+    {#if memberQuery || channel.memberCount > 10}
+      <Field label={s.findMembers} type="search" maxlength={80} bind:value={memberQuery} />
+      {#if members.length === 0 && !loading && !problem}<p class="quiet">{t.noUsersFound}</p>{/if}
+    {/if}
     {#if problem}<p class="bad" role="alert">{problem}</p>{/if}
     <ul>
       {#each members as user (user.id)}

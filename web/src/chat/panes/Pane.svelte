@@ -6,6 +6,7 @@
   import BackButton from '../BackButton.svelte'
   import { isComposing } from '../keyboard'
   import { getNavigation } from '../navigation.svelte'
+  import Resizer from '../Resizer.svelte'
   import { t } from '../t'
 
   /** The side pane next to the messages. On a phone, it replaces them. */
@@ -45,6 +46,7 @@
     {#if !nav.phone}<Button kind="plain" icon={X} label={t.closePane} onclick={() => nav.closePane()} />{/if}
   </header>
   {@render children()}
+  {#if nav.wide}<Resizer property="--pane" label={t.resizePane} edge="start" min={320} max={900} />{/if}
 </svelte:element>
 
 <style>

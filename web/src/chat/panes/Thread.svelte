@@ -32,15 +32,19 @@
   let composer = $state<Composer>()
   let target = $state.raw<{ messageId: string; visit: number }>()
   let visit = 0
+  let seeking = $state(false)
 
   /** Scrolls to a reply, loading it first if it is outside the window. */
   async function show(messageId: string) {
-    const landing = await workspace.jump(channelId, { messageId, threadRoot: rootId })
+    seeking = true
+    const landing = await workspace.jump(channelId, { messageId, threadRoot: rootId }).finally(() => (seeking = false))
     target = { messageId: landing.thread?.replyId ?? messageId, visit: ++visit }
   }
 
+  let resumes = nav.returned && !!thread.position
   $effect(() => {
-    if (replyId) untrack(() => toastOnError(show(replyId)))
+    if (replyId && !resumes) untrack(() => toastOnError(show(replyId)))
+    resumes = false
   })
 
   const { root, channel } = $derived(thread)
@@ -72,6 +76,7 @@
     firstUnread={thread.firstUnread}
     unread={root?.newReplies}
     {target}
+    {seeking}
     inThread
     onleave={() => composer?.focus()}
   >

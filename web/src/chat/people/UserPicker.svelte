@@ -43,7 +43,9 @@
   async function search(wanted: string) {
     searching = true
     for (const known of [true, false]) {
-      const result = await workspace.find(wanted, { kinds: ['person'], limit: 16, known }).catch(() => undefined)
+      const result = await workspace
+        .find(wanted, { kinds: ['person'], limit: 16, known, patient: true })
+        .catch(() => undefined)
       if (wanted !== text) return
       if (result) found = result.users
     }

@@ -16,7 +16,7 @@
   )
 
   function close() {
-    anchor.querySelector('button')?.focus()
+    anchor.querySelector<HTMLElement>('a, button')?.focus()
     onclose()
   }
 </script>

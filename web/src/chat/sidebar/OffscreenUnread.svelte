@@ -24,7 +24,7 @@
   function reveal(channel: Channel) {
     const row = rowOf(channel)
     row?.scrollIntoView({ block: 'center' })
-    row?.querySelector('button')?.focus()
+    row?.querySelector('a')?.focus()
   }
 </script>
 

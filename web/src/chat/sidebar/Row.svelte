@@ -1,6 +1,7 @@
 <script lang="ts">
   import type { Snippet } from 'svelte'
   import Badge from '../Badge.svelte'
+  import { inPage } from '../navigation.svelte'
 
   interface Props {
     /** The accessible name, including the unread state. */
@@ -11,30 +12,34 @@
     /** Tab stops at only one row of a list. The arrow keys reach the others. */
     tabStop?: boolean
     onfocusin?: () => void
+    /** Makes the row a link, which can open in another tab. */
+    href?: string
     onclick: () => void
     /** An icon, followed by the name. */
     children: Snippet
   }
 
-  let { label, current, unread, count = 0, tabStop = true, onfocusin, onclick, children }: Props = $props()
+  let { label, current, unread, count = 0, tabStop = true, onfocusin, href, onclick, children }: Props = $props()
 </script>
 
-<button
-  type="button"
-  class={['bare', { unread }]}
+<!-- svelte-ignore a11y_no_static_element_interactions -->
+<svelte:element
+  this={href ? 'a' : 'button'}
+  {href}
+  class={['row bare', { unread }]}
   aria-current={current ? 'page' : undefined}
   aria-label={label}
   tabindex={tabStop ? 0 : -1}
   data-row
   {onfocusin}
-  {onclick}
+  onclick={inPage(onclick)}
 >
   <span>{@render children()}</span>
   {#if count > 0}<Badge {count} />{/if}
-</button>
+</svelte:element>
 
 <style>
-  button,
+  .row,
   span {
     display: flex;
     align-items: center;
@@ -43,11 +48,13 @@
     min-width: 0;
   }
 
-  button {
+  .row {
     min-height: 1.9rem;
     padding: 0 var(--s2);
     border-radius: var(--round);
     color: var(--quiet);
+    text-decoration: none;
+    -webkit-touch-callout: none;
     /* Skip layout for off-screen rows, which have a known height. The list can have a thousand channels. */
     content-visibility: auto;
   }
@@ -57,27 +64,27 @@
     margin-inline: 2px;
   }
 
-  button:focus-visible {
+  .row:focus-visible {
     outline-offset: -2px;
   }
 
-  button:hover {
+  .row:hover {
     background: var(--hover);
   }
 
-  .unread {
+  .row.unread {
     color: var(--text);
     font-weight: var(--strong);
   }
 
-  button[aria-current] {
+  .row[aria-current] {
     --under: var(--selected);
     background: var(--selected);
     color: var(--text);
   }
 
   @media (pointer: coarse) {
-    button {
+    .row {
       min-height: 2.75rem;
     }
   }

@@ -91,6 +91,7 @@
           count={channel.muted ? 0 : channel.mentions}
           tabStop={channel === tabStop}
           onfocusin={() => (focusedId = channel.id)}
+          href={nav.href({ channelId: channel.id })}
           onclick={() => nav.openChannel(channel.id)}
         >
           <ChannelIcon {channel} size={16} />

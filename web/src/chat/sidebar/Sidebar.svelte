@@ -8,14 +8,17 @@
   import { markAllRead } from '../channels'
   import { focusRow } from '../focus'
   import { may, mayCreateChannels } from '../model/permissions'
+  import LoadFailed from '../LoadFailed.svelte'
   import { getNavigation } from '../navigation.svelte'
   import type { Workspace } from '../model/types'
   import { permissionText } from '../permission-strings'
   import { unsubscribe } from '../push'
+  import Resizer from '../Resizer.svelte'
+  import { keepScroll } from '../scroll'
   import Status from '../Status.svelte'
   import { t } from '../t'
   import AccountMenu from './AccountMenu.svelte'
-  import { contextMenu } from './context-menu'
+  import { contextMenu } from '../context-menu'
   import OffscreenUnread from './OffscreenUnread.svelte'
   import Row from './Row.svelte'
   import Section from './Section.svelte'
@@ -100,6 +103,7 @@
     class="lists"
     onkeydown={focusRow}
     bind:this={list}
+    {@attach keepScroll(`${workspace.id} sidebar`)}
     {@attach contextMenu('[data-channel], [data-section]', openMenu)}
   >
     <Views {workspace} />
@@ -134,16 +138,21 @@
   {#await import('../people/TimeZoneNotice.svelte') then { default: TimeZoneNotice }}
     <TimeZoneNotice {workspace} />
   {:catch}<!-- The notice appears after the next reload. -->{/await}
+  {#await import('./NotificationOffer.svelte') then { default: NotificationOffer }}
+    <NotificationOffer {workspace} />
+  {:catch}<!-- The offer appears after the next reload. -->{/await}
   <AccountMenu {workspace} />
+  {#if !nav.phone}<Resizer property="--sidebar" label={t.resizeSidebar} edge="end" min={200} max={480} />{/if}
   {#each anchor ? [anchor] : [] as opened (opened)}
     {#await import('./ItemMenu.svelte') then { default: ItemMenu }}
       <ItemMenu {workspace} anchor={opened} onclose={() => (anchor = undefined)} />
-    {/await}
+    {:catch}<LoadFailed onclose={() => (anchor = undefined)} />{/await}
   {/each}
 </section>
 
 <style>
   .side {
+    position: relative;
     --under: var(--side);
     display: flex;
     flex: 1;

@@ -19,7 +19,7 @@
   // The Drafts view must open offline, so it loads as soon as there is a draft.
   const preload = $derived(workspace.status === 'online' && workspace.draftList.length > 0)
   $effect(() => {
-    if (preload) viewInfo.drafts.load().catch(() => undefined)
+    if (preload) viewInfo.drafts.load?.().catch(() => undefined)
   })
 </script>
 

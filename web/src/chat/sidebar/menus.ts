@@ -116,5 +116,6 @@ function sortItem({ account, sections }: Workspace, id: string): MenuItem {
 /** Returns the focus to a row or heading that has lost it by moving. */
 async function refocus(selector: string): Promise<void> {
   await tick()
-  if (document.activeElement === document.body) document.querySelector<HTMLElement>(`${selector} button`)?.focus()
+  if (document.activeElement === document.body)
+    document.querySelector<HTMLElement>(`${selector} :is(a, button)`)?.focus()
 }

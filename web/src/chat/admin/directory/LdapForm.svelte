@@ -21,6 +21,7 @@
     type TextField,
   } from './api'
   import { d } from './strings'
+  import Unsaved from '../Unsaved.svelte'
 
   interface Props {
     workspace: Workspace
@@ -49,6 +50,12 @@
 
   const unchanged = (name: TextField) => texts[name].trim() === (stored[name]?.trim() ?? '')
   const keepsPassword = $derived(settings.configured && unchanged('url') && unchanged('ca') && unchanged('bind_dn'))
+  const changed = $derived(
+    password !== '' ||
+      !textFields.every(unchanged) ||
+      kind !== (stored.kind ?? 'openldap') ||
+      Number(interval) !== (stored.interval_seconds ?? defaultIntervalSeconds),
+  )
   const failed = $derived(steps?.find((step) => step.error))
   const fields: string[] = [...textFields, 'bind_password', 'interval_seconds']
   const errorOf = (name: string) => (problem?.field === name ? problem.message : undefined)
@@ -149,6 +156,7 @@
     <Button onclick={oncancel}>{t.cancel}</Button>
     {#if settings.configured}<Button kind="danger" onclick={onremove}>{d.remove}</Button>{/if}
   </div>
+  {#if changed}<Unsaved submit />{/if}
 </form>
 
 <style>

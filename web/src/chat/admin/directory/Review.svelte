@@ -56,7 +56,7 @@
     {#each findings as finding (finding)}
       <Notice kind="bad">
         <p>{r.stopped}</p>
-        <p dir="auto">{finding}</p>
+        <p class="finding" dir="auto">{finding}</p>
       </Notice>
     {/each}
     {#if doubts.length > 0}
@@ -110,6 +110,10 @@
 {/if}
 
 <style>
+  .finding::first-letter {
+    text-transform: uppercase;
+  }
+
   ul {
     margin: 0;
     padding: 0;

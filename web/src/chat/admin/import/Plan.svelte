@@ -22,6 +22,7 @@
   let changing = $state.raw<Match>()
 
   const busy = $derived(!!job.activity)
+  const takeOver = $derived(plan.channels.find((channel) => channel.replaces))
   const undecided = $derived(plan.people.filter((match) => match.blocking).length)
 
   const people = new Pager((cursor) => {
@@ -29,6 +30,8 @@
     const found = plan.people.filter((m) =>
       `${m.slack_name} ${m.display_name} ${m.email}`.toLowerCase().includes(wanted),
     )
+    // The people who need a decision come first.
+    found.sort((a, b) => Number(!!b.blocking) - Number(!!a.blocking) || a.slack_name.localeCompare(b.slack_name))
     const rows = found.map((match) => ({ id: match.slack_id, match }))
     return Promise.resolve(pageOf(rows, cursor))
   })
@@ -46,6 +49,40 @@
   }
 </script>
 
+<Section>
+  {#if takeOver?.replaces}<Notice>{i.takesOver(takeOver.replaces, takeOver.channel, takeOver.members)}</Notice>{/if}
+  {#if plan.partial}
+    <Notice kind="warn">{i.partial(productOf(plan))}</Notice>
+    <Checkbox label={i.allowPartial} bind:checked={job.options.allow_partial} />
+  {/if}
+  {#if undecided > 0}<Notice kind="warn">{i.undecided(undecided)}</Notice>{/if}
+  <div>
+    <Button
+      kind="primary"
+      {busy}
+      disabled={undecided > 0 || (plan.partial && !job.options.allow_partial)}
+      onclick={() => job.start()}
+    >
+      {i.start}
+    </Button>
+  </div>
+</Section>
+{#if plan.linked_files > 0}
+  <Section title={i.files} hint={i.filesHint(plan.linked_files)}>
+    <Checkbox label={i.downloadFiles} disabled={busy} bind:checked={job.options.download_files} />
+    {#if job.options.download_files}
+      <Field
+        label={i.token}
+        hint={i.tokenHint}
+        type="password"
+        autocomplete="off"
+        bind:value={job.options.slack_token}
+      />
+      <Checkbox label={i.skipFailedFiles} bind:checked={job.options.skip_failed_files} />
+    {/if}
+    <div><Button {busy} onclick={() => job.check()}>{i.checkAgain}</Button></div>
+  </Section>
+{/if}
 <Section title={i.people} hint={i.peopleHint}>
   {#if plan.people.length > 10}<Field label={i.findPeople} type="search" bind:value={query} />{/if}
   <List pager={people} label={i.people} icon={Users} empty={i.noPeople}>
@@ -80,40 +117,10 @@
     {/snippet}
   </List>
 </Section>
-<Notes product={productOf(plan)} notes={plan.notes.filter((note) => note.kind !== 'email-taken')} />
-{#if plan.linked_files > 0}
-  <Section title={i.files} hint={i.filesHint(plan.linked_files)}>
-    <Checkbox label={i.downloadFiles} disabled={busy} bind:checked={job.options.download_files} />
-    {#if job.options.download_files}
-      <Field
-        label={i.token}
-        hint={i.tokenHint}
-        type="password"
-        autocomplete="off"
-        bind:value={job.options.slack_token}
-      />
-      <Checkbox label={i.skipFailedFiles} bind:checked={job.options.skip_failed_files} />
-    {/if}
-    <div><Button {busy} onclick={() => job.check()}>{i.checkAgain}</Button></div>
-  </Section>
-{/if}
-<Section>
-  {#if plan.partial}
-    <Notice kind="warn">{i.partial(productOf(plan))}</Notice>
-    <Checkbox label={i.allowPartial} bind:checked={job.options.allow_partial} />
-  {/if}
-  {#if undecided > 0}<Notice kind="warn">{i.undecided(undecided)}</Notice>{/if}
-  <div>
-    <Button
-      kind="primary"
-      {busy}
-      disabled={undecided > 0 || (plan.partial && !job.options.allow_partial)}
-      onclick={() => job.start()}
-    >
-      {i.start}
-    </Button>
-  </div>
-</Section>
+<Notes
+  product={productOf(plan)}
+  notes={plan.notes.filter((note) => note.kind !== 'email-taken' && note.kind !== 'default-taken-over')}
+/>
 {#if changing}
   <ChangeMatch workspace={job.workspace} match={changing} ondecide={decide} onclose={() => (changing = undefined)} />
 {/if}

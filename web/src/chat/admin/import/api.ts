@@ -39,7 +39,15 @@ export interface Match {
 export interface Report {
   /** The chat system that wrote the export. Older servers omit it. */
   product?: string
-  channels: { channel: string; from: string; messages: number; added: number; members: number; direct?: boolean }[]
+  channels: {
+    channel: string
+    from: string
+    messages: number
+    added: number
+    members: number
+    direct?: boolean
+    replaces?: string
+  }[]
   people: Match[]
   notes: {
     kind: string

@@ -61,6 +61,8 @@ export const de: typeof en = {
   noChannels: 'Der Export enthält keine Kanäle',
   channelFacts: (messages, members) =>
     `${plural(messages, 'neue Nachricht', 'neue Nachrichten')}, ${plural(members, 'Mitglied', 'Mitglieder')}`,
+  takesOver: (old, name, members) =>
+    `Der unbenutzte Standardkanal #${old} ${old === name ? 'erhält den importierten Verlauf' : `wird zu #${name}`}. Alle neuen Mitglieder treten ihm bei, er hat dann ${plural(members, 'Mitglied', 'Mitglieder')}.`,
   renamed: (name, product) => `#${name} in ${product}`,
   notes: (product) => `Unterschiede zu ${product}`,
   position: (file, line) => `${file}, Zeile ${line}`,

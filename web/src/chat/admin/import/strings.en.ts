@@ -68,6 +68,8 @@ export const en = {
   noChannels: 'The export has no channels',
   channelFacts: (messages: number, members: number) =>
     `${plural(messages, 'new message', 'new messages')}, ${plural(members, 'member', 'members')}`,
+  takesOver: (old: string, name: string, members: number) =>
+    `The unused default channel #${old} ${old === name ? 'gets the imported history' : `becomes #${name}`}. All new members join it, so it will have ${plural(members, 'member', 'members')}.`,
   renamed: (name: string, product: string) => `#${name} in ${product}`,
   notes: (product: string) => `Differences from ${product}`,
   position: (file: string, line: number) => `${file}, line ${line}`,

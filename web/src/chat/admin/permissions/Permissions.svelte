@@ -13,6 +13,7 @@
   import { loaded } from '../resource.svelte'
   import Section from '../Section.svelte'
   import { p } from './strings'
+  import Unsaved from '../Unsaved.svelte'
 
   let { workspace }: { workspace: Workspace } = $props()
 
@@ -102,6 +103,7 @@
       </Section>
       {#if problem}<Notice kind="bad">{problem}</Notice>{/if}
       <div><Button type="submit" kind="primary" {busy}>{t.save}</Button></div>
+      {#if changedFields(rules, form)}<Unsaved submit />{/if}
     </form>
   {/snippet}
 </Loaded>

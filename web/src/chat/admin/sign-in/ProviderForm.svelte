@@ -10,6 +10,7 @@
   import { t } from '../../t'
   import { a } from '../strings'
   import { removeProvider, setProvider, type Provider } from './api'
+  import Unsaved from '../Unsaved.svelte'
 
   interface Props {
     workspace: Workspace
@@ -34,6 +35,17 @@
 
   const disabled = $derived(!workspace.me.owner)
   const keepsSecret = $derived(settings.has_secret && issuer === settings.issuer && clientId === settings.client_id)
+  const changed = $derived(
+    secret !== '' ||
+      String([issuer, clientId, label, domains, trust]) !==
+        String([
+          settings.issuer,
+          settings.client_id,
+          settings.label,
+          settings.join_domains?.join(', '),
+          settings.trust_addresses,
+        ]),
+  )
   const fields = ['issuer', 'client_id', 'client_secret', 'label', 'join_domains']
   const errorOf = (field: string) => (problem?.field === field ? problem.message : undefined)
 
@@ -129,6 +141,7 @@
       {#if settings.configured}<Button kind="danger" onclick={remove}>{a.removeProvider}</Button>{/if}
     </div>
   {/if}
+  {#if changed}<Unsaved submit />{/if}
 </form>
 
 <style>

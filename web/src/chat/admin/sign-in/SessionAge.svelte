@@ -4,6 +4,7 @@
   import { formatSeconds, secondsPer } from '../duration'
   import Section from '../Section.svelte'
   import { s } from './strings'
+  import Unsaved from '../Unsaved.svelte'
 
   /** Selects the maximum session age in seconds. 0 means no limit. */
   let { seconds, onchange }: { seconds: number; onchange: (seconds: number) => void } = $props()
@@ -28,4 +29,5 @@
   {#if Number(chosen) !== seconds}
     <div><Button onclick={() => onchange(Number(chosen))}>{chosen === '0' ? s.remove : s.apply}</Button></div>
   {/if}
+  {#if Number(chosen) !== seconds}<Unsaved />{/if}
 </Section>

@@ -5,6 +5,7 @@
   import { toastOnError } from '../../../ui/toasts.svelte'
   import type { StoredFile } from '../../model/file-types'
   import type { Files } from '../../model/types'
+  import { playback } from './playback.svelte'
   import { s } from './strings'
 
   interface Props {
@@ -12,13 +13,17 @@
     file: StoredFile
     /** Called if the browser cannot play the file. */
     onfail: () => void
+    /** Set for the floating player, which starts by itself. */
+    detached?: boolean
   }
 
   /**
    * Streams audio or video from the page's own edge. A media element cannot authenticate to other edges, so after a
    * failover the player downloads the file, but only if the user wants to play it.
    */
-  let { files, file, onfail }: Props = $props()
+  let { files, file, onfail, detached = false }: Props = $props()
+  // The props are gone when the player is destroyed.
+  const source = untrack(() => ({ files, file }))
 
   const downloadBytesMax = 250 * 2 ** 20
   const reloadsMax = 3
@@ -28,8 +33,8 @@
   let loading = $state(false)
   /** Set once the browser has shown that it supports the format. */
   let playable = false
-  let playing = false
-  let position = 0
+  let playing = untrack(() => detached)
+  let position = playback.position(source.file.id)
   let reloads = 0
   let blobUrl = ''
   let destroyed = false
@@ -37,6 +42,7 @@
   onDestroy(() => {
     destroyed = true
     URL.revokeObjectURL(blobUrl)
+    if (playing && !detached) queueMicrotask(() => (playback.detached = source))
   })
 
   /** Finds another source. Browsers report a failed request and an unsupported format with the same error. */
@@ -89,7 +95,11 @@
     'aria-label': file.name,
     onerror,
     onloadedmetadata,
-    onplay: () => (playing = true),
+    onplay: () => {
+      playing = true
+      if (!detached) playback.detached = undefined
+    },
+    ontimeupdate: () => player?.readyState && playback.remember(source.file.id, player.ended ? 0 : player.currentTime),
     // A failed request pauses the player too.
     onpause: () => (playing &&= !!player?.error),
   })

@@ -1,0 +1,1 @@
+function e(e,t){let n=Object.entries(t).filter(([t,n])=>JSON.stringify(n)!==JSON.stringify(e[t]));return n.length>0?Object.fromEntries(n):void 0}export{e as t};
