@@ -1,7 +1,7 @@
 import type { Browser } from 'playwright-core'
 import { afterAll, afterEach, beforeAll, describe, expect, it } from 'vitest'
 import { Cluster, FaultProxy, until } from './cluster'
-import { openBrowser, User } from './user'
+import { draftOf, inFirefox, openBrowser, User } from './user'
 
 const cluster = new Cluster()
 let browser: Browser
@@ -102,27 +102,24 @@ describe('a user whose tab is in the background', () => {
     await ann.page.evaluate(() => navigator.serviceWorker.ready)
     await ann.blur()
     await cluster.post('bob', 'general', ['@ann, this one you miss'])
-    await ann.page.getByRole('button', { name: 'Turn on' }).click()
+    await ann.messages.getByRole('button', { name: 'Turn on' }).click()
     await cluster.post('bob', 'general', ['nobody is called', '@ann, *look* here'])
-    const told = () =>
-      ann.page.evaluate(async () => {
-        const worker = await navigator.serviceWorker.ready
-        return (await worker.getNotifications()).map((n) => [n.title, n.body])
-      })
+    const told = () => ann.notifications()
     await expect.poll(told).toEqual([['bob mentioned you in #general', '@ann, look here']])
-    const worker = ann.context.serviceWorkers()[0]
-    await worker?.evaluate(async () => {
-      const scope = self as unknown as { registration: ServiceWorkerRegistration }
-      const [notification] = await scope.registration.getNotifications()
-      dispatchEvent(Object.assign(new Event('notificationclick'), { notification, waitUntil: () => undefined }))
-    })
+    if (inFirefox) return // its protocol cannot run code in a worker
+    for (const worker of ann.context.serviceWorkers())
+      await worker.evaluate(async () => {
+        const scope = self as unknown as { registration: ServiceWorkerRegistration }
+        for (const notification of await scope.registration.getNotifications())
+          dispatchEvent(Object.assign(new Event('notificationclick'), { notification, waitUntil: () => undefined }))
+      })
     await expect.poll(() => inView(ann, '@ann, look here')).toBe(true)
     expect(await told()).toEqual([])
   })
 })
 
 describe('a page', () => {
-  it('can be installed as an app', async () => {
+  it.skipIf(inFirefox)('can be installed as an app', async () => {
     const ann = await enter('ann')
     await ann.page.evaluate(() => navigator.serviceWorker.ready)
     const devtools = await ann.context.newCDPSession(ann.page)
@@ -133,14 +130,14 @@ describe('a page', () => {
     expect(errors).toEqual([])
   })
 
-  it('captures keystrokes right after Ctrl+K and opens the match on Enter', async () => {
+  it.skipIf(inFirefox)('captures keystrokes right after Ctrl+K and opens the match on Enter', async () => {
     const ann = await enter('ann')
     await ann.open('random')
     await ann.pressKeys('Control+k', 'gen', 'Enter')
     await ann.page.getByRole('textbox', { name: /^Message.*general/ }).waitFor()
-    expect(await ann.composer.inputValue()).toBe('')
+    expect(await draftOf(ann.composer)).toBe('')
     await ann.open('random')
-    expect(await ann.composer.inputValue()).toBe('')
+    expect(await draftOf(ann.composer)).toBe('')
   })
 })
 
@@ -255,10 +252,10 @@ describe('reading', () => {
     await ann.composer.fill('half a thou')
     await ann.open('random')
     await ann.open('general')
-    expect(await ann.composer.inputValue()).toBe('half a thou')
+    expect(await draftOf(ann.composer)).toBe('half a thou')
     await ann.page.reload()
     await ann.composer.waitFor()
-    expect(await ann.composer.inputValue()).toBe('half a thou')
+    expect(await draftOf(ann.composer)).toBe('half a thou')
     await ann.composer.fill('')
   })
 
@@ -291,11 +288,8 @@ describe('reading', () => {
     await bob.page.keyboard.press('Control+k')
     await bob.page.getByRole('combobox').fill('zeppelin')
     await bob.page.getByText(/Search messages for/).click()
-    await bob.pane
-      .getByText(/zeppelin/)
-      .first()
-      .click()
-    await bob.sees('the zeppelin landed')
+    await bob.messages.getByRole('listitem').getByText(/zeppelin/).click()
+    await bob.composer.waitFor()
     await expect.poll(() => inView(bob, 'the zeppelin landed')).toBe(true)
     await bob.sees('no 80')
     await bob.sees('no 81')

@@ -4,7 +4,7 @@ import type { Browser } from 'playwright-core'
 import { afterAll, beforeAll, expect, test } from 'vitest'
 import { defects } from './axe'
 import { Cluster, until } from './cluster'
-import { openBrowser, User } from './user'
+import { draftOf, openBrowser, User } from './user'
 
 /** Ann runs the slash command of a Bolt bot. */
 const cluster = new Cluster()
@@ -55,7 +55,7 @@ test(
     await ann.composer.pressSequentially('v2')
     await ann.composer.press('Enter')
     await ann.page.getByText('/node did not run because its bot is offline').waitFor()
-    expect(await ann.composer.inputValue()).toBe('/node v2')
+    expect(await draftOf(ann.composer)).toBe('/node v2')
 
     await startBot(tokens)
     await until('the command has run', 2 * timeout, async () => {

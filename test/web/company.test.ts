@@ -4,7 +4,7 @@ import { defects } from './axe'
 import { LdapServer } from './ldap-server'
 import { Balancer, Machines, type Machine } from './machines'
 import { widths } from './screens'
-import { openBrowser, User } from './user'
+import { draftOf, openBrowser, User } from './user'
 
 /** Follows a company that brings its Mattermost history and its LDAP directory to three joined machines. */
 const machines = new Machines()
@@ -225,5 +225,5 @@ test('an open tab is signed out at the maximum session age, and keeps its draft'
   await survivor.run('sign-in-policy', 'set', '--workspace', 'acme', '--max-session-age', '1m')
   await Promise.all([signedOut(owner), signedOut(tom)])
   await signIn(tom, 'tberg', 'tom-secret')
-  await expect.poll(() => tom.composer.inputValue()).toBe('Not sent yet')
+  await expect.poll(() => draftOf(tom.composer)).toBe('Not sent yet')
 }, 300_000)

@@ -39,7 +39,7 @@ async function openGeneral() {
     [team.ann, team.bob].map(async (user) => {
       await user.page.goto(new URL('/', user.page.url()).href)
       await user.page
-        .getByRole('button', { name: /^general(,|$)/ })
+        .getByRole('link', { name: /^general(,|$)/ })
         .first()
         .click()
       await user.page.getByRole('textbox', { name: /^Message.*general/ }).waitFor()

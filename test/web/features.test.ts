@@ -48,6 +48,7 @@ afterAll(async () => {
 })
 
 const button = (scope: Page | Locator, name: string | RegExp) => scope.getByRole('button', { name, exact: true })
+const link = (scope: Page | Locator, name: string | RegExp) => scope.getByRole('link', { name, exact: true })
 const row = (scope: Locator, text: string) => scope.getByRole('article').filter({ hasText: text })
 const dialog = (u: User) => u.page.getByRole('dialog')
 const directs = (u: User) => u.page.getByRole('navigation', { name: 'Direct messages' })
@@ -94,12 +95,12 @@ async function reply(u: User, text: string) {
 async function finds(u: User, query: string, text: string) {
   await until(`"${query}" finds "${text}"`, timeout, async () => {
     await button(u.messages, 'Search').click()
-    await u.pane.getByRole('searchbox').fill(query)
-    await u.pane.getByRole('searchbox').press('Enter')
-    const results = u.pane.getByRole('listitem')
-    await results.or(u.pane.getByText('No results')).or(u.pane.getByRole('alert')).first().waitFor()
+    await u.messages.getByRole('searchbox').fill(query)
+    await u.messages.getByRole('searchbox').press('Enter')
+    const results = u.messages.getByRole('listitem')
+    await results.or(u.messages.getByText('No results')).or(u.messages.getByRole('alert')).first().waitFor()
     const found = await results.filter({ hasText: text }).count()
-    await button(u.pane, 'Close').click()
+    await u.page.goBack()
     return found === 1
   })
 }
@@ -142,8 +143,8 @@ test('threads, mentions and broadcast replies', async () => {
 
   // Reading the channel does not clear a mention in a thread.
   await bob.post('unrelated')
-  await button(ann.page, /^general, 1 mention, \d+ unread/).click()
-  await button(ann.page, 'general, 1 mention').waitFor()
+  await link(ann.page, /^general, 1 mention, \d+ unread/).click()
+  await link(ann.page, 'general, 1 mention').waitFor()
   await button(ann.page, 'Mentions, 1 unread').click()
   await ann.page.getByRole('link', { name: '#general · Thread' }).click()
   await button(ann.page.getByRole('navigation', { name: 'Activity' }), 'Mentions').waitFor()
@@ -174,11 +175,11 @@ test('direct messages', async () => {
   await button(dialog(bob), 'Message').click()
   await bob.page.getByRole('textbox', { name: 'Message ann' }).waitFor()
   await bob.post('got a minute?')
-  await button(directs(ann), /^bob, 1 unread/).click()
+  await link(directs(ann), /^bob, 1 unread/).click()
   await act(row(ann.messages, 'got a minute?'), 'React with :eyes:')
   await button(bob.messages, ':eyes: 1 reaction').waitFor()
 
-  const conversation = button(directs(ann), /^bob/)
+  const conversation = link(directs(ann), /^bob/)
   await conversation.hover()
   await button(ann.page, 'Close conversation with bob').click()
   await gone(conversation)
@@ -199,7 +200,7 @@ test('direct messages', async () => {
     await ann.page.getByRole('textbox', { name: new RegExp(`^Message .*${names.at(-1)}`) }).waitFor()
     await ann.post(`for ${names.join(' and ')}`)
   }
-  await button(directs(bob), /^(ann, carol|carol, ann)/).click()
+  await link(directs(bob), /^(ann, carol|carol, ann)/).click()
   await bob.sees('for bob and carol')
   await finds(ann, 'is:dm for', 'for ann')
 })
@@ -207,7 +208,7 @@ test('direct messages', async () => {
 test('channel settings and membership', async () => {
   await bob.open('incidents')
   await ann.post('see #incidents')
-  await button(ann.messages, '#incidents').click()
+  await link(ann.messages, '#incidents').click()
   await button(ann.messages, 'Join').click()
   await ann.composer.waitFor()
   await ann.page.getByTitle('Channel details').click()
@@ -279,18 +280,18 @@ test('read state, mutes and preferences on two devices', async () => {
   const laptop = await User.createSignedIn(browser, await cluster.link('bob', 'eu'))
   await button(laptop.page, 'Saved').click()
   await cluster.post('ann', 'random', ['first', 'second'])
-  await button(laptop.page, /^random, \d+ unread/).waitFor()
+  await link(laptop.page, /^random, \d+ unread/).waitFor()
   await bob.open('random')
-  await button(laptop.page, 'random').waitFor()
+  await link(laptop.page, 'random').waitFor()
   await act(row(bob.messages, 'second'), 'More actions', 'Mark unread')
-  await button(laptop.page, 'random, 1 unread message').waitFor()
+  await link(laptop.page, 'random, 1 unread message').waitFor()
   await bob.page.getByTitle('Channel details').click()
   await button(bob.pane, 'Mute').click()
-  await button(laptop.page, 'random, 1 unread message, muted').waitFor()
+  await link(laptop.page, 'random, 1 unread message, muted').waitFor()
 
   await choose(laptop, 'Menu', 'Mark all as read')
   await submit(laptop, 'Mark all as read')
-  await button(bob.page, 'random, muted').waitFor()
+  await link(bob.page, 'random, muted').waitFor()
   await choose(laptop, 'Menu', 'Preferences')
   await laptop.page.getByLabel('Dark').check()
   await bob.page.locator('html[data-theme=dark]').waitFor()

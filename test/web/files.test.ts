@@ -5,7 +5,7 @@ import type { Browser, Locator } from 'playwright-core'
 import { afterAll, afterEach, beforeAll, expect, test } from 'vitest'
 import { Cluster, FaultProxy } from './cluster'
 import { fixture, silence } from './media'
-import { openBrowser, User } from './user'
+import { draftOf, openBrowser, User } from './user'
 
 /** Ann, at a European edge, shares files with Bob, at the American edge. */
 const cluster = new Cluster()
@@ -115,7 +115,7 @@ test('an interrupted upload resumes, and a refused one keeps the draft', async (
   await ann.messages.locator('input[type=file]').setInputFiles(path)
   await ann.post('the backup')
   await ann.page.getByText('The connection was lost. Try again').waitFor()
-  expect(await ann.composer.inputValue()).toBe('the backup')
+  expect(await draftOf(ann.composer)).toBe('the backup')
   line.restore()
   await button(ann, 'Retry upload of backup.bin').click()
   await ann.composer.press('Enter')
@@ -126,7 +126,7 @@ test('an interrupted upload resumes, and a refused one keeps the draft', async (
   await ann.composer.fill('a larger one')
   await ann.messages.locator('input[type=file]').setInputFiles(path)
   await ann.page.getByRole('alert').getByText(/limit/).waitFor()
-  expect([await ann.composer.inputValue(), await button(ann, 'Send').isDisabled()]).toEqual(['a larger one', true])
+  expect([await draftOf(ann.composer), await button(ann, 'Send').isDisabled()]).toEqual(['a larger one', true])
   line.close()
 })
 

@@ -157,6 +157,7 @@ test('behind nginx, the owner imports a Slack export and invites everyone, who f
   expect(await defects(page, 'import-plan-phone')).toEqual([])
   await page.setViewportSize({ width: 1280, height: 800 })
   const held = new EventTarget()
+  await page.getByText(/unused default channel #general.* will have 3 members/).waitFor()
   const released = once(held, 'release')
   await page.route('**/admin/imports/slack', (route) => released.then(() => route.abort()), { times: 1 })
   await click(page, 'Start import')

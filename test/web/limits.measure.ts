@@ -113,7 +113,7 @@ it('channel switch, cached', async () => {
 /** Measures the time from clicking a channel until its last message is rendered. */
 async function switched(page: Page, name: string): Promise<number> {
   return page.evaluate(async (name) => {
-    const button = [...document.querySelectorAll('nav button')].find(
+    const button = [...document.querySelectorAll('nav a')].find(
       (b) => b.textContent?.trim() === name,
     ) as HTMLElement
     const began = performance.now()

@@ -23,12 +23,12 @@ export function animatedGif(hue: number): Buffer {
 }
 
 /** Returns a WAV file with one second of silence. */
-export function silence(): Buffer {
+export function silence(seconds = 1): Buffer {
   const rate = 8000
   const uint32 = (...ns: number[]) => Buffer.from(new Uint32Array(ns).buffer)
   const format = [Buffer.from('WAVEfmt '), uint32(16, 0x1_0001, rate, rate, 0x8_0001)] // PCM, mono, 8 bits
-  const data = [Buffer.from('data'), uint32(rate), Buffer.alloc(rate, 128)]
-  return Buffer.concat([Buffer.from('RIFF'), uint32(36 + rate), ...format, ...data])
+  const data = [Buffer.from('data'), uint32(rate * seconds), Buffer.alloc(rate * seconds, 128)]
+  return Buffer.concat([Buffer.from('RIFF'), uint32(36 + rate * seconds), ...format, ...data])
 }
 
 /** Records a short WebM video of 320 × 180 pixels in the browser. */

@@ -4,7 +4,7 @@ import { afterAll, afterEach, beforeAll, expect, test } from 'vitest'
 import { defects } from './axe'
 import { Cluster } from './cluster'
 import { MobileNetwork, type Condition } from './mobile-network'
-import { openBrowser, User } from './user'
+import { draftOf, openBrowser, User } from './user'
 
 const cluster = new Cluster()
 const phone = { width: 390, height: 844 }
@@ -108,7 +108,7 @@ test.each(['silent', 'offline'] as const)(
       await stored(text)
     await setNetwork(name)
     await start()
-    await button(/^Bob/i).tap()
+    await page.getByRole('link', { name: /^Bob/i }).tap()
     await ann.sees(`Are you ${name}?`)
     await button(/^Back to channels/).tap()
     await button(/^Mentions/).tap()
@@ -180,7 +180,7 @@ test('shared text and photos are added to the chosen draft, and only the user se
   await start()
   await dialog.getByRole('textbox').fill('#pho')
   await dialog.getByRole('button', { name: 'photos' }).tap()
-  await expect.poll(() => ann.composer.inputValue()).toBe('Look:\nOur new logo')
+  await expect.poll(() => draftOf(ann.composer)).toBe('Look:\nOur new logo')
   await page.getByText('icon-192.png').first().waitFor()
   await expect.poll(() => page.evaluate(() => caches.keys())).not.toContain('parley-share')
   expect(await history()).not.toContain('logo')

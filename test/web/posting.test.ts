@@ -2,7 +2,7 @@ import type { Browser } from 'playwright-core'
 import { afterAll, afterEach, beforeAll, expect, test } from 'vitest'
 import { Cluster } from './cluster'
 import { act, button, dialog, gone, row, shot } from './daily/feature'
-import { openBrowser, User } from './user'
+import { draftOf, openBrowser, User } from './user'
 
 /** Every way to post has the composer's checks, and tells the sender whom a message does not reach. */
 const cluster = new Cluster()
@@ -101,7 +101,7 @@ test('completes and checks the comment of a forward', async () => {
   await comment.press('Tab')
   await comment.press('Enter')
   await button(confirmation(), 'Cancel').click()
-  expect(await comment.inputValue()).toBe('@channel ask @oncall ')
+  expect(await draftOf(comment)).toBe('@channel ask @oncall ')
   await button(dialog(ann), 'Emoji').click()
   await ann.page
     .getByRole('button', { name: /grinning/ })
@@ -118,7 +118,7 @@ test('checks the edit of a scheduled message', async () => {
   await ann.composer.fill('Good morning')
   await button(ann.messages, 'Schedule message').click()
   await ann.page.getByRole('menuitem').first().click()
-  await expect.poll(() => ann.composer.inputValue()).toBe('')
+  await expect.poll(() => draftOf(ann.composer)).toBe('')
   await ann.page.goto(new URL('/w/acme?view=scheduled', ann.page.url()).href)
   await button(ann.messages.getByRole('listitem').filter({ hasText: 'Good morning' }), /^Edit/).click()
   await dialog(ann).getByLabel('Text').fill('@channel and @bob, good morning')
@@ -136,7 +136,7 @@ test('shows a quotation first, a placeholder for a private message, and a table'
   const text = `For your information\n${cluster.edge('eu')}/w/acme/${board}/${secret.message_id}`
   await cluster.request('bob', `channels/${id}/messages`, { text })
   await shows('This message is private')
-  expect(await row(ann.messages, 'For your information').getByRole('link').count()).toBe(0)
+  expect(await row(ann.messages, 'For your information').locator('a:not(.time)').count()).toBe(0)
 
   await ann.post('| Service | Errors |\n|---|--:|\n| *checkout* | 12 |')
   await ann.messages.getByRole('cell', { name: 'checkout' }).waitFor()
@@ -144,7 +144,7 @@ test('shows a quotation first, a placeholder for a private message, and a table'
   const quote = async () => {
     await act(row(ann.messages, 'Ship on Monday').first(), 'More actions', 'Quote')
     await ann.messages.locator('.composer').getByText('Ship on Monday').waitFor()
-    expect(await ann.composer.inputValue()).toBe('')
+    expect(await draftOf(ann.composer)).toBe('')
   }
   await quote()
   await ann.post('/msg @bob secret')
@@ -163,7 +163,8 @@ test('reacts, searches and archives from the composer', async () => {
   await ann.post('+:no-such-emoji:')
   await shows('There is no emoji')
   await ann.post('/search Monday')
-  await ann.pane.getByText('Ship on').first().waitFor()
+  await ann.messages.getByRole('listitem').getByText('Ship on').first().waitFor()
+  await ann.page.goBack()
   await ann.post('/archive')
   await button(dialog(ann), 'Archive').click()
   await shows('This channel is archived')

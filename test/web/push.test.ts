@@ -27,7 +27,7 @@ async function received(text: string) {
 }
 
 /**
- * Counts the notifications that a page or a worker has finished showing. Chromium drops a notification if
+ * Counts the notifications that a worker has finished showing. Chromium drops a notification if
  * getNotifications runs while it is being shown, so a test must wait for the count before it lists them.
  */
 async function countShown(target: Pick<Worker, 'evaluate'>) {
@@ -91,12 +91,12 @@ test('a mention reaches a closed tab by Web Push, also after a move', async () =
   const second = await received('it is green again')
   expect([first.vapidKey, second.vapidKey]).toEqual([key.toString('base64url'), key.toString('base64url')])
 
-  // The repeat replaces the first notification.
+  // The conversation has one notification, and the repeat adds nothing to it.
   const count = await countShown(worker())
   for (const { text } of [first, first, second]) await deliver(text)
   await expect.poll(count).toBe(3)
   const bodies = async () => (await shown()).map((n) => n.body)
-  await expect.poll(bodies).toEqual(['@ann the build is red', '@ann it is green again'])
+  await expect.poll(bodies).toEqual(['@ann the build is red\n@ann it is green again'])
 
   const page = await ann.context.newPage()
   await page.goto((await shown())[0]?.url ?? '')
@@ -146,16 +146,9 @@ test('notification settings reach the server and apply to an open page', async (
   await saved(`channels/${random}/notifications`).toEqual({ level: 'none', incident: true })
 
   await page.evaluate(() => navigator.serviceWorker.ready)
-  const count = await countShown(page)
   await ann.blur()
   await cluster.post('bob', 'random', ['@ann an outage'])
-  const [id] = await cluster.post('bob', 'general', ['Who is on call?'])
-  await expect.poll(count).toBe(1)
-  const shown = () =>
-    page.evaluate(async () => {
-      const all = await (await navigator.serviceWorker.ready).getNotifications()
-      return all.map((n) => [n.title, n.body, n.tag])
-    })
-  await expect.poll(shown).toEqual([['bob in #general', 'New message', id]])
+  await cluster.post('bob', 'general', ['Who is on call?'])
+  await expect.poll(() => ann.notifications()).toEqual([['bob in #general', 'New message']])
   expect(ann.errors).toEqual([])
 })

@@ -2,7 +2,7 @@ import type { Browser, BrowserContextOptions, Locator, Page } from 'playwright-c
 import { afterAll, afterEach, beforeAll, expect, test } from 'vitest'
 import type { App } from '../../web/src/chat/model/types'
 import { serveDemo, type Demo } from './screens.demo'
-import { openBrowser } from './user'
+import { draftOf, openBrowser } from './user'
 
 /** Tests the chat's components in a browser, on the fake model. Scripts in the page reach the model as `demo`. */
 declare const demo: App
@@ -39,6 +39,7 @@ async function open({ time, ...options }: BrowserContextOptions & { time?: strin
 
 const composer = () => page.getByRole('textbox', { name: /^Message/ })
 const button = (name: string | RegExp, scope: Page | Locator = page) => scope.getByRole('button', { name, exact: true })
+const channel = (name: string | RegExp) => page.getByRole('navigation').getByRole('link', { name, exact: true })
 const row = (text: string) => page.getByRole('main').getByRole('article').filter({ hasText: text })
 const pane = () => page.getByRole('complementary')
 const dialog = () => page.getByRole('dialog')
@@ -100,12 +101,12 @@ test('the composer and shortcuts work with an IME and other keyboard layouts', a
   await open()
   await composer().fill('ship it now')
   await composer().dispatchEvent('keydown', { key: 'Enter', keyCode: 229 })
-  await composer().evaluate((field: HTMLTextAreaElement) => field.setSelectionRange(5, 8))
+  for (const key of ['Home', ...Array(5).fill('ArrowRight'), ...Array(3).fill('Shift+ArrowRight')]) await composer().press(key)
   await composer().dispatchEvent('keydown', { key: 'β', code: 'KeyB', ctrlKey: true })
   await press('End')
   await button('Mention someone').click()
   await page.getByRole('listbox').waitFor()
-  expect(await composer().inputValue()).toBe('ship *it* now @')
+  expect(await draftOf(composer())).toBe('ship *it* now @')
 
   await composer().dispatchEvent('keydown', { key: 'л', code: 'KeyK', ctrlKey: true })
   await page.getByRole('dialog', { name: 'Jump to' }).waitFor()
@@ -118,7 +119,7 @@ test('the composer and shortcuts work with an IME and other keyboard layouts', a
 test('history navigation closes dialogs and confirmations', async () => {
   await open()
   for (const key of ['Control+,', 'Shift+Escape']) {
-    await button('general').first().click()
+    await channel('general').click()
     await press(key)
     await dialog().waitFor()
     await page.goBack()
@@ -131,17 +132,17 @@ test('Arrow Up edits the last own message, and a conflict keeps the text', async
   const editor = page.getByRole('textbox', { name: 'Edit message' })
   await press('ArrowUp')
   await page.keyboard.type(' No')
-  expect(await editor.inputValue()).toBe('Who can review the plan? No')
+  expect(await draftOf(editor)).toBe('Who can review the plan? No')
   await press('Escape')
   await focused(composer())
   await press('ArrowUp')
   await editor.fill('Ask in #design today')
   await press('Enter')
-  await button('#design', row('Ask in')).waitFor()
+  await row('Ask in').getByRole('link', { name: '#design' }).waitFor()
   await focused(composer())
 
   await press('ArrowUp')
-  expect(await editor.inputValue()).toBe('Ask in #design today')
+  expect(await draftOf(editor)).toBe('Ask in #design today')
   await page.evaluate(async () => {
     const message = demo.workspaces[0]!.open('C0001').items.findLast((m) => m.mine)!
     const edit = message.edit.bind(message)
@@ -161,7 +162,7 @@ test('the editor shows a mention by name and keeps it', async () => {
   await own.evaluate((message) => message.edit('Ask <@U0001>'))
   await press('ArrowUp')
   const editor = page.getByRole('textbox', { name: 'Edit message' })
-  expect(await editor.inputValue()).toBe('Ask @bob')
+  expect(await draftOf(editor)).toBe('Ask @bob')
   await page.keyboard.type(' today\n')
   await gone(editor)
   expect(await own.evaluate((message) => message.text)).toBe('Ask <@U0001> today')
@@ -173,6 +174,7 @@ test('messages can be reacted to, pinned, saved and deleted by keyboard', async 
   await thanks.click()
   await press('p')
   expect(await thanks.getByText('Pinned').count(), 'typing after a click is not a shortcut').toBe(0)
+  await composer().clear()
   await composer().click()
   await gone(button('More actions'))
   await press('Shift+ArrowUp')
@@ -232,7 +234,7 @@ test('a tap shows the message toolbar on a phone', async () => {
 test('a mention leads to its reply, and a reply can also go to the channel', async () => {
   await open()
   // The list marks the channel read in its first frame, which would clear the mention that is added below.
-  await button('random', page.getByRole('navigation', { name: 'Channels' })).waitFor()
+  await channel('random').waitFor()
   await page.evaluate(async () => {
     for (const workspace of demo.workspaces) await workspace.markAllRead()
   })
@@ -272,7 +274,7 @@ test('Unreads shows ten conversations at a time, and Esc in a pane does not mark
   await page.goto(`${server.origin}/w/acme/C0003?channels=7&people=16&messages=20&pins=`)
   await pane().press('Escape')
   await gone(pane())
-  const unread = button(/^design, .*\d+ unread/)
+  const unread = channel(/^design, .*\d+ unread/)
   await unread.waitFor()
   await composer().press('Escape')
   await gone(unread)
@@ -280,9 +282,9 @@ test('Unreads shows ten conversations at a time, and Esc in a pane does not mark
 
 test('a channel that a pane hides stays unread', async () => {
   await open({ viewport: { width: 900, height: 800 } })
-  await page.goto(`${server.origin}/w/acme/C0003?messages=20&search=release`)
+  await page.goto(`${server.origin}/w/acme/C0003?messages=20&about`)
   await pane().getByRole('listitem').first().waitFor()
-  await button(/^design, .*14 unread/).waitFor()
+  await channel(/^design, .*14 unread/).waitFor()
 })
 
 test('direct messages open from the dialog, the profile card and the switcher', async () => {
@@ -300,9 +302,9 @@ test('direct messages open from the dialog, the profile card and the switcher', 
   }
   await press('Enter')
   await writesTo('Grace, Hiro')
-  await button('Grace, Hiro').first().hover()
+  await channel('Grace, Hiro').hover()
   await button('Close conversation with Grace, Hiro').click()
-  await gone(button('Grace, Hiro').first())
+  await gone(channel('Grace, Hiro'))
 
   await press('Control+k')
   await page.keyboard.type('dimitri')
@@ -350,10 +352,12 @@ test('search offers no retry for an invalid query, and drops deleted results', a
   expect(await button('Try again').count()).toBe(0)
   await page.getByRole('searchbox').fill('checklist')
   await press('Enter')
-  await pane().getByRole('listitem').waitFor()
+  await page.getByRole('main').getByRole('listitem').click()
   await row('checklist').press('Delete')
   await press('Enter')
-  await pane().getByText('No results').waitFor()
+  await gone(dialog())
+  await page.goBack()
+  await page.getByText('No results').waitFor()
 })
 
 test('status, snooze, schedule and theme are saved to the account', async () => {
@@ -409,7 +413,7 @@ test('@channel and a retention period that deletes messages need confirmation', 
   await open()
   await post('@channel lunch is here')
   await button('Cancel', dialog()).click()
-  expect([await composer().inputValue(), await row('lunch is here').count()]).toEqual(['@channel lunch is here', 0])
+  expect([await draftOf(composer()), await row('lunch is here').count()]).toEqual(['@channel lunch is here', 0])
   await composer().press('Enter')
   await dialog().getByText('up to 14 people').waitFor()
   await press('Enter')
@@ -446,7 +450,7 @@ const pasteText = (text: string, html = '') =>
 
 test('links and lists can be written with the keyboard, pasted and undone', async () => {
   await open()
-  const hasText = (text: string) => expect.poll(() => composer().inputValue()).toBe(text)
+  const hasText = (text: string) => expect.poll(() => draftOf(composer())).toBe(text)
   await composer().pressSequentially('the plan')
   await press('Control+a')
   await pasteText('https://x.org/plan')

@@ -45,6 +45,7 @@ async function open(device: (typeof devices)[number], path: string, locale = 'en
 }
 
 const button = (name: string | RegExp, scope: Page | Locator = page) => scope.getByRole('button', { name, exact: true })
+const channel = (name: string | RegExp) => page.getByRole('link', { name, exact: true })
 const list = (name: string) => page.getByRole('navigation', { name })
 const choose = (name: string) => page.getByRole('menuitem', { name }).click()
 const focused = (locator: Locator) => locator.and(page.locator(':focus')).waitFor()
@@ -170,9 +171,9 @@ test.for(devices)('the sidebar has one column in German, and counts off-screen m
   await button('3 Erwähnungen').waitFor()
   await check(`sidebar-${device}`)
   await button('2 Direktnachrichten').click()
-  await focused(button(/^Bob, 2/))
+  await focused(channel(/^Bob, 2/))
   await button('1 Erwähnung').click()
-  await focused(button(/^billing, /))
+  await focused(channel(/^billing, /))
 })
 
 test('a section can be sorted by activity', async () => {
@@ -193,10 +194,10 @@ test('each list is one tab stop, and F6 moves between the regions', async () => 
   await open('laptop', '/C0000?channels=200&thread=M000000001')
   const reply = page.getByRole('complementary').getByRole('textbox')
   await reply.focus()
-  await press('F6', button('general', list('Channels')))
-  await press('ArrowDown', button('general-10'))
+  await press('F6', channel('general'))
+  await press('ArrowDown', channel('general-10'))
   await press('Tab', button('Direct messages'))
-  await press('Shift+Tab', button('general-10'))
+  await press('Shift+Tab', channel('general-10'))
   await press('Home', button('Unreads'))
   await press('Tab', button('Channels'))
   await press('F6', page.getByRole('main').getByRole('textbox'))

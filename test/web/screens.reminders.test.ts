@@ -3,7 +3,7 @@ import { afterAll, afterEach, beforeAll, describe, expect, test } from 'vitest'
 import type { App } from '../../web/src/chat/model/types'
 import { defects } from './axe'
 import { serveDemo, type Demo } from './screens.demo'
-import { openBrowser } from './user'
+import { draftOf, openBrowser } from './user'
 
 /** Tests the preview of a command's time, its picker and the time zone notice, on the fake model. */
 declare const demo: App
@@ -66,7 +66,7 @@ describe.each([
 
   test('shows the time before sending, and offers a picker after a refusal', async () => {
     await open('/w/acme/C0000')
-    const composer = page.locator('.composer textarea').first()
+    const composer = page.locator('.composer').getByRole('textbox').first()
     await composer.fill('/remind me to pay every Monday and Thursday at 10')
     await page.getByText(/9 Mar 2037.*10:00 CET \(Every week on Monday and Thursday\)/).waitFor()
     expect(await defects(page, `time-preview-${device}`)).toEqual([])
@@ -76,7 +76,7 @@ describe.each([
     await button('Send').click()
     await page.getByRole('alert').getByText('understood only').waitFor()
     await button('Choose a time').waitFor()
-    expect(await composer.inputValue()).toBe(refused)
+    expect(await draftOf(composer)).toBe(refused)
     expect(await defects(page, `time-refused-${device}`)).toEqual([])
     await button('Choose a time').click()
     const dialog = page.getByRole('dialog')
@@ -86,7 +86,7 @@ describe.each([
     expect(await defects(page, `time-picker-${device}`)).toEqual([])
     await button('Set reminder').click()
     await dialog.waitFor({ state: 'detached' })
-    expect(await composer.inputValue()).toBe('')
+    expect(await draftOf(composer)).toBe('')
     await page.getByText('understood only').waitFor({ state: 'detached' })
     const created = await page.evaluate(() => JSON.parse(sessionStorage.getItem('created') ?? ''))
     expect(created).toMatchObject({

@@ -1,7 +1,7 @@
 import type { Browser, Page } from 'playwright-core'
 import { afterAll, beforeAll, expect, test } from 'vitest'
 import type { App } from '../../web/src/chat/model/types'
-import { openBrowser } from './user'
+import { draftOf, openBrowser } from './user'
 import { serveDemo, type Demo } from './screens.demo'
 
 declare const demo: App
@@ -89,9 +89,9 @@ test('a draft is restored after switching channels', async () => {
   const page = await open('/w/acme/C0000')
   await page.getByRole('textbox', { name: /^Message/ }).fill('half a thought')
   const channels = page.getByRole('navigation', { name: 'Channels' })
-  await channels.getByRole('button', { name: /^random/ }).click()
-  await channels.getByRole('button', { name: /^general, draft/ }).click()
-  expect(await page.getByRole('textbox', { name: /^Message/ }).inputValue()).toBe('half a thought')
+  await channels.getByRole('link', { name: /^random/ }).click()
+  await channels.getByRole('link', { name: /^general, draft/ }).click()
+  expect(await draftOf(page.getByRole('textbox', { name: /^Message/ }))).toBe('half a thought')
   await page.close()
 })
 

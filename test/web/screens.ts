@@ -90,7 +90,7 @@ export const screens: readonly Screen[] = [
     path: '/w/acme',
     steps: async (page) => {
       await page
-        .getByRole('button', { name: /^design/ })
+        .getByRole('link', { name: /^design/ })
         .first()
         .click({ button: 'right' })
       await page.getByRole('menu').waitFor()

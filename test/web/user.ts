@@ -16,7 +16,17 @@ const programs = [
   '/usr/bin/google-chrome',
 ]
 
+/** `FIREFOX=/usr/bin/firefox-esr` runs a test in Firefox, which lacks Chromium's DevTools protocol. */
+export const inFirefox = !!process.env.FIREFOX
+
 export async function openBrowser(...args: string[]): Promise<Browser> {
+  if (inFirefox) {
+    // Later versions of Playwright send a command that Firefox ESR does not have.
+    const { firefox } = await import('playwright-firefox-esr')
+    const firefoxUserPrefs = { 'alerts.useSystemBackend': false }
+    const options = { channel: 'moz-firefox', executablePath: process.env.FIREFOX, firefoxUserPrefs }
+    return (await firefox.launch(options)) as unknown as Browser
+  }
   const CHROMIUM = programs.find((p) => p && existsSync(p))
   if (!CHROMIUM) throw new Error('Chromium not found: run apt-get install chromium, or set CHROMIUM to its path')
   // Chromium's sandbox does not work as root, and CI runs as root.
@@ -35,6 +45,11 @@ export async function sleep(browser: Browser, ms: number): Promise<void> {
   for (const id of pages) process.kill(id, 'SIGSTOP')
   await new Promise((resolve) => setTimeout(resolve, ms))
   for (const id of pages) process.kill(id, 'SIGCONT')
+}
+
+/** Returns the text of an editor, with or without formatting. */
+export function draftOf(editor: Locator): Promise<string> {
+  return editor.evaluate((field) => (field instanceof HTMLTextAreaElement ? field.value : (field.textContent ?? '')))
 }
 
 /** A test user with an isolated browser context. It locates elements by their accessible names. */
@@ -57,9 +72,15 @@ export class User {
       viewport: { width: 1280, height: 800 },
       ...options,
     })
+    // Each user has their own screen, but only one of Firefox's windows has the focus.
+    if (inFirefox) await context.addInitScript(() => void (document.hasFocus = () => true))
     const page = await context.newPage()
     const p = new User(context, page)
-    page.on('pageerror', (err) => p.errors.push(String(err)))
+    // Firefox also reports failed requests as errors of the page.
+    page.on(
+      'pageerror',
+      (err) => /request did not succeed|connection to .*ws:/.test(String(err)) || p.errors.push(String(err)),
+    )
     return p
   }
 
@@ -88,7 +109,7 @@ export class User {
   channel(name: string): Locator {
     return this.page
       .getByRole('navigation', { name: 'Channels' })
-      .getByRole('button', { name: new RegExp(`^${name}(,|$)`) })
+      .getByRole('link', { name: new RegExp(`^${name}(,|$)`) })
   }
 
   async open(name: string): Promise<void> {
@@ -173,11 +194,30 @@ export class User {
     })
   }
 
+  /** Returns the title and text of each notification. Without the client's lock, Chromium could drop a new one. */
+  notifications(): Promise<string[][]> {
+    return this.page.evaluate(() =>
+      navigator.locks.request('parley-notifications', async () => {
+        const all = await Promise.all(
+          (await navigator.serviceWorker.getRegistrations()).map((r) => r.getNotifications()),
+        )
+        return all.flat().map((n) => [n.title, n.body])
+      }),
+    )
+  }
+
   /** Simulates switching to another window. */
   async blur(): Promise<void> {
     await this.page.evaluate(() => {
       document.hasFocus = () => false
       dispatchEvent(new Event('blur'))
+    })
+  }
+
+  async focus(): Promise<void> {
+    await this.page.evaluate(() => {
+      document.hasFocus = () => true
+      dispatchEvent(new Event('focus'))
     })
   }
 

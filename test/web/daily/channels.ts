@@ -69,10 +69,10 @@ export default {
       await notice(bob, /ann.* added you to #offsite/i).waitFor()
       await add('retro')
       await notice(bob, /ann.* added you to #retro/i).waitFor()
-      await button(bob.page, /^offsite, .*New/).waitFor()
+      await bob.page.getByRole('link', { name: /^offsite, .*New/ }).waitFor()
       await shot(bob, 'channel-notice')
       await bob.open('offsite')
-      await gone(button(bob.page, /^offsite, .*New/))
+      await gone(bob.page.getByRole('link', { name: /^offsite, .*New/ }))
     },
 
     async 'an admin archives a channel, makes one private and renames the workspace'({ cluster, ann, bob }) {

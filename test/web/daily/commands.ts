@@ -1,5 +1,5 @@
 import { expect } from 'vitest'
-import type { User } from '../user'
+import { draftOf, type User } from '../user'
 import { button, openNewChannel, shot, type Feature } from './feature'
 
 const secret = 'I think the plan is terrible'
@@ -24,7 +24,7 @@ async function startCall(user: User, count: number) {
 async function expectRefused(user: User, typed: string, hint: string) {
   await user.post(typed)
   await user.messages.getByText(hint).waitFor()
-  expect(await user.composer.inputValue()).toBe(typed)
+  expect(await draftOf(user.composer)).toBe(typed)
 }
 
 export default {
@@ -39,7 +39,7 @@ export default {
       await ann.page.getByRole('option', { name: /^\/topic/ }).waitFor({ state: 'detached' })
       await ann.page.getByRole('option', { name: /^\/msg/, selected: true }).waitFor()
       await ann.composer.press('Tab')
-      expect(await ann.composer.inputValue()).toBe('/msg ')
+      expect(await draftOf(ann.composer)).toBe('/msg ')
       await ann.sees('Send a message to a user or another channel')
       await ann.post(`/msg @bob ${secret}`)
       await result(ann, 'Sent your message to')

@@ -1,5 +1,5 @@
 import { expect } from 'vitest'
-import type { User } from '../user'
+import { draftOf, type User } from '../user'
 import { button, dialog, gone, openNewChannel, row, shot, type Feature } from './feature'
 
 const channel = 'paging'
@@ -49,7 +49,7 @@ export default {
       await ann.composer.pressSequentially('the disk is full, ask @Carla D')
       await ann.page.getByRole('option', { name: /Carla Diaz/ }).waitFor()
       await ann.composer.press('Enter')
-      expect(await ann.composer.inputValue()).toBe('@oncall the disk is full, ask @Carla Diaz ')
+      expect(await draftOf(ann.composer)).toBe('@oncall the disk is full, ask @Carla Diaz ')
       await ann.composer.press('Enter')
       await badge(bob).toContain('1 mention')
       await bob.open(channel)

@@ -1,5 +1,5 @@
 import { expect } from 'vitest'
-import type { User } from '../user'
+import { draftOf, type User } from '../user'
 import { act, button, dialog, gone, openNewChannel, row, shot, type Feature, type Team } from './feature'
 
 const set = ({ cluster }: Team, flags: string) =>
@@ -40,7 +40,7 @@ export default {
       await editor.fill('Second thought')
       await editor.press('Enter')
       await bob.page.getByText('The time limit for editing').waitFor()
-      expect(await editor.inputValue()).toBe('Second thought')
+      expect(await draftOf(editor)).toBe('Second thought')
       await editor.press('Escape')
     },
 
@@ -52,7 +52,7 @@ export default {
       await bob.composer.fill('@channel lunch is ready')
       await bob.composer.press('Enter')
       await bob.page.getByText('You can’t use @channel').waitFor()
-      expect(await bob.composer.inputValue()).toBe('@channel lunch is ready')
+      expect(await draftOf(bob.composer)).toBe('@channel lunch is ready')
       await shot(bob, 'permissions-refused')
       await bob.composer.fill('')
 

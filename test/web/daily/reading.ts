@@ -1,5 +1,5 @@
 import { expect } from 'vitest'
-import type { User } from '../user'
+import { draftOf, type User } from '../user'
 import { act, button, openNewChannel, row, shot, type Feature } from './feature'
 
 const plan = [
@@ -48,7 +48,7 @@ export default {
       await shot(ann, 'reading-formatted')
       await button(bob.pane, 'Formatting').click()
       await button(bob.pane, 'Numbered list').click()
-      expect(await bob.pane.getByRole('textbox').inputValue()).toBe('1. ')
+      expect(await draftOf(bob.pane.getByRole('textbox'))).toBe('1. ')
       await shot(bob, 'reading-thread')
     },
   },

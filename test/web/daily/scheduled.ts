@@ -1,6 +1,6 @@
 import { expect } from 'vitest'
 import { until } from '../cluster'
-import type { User } from '../user'
+import { draftOf, type User } from '../user'
 import { act, button, dialog, gone, openNewChannel, row, shot, type Feature } from './feature'
 
 const item = (u: User, text: string) => u.page.getByRole('listitem').filter({ hasText: text })
@@ -24,18 +24,18 @@ export default {
       await dialog(ann).getByText('in the past').waitFor()
       await shot(ann, 'schedule-time')
       await ann.page.keyboard.press('Escape')
-      expect(await ann.composer.inputValue()).toBe('Good morning, team')
+      expect(await draftOf(ann.composer)).toBe('Good morning, team')
       await button(ann.messages, 'Schedule message').click()
       await shot(ann, 'schedule-menu')
       await ann.page.getByRole('menuitem', { name: 'Monday' }).click()
-      await expect.poll(() => ann.composer.inputValue(), { timeout: 30_000 }).toBe('')
+      await expect.poll(() => draftOf(ann.composer), { timeout: 30_000 }).toBe('')
       await ann.messages.getByText('Your message will be sent on').waitFor()
 
       await act(row(ann.messages, 'Please review'), 'Reply in thread')
-      const reply = ann.pane.locator('textarea')
+      const reply = ann.pane.getByRole('textbox')
       await reply.fill('Any news?')
       await sendLater(ann, ann.pane, 'Tomorrow')
-      await expect.poll(() => reply.inputValue(), { timeout: 30_000 }).toBe('')
+      await expect.poll(() => draftOf(reply), { timeout: 30_000 }).toBe('')
       await ann.pane.getByText('Your message will be sent on').waitFor()
       await button(ann.pane, /^Close/).click()
     },
@@ -54,7 +54,7 @@ export default {
           .first()
           .waitFor()
       }
-      await ann.page.getByRole('button', { name: /^Parleybot, .*1/ }).waitFor()
+      await ann.page.getByRole('link', { name: /^Parleybot, .*1/ }).waitFor()
       await ann.composer.fill('/remind list')
       await ann.composer.press('Enter')
       await ann.messages.getByText('Your reminders').first().waitFor()
@@ -87,7 +87,7 @@ export default {
       await cluster.request('ann', 'scheduled', { kind: 'reminder', text: 'walk', at, client_msg_id: 'walk' })
       return true
     })
-    await ann.page.getByRole('button', { name: /^Parleybot/ }).click()
+    await ann.page.getByRole('link', { name: /^Parleybot/ }).click()
     await ann.sees('Reminder: walk')
     expect(await row(ann.messages, 'Reminder: stretch').count()).toBe(1)
     await button(row(ann.messages, 'Reminder: walk'), 'Mark as complete').click()

@@ -1,10 +1,10 @@
 import { expect } from 'vitest'
-import { User } from '../user'
+import { draftOf, User } from '../user'
 import { button, dialog, gone, openNewChannel, row, shot, type Feature, type Team } from './feature'
 
 const section = (u: User, name: string) => u.page.getByRole('navigation', { name, exact: true })
-const entry = (u: User, title: string, name: string) => button(section(u, title), new RegExp(`^${name}(,|$)`))
-const view = (u: User, name: string) => entry(u, 'Activity', name).click()
+const entry = (u: User, title: string, name: string) => section(u, title).getByRole('link', { name: new RegExp(`^${name}(,|$)`) })
+const view = (u: User, name: string) => button(section(u, 'Activity'), new RegExp(`^${name}(,|$)`)).click()
 const choose = (u: User, name: string) => u.page.getByRole('menuitem', { name, exact: true }).click()
 const titles = (u: User) => u.page.locator('[data-section] h2').allInnerTexts()
 
@@ -92,10 +92,10 @@ const feature: Feature = {
       alerts = await openNewChannel(team, 'side-alerts')
       await phone.open('side-alerts')
       await ann.composer.fill('The disk is')
-      await expect.poll(() => phone.composer.inputValue()).toBe('The disk is')
+      await expect.poll(() => draftOf(phone.composer)).toBe('The disk is')
       await phone.post('The disk is full')
       await bob.sees('The disk is full')
-      await expect.poll(() => ann.composer.inputValue()).toBe('')
+      await expect.poll(() => draftOf(ann.composer)).toBe('')
 
       await entry(phone, 'Starred', 'side-starred').click()
       await phone.page.getByRole('textbox', { name: /^Message.*side-starred/ }).fill('Agenda for Monday')
@@ -119,7 +119,7 @@ const feature: Feature = {
 
       await ann.open('side-alerts')
       await row(ann.messages, 'Backup failed').press('u')
-      const unread = button(section(ann, 'Channels'), 'side-alerts, 2 unread messages')
+      const unread = entry(ann, 'Channels', 'side-alerts, 2 unread messages')
       await unread.waitFor()
       await ann.composer.press('Escape')
       await gone(unread)
@@ -165,7 +165,7 @@ const feature: Feature = {
       expect(notes).toHaveLength(2)
       await second.close()
       await ann.open('side-alerts')
-      await button(section(ann, 'Channels'), 'side-alerts').waitFor()
+      await ann.page.getByRole('link', { name: 'side-alerts', exact: true }).waitFor()
     },
   },
 
