@@ -127,7 +127,7 @@
     <h2>{t.memberCount(channel.memberCount)}</h2>
     {#if memberQuery || channel.memberCount > 10}
       <Field label={s.findMembers} type="search" maxlength={80} bind:value={memberQuery} />
-      {#if members.length === 0 && !loading && !problem}<p class="quiet">{t.noUsersFound}</p>{/if}
+      {#if members.length === 0 && !loading && !problem}<p class="quiet">{t.nothingFound}</p>{/if}
     {/if}
     {#if problem}<p class="bad" role="alert">{problem}</p>{/if}
     <ul>
