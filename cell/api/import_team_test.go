@@ -97,7 +97,7 @@ func TestImport_IntoANewWorkspace(t *testing.T) {
 
 	t.Log("The plan has named the takeover, and the number of members after it.")
 	var members chat.UserPage
-	c.as(ida, "GET", "/api/v1/channels/"+string(general.ID)+"/members", nil).into(200, &members)
+	c.as(ida, "GET", "/api/v1/channels/"+string(general.ID)+"/users", nil).into(200, &members)
 	if planned[0].Replaces != "general" || planned[0].Members != len(members.Users) {
 		t.Errorf("planned %+v; the members are %+v", planned[0], members.Users)
 	}
