@@ -85,7 +85,7 @@ func (p *planner) isReusable(f state.FormerCopy) bool {
 // prefers reports whether a former copy, which lacks only recent changes, is better than the standby.
 func (p *planner) prefers(f state.FormerCopy) bool {
 	behind := !p.b.Waits() && p.b.Rewound == 0 && p.v.Replacement.Cell == "" && (p.b.ReadyUntil == 0 || !p.v.Cells[p.b.Cell].Up)
-	return p.needsCell(f) || p.b.Cell == "" || behind && !f.Failed
+	return p.needsCell(f) || p.b.Cell == "" || behind && !f.Rejected
 }
 
 // reuseType returns the entry type that earlier releases know too, if it applies.

@@ -77,7 +77,7 @@ type FormerCopy struct {
 	RolledBack bool   `json:"rolled_back,omitempty"`
 	Standby    bool   `json:"standby,omitempty"`  // it was not the primary
 	Diverged   bool   `json:"diverged,omitempty"` // it cannot catch up
-	Failed     bool   `json:"failed,omitempty"`   // it was reused once, and did not become ready
+	Rejected   bool   `json:"rejected,omitempty"` // an operator has replaced it, or it was reused and did not become ready
 	Doubted    bool   `json:"doubted,omitempty"`  // see cellapi.FormerOrder
 	Why        string `json:"why,omitempty"`      // what a comparison found, if that retained it
 }

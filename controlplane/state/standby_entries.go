@@ -134,13 +134,25 @@ func (s *State) changeStandby(index uint64, at int64, c StandbyChange) error {
 		if c.gradual && r.Standby.Ready() {
 			s.attachReplacement(&r, w, cell, index, at)
 		} else {
-			s.attach(&r, w, cell, index, at)
+			s.overrideStandby(&r, w, cell, index, at)
 		}
 	}
 	r.Policy, w.NoStandby, w.Version = c.Policy, c.Policy.Mode == StandbyNone, index
 	s.Workspaces[w.ID] = w
 	s.putReplication(w.ID, r, at)
 	return nil
+}
+
+// overrideStandby attaches the standby that an operator has asked for. The planner must not undo that by reusing the old one.
+func (s *State) overrideStandby(r *Replication, w Workspace, cell string, index uint64, at int64) {
+	was := r.StandbyCells()
+	s.attach(r, w, cell, index, at)
+	for _, old := range was {
+		if f, ok := r.FormerIn(old); ok {
+			f.Rejected = true
+			r.putFormer(f)
+		}
+	}
 }
 
 func (s *State) checkStandbyChange(w Workspace, c StandbyChange) error {
@@ -186,7 +198,7 @@ func (s *State) makeFormer(r *Replication, b *Standby, w Workspace, index uint64
 		return
 	}
 	f := FormerCopy{Cell: b.Cell, Version: index, Epoch: w.Epoch, Generation: b.Generation, At: at, Until: max(b.ReadyUntil, b.Rewound)}
-	if f.Standby, f.Diverged, f.Failed = true, b.Diverged, b.Rewound != 0; b.Ready() {
+	if f.Standby, f.Diverged, f.Rejected = true, b.Diverged, b.Rewound != 0; b.Ready() {
 		f.Until = at
 	}
 	s.releaseSlot(b.Cell, w.AntiAffinity)
