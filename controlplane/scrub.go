@@ -246,9 +246,9 @@ func (s *scrubber) scrubNextWorkspaces(ctx context.Context, quick bool) {
 func (s *scrubber) passUncompared(order cellapi.ScrubOrder, results []cellapi.ScrubResult) {
 	s.n.fsm.read(func(st *state.State) {
 		for i, r := range results {
-			for _, f := range order.Compare[r.Workspace][min(len(r.Former), len(order.Compare[r.Workspace])):] {
+			for _, f := range order.Compare[r.Workspace][min(len(r.Comparisons()), len(order.Compare[r.Workspace])):] {
 				epoch := topology.Epoch(st.Workspaces[string(r.Workspace)].Epoch)
-				results[i].Former = append(results[i].Former, cellapi.FormerResult{Cell: f.Cell, Version: f.Version, Epoch: epoch, Whole: true, Error: r.Error})
+				results[i] = results[i].WithComparison(cellapi.FormerResult{Cell: f.Cell, Version: f.Version, Epoch: epoch, Whole: true, Error: r.Error})
 			}
 		}
 	})
@@ -260,7 +260,7 @@ func (s *scrubber) delayRetry(r cellapi.ScrubResult) {
 	if r.Quick || r.Lost != "" {
 		delay /= 5
 	}
-	for _, f := range r.Former {
+	for _, f := range r.Comparisons() {
 		if f.Error != "" {
 			s.retryAt[id] = time.Now().Add(delay)
 			s.n.log.Info("cannot compare a former copy with the primary; keeping it, and retrying", "workspace", id, "cell", f.Cell, "err", f.Error)

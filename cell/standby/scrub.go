@@ -196,7 +196,7 @@ func (s *scrub) checkCopy(ctx context.Context, row directory.Workspace) cellapi.
 		if err := unreachable[f.Cell]; err != nil && out.Lost != "" { // the next attempt may repair the file
 			result.Error = cmp.Or(result.Error, problem.Show(err))
 		}
-		out.Former = append(out.Former, result)
+		out = out.WithComparison(result)
 	}
 	return out
 }

@@ -59,7 +59,7 @@ func (s *State) recordFindings(cell string, r cellapi.ScrubResult) {
 	case r.Standby == 0 && r.Error == "" && cell == s.Workspaces[id].Cell:
 		v.Lost = r.Lost
 	}
-	for _, result := range r.Former {
+	for _, result := range r.Comparisons() {
 		if !s.isCurrent(id, result) || result.Error != "" {
 			continue
 		}

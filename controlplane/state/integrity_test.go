@@ -21,7 +21,7 @@ func (p protected) scrubbed(cell string, r cellapi.ScrubResult) {
 func (p protected) compared(result cellapi.FormerResult) {
 	f, _ := p.Replication[w1].FormerIn("a")
 	result.Cell, result.Version, result.Epoch = "a", f.Version, topology.Epoch(p.Workspaces[w1].Epoch)
-	p.scrubbed("u", cellapi.ScrubResult{Former: []cellapi.FormerResult{result}})
+	p.scrubbed("u", cellapi.ScrubResult{Former: &[]cellapi.FormerResult{result}})
 	p.scrubbed("v", cellapi.ScrubResult{})
 }
 

@@ -74,8 +74,23 @@ type ScrubResult struct {
 	Diverged   bool                 `json:"diverged,omitempty"` // the difference is in messages, so only a new seeding removes it
 	Error      string               `json:"error,omitempty"`    // why the copy could not be checked
 
-	Quick  bool           `json:"quick,omitempty"` // as in the order; the copy itself was not checked
-	Former []FormerResult `json:"former,omitempty"`
+	Quick  bool            `json:"quick,omitempty"`  // as in the order; the copy itself was not checked
+	Former *[]FormerResult `json:"former,omitempty"` // a pointer, because earlier releases could compare two results with ==
+}
+
+// Comparisons returns the results for the former copies.
+func (r ScrubResult) Comparisons() []FormerResult {
+	if r.Former == nil {
+		return nil
+	}
+	return *r.Former
+}
+
+// WithComparison returns r with the result for another former copy.
+func (r ScrubResult) WithComparison(f FormerResult) ScrubResult {
+	all := append(r.Comparisons(), f)
+	r.Former = &all
+	return r
 }
 
 // CopyPosition says how much of a workspace a cell has.
