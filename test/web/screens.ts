@@ -64,6 +64,8 @@ const attach =
       )
 
 const shows = (text: string) => (page: Page) => page.getByText(text).waitFor()
+/** The details pane loads on demand, and a phone shows nothing else meanwhile. */
+const paneLoaded = (page: Page) => page.getByRole('heading', { name: /^\d+ (members|Mitglieder)/ }).waitFor()
 
 const general = '/w/acme/C0000'
 /** A short channel that ends with a message in each state. */
@@ -107,7 +109,7 @@ export const screens: readonly Screen[] = [
   },
   { name: 'drafts-empty', path: '/w/acme?view=drafts&messages=1', steps: shows('No drafts'), phoneOnly: true },
   { name: 'channel', path: general },
-  { name: 'channel-german', path: `${samples}&about=`, german: true },
+  { name: 'channel-german', path: `${samples}&about=`, german: true, steps: paneLoaded },
   { name: 'channel-unread', path: '/w/acme/C0003' },
   { name: 'channel-empty', path: `${general}?messages=0` },
   { name: 'channel-error', path: '/w/acme/C0007?state=error' },
@@ -127,7 +129,7 @@ export const screens: readonly Screen[] = [
     path: '/w/acme?state=long',
     steps: async (page) => {
       await page
-        .getByRole('button', { name: /^customer-success/ })
+        .getByRole('link', { name: /^customer-success/ })
         .first()
         .click()
       await page.getByRole('textbox', { name: /^Message/ }).waitFor()
@@ -233,7 +235,7 @@ export const screens: readonly Screen[] = [
   { name: 'channel-announcement', phoneOnly: true, path: `${general}?messages=2&state=announcement` },
   { name: 'channel-removed', phoneOnly: true, path: `${general}?messages=2&state=removed` },
   { name: 'search-filters', phoneOnly: true, path: `${samples}&search=`, steps: button('Filters') },
-  { name: 'about', path: `${general}?about=` },
+  { name: 'about', path: `${general}?about=`, steps: paneLoaded },
   {
     name: 'search',
     path: `${general}?search=release`,
