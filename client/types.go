@@ -239,6 +239,7 @@ type (
 	UserPresence                = chat.UserPresence
 	UserUpdatedEvent            = chat.UserUpdatedEvent
 	View                        = chat.View
+	WaitingEvent                = chat.WaitingEvent
 	Webhook                     = chat.Webhook
 	WorkspaceID                 = topology.WorkspaceID
 	WorkspaceLock               = chat.WorkspaceLock
@@ -286,4 +287,5 @@ const (
 	TypeTyping            = chat.TypeTyping
 	TypeTypingStart       = chat.TypeTypingStart
 	TypeUserUpdated       = chat.TypeUserUpdated
+	TypeWaiting           = chat.TypeWaiting
 )

@@ -96,7 +96,33 @@ func (a *api) GetHealth(ctx context.Context, _ *connect.Request[controlv1.GetHea
 	a.addProtection(out, regionRows)
 	a.addFindings(out, loads)
 	out.Warnings = append(out.Warnings, heartbeatWarnings(l.cellHealth())...)
+	registered, _, _, _ := l.liveEndpoints()
+	out.Warnings = append(out.Warnings, machineURLWarnings(registered)...)
 	return connect.NewResponse(out), nil
+}
+
+// machineURLWarnings names the edges that a client cannot tell from another one.
+func machineURLWarnings(edges []regions.Edge) []string {
+	users := map[string]map[topology.EdgeID]bool{}
+	for _, e := range edges {
+		own := cmp.Or(e.MachineURL, e.URL)
+		if users[own] == nil {
+			users[own] = map[topology.EdgeID]bool{}
+		}
+		users[own][e.ID] = true
+	}
+	var shared []string
+	for _, e := range edges {
+		if len(users[cmp.Or(e.MachineURL, e.URL)]) > 1 {
+			shared = append(shared, string(e.ID))
+		}
+	}
+	if len(shared) == 0 {
+		return nil
+	}
+	slices.Sort(shared)
+	return []string{"these edges have no URL of their own, so browsers cannot leave one that hangs or choose the nearest: " +
+		strings.Join(slices.Compact(shared), ", ") + "; give each a different machine_url"}
 }
 
 // addStorageHealth adds damage, overdue scrubs and free space to a report that has the cells.

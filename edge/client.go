@@ -230,8 +230,10 @@ func (s *session) submitRequest(f chat.ClientFrame, body frame.Frame, now time.T
 	s.owner.load.RecordRequest(now)
 	s.socket.deadlines.checkSoon()
 	switch {
-	case w != nil:
+	case w != nil && r.isPost():
 		s.socket.in.flushAfterRead(w)
+	case w != nil:
+		w.flushSoon()
 	case r.isPost():
 		s.promote(priorityPost)
 	default:

@@ -34,6 +34,7 @@ type Config struct {
 	PlainHTTP   bool           // disables TLS, for benchmarks or behind a load balancer that terminates it
 	TLS         *tls.Config    // certificate presented to clients; required unless PlainHTTP is set
 	PublicURL   string         // URL that clients use; logged and published in the registry
+	MachineURL  string         // URL that reaches only this edge, if PublicURL is shared [none]
 	Origins     []string       // browser origins allowed for CORS and WebSockets [only the edge's own]
 	Proxies     []netip.Prefix // proxies whose X-Forwarded-For header is trusted [none]
 	ResetKey    *link.ResetKey

@@ -11,6 +11,7 @@ type socketDeadlines struct {
 	skipUntil atomic.Int64 // the sweep has nothing to check before this time, in Unix ns
 	drain     deadline     // when a draining edge closes the socket
 	abort     deadline     // when to stop waiting for the reply to a close frame
+	waiting   deadline     // when a socket without a hello gets its next waiting event
 	lastSeen  atomic.Int64 // when the last client frame arrived, in Unix ns
 	lastPing  atomic.Int64 // when the last ping was due, in Unix ns
 }

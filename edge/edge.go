@@ -96,7 +96,7 @@ type Edge struct {
 	tickets           token.Tickets
 	signIns           signInCache
 	slugs             slugCache
-	edgeOrigins       sync.Map                           // origins of all edges that are or have been registered
+	edgeOrigins       edgeOrigins
 	authLimiter       *rateLimiter[string]               // authentication failures, per IP address
 	lookupLimiter     *rateLimiter[topology.WorkspaceID] // credential lookups from addresses over that limit
 	warnLimiter       *rateLimiter[warning]              // log lines that clients can cause
@@ -183,7 +183,7 @@ func (e *Edge) Run(ctx context.Context, ready func()) error {
 			failed <- srv.Serve(ln)
 			return
 		}
-		failed <- srv.ServeTLS(transportListener{ln, e.sockets.load}, "", "")
+		failed <- srv.ServeTLS(transportListener{ln}, "", "")
 	})
 	for _, l := range append([]net.Listener{e.local}, e.cfg.Listeners...) {
 		e.wg.Go(func() { _ = srv.Serve(l) }) // returns only at shutdown
@@ -290,7 +290,7 @@ func (e *Edge) watchRoutes(ctx context.Context) {
 	for {
 		changed := e.routes.Changed()
 		e.loadKeys()
-		e.recordEdgeOrigins()
+		e.edgeOrigins.update(e.registeredOrigins(), time.Now())
 		e.peers.routesChanged()
 		if sleep.Until(ctx, changed) != nil {
 			return

@@ -75,6 +75,11 @@ func (w *gatewayLink) queue(lane int, fs ...frame.Frame) {
 
 func (w *gatewayLink) flush() { w.conn.Flush() }
 
+// lazyFlushDelay is how long a frame that no user waits for, such as a read mark, may wait for others to share its packet.
+const lazyFlushDelay = 25 * time.Millisecond
+
+func (w *gatewayLink) flushSoon() { w.conn.FlushWithin(lazyFlushDelay) }
+
 func (w *gatewayLink) send(lane int, fs ...frame.Frame) {
 	w.queue(lane, fs...)
 	w.flush()

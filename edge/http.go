@@ -11,14 +11,11 @@ import (
 	"maps"
 	"net"
 	"net/http"
-	"net/url"
 	"path"
 	"slices"
 	"strconv"
 	"strings"
 	"time"
-
-	"github.com/gorilla/websocket"
 
 	"parley/internal/panics"
 	"parley/internal/problem"
@@ -48,6 +45,7 @@ func (e *Edge) newServer(ctx context.Context) *http.Server {
 		s.TLSConfig = e.cfg.TLS.Clone()
 		// Serve and ServeTLS run concurrently, and Serve enables HTTP/2 only if it is listed here.
 		s.TLSConfig.NextProtos = append([]string{"h2", "http/1.1"}, s.TLSConfig.NextProtos...)
+		shareTickets(s.TLSConfig)
 	}
 	return s
 }
@@ -85,28 +83,6 @@ func (e *Edge) handler() http.Handler {
 	return e.withMetricsAndRecovery(e.cors(mux))
 }
 
-// origins returns the HTTP and WebSocket origins of all edges, which the web app is allowed to
-// connect to.
-func (e *Edge) origins() []string {
-	var out []string
-	for _, x := range e.routes.Edges() {
-		if u, err := url.Parse(x.URL); err == nil && u.Host != "" {
-			out = append(out, u.Scheme+"://"+u.Host, strings.Replace(u.Scheme, "http", "ws", 1)+"://"+u.Host)
-		}
-	}
-	return out
-}
-
-// recordEdgeOrigins remembers edge origins for the lifetime of the process, so that pages served by
-// an edge that has since crashed and been deregistered can fail over to this one.
-func (e *Edge) recordEdgeOrigins() {
-	for _, o := range e.origins() {
-		if strings.HasPrefix(o, "http") {
-			e.edgeOrigins.Store(o, true)
-		}
-	}
-}
-
 // methodNotAllowed returns a handler that responds with 405 and the allowed method.
 func methodNotAllowed(allow string) http.HandlerFunc {
 	if allow == http.MethodGet {
@@ -122,6 +98,9 @@ func methodNotAllowed(allow string) http.HandlerFunc {
 func (e *Edge) withMetricsAndRecovery(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		w.Header().Set("Cache-Control", "no-store") // responses, including errors, are user-specific
+		if e.cfg.MachineURL != "" {
+			w.Header().Set(chat.HeaderMachineURL, e.cfg.MachineURL)
+		}
 		c := &statusWriter{ResponseWriter: w}
 		defer func() {
 			if v := recover(); v != nil {
@@ -188,19 +167,6 @@ func (e *Edge) Ready() error {
 	}
 }
 
-// originAllowed reports whether browser pages from origin may use this edge.
-func (e *Edge) originAllowed(origin string, r *http.Request) bool {
-	if slices.Contains(e.cfg.Origins, origin) || slices.Contains(e.cfg.Origins, "*") {
-		return true
-	}
-	u, err := url.Parse(origin)
-	if err == nil && strings.EqualFold(u.Host, r.Host) {
-		return true
-	}
-	_, known := e.edgeOrigins.Load(origin) // pages fail over when the edge that served them is down
-	return known
-}
-
 // cors handles preflight requests and adds CORS headers for allowed origins only.
 func (e *Edge) cors(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
@@ -256,80 +222,6 @@ func (e *Edge) authenticate(r *http.Request) (token.Claims, error) {
 	return c, nil
 }
 
-// authenticateSocket authenticates a /connect request by the ticket, session or token query
-// parameter, or by the Authorization header.
-func (e *Edge) authenticateSocket(r *http.Request) (token.Claims, error) {
-	if c, ok := localClaims(r); ok {
-		return c, nil
-	}
-	q := r.URL.Query()
-	if t := q.Get("ticket"); t != "" {
-		return e.redeemTicket(r, t)
-	}
-	if id := q.Get("session"); id != "" {
-		c, err := e.cookieCredential(r, id)
-		if err != nil {
-			return token.Claims{}, err
-		}
-		return e.sessionClaims(r, c)
-	}
-	raw := q.Get("token")
-	if raw == "" {
-		raw = bearer(r)
-	}
-	if c, ok := cellapi.ReadKey(raw); ok {
-		return e.sessionClaims(r, c)
-	}
-	return e.verifier.Verify(raw, time.Now())
-}
-
-func (e *Edge) connect(w http.ResponseWriter, r *http.Request) {
-	if err := e.acceptSocket(w, r); err != nil {
-		problem.Write(w, err)
-	}
-}
-
-func (e *Edge) acceptSocket(w http.ResponseWriter, r *http.Request) error {
-	if e.draining.Load() {
-		return &problem.Error{Kind: problem.Unavailable, Msg: "this edge is draining; GET /api/v1/edges lists others", RetryAfter: time.Second}
-	}
-	if !websocket.IsWebSocketUpgrade(r) {
-		e.warnOfMissingUpgrade(r)
-		return problem.Field("Upgrade", "/connect is a WebSocket endpoint; send Upgrade: websocket and Connection: Upgrade over HTTP/1.1")
-	}
-	if o := r.Header.Get("Origin"); o != "" && !e.originAllowed(o, r) {
-		return problem.New(problem.Denied, "origin %q is not allowed to connect; ask the operator to add it to the edge's origins", o)
-	}
-	c, err := e.authenticateSocket(r)
-	if err != nil {
-		return e.limitAuthFailure(r, err)
-	}
-	if c.User == "" {
-		return errNoUser()
-	}
-	if e.routes.deleted(c.Workspace) {
-		return errDeleted()
-	}
-	if err := e.rates.consume(userKey{c.Workspace, c.User}, time.Now()); err != nil {
-		return err
-	}
-	var resume bool
-	switch v := r.URL.Query().Get("resume"); v {
-	case "", "0":
-	case "1":
-		resume = true
-	default:
-		return problem.Field("resume", "must be 0 or 1")
-	}
-	e.log.Debug("opening socket", "workspace", string(c.Workspace), "user", string(c.User), "client", e.clientIP(r))
-	inner := w
-	if c, ok := w.(*statusWriter); ok { // the upgrade needs the underlying http.Hijacker
-		c.code = http.StatusSwitchingProtocols
-		inner = c.ResponseWriter
-	}
-	return e.sockets.accept(inner, r, c, resume)
-}
-
 func errNoUser() error {
 	return problem.New(problem.Denied, "cannot open a WebSocket with a service token; use a user's token")
 }
@@ -337,7 +229,7 @@ func errNoUser() error {
 func (e *Edge) listEdges(w http.ResponseWriter, _ *http.Request) {
 	out := chat.EdgesResponse{Edges: []chat.Edge{}}
 	for _, x := range e.routes.Edges() {
-		out.Edges = append(out.Edges, chat.Edge{ID: x.ID, Region: x.Region, URL: x.URL})
+		out.Edges = append(out.Edges, chat.Edge{ID: x.ID, Region: x.Region, URL: x.URL, MachineURL: x.MachineURL})
 	}
 	writeJSON(w, http.StatusOK, out)
 }

@@ -65,7 +65,8 @@ func (p *clientPresence) typing(ch topology.ChannelID, root topology.MessageID) 
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if a := p.target; a != nil && (root == "" || a.link.conn.Threads()) {
-		a.link.send(frame.LaneOf(string(ch)), frame.Typing{Session: a.id, Channel: ch, ThreadRoot: root})
+		a.link.queue(frame.LaneOf(string(ch)), frame.Typing{Session: a.id, Channel: ch, ThreadRoot: root})
+		a.link.flushSoon()
 	}
 }
 

@@ -22,7 +22,8 @@ type sendQueue struct {
 	frames     [][]byte
 	inline     [1][]byte     // backs frames in the common single-frame case
 	bytes      int           // bytes queued or being written
-	gated      bool          // holds back all frames until the hello is queued
+	held       [][]byte      // the frames that wait for the hello
+	gated      bool          // the hello is not queued yet
 	writing    bool          // a write is in progress or scheduled
 	delayed    bool          // a timer will flush the queue; see pushDelayed
 	closing    bool          // a close frame is queued, and no more frames are accepted
@@ -49,15 +50,31 @@ func (q *sendQueue) push(f []byte) (wake, full bool) {
 	if q.closing {
 		return false, false
 	}
-	if q.bytes+len(f) > q.bytesMax || len(q.frames) >= queueFramesMax {
+	if q.bytes+len(f) > q.bytesMax || len(q.frames)+len(q.held) >= queueFramesMax {
 		return false, true
 	}
-	q.frames = append(q.frames, f)
 	q.bytes += len(f)
+	if q.gated {
+		q.held = append(q.held, f)
+		return false, false
+	}
+	q.frames = append(q.frames, f)
 	return q.start(), false
 }
 
-// open puts the hello at the front of the queue and allows writes to start.
+// pushBeforeHello queues a frame that does not wait for the hello. It drops the frame if the hello is queued.
+func (q *sendQueue) pushBeforeHello(f []byte) (wake bool) {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	if !q.gated || q.closing {
+		return false
+	}
+	q.frames = append(q.frames, f)
+	q.bytes += len(f)
+	return q.start()
+}
+
+// open queues the hello, followed by the frames that have waited for it.
 func (q *sendQueue) open(hello []byte) (wake bool) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -65,7 +82,7 @@ func (q *sendQueue) open(hello []byte) (wake bool) {
 	if q.closing {
 		return q.start()
 	}
-	q.frames = append([][]byte{hello}, q.frames...)
+	q.frames, q.held = append(append(q.frames, hello), q.held...), nil
 	q.bytes += len(hello)
 	return q.start()
 }
@@ -78,11 +95,7 @@ func (q *sendQueue) close(timeout time.Duration, fs ...[]byte) (wake bool) {
 	if q.closing {
 		return false
 	}
-	if q.gated {
-		clear(q.frames)
-		q.frames = q.frames[:0]
-	}
-	q.closing, q.gated = true, false
+	q.closing, q.gated, q.held = true, false, nil
 	q.writeTimeout = min(q.writeTimeout, timeout)
 	for _, f := range fs {
 		q.frames = append(q.frames, f)
@@ -107,7 +120,7 @@ func (q *sendQueue) shutdown() {
 }
 
 func (q *sendQueue) start() bool {
-	if q.gated || q.writing || len(q.frames) == 0 {
+	if q.writing || len(q.frames) == 0 {
 		return false
 	}
 	q.writing = true

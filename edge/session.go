@@ -97,7 +97,11 @@ func (s *session) enforceDeadlines(now time.Time) {
 	closed, gatewayWait := s.binding.closed, s.binding.detachedFor(now)
 	started, resumeOverdue := s.stream.started(), s.stream.resumeOverdue(now)
 	waiting := !s.binding.detachedSince.IsZero() || s.stream.expectsResume()
+	hasLink := s.binding.current != nil || s.queuedOn.Load() != nil
 	s.mu.Unlock()
+	if !started {
+		s.reportWaiting(now, hasLink, gatewayWait)
+	}
 	if waiting || !s.requests.empty() || deadlines.drain.isSet() || deadlines.abort.isSet() {
 		deadlines.checkSoon()
 	}

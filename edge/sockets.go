@@ -50,35 +50,64 @@ func newSockets(cfg Config, p *pool, v *token.Verifier, m *metrics, log *slog.Lo
 		upgrader: websocket.Upgrader{
 			// Read buffers are pooled. Setting ReadBufferSize would allocate one per socket.
 			WriteBufferSize: 1 << 10, WriteBufferPool: &sync.Pool{}, HandshakeTimeout: 5 * time.Second,
-			CheckOrigin: func(*http.Request) bool { return true }, // acceptSocket checks it and returns a problem document
+			Subprotocols: []string{chat.Subprotocol},
+			CheckOrigin:  func(*http.Request) bool { return true }, // acceptSocket checks it and returns a problem document
 		},
 	}
 }
 
 // accept upgrades an authenticated request to a WebSocket and starts its session.
-func (k *sockets) accept(w http.ResponseWriter, r *http.Request, c token.Claims, resume bool) error {
-	user := userKey{c.Workspace, c.User}
-	if err := k.shares.acquire(user); err != nil {
-		k.metrics.limited.WithLabelValues("sockets").Inc()
+func (k *sockets) accept(w http.ResponseWriter, r *http.Request, c token.Claims, o socketOptions) error {
+	if err := k.acquireShare(c); err != nil {
 		return err
 	}
-	u, err := upgradeSocket(&k.upgrader, &k.shared.poller.buffers, w, r)
+	u, err := k.upgrade(w, r)
 	if err != nil {
-		k.shares.release(user)
+		k.shares.release(userKey{c.Workspace, c.User})
 		return nil //nolint:nilerr // gorilla has already written the error response
 	}
+	k.start(u, c, o)
+	return nil
+}
+
+// acquireShare counts a socket against the limits of the edge, the workspace and the user.
+func (k *sockets) acquireShare(c token.Claims) error {
+	err := k.shares.acquire(userKey{c.Workspace, c.User})
+	if err != nil {
+		k.metrics.limited.WithLabelValues("sockets").Inc()
+	}
+	return err
+}
+
+// upgrade performs the WebSocket handshake.
+func (k *sockets) upgrade(w http.ResponseWriter, r *http.Request) (upgrade, error) {
+	if c, ok := w.(*statusWriter); ok { // the upgrade needs the underlying http.Hijacker
+		c.code = http.StatusSwitchingProtocols
+		w = c.ResponseWriter
+	}
+	var header http.Header
+	if k.cfg.MachineURL != "" {
+		header = http.Header{chat.HeaderMachineURL: {k.cfg.MachineURL}}
+	}
+	return upgradeSocket(&k.upgrader, &k.shared.poller.buffers, w, r, header)
+}
+
+// start starts the session of an upgraded connection that has its share.
+func (k *sockets) start(u upgrade, c token.Claims, o socketOptions) {
 	now := time.Now()
-	s := newSession(k, c, resume, now)
+	s := newSession(k, c, o.resume, now)
 	s.socket.workspace = &s.credential.workspace
 	s.socket.init(&k.shared, s, u, k.cfg.QueueBytesMax, now)
+	if o.waiting {
+		s.socket.deadlines.waiting.set(now.Add(waitingDelay))
+	}
 	if !k.add(s) {
-		k.shares.release(user)
+		k.shares.release(s.credential.userKey)
 		s.socket.abort() // the edge is shutting down
-		return nil
+		return
 	}
 	k.metrics.sockets.Inc()
 	k.pool.assign(s)
-	return nil
 }
 
 // add registers a session and starts reading from it. It returns false if the edge is shutting

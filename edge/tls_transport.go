@@ -1,35 +1,20 @@
 package edge
 
 import (
-	"context"
 	"crypto/tls"
 	"errors"
 	"net"
 	"sync"
-	"time"
-
-	"parley/internal/admission"
 )
 
 // transportListener accepts connections for a TLS server whose WebSockets the edge can poll.
-type transportListener struct {
-	net.Listener
+type transportListener struct{ net.Listener }
 
-	load *admission.Monitor // may be nil
-}
-
-// maxAcceptDelay limits how long one connection waits for the sessions that are opening.
-const maxAcceptDelay = 20 * time.Millisecond
-
-// Accept implements net.Listener. A busy process finishes opening sessions before it starts more TLS handshakes,
-// whose clients would otherwise time out and repeat them.
+// Accept implements net.Listener.
 func (l transportListener) Accept() (net.Conn, error) {
 	c, err := l.Listener.Accept()
 	if err != nil {
 		return nil, err
-	}
-	if !l.load.Idle() {
-		l.load.WaitForUrgent(context.Background(), maxAcceptDelay)
 	}
 	return &tlsTransport{Conn: c}, nil
 }

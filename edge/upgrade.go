@@ -20,11 +20,11 @@ type upgrade struct {
 }
 
 // upgradeSocket performs the WebSocket handshake, giving gorilla a reader that uses pooled buffers.
-func upgradeSocket(upgrader *websocket.Upgrader, buffers *readBufferPool, w http.ResponseWriter, r *http.Request) (upgrade, error) {
+func upgradeSocket(upgrader *websocket.Upgrader, buffers *readBufferPool, w http.ResponseWriter, r *http.Request, header http.Header) (upgrade, error) {
 	u := &upgradeWriter{ResponseWriter: w, br: &bufio.Reader{}}
 	in := buffers.get(nil, nil)
 	in.attach(u.br)
-	ws, err := upgrader.Upgrade(u, r, nil)
+	ws, err := upgrader.Upgrade(u, r, header)
 	in.detach(u.br)
 	buffers.put(in)
 	if err != nil {

@@ -34,6 +34,8 @@ type Edge struct {
 	ID     topology.EdgeID   `json:"id"`
 	Region topology.RegionID `json:"region"`
 	URL    string            `json:"url"`
+	// MachineURL reaches only this edge; empty if it has no name of its own.
+	MachineURL string `json:"machine_url,omitempty"`
 	// RelayAddr is the TCP address at which the edge relays for other edges; empty if it does not.
 	RelayAddr string `json:"relay_addr,omitempty"`
 }

@@ -8,6 +8,7 @@ import (
 	"net"
 	"net/http"
 	"net/netip"
+	"net/url"
 	"strings"
 	"time"
 
@@ -31,6 +32,7 @@ type Edge struct {
 	Region            topology.RegionID `yaml:"region" doc:"region of the edge (required)"`
 	Listen            string            `yaml:"listen" doc:"listen address (host:port) for clients (required)"`
 	URL               string            `yaml:"url" doc:"public URL that clients connect to (required)"`
+	MachineURL        string            `yaml:"machine_url" doc:"public URL that reaches only this edge, if several share url; clients move there when their edge is silent or farther away. The certificate must cover it"`
 	RelayAddr         string            `yaml:"relay_addr" doc:"TCP host:port advertised to the edges of other regions, which relay through this edge when they cannot reach a cell directly; empty disables relaying"`
 	RelayListen       string            `yaml:"relay_listen" doc:"listen address (host:port) for relaying, if different from relay_addr"`
 	PlainHTTP         bool              `yaml:"plain_http" doc:"serve clients without TLS, for use behind a load balancer or on localhost"`
@@ -85,6 +87,7 @@ func (c Edge) Validate() error {
 		f.addr("relay_listen", cmp.Or(c.RelayListen, c.RelayAddr))
 	}
 	f.check(strings.HasPrefix(c.URL, "http"), "url", "%q must be http://host or https://host", c.URL)
+	f.check(c.MachineURL == "" || isOriginLike(c.MachineURL, c.URL), "machine_url", "%q must be a URL without a path, with the scheme of url", c.MachineURL)
 	f.check(len(c.Etcd) > 0, "etcd", "must list at least one etcd endpoint")
 	f.check(c.DrainSpread >= 0 && c.DrainSpread <= c.DrainMax, "drain_spread", "must be between 0 and drain_max (%s)", c.DrainMax)
 	f.check(c.SocketsMax >= 0 && c.SocketsMax <= 1_000_000, "sockets_max", "must be between 1 and 1000000, or 0 for the default")
@@ -97,6 +100,12 @@ func (c Edge) Validate() error {
 		f.check(len(cell.APIAddrs) == len(cell.LinkAddrs), "cold_cells", "cell %s has %d api_addrs and %d link_addrs; the counts must match", cell.Cell, len(cell.APIAddrs), len(cell.LinkAddrs))
 	}
 	return f.err()
+}
+
+// isOriginLike reports whether text is a URL without a path that has the scheme of like.
+func isOriginLike(text, like string) bool {
+	u, err := url.Parse(strings.TrimSuffix(text, "/"))
+	return err == nil && u.Host != "" && *u == url.URL{Scheme: u.Scheme, Host: u.Host} && strings.HasPrefix(like, u.Scheme+"://")
 }
 
 func (f *validator) prefixes(field string, list []string) {
@@ -129,6 +138,7 @@ func RunEdge(ctx context.Context, ready func(), c Edge, log *slog.Logger) error 
 	if err := c.Validate(); err != nil {
 		return err
 	}
+	c.MachineURL = strings.ToLower(strings.TrimSuffix(c.MachineURL, "/"))
 	release, err := lockPrivateDir(c.Dir, c.dirOwner(), log)
 	if err != nil {
 		return err
@@ -149,7 +159,7 @@ func RunEdge(ctx context.Context, ready func(), c Edge, log *slog.Logger) error 
 		c.OnStart(e)
 	}
 	register := untilDone(func(ctx context.Context) (func(), error) {
-		g, err := registry.RegisterEdge(ctx, regions.Edge{ID: c.ID, Region: c.Region, URL: c.URL, RelayAddr: c.RelayAddr})
+		g, err := registry.RegisterEdge(ctx, regions.Edge{ID: c.ID, Region: c.Region, URL: c.URL, MachineURL: c.MachineURL, RelayAddr: c.RelayAddr})
 		if err != nil {
 			return nil, err
 		}
@@ -192,7 +202,7 @@ func (c Edge) wire(tracer *tracing.Tracer, log *slog.Logger) (*edge.Edge, *regio
 		return nil, nil, nil, nil, err
 	}
 	cfg := edge.Config{
-		ID: c.ID, Region: c.Region, Incarnation: run, Listen: c.Listen, PlainHTTP: c.PlainHTTP, PublicURL: c.URL,
+		ID: c.ID, Region: c.Region, Incarnation: run, Listen: c.Listen, PlainHTTP: c.PlainHTTP, PublicURL: c.URL, MachineURL: c.MachineURL,
 		Origins: c.Origins, DrainSpread: c.DrainSpread, SocketsMax: c.SocketsMax, ResetKey: reset, Net: c.Net,
 		Proxies: parsePrefixes(c.Proxies), ProxyProtocolFrom: parsePrefixes(c.ProxyProtocolFrom), Handlers: c.Handlers, Listeners: c.Listeners,
 		RelayListen: cmp.Or(c.RelayListen, c.RelayAddr), CheckHost: c.CheckHost,

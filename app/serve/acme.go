@@ -1,6 +1,7 @@
 package serve
 
 import (
+	"cmp"
 	"context"
 	"crypto/tls"
 	"crypto/x509"
@@ -19,6 +20,7 @@ import (
 	"github.com/mholt/acmez/v3/acme"
 	"go.uber.org/zap/zapcore"
 
+	"parley/internal/collect"
 	"parley/internal/problem"
 	"parley/internal/textfile"
 	"parley/internal/zaplog"
@@ -28,15 +30,16 @@ import (
 // process that systemd keeps restarting stays below the 300 orders in 3 hours that Let's Encrypt allows.
 const acmeTimeout = 5 * time.Minute
 
-// acmeCert obtains and renews the public certificate. It implements roles.PublicCert.
+// acmeCert obtains and renews the public certificates, one for each host. It implements roles.PublicCert.
 type acmeCert struct {
-	host, ca string
+	hosts    []string // see Config.publicHosts
+	ca       string
 	log      *slog.Logger
 	cache    *certmagic.Cache
 	magic    *certmagic.Config
 	issuer   *certmagic.ACMEIssuer
-	results  chan error       // the result of an attempt to load or obtain a certificate
-	previous *tls.Certificate // from the disk, or nil; served until certmagic has loaded one
+	results  chan error                  // the result of an attempt to load or obtain a certificate
+	previous map[string]*tls.Certificate // from the disk, by host; served until certmagic has loaded one
 }
 
 func (c Config) acmeRoots() (*x509.CertPool, error) {
@@ -65,7 +68,8 @@ func newACMECert(c Config, storage certmagic.Storage, log *slog.Logger) (*acmeCe
 	if err != nil {
 		return nil, err
 	}
-	a := &acmeCert{host: c.origin().host, ca: c.ACMECA, log: log, results: make(chan error, 1)}
+	hosts := c.publicHosts()
+	a := &acmeCert{hosts: hosts, ca: c.ACMECA, log: log, results: make(chan error, len(hosts)), previous: map[string]*tls.Certificate{}}
 	errorLog := zaplog.New(zapcore.ErrorLevel, a.logError)
 	configured := make(chan struct{})
 	defer close(configured)
@@ -75,7 +79,7 @@ func newACMECert(c Config, storage certmagic.Storage, log *slog.Logger) (*acmeCe
 	})
 	a.magic = certmagic.New(a.cache, certmagic.Config{
 		Storage: storage, OnEvent: a.onEvent, Logger: errorLog,
-		DefaultServerName: a.host, FallbackServerName: a.host, OCSP: certmagic.OCSPConfig{HTTPProxy: proxy.ForRequest},
+		DefaultServerName: hosts[0], FallbackServerName: hosts[0], OCSP: certmagic.OCSPConfig{HTTPProxy: proxy.ForRequest},
 	})
 	// certmagic finds our listeners at these addresses, and then opens none of its own.
 	host, tlsPort := splitAddr(c.listen())
@@ -96,9 +100,11 @@ func newACMECert(c Config, storage certmagic.Storage, log *slog.Logger) (*acmeCe
 // and in a cluster without a leader only after its requests have timed out.
 func (a *acmeCert) loadPrevious(dir string) {
 	keys, issuer := certmagic.StorageKeys, a.issuer.IssuerKey()
-	cert, err := tls.LoadX509KeyPair(filepath.Join(dir, keys.SiteCert(issuer, a.host)), filepath.Join(dir, keys.SitePrivateKey(issuer, a.host)))
-	if err == nil { // there is none at the first start
-		a.previous = &cert
+	for _, host := range a.hosts {
+		cert, err := tls.LoadX509KeyPair(filepath.Join(dir, keys.SiteCert(issuer, host)), filepath.Join(dir, keys.SitePrivateKey(issuer, host)))
+		if err == nil { // there is none at the first start
+			a.previous[host] = &cert
+		}
 	}
 }
 
@@ -123,26 +129,33 @@ func (s *server) runACME(ctx context.Context, ready func()) error {
 
 func (a *acmeCert) start(ctx context.Context) error {
 	// ManageSync would prompt for an email address on standard input.
-	if err := a.magic.ManageAsync(ctx, []string{a.host}); err != nil {
-		return a.explain(err)
+	if err := a.magic.ManageAsync(ctx, a.hosts); err != nil {
+		return a.explain(a.hosts[0], err)
 	}
 	return a.awaitFirst(ctx)
 }
 
-// awaitFirst waits for the first certificate while certmagic retries temporary failures.
+// awaitFirst waits for the first certificate of each host while certmagic retries temporary failures.
 func (a *acmeCert) awaitFirst(ctx context.Context) error {
 	timeout := time.NewTimer(acmeTimeout)
 	defer timeout.Stop()
-	err := a.explain(fmt.Errorf("no result after %s", acmeTimeout))
+	var err error
 	for {
+		missing := slices.IndexFunc(a.hosts, func(host string) bool { return a.expiryOf(host).IsZero() })
+		if missing < 0 {
+			return nil
+		}
 		select {
 		case err = <-a.results:
+			if err == nil {
+				continue
+			}
 			if !problem.Is(err, problem.Unavailable) {
 				return err
 			}
 			a.log.Error("failed to obtain the public certificate; retrying", "err", problem.Show(err))
 		case <-timeout.C:
-			return err
+			return cmp.Or(err, a.explain(a.hosts[missing], fmt.Errorf("no result after %s", acmeTimeout)))
 		case <-ctx.Done():
 			return ctx.Err()
 		}
@@ -158,15 +171,18 @@ func (a *acmeCert) logError(e zapcore.Entry, attrs []slog.Attr) {
 
 func (a *acmeCert) onEvent(_ context.Context, event string, data map[string]any) error {
 	var result error
+	host, _ := data["identifier"].(string)
 	switch event {
 	case "cached_managed_cert":
 	case "cert_failed":
 		cause, _ := data["error"].(error)
-		if result = a.explain(cause); !a.Ends().IsZero() {
-			a.log.Error("failed to renew the public certificate; retrying", "ends", a.Ends(), "err", problem.Show(result))
+		result = a.explain(host, cause)
+		if ends := a.expiryOf(host); !ends.IsZero() {
+			a.log.Error("failed to renew the public certificate; retrying", "ends", ends, "err", problem.Show(result))
+			return nil
 		}
 	case "cert_obtained":
-		a.log.Info("obtained the public certificate", "host", a.host)
+		a.log.Info("obtained the public certificate", "host", host)
 		return nil
 	default:
 		return nil
@@ -180,22 +196,23 @@ func (a *acmeCert) onEvent(_ context.Context, event string, data map[string]any)
 
 // explain adds the remedy to an ACME error. A refusal is a configuration error, after which systemd
 // does not restart the process, because repeated attempts would use up the CA's rate limit.
-func (a *acmeCert) explain(err error) error {
+func (a *acmeCert) explain(host string, err error) error {
+	setting := hostSetting(max(slices.Index(a.hosts, host), 0))
 	refusal, refused := errors.AsType[acme.Problem](err)
 	switch {
 	case !refused || refusal.Type == acme.ProblemTypeServerInternal:
 		return &problem.Error{Kind: problem.Unavailable, Field: "acme_ca", Msg: fmt.Sprintf(
-			"acme_ca: cannot get a certificate for %s from %s: %v. Check that this machine can reach the CA and trusts it (acme_ca_file), or set public_cert_dir", a.host, a.ca, err)}
+			"acme_ca: cannot get a certificate for %s from %s: %v. Check that this machine can reach the CA and trusts it (acme_ca_file), or set public_cert_dir", host, a.ca, err)}
 	// Let's Encrypt sheds load with status 503 and the type rateLimited. If that document omits the
 	// status, the client fills it in except after a GET request that failed with 5xx.
 	case refusal.Status >= http.StatusInternalServerError || refusal.Type == acme.ProblemTypeRateLimited && refusal.Status == 0:
 		return &problem.Error{Kind: problem.Unavailable, Field: "acme_ca", Msg: fmt.Sprintf(
-			"acme_ca: cannot get a certificate for %s, because %s is temporarily unavailable: %s", a.host, a.ca, refusal.Detail)}
+			"acme_ca: cannot get a certificate for %s, because %s is temporarily unavailable: %s", host, a.ca, refusal.Detail)}
 	case refusal.Type == acme.ProblemTypeRateLimited:
-		return problem.Field("url", "the CA's rate limit for %s is reached: %s. Try again later, or set public_cert_dir", a.host, refusal.Detail)
+		return problem.Field(setting, "the CA's rate limit for %s is reached: %s. Try again later, or set public_cert_dir", host, refusal.Detail)
 	default:
-		return problem.Field("url", "the CA refused a certificate for %s: %s. Check that the DNS records of %[1]s point to this machine, and that ports 80 and 443 "+
-			"are open to the internet. If a proxy terminates TLS, set plain_http; to use a certificate of your own, set public_cert_dir", a.host, refusal.Detail)
+		return problem.Field(setting, "the CA refused a certificate for %s: %s. Check that the DNS records of %[1]s point to this machine, and that ports 80 and 443 "+
+			"are open to the internet. If a proxy terminates TLS, set plain_http; to use a certificate of your own, set public_cert_dir", host, refusal.Detail)
 	}
 }
 
@@ -206,15 +223,25 @@ func (a *acmeCert) Public() *tls.Config {
 
 func (a *acmeCert) getCertificate(hello *tls.ClientHelloInfo) (*tls.Certificate, error) {
 	cert, err := a.magic.GetCertificate(hello)
-	if err != nil && a.previous != nil && !slices.Contains(hello.SupportedProtos, acmez.ACMETLS1Protocol) {
-		return a.previous, nil
+	if slices.Contains(hello.SupportedProtos, acmez.ACMETLS1Protocol) {
+		return cert, err
+	}
+	if own := a.previous[hello.ServerName]; own != nil && a.expiryOf(hello.ServerName).IsZero() {
+		return own, nil
+	}
+	if fallback := a.previous[a.hosts[0]]; err != nil && fallback != nil {
+		return fallback, nil
 	}
 	return cert, err
 }
 
-// Ends returns the certificate's expiry time, or zero if there is none yet.
-func (a *acmeCert) Ends() (expiry time.Time) {
-	for _, c := range a.cache.AllMatchingCertificates(a.host) {
+// Ends returns the earliest expiry time of the hosts' certificates, or zero if one has none yet.
+func (a *acmeCert) Ends() time.Time {
+	return slices.MinFunc(collect.Map(a.hosts, a.expiryOf), time.Time.Compare)
+}
+
+func (a *acmeCert) expiryOf(host string) (expiry time.Time) {
+	for _, c := range a.cache.AllMatchingCertificates(host) {
 		if c.Leaf.NotAfter.After(expiry) {
 			expiry = c.Leaf.NotAfter
 		}

@@ -27,6 +27,7 @@ import (
 type Config struct {
 	Data        string `yaml:"data" doc:"data directory (required)"`
 	URL         string `yaml:"url" doc:"URL at which users reach Parley, such as https://chat.example.com, or http://127.0.0.1:8080 for a trial; only a machine that joins a cluster can omit it"`
+	MachineURL  string `yaml:"machine_url" doc:"URL that reaches only this machine, such as https://chat-1.example.com; clients move there when their machine is silent or farther away. ACME obtains its certificate, and one in public_cert_dir must cover it"`
 	PreviousURL string `yaml:"previous_url" doc:"the former url, to confirm a change; links and webhook URLs that contain it stop working"`
 	Listen      string `yaml:"listen" doc:"listen address (host:port) for clients; defaults to the port of url on all addresses, or on the loopback address if url names it"`
 	HTTPListen  string `yaml:"http_listen" doc:"listen address (host:port) that redirects HTTP to HTTPS and answers ACME challenges, or off; defaults to :80 if Parley serves HTTPS on port 443"`
@@ -166,6 +167,20 @@ func (c Config) origin() origin {
 	return o
 }
 
+// machineOrigin returns the machine's own URL of a valid configuration, if it has one.
+func (c Config) machineOrigin() (_ origin, ok bool) {
+	o, err := parseOrigin(c.MachineURL)
+	return o, err == nil
+}
+
+// publicHosts returns the names that the machine's public certificates must cover, starting with that of url.
+func (c Config) publicHosts() []string {
+	if own, ok := c.machineOrigin(); ok && own.host != c.origin().host {
+		return []string{c.origin().host, own.host}
+	}
+	return []string{c.origin().host}
+}
+
 func (c Config) servesTLS() bool { return c.origin().secure && !c.PlainHTTP }
 func (c Config) usesACME() bool  { return c.servesTLS() && c.PublicCerts == "" }
 
@@ -251,6 +266,8 @@ func (c Config) validateOwn(v *checker) {
 	v.check(c.Data != "", "data", "is required; name the directory in which Parley keeps its data")
 	_, err := parseOrigin(c.PreviousURL)
 	v.check(c.PreviousURL == "" || err == nil, "previous_url", "%v", err)
+	_, err = parseOrigin(c.MachineURL)
+	v.check(c.MachineURL == "" || err == nil, "machine_url", "%v", err)
 	v.optionalAddr("listen", c.Listen)
 	v.optionalAddr("admin", c.Admin)
 	v.optionalAddr("metrics_listen", c.MetricsListen)
@@ -292,6 +309,7 @@ func (c Config) validateResolved() error {
 	if v.check(err == nil, "url", "%v", err); err == nil && c.runs(machinerole.Edge) {
 		c.validateTLS(&v)
 	}
+	c.validateMachineURL(&v)
 	v.optionalAddr("smtp", c.SMTP)
 	v.check(c.notifications().Email.SMTP.Address != "" || c.SMTPSecurity+c.SMTPUser+c.SMTPPasswordFile == "", "smtp", "is required with the other smtp settings")
 	c.validateBackup(&v)
@@ -328,6 +346,19 @@ func (c Config) withShortKeys(err error) error {
 	return settings.RenameKeys(err, names)
 }
 
+// hostSetting returns the setting that names an element of publicHosts.
+func hostSetting(index int) string { return [...]string{"url", "machine_url"}[index] }
+
+func (c Config) validateMachineURL(v *checker) {
+	own, ok := c.machineOrigin()
+	if !ok {
+		return
+	}
+	v.check(c.runs(machinerole.Edge), "machine_url", "requires the edge role, because this machine serves no users")
+	v.check(own.secure == c.origin().secure, "machine_url", "must have the scheme of url, which is %s", c.origin())
+	v.check(own != c.origin(), "machine_url", "must differ from url, which all machines share; give this machine a name of its own")
+}
+
 func (c Config) validateTLS(v *checker) {
 	v.check(!c.PlainHTTP || c.Listen != "", "listen", "is required with plain_http; set it to the address that the proxy forwards to, such as 127.0.0.1:8080")
 	v.check(c.servesTLS() || c.PublicCerts == "", "public_cert_dir", "requires an https url without plain_http")
@@ -335,10 +366,11 @@ func (c Config) validateTLS(v *checker) {
 	if !c.usesACME() {
 		return
 	}
-	host := c.origin().host
-	public := certmagic.SubjectQualifiesForPublicCert(host) && !certmagic.SubjectIsIP(host) && strings.Contains(host, ".")
-	v.check(public || c.ACMECA != certmagic.LetsEncryptProductionCA, "url",
-		"%s is not a public DNS name, so Let's Encrypt cannot issue its certificate; set public_cert_dir or acme_ca, or use http://127.0.0.1:8080 for a trial", host)
+	for i, host := range c.publicHosts() {
+		public := certmagic.SubjectQualifiesForPublicCert(host) && !certmagic.SubjectIsIP(host) && strings.Contains(host, ".")
+		v.check(public || c.ACMECA != certmagic.LetsEncryptProductionCA, hostSetting(i),
+			"%s is not a public DNS name, so Let's Encrypt cannot issue its certificate; set public_cert_dir or acme_ca, or use http://127.0.0.1:8080 for a trial", host)
+	}
 	u, err := url.Parse(c.ACMECA)
 	v.check(err == nil && u.Scheme == "https" && u.Host != "", "acme_ca", "must be the https URL of an ACME directory")
 	v.check(c.ACMECheck >= time.Second && c.ACMECheck <= 24*time.Hour, "acme_check_interval", "must be between 1s and 24h")

@@ -243,7 +243,9 @@ func (c Config) edge(id identity, a addresses) roles.Edge {
 	r.Process, r.ID, r.Region, r.Etcd = c.process(id, id.EdgeID), topology.EdgeID(id.EdgeID), topology.RegionID(id.Region), id.etcdEndpoints(a)
 	r.Listen, r.URL, r.PlainHTTP, r.PublicCerts, r.Proxies = c.listen(), c.origin().String(), !c.servesTLS(), c.PublicCerts, c.proxies()
 	r.DrainSpread, r.Outbound, r.Apps, r.RelayAddr = drainTimeout/2, c.Outbound, c.Apps, a.Relay
-	if own := c.trialURL(); id.Member && own != "" {
+	if own, ok := c.machineOrigin(); ok {
+		r.MachineURL = own.String()
+	} else if own := c.trialURL(); id.Member && own != "" {
 		r.URL, r.Origins = own, []string{r.URL}
 	}
 	return r

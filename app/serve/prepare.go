@@ -239,8 +239,10 @@ func (c Config) checkPublicCert() error {
 	if err != nil {
 		return problem.Field("public_cert_dir", "%s", problem.Show(err))
 	}
-	if err := cert.VerifyHostname(c.origin().host); err != nil {
-		return problem.Field("public_cert_dir", "the certificate in %s does not match url: %v", c.PublicCerts, err)
+	for i, host := range c.publicHosts() {
+		if err := cert.VerifyHostname(host); err != nil {
+			return problem.Field("public_cert_dir", "the certificate in %s does not match %s: %v", c.PublicCerts, hostSetting(i), err)
+		}
 	}
 	return nil
 }

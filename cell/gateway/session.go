@@ -25,6 +25,8 @@ type session struct {
 	lane   int    // lane for the user's frames
 	number uint64 // position in the order of opens on the link
 
+	openedAt time.Time
+
 	ctx    context.Context //nolint:containedctx // canceled when the session closes
 	cancel context.CancelFunc
 
@@ -79,6 +81,7 @@ const cursorsMax = 2 * sessionChannelsMax // an edge also sends cursors for chan
 func newSession(ctx context.Context, deps *sessionDeps, p *peer, f frame.Open) *session {
 	s := &session{
 		deps: deps, peer: p, open: f, lane: frame.LaneOf(string(f.User)), number: p.opens.Add(1), deferPresence: f.Rehomed || f.ResumeExpected,
+		openedAt: time.Now(),
 	}
 	if s.expectsCursors() {
 		s.cursors, s.cursorsDone = map[topology.ChannelID]topology.Rev{}, make(chan struct{})
@@ -189,8 +192,9 @@ type helloState struct {
 
 func (s *session) sendHello(state helloState) {
 	h := chat.Hello{
-		Type: chat.TypeHello, SessionID: fmt.Sprintf("%s-%d", s.peer.edge, s.open.Session), WorkspaceID: s.open.Workspace,
-		UserID: s.open.User, URev: state.urev, Channels: make([]chat.HelloChannel, len(state.fs)), HeartbeatS: int(heartbeatInterval.Seconds()),
+		Type: chat.TypeHello, SessionID: fmt.Sprintf("%s-%d", s.peer.edge, s.open.Session), EdgeID: s.peer.edge,
+		WorkspaceID: s.open.Workspace, UserID: s.open.User, URev: state.urev,
+		Channels: make([]chat.HelloChannel, len(state.fs)), HeartbeatS: int(heartbeatInterval.Seconds()),
 	}
 	for i, f := range state.fs {
 		h.Channels[i] = chat.HelloChannel{ID: f.ref.Channel, Rev: state.revs[i]}

@@ -48,7 +48,19 @@ type Edge struct {
 	ID     topology.EdgeID   `json:"id"`
 	Region topology.RegionID `json:"region"`
 	URL    string            `json:"url"`
+	// MachineURL reaches only this edge. Several edges can share a URL.
+	MachineURL string `json:"machine_url,omitempty" doc:"a URL that reaches only this edge"`
 }
+
+// HeaderMachineURL is in the responses of an edge that has a machine URL, and holds that URL.
+const HeaderMachineURL = "Parley-Machine-Url"
+
+// The WebSocket subprotocols with which a browser authenticates. It offers Subprotocol, and SubprotocolBearer
+// followed by its token or session key in unpadded base64url.
+const (
+	Subprotocol       = "parley"
+	SubprotocolBearer = "parley.bearer."
+)
 
 // EdgesResponse is the response to GET /api/v1/edges.
 type EdgesResponse struct {

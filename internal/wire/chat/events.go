@@ -24,6 +24,7 @@ const (
 	TypeAck       = "ack"
 	TypeError     = "error"
 	TypeGoaway    = "goaway"
+	TypeWaiting   = "waiting"
 	TypePong      = "pong"
 
 	TypeMessageEdited   = "message_edited"
@@ -60,6 +61,7 @@ const (
 type Hello struct {
 	Type        string               `json:"type"`
 	SessionID   string               `json:"session_id"`
+	EdgeID      topology.EdgeID      `json:"edge_id,omitempty" doc:"the edge that holds the socket"`
 	WorkspaceID topology.WorkspaceID `json:"workspace_id"`
 	UserID      topology.UserID      `json:"user_id"`
 	URev        topology.URev        `json:"urev"`
@@ -134,6 +136,12 @@ type GoawayEvent struct {
 	AfterMS int64  `json:"after_ms" doc:"time limit for connecting to another edge, in milliseconds"`
 }
 
+// WaitingEvent tells a client that connected with waiting=1 that the edge is alive, and that the hello is late
+// because of the workspace's cell. It is repeated every second.
+type WaitingEvent struct {
+	Type string `json:"type"`
+}
+
 // PongEvent is the response to a ping.
 type PongEvent struct {
 	Type string `json:"type"`
@@ -162,7 +170,8 @@ func Events() map[string]any {
 		TypeHello: Hello{}, TypeMessage: MessageEvent{}, TypeChannel: ChannelEvent{}, TypeReadState: ReadStateEvent{}, TypeTyping: TypingEvent{},
 		TypePresence: PresenceEvent{}, TypeResumed: ResumedEvent{}, TypeReset: ResetEvent{}, TypeAck: AckEvent{}, TypeError: ErrorEvent{},
 		TypePresenceBatch: PresenceBatchEvent{}, TypePresenceSettings: PresenceSettingsEvent{}, TypeUserUpdated: UserUpdatedEvent{},
-		TypeGoaway: GoawayEvent{}, TypePong: PongEvent{}, TypeEphemeral: EphemeralEvent{}, TypeCommand: CommandEvent{},
+		TypeGoaway: GoawayEvent{}, TypeWaiting: WaitingEvent{},
+		TypePong: PongEvent{}, TypeEphemeral: EphemeralEvent{}, TypeCommand: CommandEvent{},
 		TypeInbox: InboxEvent{}, TypeDraft: DraftEvent{}, TypeThreadState: ThreadStateEvent{}, TypeMessagesExpired: MessagesExpiredEvent{},
 		TypeEmojiChanged: EmojiChangedEvent{}, TypeMentionsChanged: MentionsChangedEvent{},
 		TypeMessageEdited: AmendmentEvent{}, TypeMessageDeleted: AmendmentEvent{}, TypeReactionAdded: AmendmentEvent{},
