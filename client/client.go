@@ -42,13 +42,15 @@ type Config struct {
 	LookupHost func(ctx context.Context, host string) ([]string, error)
 }
 
-// Client calls the HTTP API. It is safe for concurrent use.
+// Client calls the HTTP API. It is safe for concurrent use. If the cluster's machines have URLs of their own, it learns
+// them, prefers those of the nearest region, and changes to another when one does not respond.
 type Client struct {
-	base   *url.URL
-	token  string
-	tls    *tls.Config
-	dialer *dialer
-	http   *http.Client
+	base      *url.URL
+	endpoints *endpoints
+	token     string
+	tls       *tls.Config
+	dialer    *dialer
+	http      *http.Client
 	// transfers sends and receives file content. It has no overall timeout, and its own connections,
 	// so that a large file does not delay other requests.
 	transfers *http.Client
@@ -67,10 +69,11 @@ func New(cfg Config) (*Client, error) {
 	if cfg.Timeout <= 0 {
 		cfg.Timeout = 15 * time.Second
 	}
+	cfg.TLS = withSessionCache(cfg.TLS)
 	d := newDialer(cfg)
 	u.Path = strings.TrimSuffix(u.Path, "/")
 	return &Client{
-		base: u, token: cfg.Token, tls: cfg.TLS, dialer: d,
+		base: u, endpoints: newEndpoints(u), token: cfg.Token, tls: cfg.TLS, dialer: d,
 		http:      &http.Client{Timeout: cfg.Timeout, Transport: newTransport(cfg, d)},
 		transfers: &http.Client{Transport: newTransport(cfg, d)},
 	}, nil
@@ -214,7 +217,7 @@ func (c *Client) doOnce(ctx context.Context, r call, body []byte, out any) error
 	if body != nil {
 		req.Header.Set("Content-Type", "application/json")
 	}
-	res, err := c.http.Do(req)
+	res, err := c.send(c.http, req, r.idempotent)
 	if err != nil {
 		if ctx.Err() != nil {
 			return problem.Wrap(ctx.Err(), problem.Unknown, "request to %s timed out or was canceled; it may have been applied", c.base.Host)
@@ -234,6 +237,41 @@ func (c *Client) doOnce(ctx context.Context, r call, body []byte, out any) error
 		return problem.Wrap(err, problem.Unknown, "cannot read the response from %s", c.base.Host)
 	}
 	return nil
+}
+
+// send sends a request to the preferred endpoint, and avoids that endpoint later if it does not respond.
+func (c *Client) send(via *http.Client, req *http.Request, idempotent bool) (*http.Response, error) {
+	to, abandoned := c.endpoints.first()
+	caller := req.Context()
+	ctx, cancel := context.WithCancel(caller)
+	if idempotent {
+		defer context.AfterFunc(abandoned, cancel)()
+	}
+	req = req.WithContext(ctx)
+	req.URL.Host, req.Host = to.url.Host, to.url.Host
+	res, err := via.Do(req)
+	if err != nil {
+		cancel()
+		if caller.Err() == nil || errors.Is(context.Cause(caller), errStalled) {
+			c.endpoints.avoid(to, "")
+		}
+		return nil, err
+	}
+	c.noticeMachine(res.Header)
+	res.Body = cancelingBody{res.Body, cancel}
+	return res, nil
+}
+
+// cancelingBody releases the context of a request when its response is closed.
+type cancelingBody struct {
+	io.ReadCloser
+	cancel context.CancelFunc
+}
+
+// Close implements io.Closer.
+func (b cancelingBody) Close() error {
+	defer b.cancel()
+	return b.ReadCloser.Close()
 }
 
 // newRequest builds the authenticated HTTP request for r.

@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/json"
 	"math/rand/v2"
+	"net/url"
 	"time"
 
 	"parley/internal/sleep"
@@ -23,8 +24,8 @@ type dialTarget struct {
 
 // dialFailure is a failed connection attempt.
 type dialFailure struct {
-	edge *Client
-	err  error
+	url string
+	err error
 }
 
 // handleGoaway connects to another edge within the time limit of a goaway event. It retries until
@@ -35,19 +36,16 @@ func (s *Stream) handleGoaway(ctx, socketCtx context.Context, index int, raw []b
 	if json.Unmarshal(raw, &g) == nil && g.AfterMS > 0 { // reconnect immediately if the event is malformed
 		_ = sleep.For(socketCtx, rand.N(time.Duration(g.AfterMS)*time.Millisecond)/2) // if the old socket closes first, dial immediately
 	}
-	return s.dialOthers(ctx, socketCtx, index, len(s.edges))
+	return s.dialOthers(ctx, socketCtx, index, 1)
 }
 
-// dialOthers makes rounds of hedged attempts at the edges after index, until one sends a hello. It starts
-// no new round once retryCtx is done.
-func (s *Stream) dialOthers(ctx, retryCtx context.Context, index, attempts int) dialTarget {
-	others := make([]*Client, attempts) // the current edge comes after the others
-	for n := range others {
-		others[n] = s.edge(index + 1 + n)
-	}
+// dialOthers makes rounds of hedged attempts at the edges after index, until one sends a hello. A round has at least
+// minAttempts, and one for each endpoint. It starts no new round once retryCtx is done.
+func (s *Stream) dialOthers(ctx, retryCtx context.Context, index, minAttempts int) dialTarget {
 	for round := 0; ; round++ {
-		w := dialHedged(ctx, others)
-		w.index += index + 1
+		routes, indexes := s.routesAfter(index, minAttempts)
+		w := dialHedged(ctx, routes)
+		w.index = indexes[w.index]
 		if w.socket != nil {
 			return w
 		}
@@ -61,15 +59,26 @@ func (s *Stream) dialOthers(ctx, retryCtx context.Context, index, attempts int) 
 	}
 }
 
+// routesAfter returns the endpoints of all edges, with the index of each one's edge. The edge at index comes last.
+func (s *Stream) routesAfter(index, minAttempts int) (routes []route, indexes []int) {
+	for n := 1; n <= len(s.edges) || len(routes) < minAttempts; n++ {
+		c := s.edge(index + n)
+		for _, e := range c.endpoints.all() {
+			routes, indexes = append(routes, route{c, e}), append(indexes, index+n)
+		}
+	}
+	return routes, indexes
+}
+
 // dialHedged returns a socket to the first edge that sends a hello, or a nil socket if all fail.
-// All other attempts have finished when it returns.
-func dialHedged(ctx context.Context, edges []*Client) dialTarget {
+// It starts no attempt while an edge waits for the cell. All others have finished when it returns.
+func dialHedged(ctx context.Context, edges []route) dialTarget {
 	ctx, cancel := context.WithCancel(ctx)
 	type result struct {
 		dialTarget
 		err error
 	}
-	results := make(chan result)
+	results, waiting := make(chan result), make(chan struct{}, 1)
 	started, finished := 0, 0
 	defer func() {
 		cancel()
@@ -91,17 +100,19 @@ func dialHedged(ctx context.Context, edges []*Client) dialTarget {
 			at := started
 			started++
 			go func() {
-				socket, err := edges[at].dialAndAwaitHello(ctx)
+				socket, err := edges[at].dialAndAwaitHello(ctx, func() { sleep.Wake(waiting) })
 				results <- result{dialTarget{index: at, socket: socket}, err}
 			}()
 			next.Reset(hedgeDelay)
+		case <-waiting:
+			next.Reset(initialOpenTimeout)
 		case r := <-results:
 			finished++
 			if r.err == nil {
 				r.failed = failed
 				return r.dialTarget
 			}
-			failed = append(failed, dialFailure{edges[r.index], r.err})
+			failed = append(failed, dialFailure{edges[r.index].endpoint.url.String(), r.err})
 			next.Reset(0)
 		}
 	}
@@ -109,15 +120,14 @@ func dialHedged(ctx context.Context, edges []*Client) dialTarget {
 }
 
 // dialAndAwaitHello opens a resuming socket and waits for its hello, which the next Read returns.
-func (c *Client) dialAndAwaitHello(ctx context.Context) (*Socket, error) {
-	ctx, cancel := context.WithTimeout(ctx, initialOpenTimeout)
-	defer cancel()
-	socket, err := c.Dial(ctx, true)
+func (r route) dialAndAwaitHello(ctx context.Context, onWaiting func()) (*Socket, error) {
+	socket, err := r.dialBefore(ctx, true, time.Now().Add(initialOpenTimeout))
 	if err != nil {
 		return nil, err
 	}
 	stop := context.AfterFunc(ctx, func() { _ = socket.Close() })
-	err = socket.peek()
+	raw, e, err := socket.readFirst(onWaiting)
+	socket.peeked = &peeked{raw, e}
 	if !stop() && err == nil {
 		err = ctx.Err()
 	}
@@ -126,4 +136,15 @@ func (c *Client) dialAndAwaitHello(ctx context.Context) (*Socket, error) {
 		return nil, err
 	}
 	return socket, nil
+}
+
+// dialBefore opens a socket that accepts waiting events. The deadline also applies to its first event.
+func (r route) dialBefore(ctx context.Context, resume bool, deadline time.Time) (*Socket, error) {
+	ctx, cancel := context.WithDeadline(ctx, deadline)
+	defer cancel()
+	socket, err := r.dial(ctx, url.Values{"waiting": {"1"}}, resume)
+	if err == nil {
+		socket.readTimeout = max(time.Until(deadline), time.Millisecond)
+	}
+	return socket, err
 }

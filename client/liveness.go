@@ -17,9 +17,11 @@ const (
 	// Otherwise the heartbeat's pong must be overdue.
 	activeSilence = 2500 * time.Millisecond
 	idleSilence   = heartbeatInterval + time.Second
-	// A socket's pong timeout doubles whenever a pong is late, because the network is then only slow.
+	// The pong timeout doubles whenever a pong is late, because the network or the edge is then only slow. It halves
+	// after pongRecovery of prompt pongs.
 	minPongTimeout = time.Second
 	maxPongTimeout = 8 * time.Second
+	pongRecovery   = time.Minute
 	// silenceAttempts is the least number of attempts per round. A load balancer may still send one to the
 	// dead machine.
 	silenceAttempts = 3
@@ -27,44 +29,75 @@ const (
 )
 
 // replace returns the target that follows the current one: once it has a socket, after a goaway or a
-// silence, or else when socketCtx is done.
+// silence or in a nearer region, or else when socketCtx is done.
 func (s *Stream) replace(ctx, socketCtx context.Context, current dialTarget, greeted <-chan struct{}, goaways <-chan []byte) dialTarget {
 	var due <-chan time.Time // nil before the hello, which has a timeout of its own
 	timer := time.NewTimer(activeSilence)
 	defer timer.Stop()
-	for socket, timeout := current.socket, minPongTimeout; ; {
+	socket := current.socket
+	for {
 		threshold := activeSilence
 		if s.idle.Load() {
 			threshold = idleSilence
 		}
 		timer.Reset(threshold - socket.conn.silence())
+		var next dialTarget
 		select {
 		case raw := <-goaways:
-			socket.conn.avoid()
+			socket.avoid()
 			return s.handleGoaway(ctx, socketCtx, current.index, raw)
 		case <-socketCtx.Done():
 			if len(goaways) == 0 {
 				return dialTarget{index: current.index + 1}
 			}
-			continue
 		case <-greeted:
 			greeted, due = nil, timer.C
-			continue
+		case <-socket.nearerFound:
+			next = dialNearer(socketCtx, current)
 		case <-due:
-			if socket.conn.silence() < threshold {
-				continue
+			if socket.conn.silence() >= threshold {
+				next = s.probe(socketCtx, current)
 			}
 		case <-s.ackOverdue:
+			if due != nil {
+				next = s.probe(socketCtx, current)
+			}
 		}
-		silent := socket.conn.watchSilence()
-		if due == nil || answersPing(socketCtx, socket, silent, timeout) {
-			continue
-		}
-		if next := s.dialWhileSilent(socketCtx, current, silent); next.socket != nil {
+		if next.socket != nil {
 			return next
 		}
-		timeout = min(2*timeout, maxPongTimeout)
 	}
+}
+
+// dialNearer opens a socket to the endpoint that the client has come to prefer. If that fails, the current one stays.
+func dialNearer(ctx context.Context, current dialTarget) dialTarget {
+	at := current.socket.to
+	current.socket.nearerFound = at.endpoints.nearerFound()
+	nearest, _ := at.endpoints.first()
+	if nearest == at.endpoint {
+		return dialTarget{}
+	}
+	next := dialHedged(ctx, []route{{at.Client, nearest}})
+	next.index = current.index
+	return next
+}
+
+// probe pings the current socket, and opens another if that gets no response.
+func (s *Stream) probe(ctx context.Context, current dialTarget) dialTarget {
+	began, silent := time.Now(), current.socket.conn.watchSilence()
+	if answersPing(ctx, current.socket, silent, s.pongTimeout) {
+		if time.Since(began) >= s.pongTimeout/4 {
+			s.promptSince = time.Now()
+		} else if time.Since(s.promptSince) > pongRecovery {
+			s.pongTimeout, s.promptSince = max(s.pongTimeout/2, minPongTimeout), time.Now()
+		}
+		return dialTarget{}
+	}
+	next := s.dialWhileSilent(ctx, current, silent)
+	if next.socket == nil && ctx.Err() == nil {
+		s.pongTimeout, s.promptSince = min(2*s.pongTimeout, maxPongTimeout), time.Now()
+	}
+	return next
 }
 
 // answersPing reports whether the socket receives anything within the timeout. It is also true if the
@@ -92,13 +125,22 @@ func (s *Stream) dialWhileSilent(socketCtx context.Context, current dialTarget, 
 			}
 		}
 	})
-	current.socket.conn.avoid()
-	next := s.dialOthers(ctx, ctx, current.index, max(len(s.edges), silenceAttempts))
+	old := current.socket.to
+	current.socket.avoid()
+	next := s.dialOthers(ctx, ctx, current.index, silenceAttempts)
 	cancel()
 	watcher.Wait()
-	if next.socket != nil && !silent() {
+	switch {
+	case next.socket == nil:
+	case !silent():
 		_ = next.socket.Close() // the old one works
-		return dialTarget{}
+	default:
+		next.socket.to.endpoints.prefer(next.socket.to.endpoint)
+		old.endpoints.abandon(old.endpoint)
+		return next
 	}
-	return next
+	if socketCtx.Err() == nil {
+		old.endpoints.prefer(old.endpoint)
+	}
+	return dialTarget{failed: next.failed}
 }

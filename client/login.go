@@ -48,7 +48,7 @@ func (c *Client) createSessionOnce(ctx context.Context, r call, body []byte) (s 
 	if err != nil {
 		return s, "", err
 	}
-	res, err := c.http.Do(req)
+	res, err := c.send(c.http, req, true)
 	if err != nil {
 		return s, "", problem.Wrap(err, problem.Unknown, "no response from %s", c.base.Host)
 	}

@@ -22,9 +22,12 @@ import (
 type Socket struct {
 	ws          *websocket.Conn
 	conn        *conn
-	readTimeout time.Duration // owned by the reading goroutine
-	peeked      *peeked       // the next result of Read; owned by the reading goroutine
-	writeMu     sync.Mutex    // gorilla allows one writer at a time
+	to          route
+	nearerFound <-chan struct{} // see endpoints.nearer
+	machineURL  string          // of the edge that accepted the socket, if it has one
+	readTimeout time.Duration   // owned by the reading goroutine
+	peeked      *peeked         // the next result of Read; owned by the reading goroutine
+	writeMu     sync.Mutex      // gorilla allows one writer at a time
 }
 
 // peeked is an event that has been read ahead.
@@ -46,12 +49,38 @@ const (
 // Dial opens a socket. If resume is true, the caller must call Resume before sending anything else,
 // and receives only the hello until then.
 func (c *Client) Dial(ctx context.Context, resume bool) (*Socket, error) {
-	u := *c.base
+	first, _ := c.endpoints.first()
+	return route{c, first}.dial(ctx, url.Values{}, resume)
+}
+
+// route is one of a client's endpoints.
+type route struct {
+	*Client
+	endpoint *endpoint
+}
+
+// dial opens a socket, and avoids the endpoint later if it fails.
+func (r route) dial(ctx context.Context, query url.Values, resume bool) (*Socket, error) {
+	u := *r.endpoint.url
 	u.Scheme = map[string]string{"http": "ws", "https": "wss"}[u.Scheme]
 	u.Path += "/connect"
 	if resume {
-		u.RawQuery = url.Values{"resume": {"1"}}.Encode()
+		query.Set("resume", "1")
 	}
+	u.RawQuery = query.Encode()
+	nearerFound := r.endpoints.nearerFound()
+	s, err := r.dialURL(ctx, &u)
+	if err != nil {
+		if problem.Is(err, problem.Unavailable) && !errors.Is(ctx.Err(), context.Canceled) {
+			r.endpoints.avoid(r.endpoint, "")
+		}
+		return nil, err
+	}
+	s.to, s.nearerFound = r, nearerFound
+	return s, nil
+}
+
+func (c *Client) dialURL(ctx context.Context, u *url.URL) (*Socket, error) {
 	ctx, cancel := context.WithTimeout(ctx, handshakeTimeout)
 	defer cancel()
 	stop := func() bool { return true }
@@ -76,10 +105,11 @@ func (c *Client) Dial(ctx context.Context, resume bool) (*Socket, error) {
 			}
 			return nil, decodeProblem(res)
 		}
-		return nil, problem.Wrap(err, problem.Unavailable, "cannot open a WebSocket to %s", c.base.Host)
+		return nil, problem.Wrap(err, problem.Unavailable, "cannot open a WebSocket to %s", u.Host)
 	}
 	ws.SetReadLimit(eventBytesMax)
-	s := &Socket{ws: ws, conn: raw, readTimeout: idleTimeout}
+	c.noticeMachine(res.Header)
+	s := &Socket{ws: ws, conn: raw, machineURL: res.Header.Get(chat.HeaderMachineURL), readTimeout: idleTimeout}
 	pong := ws.PingHandler()
 	ws.SetPingHandler(func(data string) error {
 		_ = ws.SetReadDeadline(time.Now().Add(s.readTimeout)) // fails only on a closed socket, which the next read reports
@@ -114,13 +144,23 @@ func (s *Socket) Read() ([]byte, chat.Envelope, error) {
 	return b, e, nil
 }
 
-// peek waits for the next event and buffers it for Read.
-func (s *Socket) peek() error {
-	raw, e, err := s.Read()
-	if err == nil {
-		s.peeked = &peeked{raw, e}
+// avoid makes later connections try the socket's machine last.
+func (s *Socket) avoid() {
+	s.conn.avoid()
+	s.to.endpoints.avoid(s.to.endpoint, s.machineURL)
+}
+
+// readFirst returns the first event that is not a waiting event. After each of those, it calls onWaiting and allows
+// initialOpenTimeout for the next, up to maxOpenTimeout in all.
+func (s *Socket) readFirst(onWaiting func()) ([]byte, chat.Envelope, error) {
+	for limit := time.Now().Add(maxOpenTimeout); ; {
+		raw, e, err := s.Read()
+		if err != nil || e.Type != chat.TypeWaiting {
+			return raw, e, err
+		}
+		onWaiting()
+		s.readTimeout = max(min(initialOpenTimeout, time.Until(limit)), time.Millisecond)
 	}
-	return err
 }
 
 // timedOut reports whether err is a network timeout.

@@ -39,6 +39,9 @@ type Stream struct {
 	observer Observer
 	sockets  uint64 // sockets opened so far; accessed only by Run
 	timeouts int    // consecutive connection timeouts; accessed only by Run
+	// pongTimeout outlasts a socket, because the next one uses the same network. Only one replace runs at a time.
+	pongTimeout time.Duration
+	promptSince time.Time // of the latest slow pong, or the latest change of pongTimeout
 	// notBefore holds, for each edge, the end of the delay that its last refusal asked for. Only Run
 	// accesses it.
 	notBefore map[*Client]time.Time
@@ -82,7 +85,7 @@ func NewStream(edges []*Client, cursors map[topology.ChannelID]topology.Rev, log
 	s := &Stream{
 		edges: edges, log: log, out: make(chan Event, streamQueueMax), observer: nopObserver{}, activityChanged: make(chan struct{}, 1),
 		changed: make(chan struct{}), waiters: map[string]chan postResult{}, cursors: maps.Clone(cursors), shouldResume: cursors != nil,
-		notBefore: map[*Client]time.Time{}, ackOverdue: make(chan struct{}, 1),
+		notBefore: map[*Client]time.Time{}, ackOverdue: make(chan struct{}, 1), pongTimeout: minPongTimeout,
 	}
 	if s.cursors == nil {
 		s.cursors = make(map[topology.ChannelID]topology.Rev)
@@ -176,7 +179,7 @@ func (s *Stream) serve(ctx context.Context, target dialTarget) (received bool, n
 		return false, next, err
 	}
 	s.sockets++
-	s.observer.Opened(s.sockets, edge.base.String(), resume)
+	s.observer.Opened(s.sockets, socket.to.endpoint.url.String(), resume)
 	defer func() { s.observer.Closed(s.sockets, err) }()
 	defer func() { _ = socket.Close() }() // err already has the cause
 	stop := context.AfterFunc(ctx, func() { _ = socket.Close() })
@@ -202,7 +205,7 @@ func (s *Stream) serve(ctx context.Context, target dialTarget) (received bool, n
 	cancel()
 	next = <-replacement
 	for _, f := range next.failed {
-		s.observer.Failed(f.edge.base.String(), f.err)
+		s.observer.Failed(f.url, f.err)
 	}
 	return received, next, err
 }
@@ -249,39 +252,36 @@ func socketRefusal(e chat.Envelope, raw []byte) error {
 
 // open dials the edge if socket is nil, and sets the read timeout for the hello.
 func (s *Stream) open(ctx context.Context, edge *Client, resume bool, socket *Socket) (*Socket, error) {
-	deadline := time.Now().Add(s.openTimeout())
-	if socket == nil {
-		var err error
-		if socket, err = dialWithDeadline(ctx, edge, resume, deadline); err != nil {
-			if !time.Now().Before(deadline) {
-				s.timeouts++
-			}
-			s.observer.Failed(edge.base.String(), err)
-			return nil, err
-		}
+	if socket != nil {
+		return socket, nil
 	}
-	socket.readTimeout = max(time.Until(deadline), time.Millisecond)
-	return socket, nil
+	first, _ := edge.endpoints.first()
+	deadline := time.Now().Add(s.openTimeout())
+	socket, err := route{edge, first}.dialBefore(ctx, resume, deadline)
+	if err != nil {
+		if !time.Now().Before(deadline) {
+			s.timeouts++
+		}
+		s.observer.Failed(first.url.String(), err)
+	}
+	return socket, err
 }
 
 // read returns the socket's next event. After the first event, the idle timeout replaces the hello
 // timeout.
 func (s *Stream) read(socket *Socket, first bool) ([]byte, chat.Envelope, error) {
-	raw, e, err := socket.Read()
+	if !first {
+		return socket.Read()
+	}
+	raw, e, err := socket.readFirst(func() {})
 	switch {
 	case err == nil:
 		socket.readTimeout, s.timeouts = idleTimeout, 0
-	case first && timedOut(err):
+	case timedOut(err):
 		s.timeouts++
+		socket.to.endpoints.avoid(socket.to.endpoint, socket.machineURL)
 	}
 	return raw, e, err
-}
-
-// dialWithDeadline opens a socket, giving up at time t.
-func dialWithDeadline(ctx context.Context, edge *Client, resume bool, t time.Time) (*Socket, error) {
-	ctx, cancel := context.WithDeadline(ctx, t)
-	defer cancel()
-	return edge.Dial(ctx, resume)
 }
 
 // handleEvent delivers an event, unless it is a duplicate, and advances its cursor.

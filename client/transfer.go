@@ -80,7 +80,7 @@ func (c *Client) exchange(ctx context.Context, r call, body io.Reader, size int6
 	if size != 0 {
 		req.Body, req.ContentLength = io.NopCloser(sent), size
 	}
-	res, err := c.transfers.Do(req) //nolint:bodyclose // closed through raw
+	res, err := c.send(c.transfers, req, true) //nolint:bodyclose // closed through raw
 	if err != nil {
 		return c.transferError(ctx, err)
 	}
