@@ -19,11 +19,22 @@ export class Machine {
   constructor(
     readonly data: string,
     readonly port: number,
+    readonly host = '127.0.0.1',
+    /** The command that runs a program in the machine's network, and the flags that only this machine has. */
+    readonly enter: string[] = [],
+    public flags: string[] = [],
   ) {}
 
+  #command(...args: string[]): [string, string[]] {
+    const [program = parley, ...rest] = [...this.enter, parley, ...args]
+    return [program, rest]
+  }
+
   async start(...flags: string[]): Promise<void> {
-    const addresses = ['--listen', `127.0.0.1:${this.port}`, '--cluster-port', String(this.port + 1)]
-    const child = spawn(parley, ['serve', '--data', this.data, '--advertise', '127.0.0.1', ...addresses, ...flags])
+    const addresses = ['--listen', `${this.host}:${this.port}`, '--cluster-port', String(this.port + 1)]
+    const child = spawn(
+      ...this.#command('serve', '--data', this.data, '--advertise', this.host, ...addresses, ...this.flags, ...flags),
+    )
     this.process = child
     this.output = ''
     for (const stream of [child.stdout, child.stderr]) stream.on('data', (chunk) => (this.output += String(chunk)))
@@ -37,14 +48,14 @@ export class Machine {
   async run(...args: string[]): Promise<string> {
     let out = ''
     await until(`parley ${args.join(' ')} succeeds`, timeoutMs, async () => {
-      out = (await promisify(execFile)(parley, [...args, '--data', this.data])).stdout.trim()
+      out = (await promisify(execFile)(...this.#command(...args, '--data', this.data))).stdout.trim()
       return true
     })
     return out
   }
 
   async stop(signal: NodeJS.Signals): Promise<void> {
-    if (this.process?.kill(signal)) await once(this.process, 'exit')
+    if (this.process?.signalCode === null && this.process.kill(signal)) await once(this.process, 'exit')
   }
 }
 
@@ -76,13 +87,19 @@ export class Machines {
   }
 
   /** Waits until any machine can be lost, and returns them by what they hold. */
-  async protected(): Promise<{ primary: Machine; standby: Machine; spare: Machine }> {
+  async protected(): Promise<{
+    primary: Machine
+    standby: Machine
+    spare: Machine
+  }> {
     let listed = ''
     await until('any machine can be lost', timeoutMs, async () => {
       listed = await this.at(0).run('node', 'list', '-o', 'json')
       return listed.includes('"Any one machine can be lost')
     })
-    const { nodes } = JSON.parse(listed) as { nodes: { workspaces?: number; standbys?: number }[] }
+    const { nodes } = JSON.parse(listed) as {
+      nodes: { workspaces?: number; standbys?: number }[]
+    }
     return {
       primary: this.at(nodes.findIndex((n) => n.workspaces)),
       standby: this.at(nodes.findIndex((n) => n.standbys)),

@@ -1,4 +1,5 @@
-import { Pools, type Pool } from './pools'
+import type { Edges, WireEdge } from './edges'
+import type { Pool } from './pools'
 import { ApiError } from './problem'
 import type { HttpClient, RequestOptions } from './types'
 import type { WireSession } from './wire'
@@ -6,67 +7,15 @@ import type { WireSession } from './wire'
 /** The browser's network APIs. Tests replace them with fakes. */
 export interface Transport {
   fetch: typeof fetch
-  socket: (url: string) => WebSocket
+  socket: (url: string, protocols?: string[]) => WebSocket
   /** The origin of the edge that served the page. */
   origin: string
 }
 
 export const browser: Transport = {
   fetch: (input, init) => fetch(input, init),
-  socket: (url) => new WebSocket(url),
+  socket: (url, protocols) => new WebSocket(url, protocols),
   origin: typeof location === 'undefined' ? '' : location.origin,
-}
-
-/**
- * The known edges, starting with the one that served the page. All workspaces share the list, so that when one finds an
- * edge down, the others avoid it too.
- */
-export class Edges {
-  #all: string[]
-  #first = 0
-  /** The connections to the edge that served the page. */
-  readonly pools: Pools
-
-  constructor(readonly transport: Transport) {
-    this.pools = new Pools(transport)
-    this.#all = [transport.origin]
-  }
-
-  get count(): number {
-    return this.#all.length
-  }
-
-  /** Returns the edge to use for the given attempt. */
-  at(attempt: number): string {
-    return this.#all[(this.#first + attempt) % this.#all.length] ?? this.transport.origin
-  }
-
-  includes(origin: string): boolean {
-    return this.#all.includes(origin)
-  }
-
-  isOwn(edge: string): boolean {
-    return edge === this.transport.origin
-  }
-
-  /** Makes an edge the first choice after it has responded. */
-  prefer(edge: string): void {
-    this.#first = Math.max(0, this.#all.indexOf(edge))
-  }
-
-  /** Moves on to the next edge if the first choice has failed. */
-  avoid(edge: string): void {
-    if (this.at(0) === edge) this.#first = (this.#first + 1) % this.#all.length
-  }
-
-  update(urls: readonly string[]): void {
-    const first = this.at(0)
-    const others = urls
-      .map((u) => u.replace(/\/+$/, ''))
-      .filter((u) => /^https?:/.test(u) && u !== this.transport.origin)
-    this.#all = [this.transport.origin, ...new Set(others)]
-    this.#first = Math.max(0, this.#all.indexOf(first))
-  }
 }
 
 /** The timeout per request, and the maximum number of attempts across all edges. */
@@ -81,6 +30,8 @@ const downloadTimeoutMs = 2 * 3_600_000
 export class Api implements HttpClient {
   #key?: { key: string; renewAt: number; expiresAt: number }
   #renewing?: Promise<void>
+  /** The edges that get a ticket instead of the key, which releases before 0.3.0 do not accept for a socket. */
+  readonly #ticketEdges = new Set<string>()
   /** Called when the session has ended. */
   onSessionEnded: () => void = () => undefined
 
@@ -101,18 +52,14 @@ export class Api implements HttpClient {
   async call<T>(method: string, path: string, call: RequestOptions = {}): Promise<T> {
     let last = new ApiError('offline', 'cannot reach the server; check your connection')
     for (let attempt = 0; attempt < maxAttempts; attempt++) {
-      const edge = this.edges.at(0)
+      const [edge = '', other] = this.usableEdges()
       const pool = this.#poolFor(edge)
       const headers = pool === 'omit' ? this.#keyHeaders() : this.credentials(edge)
-      if (!headers) {
-        this.edges.avoid(edge)
-        continue
-      }
       const abandon = new AbortController()
       const onSlow = () => {
-        if (!this.edges.isOwn(edge)) return
-        void this.edges.pools.check()
-        if (call.idempotent !== false && this.#poolFor(edge) !== pool) abandon.abort()
+        void (other ? this.edges : this.edges.pools).check()
+        const moved = this.edges.isAbandoned(edge) || this.#poolFor(edge) !== pool
+        if (moved && call.idempotent !== false) abandon.abort()
       }
       try {
         return await request<T>(this.edges.transport, edge, method, path, {
@@ -132,7 +79,7 @@ export class Api implements HttpClient {
         if (!err.retryable || (err.outcomeUnknown && call.idempotent === false)) throw err
         if (err.kind !== 'exhausted') this.edges.avoid(edge)
         last = err
-        const round = Math.floor((attempt + 1) / this.edges.count)
+        const round = Math.floor((attempt + 1) / this.usableEdges().length)
         if (attempt + 1 < maxAttempts) await sleep(Math.max(err.retryAfterMs, round * 200 * (0.5 + Math.random())))
       }
     }
@@ -145,6 +92,11 @@ export class Api implements HttpClient {
    */
   credentials(edge: string): Record<string, string> | undefined {
     return this.edges.isOwn(edge) ? { 'Parley-Session': this.session } : this.#keyHeaders()
+  }
+
+  /** Returns the edges for which the session has credentials, in the order in which to try them. */
+  usableEdges(): readonly string[] {
+    return this.#keyHeaders() ? this.edges.all : [this.edges.transport.origin]
   }
 
   #poolFor(edge: string): Pool {
@@ -172,17 +124,29 @@ export class Api implements HttpClient {
     this.#key = { key: got.key, expiresAt, renewAt: now + (expiresAt - now) / 2 }
   }
 
-  /** Returns an edge's WebSocket URL. The edge that served the page accepts the cookie; other edges need a ticket. */
-  async socketUrl(edge: string): Promise<string> {
-    const base = edge.replace(/^http/, 'ws')
-    if (this.edges.isOwn(edge)) return `${base}/connect?resume=1&session=${encodeURIComponent(this.session)}`
+  /**
+   * Returns the URL and the subprotocols of an edge's WebSocket. The edge that served the page accepts the cookie. Others
+   * get the session key in a subprotocol, because proxies log URLs.
+   */
+  async socketAddress(edge: string): Promise<[url: string, protocols?: string[]]> {
+    const url = `${edge.replace(/^http/, 'ws')}/connect?resume=1&waiting=1`
+    if (this.edges.isOwn(edge)) return [`${url}&session=${encodeURIComponent(this.session)}`]
     const headers = this.credentials(edge)
     if (!headers) throw new ApiError('unavailable', 'cannot fail over to this edge: no session key has been issued yet')
+    if (!this.#ticketEdges.has(edge)) {
+      const base64url = btoa(this.#key?.key ?? '').replace(/[+/=]/g, (c) => ({ '+': '-', '/': '_' })[c] ?? '')
+      return [url, ['parley', `parley.bearer.${base64url}`]]
+    }
     const { ticket } = await request<{ ticket: string }>(this.edges.transport, edge, 'POST', '/api/v1/tickets', {
       headers,
       body: {},
     })
-    return `${base}/connect?resume=1&ticket=${encodeURIComponent(ticket)}`
+    return [`${url}&ticket=${encodeURIComponent(ticket)}`]
+  }
+
+  /** Changes between the key and a ticket after an edge has refused a socket, because browsers hide the reason. */
+  onSocketRefused(edge: string): void {
+    if (!this.#ticketEdges.delete(edge)) this.#ticketEdges.add(edge)
   }
 }
 
@@ -305,13 +269,13 @@ export class PublicApi {
   }
 
   async discoverEdges(): Promise<void> {
-    const { edges } = await request<{ edges: { url: string }[] }>(
+    const { edges } = await request<{ edges: WireEdge[] }>(
       this.edges.transport,
-      this.edges.transport.origin,
+      this.edges.first,
       'GET',
       '/api/v1/edges',
     )
-    this.edges.update(edges.map((e) => e.url))
+    await this.edges.update(edges)
   }
 
   post<T>(path: string, body: unknown, headers: Record<string, string> = {}): Promise<T> {

@@ -1,6 +1,7 @@
 import { deleteShare } from '../share/storage'
 import { Activity } from './activity'
-import { Api, browser, PublicApi, Edges, idempotencyKey, sleep, type Transport } from './api'
+import { Api, browser, PublicApi, idempotencyKey, sleep, type Transport } from './api'
+import { Edges } from './edges'
 import { deviceName, pushDeviceKey } from './device'
 import { standardEmoji } from './emoji.svelte'
 import { deleteStore, openStore, type Store } from './store'
@@ -26,6 +27,8 @@ const browserEnvironment: Environment = {
 }
 
 const listKey = 'parley:sessions'
+const edgesIntervalMs = 15 * 60_000
+const edgesRetryMs = 30_000
 const retryIntervalMs = 5_000
 const maxAttempts = 5
 const workerDelayMs = 1_000
@@ -77,12 +80,23 @@ export class AppModel implements T.App {
    * because it downloads the client again and would compete with the initial requests.
    */
   async #prepareFailover(): Promise<void> {
-    await this.#publicApi.discoverEdges().catch(() => undefined)
+    void this.#followEdges()
     await sleep(workerDelayMs)
     if (!import.meta.env?.PROD) return
     await import('../preload').then(({ preload }) => preload()).catch(() => undefined)
     // Without a service worker, as in a private window, the client cannot start offline.
     if ('serviceWorker' in navigator) await navigator.serviceWorker.register('/worker.js').catch(() => undefined)
+  }
+
+  /** Keeps the list of edges current, so that the page also returns to a nearer one that was down. */
+  async #followEdges(): Promise<void> {
+    while (!this.#closed) {
+      const listed = await this.#publicApi.discoverEdges().then(
+        () => true,
+        () => false,
+      )
+      await sleep(listed ? edgesIntervalMs : edgesRetryMs)
+    }
   }
 
   /** Syncs the workspaces with the server's session list. Returns true if a new session's cell was unavailable. */

@@ -30,7 +30,7 @@ export class FilesModel implements Files {
 
   url(fileId: string, variant: FileVariant): string {
     const { edges } = this.ws.api
-    return edges.isOwn(edges.at(0)) ? this.#ownUrl(fileId, variant) : ''
+    return edges.isOwn(edges.first) ? this.#ownUrl(fileId, variant) : ''
   }
 
   recoveredUrl(fileId: string): Promise<string> {

@@ -1,15 +1,37 @@
 /** A pool of the browser's connections, named after the `credentials` of the requests that use it. */
 export type Pool = 'same-origin' | 'omit'
 
-/** How long a working pool may take to respond before the other is tried, and how much later than that one. */
+/** The page's own origin, and the function that sends requests. */
+export interface Origin {
+  fetch: typeof fetch
+  origin: string
+}
+
+/** How long a working connection may take to respond before another is tried, and how much later than that one. */
 const graceMs = 400
-/** The least time between two checks, after one that found the current pool working and after any other. */
+/** The least time between two checks, after one that found the current connection working and after any other. */
 const healthyIntervalMs = 3_000
 const intervalMs = 1_000
 const probeTimeoutMs = 8_000
 /** The time between attempts to return to the usual pool, and their number. */
 const recoveryIntervalMs = 5_000
 const maxRecoveryAttempts = 30
+
+/** Tells a dead connection from a slow network or a slow cell. */
+export class SilenceCheck {
+  #nextAt = 0
+
+  /** Returns the result of probing an alternative if only that responds. It does nothing soon after another check. */
+  async run<T>(probeUsed: () => Promise<boolean>, probeOther: () => Promise<T>): Promise<T | undefined> {
+    if (Date.now() < this.#nextAt) return undefined
+    this.#nextAt = Date.now() + intervalMs
+    const probe = probeUsed()
+    const respondsSoon = () => Promise.race([probe, delay(graceMs)])
+    if (await respondsSoon()) return void (this.#nextAt = Date.now() + healthyIntervalMs)
+    const other = await probeOther().catch(() => undefined)
+    return !other || (await respondsSoon()) ? undefined : other
+  }
+}
 
 /**
  * Chooses the connections for requests to the page's own origin. When the machine behind an HTTP/2 connection dies, a
@@ -18,20 +40,19 @@ const maxRecoveryAttempts = 30
  */
 export class Pools {
   current: Pool = 'same-origin'
-  #nextCheckAt = 0
+  readonly #check = new SilenceCheck()
 
-  constructor(readonly transport: { fetch: typeof fetch; origin: string }) {}
+  constructor(readonly transport: Origin) {}
 
-  /** Changes to the other pool if only that one responds. A slow network or a slow cell changes nothing. */
+  /** Changes to the other pool if only that one responds. */
   async check(): Promise<void> {
-    if (Date.now() < this.#nextCheckAt) return
-    this.#nextCheckAt = Date.now() + intervalMs
     const used = this.current
     const other = used === 'omit' ? 'same-origin' : 'omit'
-    const probe = this.#responds(used)
-    const respondsSoon = () => Promise.race([probe, delay(graceMs)])
-    if (await respondsSoon()) return void (this.#nextCheckAt = Date.now() + healthyIntervalMs)
-    if (!(await this.#responds(other)) || (await respondsSoon()) || this.current !== used) return
+    const onlyOther = await this.#check.run(
+      () => this.#responds(used),
+      () => this.#responds(other),
+    )
+    if (!onlyOther || this.current !== used) return
     this.current = other
     if (other === 'omit') await this.#recover()
   }
@@ -45,14 +66,17 @@ export class Pools {
     this.current = 'same-origin'
   }
 
-  async #responds(credentials: Pool): Promise<boolean> {
-    const limit = new AbortController()
-    const timer = setTimeout(() => limit.abort(), probeTimeoutMs)
-    const { fetch, origin } = this.transport
-    // Any response proves that the connection works.
-    const response = fetch(`${origin}/healthz`, { credentials, cache: 'no-store', signal: limit.signal })
-    return response.then(Boolean, () => false).finally(() => clearTimeout(timer))
+  #responds(credentials: Pool): Promise<boolean> {
+    return responds(this.transport, this.transport.origin, credentials)
   }
+}
+
+/** Sends a health check. Any response proves that the connection works. */
+export function responds({ fetch }: Origin, edge: string, credentials: Pool): Promise<boolean> {
+  const limit = new AbortController()
+  const timer = setTimeout(() => limit.abort(), probeTimeoutMs)
+  const response = fetch(`${edge}/healthz`, { credentials, cache: 'no-store', signal: limit.signal })
+  return response.then(Boolean, () => false).finally(() => clearTimeout(timer))
 }
 
 function delay(ms: number): Promise<false> {

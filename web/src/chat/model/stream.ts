@@ -1,4 +1,5 @@
-import { maxRetryAfterMs, type Api } from './api'
+import type { Api } from './api'
+import { Dialer, maxDialTimeoutMs, type Connection } from './connection'
 import { ApiError } from './problem'
 import { userCursor, type Change, type ErrorEvent, type Event, type Hello, type Posted } from './wire'
 
@@ -21,9 +22,6 @@ export interface Listener {
 
 /** The timeout for connecting to an edge and receiving hello. It doubles after each round that times out. */
 const initialDialTimeoutMs = 4_000
-const maxDialTimeoutMs = 15_000
-/** An urgent dial also tries the next edge after this delay. */
-const hedgeDelayMs = 1_000
 const pingIntervalMs = 10_000
 /*
  * A machine that dies sends no reset, so the stream pings a socket that is silent for too long. If the ping gets no
@@ -33,16 +31,16 @@ const pingIntervalMs = 10_000
 const slowAckMs = 500
 /** How long a socket receives nothing before the ping, while the user is active and the page is visible. */
 const activeSilenceMs = 2_500
-/** A socket's pong timeout doubles whenever a pong is late, because the network is then only slow. */
+/** The pong timeout doubles whenever a pong is late, because the network or the edge is then only slow. */
 const minPongTimeoutMs = 1_000
 const maxPongTimeoutMs = 8_000
+/** It halves after prompt pongs for this long. */
+const pongRecoveryMs = 60_000
 /**
  * The least timeout for the WebSocket handshake with the only edge. Behind one URL, the next attempt may reach another
  * machine, but browsers start it only after this one has ended. It doubles like the dial timeout.
  */
 const minHandshakeTimeoutMs = 1_000
-/** The connection is considered dead if nothing arrives for this long after a ping. */
-const pingTimeoutMs = 15_000
 /** The shorter ping timeout used after a wake-up, when the user is waiting. */
 const probeTimeoutMs = 700
 /** A gap this long between timer ticks means that the page was suspended. */
@@ -72,6 +70,9 @@ export class Stream {
   #failures = 0
   /** How long the last successful WebSocket handshake took. */
   #handshakeMs = Infinity
+  /** It outlasts a connection, because the next one uses the same network. */
+  #pongTimeoutMs = minPongTimeoutMs
+  #promptSince = 0
   /** Set while the only reason to dial is that the connection is silent. */
   #suspect?: Connection
   #silenceTimer?: ReturnType<typeof setTimeout>
@@ -87,11 +88,18 @@ export class Stream {
   start(): void {
     this.#ticked = Date.now()
     this.#tick = setInterval(() => this.#heartbeat(), pingIntervalMs / 10)
+    this.api.edges.onNearer.add(this.#moveNearer)
     this.#dial(false)
+  }
+
+  readonly #moveNearer = async (): Promise<void> => {
+    await this.api.renewKey().catch(() => undefined) // another edge needs the key
+    if (this.#conn && this.#conn.edge !== this.api.usableEdges()[0]) this.#replace(this.#conn)
   }
 
   stop(): void {
     this.#stopped = true
+    this.api.edges.onNearer.delete(this.#moveNearer)
     clearInterval(this.#tick)
     clearTimeout(this.#silenceTimer)
     clearTimeout(this.#retryTimer)
@@ -126,13 +134,13 @@ export class Stream {
   }
 
   /** Pings the edge, and dials a replacement if nothing arrives in time. */
-  #probe(conn: Connection, timeoutMs = conn.pongTimeoutMs): void {
+  #probe(conn: Connection, timeoutMs = this.#pongTimeoutMs): void {
     const received = conn.received
     conn.ping(this.#active)
     setTimeout(() => {
       if (this.#conn !== conn || conn.received !== received || this.#suspect) return
       if (this.#dialer || conn.outdated) return this.#dial(true)
-      this.api.edges.avoid(conn.edge)
+      this.api.edges.avoid(conn.edge, conn.edgeId)
       this.#dial(true)
       this.#suspect = conn
     }, timeoutMs)
@@ -141,7 +149,8 @@ export class Stream {
   /** Stops dialing, because the connection was only slow. */
   #clearSuspicion(conn: Connection): void {
     this.#suspect = undefined
-    conn.pongTimeoutMs = Math.min(2 * conn.pongTimeoutMs, maxPongTimeoutMs)
+    this.#pongTimeoutMs = Math.min(2 * this.#pongTimeoutMs, maxPongTimeoutMs)
+    this.#promptSince = Date.now()
     this.api.edges.prefer(conn.edge)
     clearTimeout(this.#retryTimer)
     this.#dialer?.end()
@@ -217,15 +226,18 @@ export class Stream {
       return
     }
     const scaled = (ms: number) => Math.min(maxDialTimeoutMs, ms * 2 ** Math.min(this.#dialTimeouts, 4))
-    const handshakeMs = this.api.edges.count > 1 ? Infinity : Math.max(minHandshakeTimeoutMs, 3 * this.#handshakeMs)
+    const hasOthers = this.api.usableEdges().length > 1
+    const handshakeMs = hasOthers ? Infinity : Math.max(minHandshakeTimeoutMs, 3 * this.#handshakeMs)
     const timeouts = { handshakeMs: scaled(handshakeMs), helloMs: scaled(initialDialTimeoutMs) }
     this.#dialer = new Dialer(this.api, urgent, timeouts, {
       found: (conn, hello) => {
         this.#handshakeMs = conn.handshakeMs
-        if (this.#suspect) void this.api.edges.pools.check()
+        const silent = this.#suspect?.edge
+        if (silent === conn.edge) void this.api.edges.pools.check()
         this.#dialer = undefined
         this.#dialTimeouts = 0
         this.#adopt(conn, hello)
+        if (silent) this.api.edges.abandon(silent)
       },
       failed: (timedOut, retryAfterMs) => {
         this.#dialer = undefined
@@ -267,6 +279,7 @@ export class Stream {
     if (old) this.#failures = 0
     this.#watchSilence(conn)
     conn.connectedAt = Date.now()
+    conn.edgeId = hello.edge_id
     old?.close()
     this.#rejectPending()
     this.#cursors = this.listener.hello(hello)
@@ -289,7 +302,7 @@ export class Stream {
     conn.close()
     this.#conn = this.#suspect = undefined
     this.#rejectPending()
-    this.api.edges.avoid(conn.edge)
+    this.api.edges.avoid(conn.edge, conn.edgeId)
     this.listener.setConnected(false)
     if (Date.now() - conn.connectedAt > minStableMs) this.#failures = 0
     this.#scheduleReconnect(conn.retryAfterMs)
@@ -300,10 +313,12 @@ export class Stream {
     if (this.#suspect) this.#clearSuspicion(conn)
     switch (e.type) {
       case 'hello':
-      case 'pong':
+      case 'waiting':
         return
+      case 'pong':
+        return this.#onPong(conn.lastPingMs)
       case 'goaway':
-        this.api.edges.avoid(conn.edge)
+        this.api.edges.avoid(conn.edge, conn.edgeId)
         return this.#replace(conn)
       case 'ack':
         return this.#settleRequest(e.id, e as Posted)
@@ -320,6 +335,13 @@ export class Stream {
       default:
         return this.#change(conn, e)
     }
+  }
+
+  #onPong(tookMs: number): void {
+    const prompt = tookMs < this.#pongTimeoutMs / 4
+    if (prompt && Date.now() - this.#promptSince < pongRecoveryMs) return
+    if (prompt) this.#pongTimeoutMs = Math.max(this.#pongTimeoutMs / 2, minPongTimeoutMs)
+    this.#promptSince = Date.now()
   }
 
   /** Dials a new connection, also if the current one keeps responding. */
@@ -368,152 +390,4 @@ function unknown(why: string): ApiError {
   const t = new ApiError('unknown', why)
   t.outcomeUnknown = true
   return t
-}
-
-/** A single WebSocket connection, from dial to close. */
-class Connection {
-  #socket?: WebSocket
-  #closed = false
-  /** The number of frames received. */
-  received = 0
-  /** Set if the connection must be replaced although it works. */
-  outdated = false
-  pongTimeoutMs = minPongTimeoutMs
-  /** How long the WebSocket took to open, or Infinity if it has not opened yet. */
-  handshakeMs = Infinity
-  lastReceivedAt = 0
-  lastPingAt = 0
-  connectedAt = 0
-  /** The delay before reconnecting, if the last event was an error that refused the socket. */
-  retryAfterMs = 0
-  /** When the oldest unanswered ping was sent. */
-  #unansweredPingAt = 0
-  onEvent: (e: Event) => void = () => undefined
-  onEnd: () => void = () => undefined
-
-  constructor(
-    api: Api,
-    readonly edge: string,
-  ) {
-    api
-      .socketUrl(edge)
-      .then((url) => this.#open(api, url))
-      .catch(() => this.#end())
-  }
-
-  #open(api: Api, url: string): void {
-    if (this.#closed) return
-    const socket = api.edges.transport.socket(url)
-    this.#socket = socket
-    const began = Date.now()
-    socket.onopen = () => (this.handshakeMs = Date.now() - began)
-    socket.onmessage = (m) => {
-      if (this.#closed) return
-      this.received++
-      this.lastReceivedAt = Date.now()
-      const e = JSON.parse(String(m.data)) as Event
-      this.retryAfterMs = e.type === 'error' && !e.id ? Math.min(e.retry_ms ?? 0, maxRetryAfterMs) : 0
-      this.onEvent(e)
-    }
-    socket.onclose = () => this.#end()
-    socket.onerror = () => this.#end()
-  }
-
-  #end(): void {
-    if (this.#closed) return
-    this.close()
-    this.onEnd()
-  }
-
-  send(frame: Record<string, unknown>): void {
-    if (this.#socket?.readyState === 1) this.#socket.send(JSON.stringify(frame))
-  }
-
-  ping(active: boolean): void {
-    this.lastPingAt = Date.now()
-    if (this.lastReceivedAt >= this.#unansweredPingAt) this.#unansweredPingAt = this.lastPingAt
-    this.send({ type: 'ping', id: 'p', active })
-  }
-
-  isUnresponsive(now: number): boolean {
-    return this.#unansweredPingAt > this.lastReceivedAt && now - this.#unansweredPingAt > pingTimeoutMs
-  }
-
-  close(): void {
-    this.#closed = true
-    this.#socket?.close()
-  }
-}
-
-/** Tries each edge once, in order, until one sends hello. */
-class Dialer {
-  #conns = new Set<Connection>()
-  #attempt = 0
-  #next?: ReturnType<typeof setTimeout>
-  #finished = false
-  #timedOut = false
-  /** The shortest delay that the failed edges asked for, which is 0 if one of them gave none. */
-  #retryAfterMs = maxRetryAfterMs
-
-  constructor(
-    readonly api: Api,
-    private urgent: boolean,
-    readonly timeouts: { handshakeMs: number; helloMs: number },
-    readonly done: {
-      found: (conn: Connection, hello: Hello) => void
-      failed: (timedOut: boolean, retryAfterMs: number) => void
-    },
-  ) {
-    this.#dialNext()
-  }
-
-  expedite(): void {
-    if (this.urgent || this.#finished) return
-    this.urgent = true
-    this.#dialNext()
-  }
-
-  #dialNext(): void {
-    clearTimeout(this.#next)
-    if (this.#finished || this.#attempt >= this.api.edges.count) return
-    const conn = new Connection(this.api, this.api.edges.at(this.#attempt++))
-    this.#conns.add(conn)
-    const { handshakeMs, helloMs } = this.timeouts
-    const expire = () => {
-      this.#timedOut = true
-      conn.close()
-      this.#onDialFailed(conn)
-    }
-    const firstMs = Math.min(handshakeMs, helloMs)
-    let timer = setTimeout(() => {
-      if (conn.handshakeMs === Infinity) expire()
-      else timer = setTimeout(expire, helloMs - firstMs)
-    }, firstMs)
-    conn.onEnd = () => (clearTimeout(timer), this.#onDialFailed(conn))
-    conn.onEvent = (e) => {
-      if (e.type !== 'hello') return
-      clearTimeout(timer)
-      this.#conns.delete(conn)
-      this.end()
-      this.done.found(conn, e)
-    }
-    if (this.urgent) this.#next = setTimeout(() => this.#dialNext(), hedgeDelayMs)
-  }
-
-  #onDialFailed(conn: Connection): void {
-    this.#conns.delete(conn)
-    if (this.#finished) return
-    this.#retryAfterMs = Math.min(this.#retryAfterMs, conn.retryAfterMs)
-    if (this.#attempt < this.api.edges.count) return this.#dialNext()
-    if (this.#conns.size > 0) return
-    this.#finished = true
-    this.done.failed(this.#timedOut, this.#retryAfterMs)
-  }
-
-  end(): void {
-    this.#finished = true
-    clearTimeout(this.#next)
-    for (const conn of this.#conns) conn.close()
-    this.#conns.clear()
-  }
 }

@@ -42,7 +42,7 @@ Promise.withResolvers ??= <T>() => {
 const KiB = 2 ** 10
 const MiB = 2 ** 20
 const newApi = () =>
-  ({ edges: { at: () => '', avoid: vi.fn() }, credentials: () => ({}), get: vi.fn(() => ({})) }) as unknown as Api
+  ({ edges: { first: '', avoid: vi.fn() }, credentials: () => ({}), get: vi.fn(() => ({})) }) as unknown as Api
 
 /** Copies nginx, which responds with an HTML page if Content-Length exceeds client_max_body_size. */
 const nginx =

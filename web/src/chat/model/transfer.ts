@@ -37,7 +37,7 @@ export async function upload(api: Api, file: File, transfer: Transfer, signal: A
   }
   for (;;) {
     await checkReadable(file)
-    const edge = api.edges.at(0)
+    const edge = api.edges.first
     const resuming = transfer.id !== ''
     try {
       await attempt({ api, edge, file, transfer, chunkBytes, signal, onStored })

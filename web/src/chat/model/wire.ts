@@ -190,6 +190,7 @@ export interface Posted {
 
 export interface Hello {
   type: 'hello'
+  edge_id?: string
   workspace_id: string
   user_id: string
   urev: number
@@ -302,6 +303,7 @@ export type Event =
   | ErrorEvent
   | ({ type: 'ack'; id: string } & Partial<Posted>)
   | { type: 'pong'; id?: string }
+  | { type: 'waiting' }
   | { type: 'resumed'; channel_id: string; rev: number }
   | { type: 'goaway'; reason: string; after_ms: number }
 

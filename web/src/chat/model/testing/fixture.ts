@@ -7,11 +7,11 @@ export let server: Server
 export let browser: Browser
 
 /** Gives each test fake timers, and a browser in which Ann (U1) is signed in. She shares C1 and private C2 with Bob. */
-export function useWorkspace(): void {
+export function useWorkspace(edges = ['http://edge-1']): void {
   beforeEach(() => {
     vi.useFakeTimers({ now: new Date('2026-03-02T09:00:00Z') })
     localStorage.clear()
-    server = new Server(['http://edge-1'])
+    server = new Server(edges)
     for (const [i, name] of ['Ann', 'Bob', 'Bea'].entries()) server.user(`U${i + 1}`, name.toLowerCase(), name)
     server.channel('C1', 'general', ['U1', 'U2'])
     server.channel('C2', 'plans', ['U1', 'U2'], true)

@@ -1,4 +1,5 @@
 import type { Transport } from '../api'
+import type { WireEdge } from '../edges'
 import type { Change, Event, WireChannel, WireMessage, WirePage, WireReadState, WireSession, WireUser } from '../wire'
 import { Account } from './account'
 import { Amendments } from './amendments'
@@ -266,10 +267,23 @@ export class Server {
   }
 
   /** Returns a transport that connects a page to this server. */
+  /** The region of each machine URL. If there are any, the first edge is the cluster's URL, which leads to the second. */
+  regions: string[] = []
+
+  machineAt(edge: string): string {
+    return `edge-${Math.max(this.edges.indexOf(edge), this.regions.length > 0 ? 1 : 0)}`
+  }
+
+  #listEdges(): WireEdge[] {
+    const [url = '', ...machines] = this.edges
+    if (this.regions.length === 0) return this.edges.map((url) => ({ id: this.machineAt(url), region: 'eu', url }))
+    return machines.map((own, n) => ({ id: this.machineAt(own), region: this.regions[n] ?? '', url, machine_url: own }))
+  }
+
   transport(origin = this.edges[0] ?? ''): Transport {
     return {
       origin,
-      socket: (url) => new Socket(this, url) as unknown as WebSocket,
+      socket: (url, protocols) => new Socket(this, url, protocols) as unknown as WebSocket,
       fetch: (input, init) => this.#fetch(String(input), init),
     }
   }
@@ -307,7 +321,7 @@ export class Server {
       q.set('limit', String(Math.min(Number(q.get('limit') ?? 50), this.pageMax)))
     const parts = u.pathname.split('/').slice(3).map(decodeURIComponent)
     const [what, id = '', part, messageId = '', replies] = parts
-    if (what === 'edges') return { edges: this.edges.map((url, n) => ({ id: `edge-${n}`, region: 'eu', url })) }
+    if (what === 'edges') return { edges: this.#listEdges() }
     const session = headers.get('Parley-Session') ?? headers.get('Authorization')?.replace('Bearer key-', '')
     if (what === 'sessions' && method === 'GET') return { sessions: [...this.sessions.values()] }
     if (what === 'links')

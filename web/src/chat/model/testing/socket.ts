@@ -9,6 +9,10 @@ export interface Network {
   hangs: boolean
   /** Requests with these credentials hang, as on a connection to a machine that has died. */
   deadPool?: RequestCredentials
+  /** The edge runs a release that accepts no key for a socket. */
+  needsTicket?: boolean
+  /** The edge sends waiting events instead of the hello until this time. */
+  waitsUntil?: number
   ms: number
   /** Delays HTTP responses after the server has built them, so that events can overtake them. */
   responseMs?: number
@@ -27,6 +31,7 @@ interface Server {
   readonly maxReplay: number
   readonly timeline: number
   network(edge: string): Network
+  machineAt(edge: string): string
   account(userId: string): { urev: number; inbox(): WireInbox }
   channelsOf(userId: string): Room[]
   mark(channelId: string, userId: string, messageId: string): void
@@ -56,11 +61,13 @@ export class Socket {
   constructor(
     readonly server: Server,
     url: string,
+    protocols: string[] = [],
   ) {
     const u = new URL(url.replace(/^ws/, 'http'))
     this.edge = u.origin
-    this.session = u.searchParams.get('session') ?? u.searchParams.get('ticket') ?? ''
     const network = server.network(this.edge)
+    const key = network.needsTicket ? '' : atob(protocols[1]?.replace('parley.bearer.', '') ?? '')
+    this.session = u.searchParams.get('session') ?? u.searchParams.get('ticket') ?? key.replace(/^key-/, '')
     if (!network.hangs) setTimeout(() => this.#open(), network.ms)
   }
 
@@ -72,10 +79,26 @@ export class Socket {
     this.readyState = 1
     this.server.sockets.add(this)
     this.onopen?.()
+    this.#greet(userId)
+  }
+
+  #greet(userId: string): void {
+    const waitMs = (this.server.network(this.edge).waitsUntil ?? 0) - Date.now()
+    if (waitMs > 0) {
+      this.emit({ type: 'waiting' })
+      return void setTimeout(() => this.#greet(userId), Math.min(waitMs, 1_000))
+    }
     const mine = this.server.channelsOf(userId)
     const channels = mine.map((r) => ({ id: r.info.id, rev: r.log.length }))
     const urev = this.server.timeline * 2 ** 39 + this.server.account(userId).urev
-    this.emit({ type: 'hello', workspace_id: 'W1', user_id: userId, urev, channels })
+    this.emit({
+      type: 'hello',
+      edge_id: this.server.machineAt(this.edge),
+      workspace_id: 'W1',
+      user_id: userId,
+      urev,
+      channels,
+    })
   }
 
   emit(e: Event): void {
