@@ -94,13 +94,21 @@ for spec in serve:9431 control:9400 cell:9410 edge:9420; do
   await "${alive[@]}"
   is "$unit" NRestarts 1 || fail "$unit did not restart exactly once"
   echo "$unit survived a reload, and restarted after a crash"
+  if [ "$unit" = parley-serve ]; then
+    booted systemctl kill --kill-whom=main --signal STOP "$unit"
+    await logged "$unit.service: Watchdog timeout"
+    await is "$unit" NRestarts 2
+    await is "$unit" ActiveState active
+    "${alive[@]}" || fail "$unit reported readiness before it served"
+    echo "$unit restarted after it hung"
+  fi
   booted systemctl stop "$unit"
   is "$unit" Result success || fail "$unit did not stop cleanly"
 done
 
 config=$root/etc/parley/edge.yaml
 sed -i 's/^listen: .*/listen: 192.0.2.1:443/' "$config"
-booted systemctl start parley-edge
+booted systemctl start --no-block parley-edge
 await logged "parley-edge.service: Main process exited, code=exited, status=5"
 ip address add 192.0.2.1/32 dev lo # in check.sh's network namespace
 await booted curl -fs 127.0.0.1:9420/healthz

@@ -13,6 +13,7 @@ import (
 	"sync/atomic"
 	"syscall"
 
+	"github.com/coreos/go-systemd/v22/daemon"
 	"github.com/spf13/cobra"
 
 	"parley/app/roles"
@@ -123,6 +124,8 @@ func (r role[C]) serve(ctx context.Context, c C, log *slog.Logger) error {
 	for _, risk := range c.Risks() {
 		log.Warn("potentially unsafe configuration", "risk", risk)
 	}
+	defer startWatchdog(log)()
+	defer context.AfterFunc(ctx, func() { notifySystemd(daemon.SdNotifyStopping, log) })()
 	gctune.Start(ctx)
 	reload := make(chan os.Signal, 1)
 	signal.Notify(reload, syscall.SIGHUP)
@@ -130,6 +133,7 @@ func (r role[C]) serve(ctx context.Context, c C, log *slog.Logger) error {
 	var wasReady atomic.Bool
 	err := r.run(roles.WithReload(ctx, reload), func() {
 		wasReady.Store(true)
+		notifySystemd(daemon.SdNotifyReady, log)
 		log.Info("ready", "role", r.use)
 	}, c, log)
 	return roleResult(ctx, err, wasReady.Load())
