@@ -3,6 +3,7 @@ package roles
 import (
 	"cmp"
 	"context"
+	"crypto/sha256"
 	"errors"
 	"log/slog"
 	"net/http"
@@ -502,8 +503,8 @@ func (w *cell) makeGateway(g Gateway) ([]lifecycle.Part, error) {
 	if !w.Stores.postgres() { // opening a session mostly queries the directory, which is in-process here
 		concurrency = 4 * admission.Cores()
 	}
-	var markInterval time.Duration
-	if w.Stores.redis() { // each batch costs an append to Kafka and two round trips to Redis
+	markInterval := 25 * time.Millisecond // each batch costs a sync, and a packet to every edge
+	if w.Stores.redis() {                 // each batch costs an append to Kafka and two round trips to Redis
 		markInterval = 100 * time.Millisecond
 	}
 	gw, err := gateway.New(gateway.Config{
@@ -531,6 +532,7 @@ func (w *cell) apiServer(g Gateway, h http.Handler) lifecycle.Part {
 	s := &h3.Server{
 		Addr: cmp.Or(g.APIListen, g.APIAddr), TLS: w.identity.Server(pki.RoleEdge, pki.RoleControl, pki.RoleGateway, pki.RoleCell),
 		Handler: restrictCellRole(h), Log: w.log, Net: w.Net,
+		ResetKey: new(sha256.Sum256(append([]byte("api "+g.ID), w.resetKey[:]...))), // two listeners must not share a key
 	}
 	return lifecycle.Part{Name: "api", Run: s.Run}
 }

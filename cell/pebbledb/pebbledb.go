@@ -27,7 +27,7 @@ import (
 // These sizes allow several databases in one process. A 16 MiB memtable holds about 15,000
 // messages, and Pebble keeps up to four before it stalls writes.
 const (
-	memTableBytes = 16 << 20
+	memTableBytes, maxMemTables = 16 << 20, 4
 	// l0CompactTables is the number of flushed memtables that accumulate in L0 before they are
 	// compacted together. With a value of two, compaction took a tenth of a post's CPU time. A read
 	// must check each table or its Bloom filter. Writes stall at l0StallTables.
@@ -97,6 +97,16 @@ type DB struct {
 	clock     func() time.Time
 }
 
+func eventListener(cfg Config) *pebble.EventListener {
+	l := &pebble.EventListener{WriteStallBegin: func(info pebble.WriteStallBeginInfo) {
+		cfg.Log.Warn("writes wait for the message store to flush or compact; its disk may be too slow", "reason", info.Reason)
+	}}
+	if cfg.OnDamage != nil {
+		l.DataCorruption = func(info pebble.DataCorruptionInfo) { cfg.OnDamage(describeDamage(info.Path, info.Details)) }
+	}
+	return l
+}
+
 // Open opens the database, creating it or recovering from a crash if necessary. It fails if another
 // process has the directory open.
 func Open(cfg Config) (*DB, error) {
@@ -122,15 +132,14 @@ func Open(cfg Config) (*DB, error) {
 		MemTableSize:       memTableBytes,
 		Cache:              d.blocks,
 
-		L0CompactionThreshold: 2 * l0CompactTables, // Pebble counts each L0 sublevel twice
-		L0StopWritesThreshold: l0StallTables,
+		MemTableStopWritesThreshold: maxMemTables,
+		L0CompactionThreshold:       2 * l0CompactTables, // Pebble counts each L0 sublevel twice
+		L0StopWritesThreshold:       l0StallTables,
 	}
 	// Most point reads look up a client_msg_id that does not exist, and a Bloom filter resolves
 	// those without reading the table. The other levels inherit this setting.
 	opts.Levels[0].FilterPolicy = bloom.FilterPolicy(filterBits)
-	if cfg.OnDamage != nil {
-		opts.EventListener = &pebble.EventListener{DataCorruption: func(info pebble.DataCorruptionInfo) { cfg.OnDamage(describeDamage(info.Path, info.Details)) }}
-	}
+	opts.EventListener = eventListener(cfg)
 	opts.EnsureDefaults()
 	d.opts, d.dir = opts, filepath.Clean(cfg.Dir)
 	p, err := pebble.Open(filepath.Clean(cfg.Dir), opts)

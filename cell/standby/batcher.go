@@ -28,8 +28,8 @@ const (
 	batchBytes         = 256 << 10 // a larger attempt gets a batch of its own
 )
 
-// A gateway that sends nothing for the silence timeout is assumed to have failed. The timeout
-// doubles with each consecutive failure, in case the gateway is only distant or overloaded.
+// A gateway that sends nothing for the silence timeout is assumed to have failed, if the cell has another.
+// The timeout doubles with each consecutive failure, in case the gateway is only distant or overloaded.
 const (
 	silenceTimeout  = 600 * time.Millisecond
 	maxSilence      = 4 * silenceTimeout
@@ -209,6 +209,9 @@ func itemsOf(batch []*attempt) (items []item, owners []*attempt) {
 
 // exchange sends one batch, and records each result as it arrives. Unless it fails, every attempt has ended.
 func (b *batcher) exchange(batch []*attempt, timeout time.Duration) error {
+	if len(b.s.deps.Gateways(b.cell)) == 1 { // ending the stream would only send all batches to the same process again
+		timeout = maxSilence
+	}
 	items, unanswered := itemsOf(batch)
 	body := encodeItems(items)
 	ctx, cancel := context.WithCancel(b.s.ctx)

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"parley/internal/sleep"
+	"parley/internal/topology"
 )
 
 // openStream serves a stream, whose frames each take a round trip to arrive. A gateway that hangs drops
@@ -80,6 +81,24 @@ func TestStream_ReplacesRequestsOnceTheStandbyIsUpgraded(t *testing.T) {
 		p.confirmInTurn(10)
 		if requests, streams := p.requests.Load(), p.streams.Load(); requests != 11 || streams != 1 {
 			t.Errorf("got %d requests and %d streams, want one more request and one stream", requests, streams)
+		}
+	})
+}
+
+func TestStream_WaitsForTheOnlyGatewayInsteadOfResending(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var slow atomic.Bool
+		p := newPrimary(t, func(ctx context.Context, _ string, _ item) error {
+			if slow.Load() {
+				return sleep.For(ctx, 1500*time.Millisecond)
+			}
+			return nil
+		})
+		p.deps.Gateways = func(topology.CellID) []string { return []string{"gw-1"} }
+		p.confirmInTurn(2)
+		slow.Store(true)
+		if c := <-p.confirmAsync("W1"); c.err != nil || p.batches.Load() != 3 || p.streams.Load() != 1 {
+			t.Errorf("3 changes took %d batches and %d streams: %v", p.batches.Load(), p.streams.Load(), c.err)
 		}
 	})
 }

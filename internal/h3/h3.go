@@ -40,6 +40,8 @@ type Server struct {
 	Handler http.Handler
 	Log     *slog.Logger
 	Net     network.Network
+	// ResetKey, if it is the same after a restart, makes clients drop their old connections at once instead of after a timeout.
+	ResetKey *[32]byte
 }
 
 type stoppingKey struct{}
@@ -65,23 +67,29 @@ func (s *Server) Run(ctx context.Context, ready func()) error {
 		return problem.Wrap(err, problem.Unavailable, "cannot listen on %s: is another process using it?", s.Addr)
 	}
 	defer func() { _ = socket.Close() }() // the server has stopped using it
+	transport := &quic.Transport{Conn: socket, StatelessResetKey: (*quic.StatelessResetKey)(s.ResetKey)}
+	defer func() { _ = transport.Close() }() // likewise
+	listener, err := transport.ListenEarly(http3.ConfigureTLSConfig(s.TLS), pathmtu.Limit(&quic.Config{
+		MaxIdleTimeout: idleTimeout, HandshakeIdleTimeout: handshakeTimeout, MaxIncomingStreams: maxStreams, KeepAlivePeriod: keepAliveInterval,
+		InitialStreamReceiveWindow: streamWindow, InitialConnectionReceiveWindow: connectionWindow, MaxConnectionReceiveWindow: connectionWindow,
+	}))
+	if err != nil {
+		return problem.Wrap(err, problem.Unavailable, "cannot serve HTTP/3 on %s", s.Addr)
+	}
 	stopping, beginStop := context.WithCancel(context.WithoutCancel(ctx))
 	defer beginStop()
 	srv := &http3.Server{
-		Handler: pathmtu.PadResponses(s.Handler), TLSConfig: http3.ConfigureTLSConfig(s.TLS), MaxHeaderBytes: maxHeaderBytes, Logger: withoutURIs(s.Log),
+		Handler: pathmtu.PadResponses(s.Handler), MaxHeaderBytes: maxHeaderBytes, Logger: withoutURIs(s.Log),
 		ConnContext: func(conn context.Context, _ *quic.Conn) context.Context {
 			return context.WithValue(conn, stoppingKey{}, stopping)
 		},
-		QUICConfig: pathmtu.Limit(&quic.Config{
-			MaxIdleTimeout: idleTimeout, HandshakeIdleTimeout: handshakeTimeout, MaxIncomingStreams: maxStreams, KeepAlivePeriod: keepAliveInterval,
-			InitialStreamReceiveWindow: streamWindow, InitialConnectionReceiveWindow: connectionWindow, MaxConnectionReceiveWindow: connectionWindow,
-		}),
 	}
 	var serveErr error
 	served := make(chan struct{})
 	go func() {
 		defer close(served)
-		serveErr = srv.Serve(socket)
+		serveErr = srv.ServeListener(listener)
+		_ = listener.Close() // refuses new connections during the shutdown
 	}()
 	stopInProcess := s.offer(socket.LocalAddr().String())
 	ready()

@@ -36,6 +36,7 @@ type Conn struct {
 	flushTimer     *time.Timer      // started by FlushWithin
 	flushScheduled atomic.Bool      // flushTimer is running
 	pongAt         atomic.Int64     // time of the last pong, in ns since started
+	controlFrames  atomic.Int64     // decaying count of the other frames received on the control lane
 	pings          [16]atomic.Int64 // send times of recent pings in ns since started, indexed by ping number
 	maxRTT         atomic.Int64     // decaying maximum of the round-trip time, in ns
 	started        time.Time
@@ -81,7 +82,9 @@ func (c *Conn) start(h Handler) {
 		c.wg.Go(func() { c.writeLane(&c.lanes[i]) })
 		c.wg.Go(func() { c.readLane(i) })
 	}
-	c.wg.Go(c.pingLoop)
+	if _, inProcess := c.wire.(*memoryTransport); !inProcess { // such a peer can be slow, but cannot fail alone
+		c.wg.Go(c.pingLoop)
+	}
 	go c.supervise()
 }
 
@@ -328,6 +331,7 @@ func (c *Conn) deliver(i int, fs *[]frame.Frame, data []byte) ([]byte, error) {
 	got, rest, err := frame.Decode((*fs)[:0], data)
 	if i == frame.Control {
 		got = c.handlePings(got)
+		c.controlFrames.Add(int64(len(got)))
 	}
 	if len(got) > 0 && !c.isClosed() {
 		c.handler.Frames(c, i, got)
@@ -363,14 +367,15 @@ func (c *Conn) handlePings(fs []frame.Frame) []frame.Frame {
 func (c *Conn) recordPong(n uint64) {
 	now := int64(time.Since(c.started))
 	c.pongAt.Store(now)
+	c.controlFrames.Add(-c.controlFrames.Load() / 8)
 	rtt := now - c.pings[n%uint64(len(c.pings))].Load()
 	c.maxRTT.Store(max(rtt, c.maxRTT.Load()*15/16))
 }
 
 // pongTimeout returns how long the link may go without a pong.
 func (c *Conn) pongTimeout() time.Duration {
-	if _, inProcess := c.wire.(*memoryTransport); inProcess { // its peer can be slow, but cannot fail alone
-		return 3 * c.liveness.DeadAfter
+	if c.controlFrames.Load() >= burstFrames {
+		return max(c.liveness.DeadAfter, maxPongTimeout)
 	}
 	slow := rttMultiplier * time.Duration(c.maxRTT.Load())
 	return max(c.liveness.DeadAfter, min(c.liveness.DeadAfter+slow, maxPongTimeout))

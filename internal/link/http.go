@@ -6,6 +6,7 @@ import (
 	"errors"
 	"net"
 	"net/http"
+	"sync"
 	"time"
 
 	"github.com/quic-go/quic-go"
@@ -54,6 +55,7 @@ func newRequests(tc *tls.Config, via network.Network, cfg *quic.Config) *Request
 	cfg.HandshakeIdleTimeout, cfg.MaxIdleTimeout = dialTimeout, idleTimeout
 	cfg.KeepAlivePeriod = idleTimeout / 3 // keeps connections warm and finds dead ones
 	cfg.Allow0RTT = false                 // 0-RTT can be replayed
+	var dialed latestConns
 	return &Requests{local: newLocalRequests(tc, via.Local), transport: &http3.Transport{
 		TLSClientConfig: tc, QUICConfig: pathmtu.Limit(cfg), MaxResponseHeaderBytes: 64 << 10,
 		DisableCompression: true, // the client and the cell negotiate compression end to end
@@ -64,9 +66,26 @@ func newRequests(tc *tls.Config, via network.Network, cfg *quic.Config) *Request
 			if err != nil {
 				return nil, errors.Join(ErrNotSent, mapError(err))
 			}
+			dialed.add(addr, c)
 			return c, nil
 		},
 	}}
+}
+
+// supersededTimeout is how long the responses on a connection that has left the pool may continue.
+const supersededTimeout = time.Minute
+
+// latestConns closes the connections that http3.Transport has replaced. After a failed request it forgets one without
+// closing it, and keep-alives would then preserve the connection and its socket.
+type latestConns struct{ byAddr sync.Map }
+
+func (l *latestConns) add(addr string, c *quic.Conn) {
+	context.AfterFunc(c.Context(), func() { l.byAddr.CompareAndDelete(addr, c) })
+	previous, _ := l.byAddr.Swap(addr, c)
+	if old, ok := previous.(*quic.Conn); ok {
+		timer := time.AfterFunc(supersededTimeout, func() { _ = old.CloseWithError(quic.ApplicationErrorCode(http3.ErrCodeNoError), "") })
+		context.AfterFunc(old.Context(), func() { timer.Stop() })
+	}
 }
 
 // dialDedicated dials on a new UDP socket, which is closed when the connection closes.

@@ -14,7 +14,7 @@
 //	   once LaneBytesMax bytes are buffered.
 //	I3 A stalled lane does not delay other lanes.
 //	I4 Closed is called once, after the last Frames call has returned.
-//	I5 If the peer stops responding, the link closes within DeadAfter, even if the
+//	I5 If a peer in another process stops responding, the link closes within DeadAfter, even if the
 //	   peer's kernel or QUIC stack still acknowledges packets.
 //	I6 If the path drops full-size packets, the link closes instead of stalling a
 //	   lane, even if small packets still arrive.
@@ -74,6 +74,9 @@ const (
 	DeadAfter      = time.Second
 	rttMultiplier  = 4
 	maxPongTimeout = 4 * time.Second
+	// burstFrames on the control lane, of which each pong discounts an eighth, also extend the timeout to maxPongTimeout.
+	// Many sessions are opening then, which saturates the peer, and a new link would have to open them all again.
+	burstFrames = 250
 	// minReadBytes and readBytes are the initial and full size of a lane's read buffer, so a quiet
 	// lane uses little memory. The buffer grows further only to fit a larger frame.
 	minReadBytes = 2 << 10

@@ -480,6 +480,11 @@ func TestLink_I5_DetectsAHungPeer(t *testing.T) {
 			t.Fatal(err)
 		}
 		c.Flush()
+		if w.local != nil { // such a peer is only slow
+			<-time.After(4 * quick.DeadAfter)
+			testutil.Must(t, c.Err())
+			return
+		}
 		if err := down.awaitClosed(t); !errors.Is(err, link.ErrDead) {
 			t.Errorf("closed with %v, want ErrDead", err)
 		}
