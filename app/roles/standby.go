@@ -53,6 +53,9 @@ func (w *cell) gatewayAddrs(id topology.CellID) (addrs []string) {
 func (w *cell) forwardedMarks() *standby.Forwarder {
 	if w.forwarder == nil {
 		w.forwarder = standby.NewForwarder(w.trackedMarks(), w.sender)
+		if !w.Stores.postgres() { // a standby on engines loads users on demand
+			w.forwarder.ReportOnline(w.presence)
+		}
 		w.add(lifecycle.Part{Name: "read state forwarder", Run: w.forwarder.Run})
 	}
 	return w.forwarder

@@ -157,6 +157,7 @@ func idsOf(rows []Workspace) []topology.WorkspaceID {
 
 // Assign applies assignment orders to the rows of cell self.
 func (c *Cache) Assign(ctx context.Context, self topology.CellID, orders []cellapi.AssignmentOrder) ([]AssignResult, error) {
+	defer c.dropPrefetchedAfterLoss(orders)
 	// Repeated orders leave the cache alone. A cached version is never newer than the stored one.
 	var ids []topology.WorkspaceID
 	for _, o := range orders {

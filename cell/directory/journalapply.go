@@ -171,7 +171,8 @@ func (c *Cache) FinishSeed(ctx context.Context, p topology.Place, claim uint64, 
 
 // ApplyJournal brings a consistent copy up to j.To.
 func (c *Cache) ApplyJournal(ctx context.Context, p topology.Place, j Journal) (Position, error) {
-	defer c.copyChanged(p)
+	defer c.prefetched.beginJournal(p, j)()
+	defer c.evictCopy(p)
 	return c.Directory.ApplyJournal(ctx, p, j)
 }
 
@@ -184,6 +185,10 @@ func (c *Cache) MarkSeeded(ctx context.Context, p topology.Place, epoch topology
 // copyChanged evicts a copy's row and its prefetched data.
 func (c *Cache) copyChanged(p topology.Place) {
 	c.prefetched.drop(p)
+	c.evictCopy(p)
+}
+
+func (c *Cache) evictCopy(p topology.Place) {
 	c.sessionLists.evict(Invalidation{Workspaces: []topology.WorkspaceID{p.Workspace}})
 	c.workspaces.Invalidate(p.Workspace)
 }

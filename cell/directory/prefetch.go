@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"parley/internal/topology"
+	"parley/internal/wire/cellapi"
 )
 
 // prefetchCache holds the data needed to open sessions for the users of an incoming workspace,
@@ -20,6 +21,13 @@ type prefetchCache struct {
 	mu         sync.Mutex
 	workspaces map[topology.Place]prefetchedWorkspace
 	loads      uint64 // number of prefetches so far
+	changes    map[topology.WorkspaceID]copyChanges
+}
+
+// copyChanges tells a load whether a copy was written while it ran.
+type copyChanges struct {
+	count      uint64
+	inProgress int
 }
 
 type prefetchedWorkspace struct {
@@ -189,6 +197,11 @@ func (f *prefetchCache) has(p topology.Place, writes uint64, us []topology.UserI
 func (f *prefetchCache) put(p topology.Place, data prefetchedWorkspace) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
+	f.store(p, data, prefetchTTL)
+}
+
+// store replaces a workspace's data. The caller must hold mu.
+func (f *prefetchCache) store(p topology.Place, data prefetchedWorkspace, ttl time.Duration) {
 	if f.workspaces == nil {
 		f.workspaces = map[topology.Place]prefetchedWorkspace{}
 	}
@@ -196,7 +209,27 @@ func (f *prefetchCache) put(p topology.Place, data prefetchedWorkspace) {
 	load := f.loads
 	data.load = load
 	f.workspaces[p] = data
-	time.AfterFunc(prefetchTTL, func() { f.expire(p, load) })
+	time.AfterFunc(ttl, func() { f.expire(p, load) })
+}
+
+// countChange records that a change to a copy has begun (1), has ended (-1) or has happened (0). The caller must hold mu.
+func (f *prefetchCache) countChange(p topology.Place, inProgress int) {
+	if f.changes == nil {
+		f.changes = map[topology.WorkspaceID]copyChanges{}
+	}
+	was := f.changes[p.Workspace]
+	f.changes[p.Workspace] = copyChanges{was.count + 1, was.inProgress + inProgress}
+}
+
+func (f *prefetchCache) changeCount(p topology.Place) uint64 {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	return f.changes[p.Workspace].count
+}
+
+// unchangedSince reports whether no change overlaps the time since changeCount returned count. The caller must hold mu.
+func (f *prefetchCache) unchangedSince(p topology.Place, count uint64) bool {
+	return f.changes[p.Workspace] == copyChanges{count: count}
 }
 
 // expire drops a workspace's data unless a newer prefetch has replaced it.
@@ -211,6 +244,7 @@ func (f *prefetchCache) expire(p topology.Place, load uint64) {
 func (f *prefetchCache) drop(p topology.Place) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
+	f.countChange(p, 0)
 	delete(f.workspaces, p)
 }
 
@@ -232,7 +266,19 @@ func (f *prefetchCache) user(k userKey) (a prefetchedUser, ok bool) {
 func (f *prefetchCache) invalidate(k userKey) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	delete(f.workspaces[k.Place].users, k.user)
+	if data, ok := f.workspaces[k.Place]; ok {
+		f.countChange(k.Place, 0)
+		delete(data.users, k.user)
+	}
+}
+
+// dropPrefetchedAfterLoss discards the prefetched data of workspaces whose recovery rewrites users and memberships.
+func (c *Cache) dropPrefetchedAfterLoss(orders []cellapi.AssignmentOrder) {
+	for _, o := range orders {
+		if o.Loss != (cellapi.Loss{}) {
+			c.prefetched.drop(topology.Place{Workspace: o.Workspace, Generation: o.Generation})
+		}
+	}
 }
 
 // PutTable writes a page returned by Table to a copy, and discards prefetched data.

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"maps"
 	"slices"
 	"strconv"
 	"strings"
@@ -84,20 +85,22 @@ func (l *sessionLists) load(p topology.Place, us []topology.UserID, read func() 
 	if err != nil {
 		return nil, err
 	}
-	// Completing a join fills in its position without a new urev.
-	isPending := func(m Membership) bool { return m.JoinedSeq == pendingSeq }
 	for _, u := range us {
-		if list, exists := lists[u]; exists && !slices.ContainsFunc(list.memberships, isPending) {
+		if list, exists := lists[u]; exists && !slices.ContainsFunc(list.memberships, isPendingJoin) {
 			l.entries.PutIfCurrent(userKey{p, u}, cacheEntry[sessionList]{list, began.Add(sessionListTTL)}, version)
 		}
 	}
 	return lists, nil
 }
 
+// isPendingJoin reports whether a membership must not be cached, because completing a join fills in its position
+// without a new urev.
+func isPendingJoin(m Membership) bool { return m.JoinedSeq == pendingSeq }
+
 // PreloadSessions returns the current rows of users who are opening sessions, omitting unknown ones. With an embedded
 // database, it also caches their channel lists and returns the channels in them, which may repeat.
 func (c *Cache) PreloadSessions(ctx context.Context, p topology.Place, us []topology.UserID) (map[topology.UserID]User, []topology.ChannelID, error) {
-	users, err := c.UsersByID(ctx, p, us)
+	users, err := c.currentUsers(ctx, p, us)
 	if err != nil || c.sessionLists == nil {
 		return users, nil, err
 	}
@@ -127,6 +130,22 @@ func (c *Cache) PreloadSessions(ctx context.Context, p topology.Place, us []topo
 		}
 	}
 	return users, channels, nil
+}
+
+// currentUsers is like UsersByID, and needs no query for the users that an embedded directory has prefetched.
+func (c *Cache) currentUsers(ctx context.Context, p topology.Place, us []topology.UserID) (map[topology.UserID]User, error) {
+	out := make(map[topology.UserID]User, len(us))
+	var missing []topology.UserID
+	for _, u := range us {
+		if known, ok := c.prefetched.user(userKey{p, u}); ok && c.watcher == nil {
+			out[u] = known.user
+		} else {
+			missing = append(missing, u)
+		}
+	}
+	loaded, err := c.UsersByID(ctx, p, missing)
+	maps.Copy(out, loaded)
+	return out, err
 }
 
 // findMembership returns a membership if the user's list is cached and has it.

@@ -1,11 +1,14 @@
 package gateway
 
 import (
+	"cmp"
 	"context"
 	"errors"
+	"time"
 
 	"parley/cell/directory"
 	"parley/internal/problem"
+	"parley/internal/sleep"
 	"parley/internal/topology"
 )
 
@@ -30,7 +33,7 @@ func (s *session) servedWorkspace(ctx context.Context, read func(context.Context
 		return w, errMoved()
 	case err != nil:
 		return w, err
-	case w.MayServe(s.open.Epoch):
+	case w.MayServe(s.open.Epoch), s.awaitsPromotion(w):
 		return w, errCutoverPending
 	case !w.Serves(s.open.Epoch):
 		return w, errMoved()
@@ -43,10 +46,22 @@ func (s *session) servedWorkspace(ctx context.Context, read func(context.Context
 func (s *session) waitForCutover(cause error) error {
 	ctx, cancel := context.WithTimeout(s.ctx, requestTimeout)
 	defer cancel()
-	if _, err := s.deps.dir.Settled(ctx, s.open.Workspace); err != nil {
-		return err
+	w, err := s.deps.dir.Settled(ctx, s.open.Workspace)
+	for err == nil && s.awaitsPromotion(w) {
+		if err = sleep.For(ctx, promotionPoll); err == nil {
+			w, err = s.deps.dir.Workspace(ctx, s.open.Workspace)
+		}
 	}
-	return cause
+	return cmp.Or(err, cause)
+}
+
+// After a failover, an edge can learn of the new route before the standby gets its order. A refusal would make the
+// sessions back off for longer than the promotion takes, so they wait for it.
+const promotionPoll, promotionTimeout = 20 * time.Millisecond, 2 * time.Second
+
+// awaitsPromotion reports whether w is a standby that the session's route has promoted.
+func (s *session) awaitsPromotion(w directory.Workspace) bool {
+	return w.IsStandby() && w.Epoch < s.open.Epoch && time.Since(s.openedAt) < promotionTimeout
 }
 
 // servedAfterCutover waits until any cutover is committed or aborted, and reports whether this cell

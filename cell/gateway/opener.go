@@ -12,8 +12,8 @@ import (
 const (
 	// openBatchMax is the most sessions whose data is loaded together.
 	openBatchMax = 128
-	// A worker continues after these times, so that a blocked session or a slow store does not delay the others.
-	turnTimeout, preloadTimeout = 5 * time.Millisecond, time.Second
+	// A worker continues after these times, so that a blocked session or a shard without an owner does not delay the others.
+	turnTimeout, followTimeout = 5 * time.Millisecond, time.Second
 )
 
 // sessionPreloader is implemented by a Directory that can load the data of many sessions at once.
@@ -102,9 +102,9 @@ func (o *opener) work(ctx context.Context) {
 }
 
 // preload reads the accounts of a batch, and caches its channel lists and the heads of its channels. After a failure,
-// each session reads what it needs.
+// each session reads what it needs, which costs more, so a slow query may finish.
 func (o *opener) preload(ctx context.Context, batch []openRequest) {
-	ctx, cancel := context.WithTimeout(ctx, preloadTimeout)
+	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
 	users := map[topology.WorkspaceID][]topology.UserID{}
 	for _, r := range batch {
@@ -129,9 +129,16 @@ func (o *opener) preload(ctx context.Context, batch []openRequest) {
 		for i, ch := range channels {
 			refs[i] = topology.ChannelRef{Place: w.Place(), Channel: ch}
 		}
-		fs, _ := o.followers.follow(ctx, refs) // nil after an error
-		for _, f := range fs {
-			f.release() // it stays for followerIdleTTL
-		}
+		o.followers.warm(ctx, refs)
+	}
+}
+
+// warm loads the heads of channels that sessions are about to follow. It waits for at most followTimeout.
+func (r *followerSet) warm(ctx context.Context, refs []topology.ChannelRef) {
+	ctx, cancel := context.WithTimeout(ctx, followTimeout)
+	defer cancel()
+	fs, _ := r.follow(ctx, refs) // nil after an error
+	for _, f := range fs {
+		f.release() // it stays for followerIdleTTL
 	}
 }

@@ -89,6 +89,20 @@ func ForProcess() *Pacer {
 // Monitor returns the signal to which the Pacer yields.
 func (p *Pacer) Monitor() *admission.Monitor { return &p.monitor }
 
+// ExpectResumption records that a workspace has failed over to this process.
+func (p *Pacer) ExpectResumption() {
+	if p != nil {
+		p.monitor.ExpectResumption()
+	}
+}
+
+// WaitForResumption blocks while the sessions of such a workspace are resuming, or until ctx is done.
+func (p *Pacer) WaitForResumption(ctx context.Context) {
+	if p != nil {
+		p.monitor.WaitForResumption(ctx)
+	}
+}
+
 // Request is a handle for a user request in progress.
 type Request struct{}
 

@@ -139,6 +139,9 @@ func (s *Source) throttle(row grant, r *http.Request) (done func(), err error) {
 	if row.State == directory.StateFenced || isUrgent(r) { // users are waiting for cutover, or the request is small
 		return func() {}, nil
 	}
+	if row.reader == standbyReader {
+		s.Pacer.WaitForResumption(r.Context())
+	}
 	kind := pace.Import
 	if row.reader == moveReader && s.Admission.ReserveForCopy() {
 		kind = pace.Copy // the workspaces that overload the process yield instead

@@ -53,6 +53,8 @@ type readState struct {
 	Records []cellapi.CopyRecord `json:"records,omitempty"`
 	// Resync, if not 0, means that updates were lost. It identifies the copy pass that replaces them.
 	Resync uint64 `json:"resync,omitempty"`
+	// Online, if not empty, lists the users who would resume after a failover.
+	Online []topology.UserID `json:"online,omitempty"`
 }
 
 // outcome classifies a result. The values are sent between cells.

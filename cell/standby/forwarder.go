@@ -10,6 +10,7 @@ import (
 	"golang.org/x/sync/semaphore"
 
 	"parley/cell/directory"
+	"parley/cell/presence"
 	"parley/cell/readstate"
 	"parley/cell/replica"
 	"parley/internal/problem"
@@ -33,16 +34,18 @@ const (
 type Forwarder struct {
 	readstate.Store
 
-	sender *Sender
-	added  chan struct{} // capacity 1
+	sender   *Sender
+	presence presence.Store // nil unless the standbys are told who is online
+	added    chan struct{}  // capacity 1
 
 	writes *semaphore.Weighted // each write holds 1 until it is queued
 
-	mu         sync.Mutex
-	comparedAt map[topology.Place]topology.Epoch // see recordCompared
-	unsent     map[queueKey]*updates
-	sending    map[queueKey]*updates
-	bytes      int
+	mu             sync.Mutex
+	comparedAt     map[topology.Place]topology.Epoch // see recordCompared
+	reportedOnline map[topology.Place]bool           // in the last onlineInterval
+	unsent         map[queueKey]*updates
+	sending        map[queueKey]*updates
+	bytes          int
 }
 
 // queueKey separates a workspace's request for a comparison, which may take long, from its updates.
@@ -66,6 +69,7 @@ func NewForwarder(store readstate.Store, s *Sender) *Forwarder {
 		writes: semaphore.NewWeighted(allWrites),
 		Store:  store, sender: s, added: make(chan struct{}, 1),
 		unsent: map[queueKey]*updates{}, sending: map[queueKey]*updates{}, comparedAt: map[topology.Place]topology.Epoch{},
+		reportedOnline: map[topology.Place]bool{},
 	}
 }
 
@@ -218,9 +222,12 @@ func (f *Forwarder) send(ctx context.Context, key queueKey, u *updates) {
 	for user, marks := range u.marks {
 		state.Users = append(state.Users, cellapi.CopyUser{User: user, Marks: marks})
 	}
-	payload, _ := json.Marshal(state) // cannot fail for this type
 	ctx, cancel := context.WithTimeout(ctx, forwardTimeout)
 	defer cancel()
+	if !key.resync {
+		state.Online = f.onlineIfDue(ctx, key.place)
+	}
+	payload, _ := json.Marshal(state) // cannot fail for this type
 	row, rowErr := f.sender.deps.Directory.Workspace(ctx, key.place.Workspace)
 	err := f.sender.confirm(ctx, key.place, kindReadState, payload)
 	switch {

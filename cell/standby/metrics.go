@@ -47,6 +47,7 @@ type managerMetrics struct {
 	copied       prometheus.Counter
 	seeding      prometheus.Gauge
 	promotions   prometheus.Counter
+	prefetched   prometheus.Counter
 	lag, failing *prometheus.GaugeVec
 }
 
@@ -59,6 +60,9 @@ func newManagerMetrics(to prometheus.Registerer) *managerMetrics {
 		copied:     with.NewCounter(prometheus.CounterOpts{Name: "parley_standby_copied_bytes_total", Help: "Messages, read state and files that copy passes have received."}),
 		seeding:    with.NewGauge(prometheus.GaugeOpts{Name: "parley_standby_copying_workspaces", Help: "Standbys whose copy pass is running or queued in this process."}),
 		promotions: with.NewCounter(prometheus.CounterOpts{Name: "parley_standby_promotions_total", Help: "Workspaces that this process opened after a failover or a restore."}),
+		prefetched: with.NewCounter(prometheus.CounterOpts{
+			Name: "parley_standby_prefetched_users_total", Help: "Online users whose data a standby has loaded for their sessions after a failover.",
+		}),
 		lag: with.NewGaugeVec(prometheus.GaugeOpts{
 			Name: "parley_standby_lag_seconds", Help: "Moving average of the time until a partner cell confirms a change or heartbeat.",
 		}, []string{"partner"}),

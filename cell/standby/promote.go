@@ -146,6 +146,7 @@ func (m *Manager) open(ctx context.Context, steps []*step) {
 	if len(places) == 0 {
 		return
 	}
+	m.deps.Target.Own.Pacer.ExpectResumption()
 	m.metrics.promotions.Add(float64(len(places)))
 	m.deps.Log.Info("opened promoted workspaces", "workspaces", len(places), "workspace", places[0].Workspace)
 	m.mu.Lock()

@@ -191,6 +191,9 @@ func (m *Manager) storeReadState(ctx context.Context, c *standbyCopy, it item) e
 	if err := json.Unmarshal(it.payload, &state); err != nil {
 		return problem.Wrap(err, problem.Invalid, "the primary sent malformed read state")
 	}
+	if len(state.Online) > 0 {
+		m.startPrefetch(c.key.place, state.Online)
+	}
 	if err := c.puller.PutMarks(ctx, state.Users); err != nil {
 		return err
 	}

@@ -25,9 +25,10 @@ type Monitor struct {
 	lastRequest atomic.Int64  // Unix ns
 	backoff     atomic.Uint64 // a float64
 
-	mu      sync.Mutex
-	urgent  int           // calls of BeginUrgent that have not ended
-	drained chan struct{} // closed when urgent reaches 0; nil if there are no waiters
+	mu         sync.Mutex
+	urgent     int           // calls of BeginUrgent that have not ended
+	drained    chan struct{} // closed when urgent reaches 0; nil if there are no waiters
+	resumption resumption
 }
 
 // RecordRequest records that a user is active.
@@ -68,6 +69,7 @@ func (m *Monitor) BeginUrgent() (done func()) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.urgent++
+	m.resumption.count(time.Now())
 	return sync.OnceFunc(m.endUrgent)
 }
 

@@ -140,6 +140,7 @@ func Run(t *testing.T, h Harness) {
 		{"C25_C18_Swaps", withPair(h, swaps)},
 		{"C25_C26_Rewinds", withPair(h, rewinds)},
 		{"C26_JournalKeepsCopyEqual", withPair(h, journalKeepsCopyEqual)},
+		{"C26_PrefetchedUsersStayCurrent", withPair(h, prefetchedUsersStayCurrent)},
 		{"C26_JournalIsOneSnapshot", withPair(h, journalIsOneSnapshot)},
 		{"C26_JournalCarriesDeletions", withPair(h, journalCarriesDeletions)},
 		{"C26_JournalGaps", journalGaps},

@@ -111,6 +111,50 @@ func journalKeepsCopyEqual(t *testing.T, p pair) {
 	}
 }
 
+// prefetchedUsersStayCurrent lets a standby keep its users in memory during writes, and compares them with the
+// database after each journal and after the promotion.
+func prefetchedUsersStayCurrent(t *testing.T, p pair) {
+	w, us, place := newWriter(p.primary, 2), []topology.UserID{"U1", "U2", "U3"}, p.standby.place
+	p.seed(nil)
+	c := directory.NewCache(p.standby.Directory(), directory.CacheConfig{})
+	prefetch := func() int {
+		loaded, err := c.PrefetchStandby(bg(), place, us, func(batch func() error) error { return batch() })
+		testutil.Must(t, err)
+		return loaded
+	}
+	compare := func() {
+		accounts, _, err := c.PreloadSessions(bg(), place, us)
+		testutil.Must(t, err)
+		stored, err := c.Uncached().UsersByID(bg(), place, us)
+		testutil.Must(t, err)
+		want(t, "the accounts", stored, accounts)
+		for _, u := range us {
+			_, list, err := c.ListOf(bg(), place, u)
+			testutil.Must(t, err)
+			rows, err := c.Uncached().ChannelsOf(bg(), place, u)
+			testutil.Must(t, err)
+			want(t, "the channels of "+string(u), fmt.Sprint(rows), fmt.Sprint(list))
+		}
+	}
+	prefetch()
+	if prefetch() != 0 {
+		t.Error("the standby loaded unchanged users again")
+	}
+	for range 60 {
+		testutil.Must(t, w.write())
+		_, err := c.ApplyJournal(bg(), place, p.read(p.standby.row(t).Copied))
+		testutil.Must(t, err)
+		compare()
+		prefetch()
+	}
+	p.promote()
+	_, err := c.AddMembers(bg(), place, "C2", us, "U1", start)
+	testutil.Must(t, err)
+	_, err = c.RemoveMember(bg(), place, "C2", "U2", "U1", start)
+	testutil.Must(t, err)
+	compare()
+}
+
 // journalIsOneSnapshot checks that the standby is consistent after every journal, while the primary
 // is being written.
 func journalIsOneSnapshot(t *testing.T, p pair) {
