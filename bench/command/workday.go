@@ -61,7 +61,7 @@ func workdayCommand(e *workload.Env) *cobra.Command {
 	f.Float64Var(&w.Load, "load", w.Load, "multiple of the working day's rates, except for heartbeats")
 	f.BoolVar(&w.Search, "search", false, "find the highest multiple that passes, starting at --load")
 	f.IntVar(&w.Machines, "machines", w.Machines, "number of servers, 1 or 3; with 3, the workspace has a standby")
-	f.StringVar(&w.Event, "event", "", "disrupt the machine that serves the workspace, and measure until --duration later: machine-loss, move, restart or reboot; or seeding or scrub, which measure until a standby is ready or all cells are scrubbed")
+	f.StringVar(&w.Event, "event", "", "disrupt the machine that serves the workspace, and measure until --duration later: machine-loss, hang, move, restart or reboot; or seeding or scrub, which measure until a standby is ready or all cells are scrubbed")
 	f.IntVar(&w.Sockets, "sockets", w.Sockets, "number of connected users; the rates are proportional to it")
 	f.IntVar(&w.Users, "users", w.Users, "number of users")
 	f.IntVar(&w.Messages, "messages", w.Messages, "number of earlier messages")

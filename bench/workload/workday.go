@@ -11,12 +11,14 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 
 	"parley/bench/archive"
 	"parley/bench/internal/workday"
 	"parley/client"
 	"parley/internal/problem"
+	"parley/internal/process"
 	"parley/internal/sleep"
 	"parley/internal/testcluster"
 )
@@ -27,7 +29,7 @@ type Workday struct {
 	Machines                 int     // 1 or 3
 	Load                     float64 // multiple of the day's rates; heartbeats do not change with it
 	Search                   bool    // find the highest multiple that passes, starting at Load
-	Event                    string  // machine-loss, move, restart, reboot, scrub or seeding; "" = none
+	Event                    string  // machine-loss, hang, move, restart, reboot, scrub or seeding; "" = none
 	// Cluster, if not nil, receives the load instead of servers that the workload starts.
 	Cluster *RunningCluster
 	// BeforeEvent, if not 0, is how long a run measures before its event. The first row then has a timeline.
@@ -69,8 +71,8 @@ func (w Workday) validate(e *Env) error {
 		return problem.Field("machines", "must be 1 or 3")
 	case !(w.Load >= minWorkdayLoad && w.Load <= maxWorkdayLoad):
 		return problem.Field("load", "must be 0.02 to 1,000")
-	case !slices.Contains([]workday.Event{"", workday.MachineLoss, workday.Move, workday.Restart, workday.Reboot, workday.Scrub, workday.Seeding}, workday.Event(w.Event)):
-		return problem.Field("event", "must be machine-loss, move, restart, reboot, scrub or seeding")
+	case !slices.Contains([]workday.Event{"", workday.MachineLoss, workday.Hang, workday.Move, workday.Restart, workday.Reboot, workday.Scrub, workday.Seeding}, workday.Event(w.Event)):
+		return problem.Field("event", "must be machine-loss, hang, move, restart, reboot, scrub or seeding")
 	case w.seeds() && (w.Machines != 1 || w.Search || w.Cluster != nil):
 		return problem.Field("event", "seeding adds machines to one, so it excludes --machines, --search and --workspace")
 	case w.Event != "" && !w.seeds() && (w.Machines != 3 || w.Search):
@@ -89,6 +91,7 @@ type workdayRun struct {
 
 	load                        float64
 	serverCores, generatorCores float64
+	generatorAfterFault         float64       // cores, in the faultWindow
 	peakRSS                     int64         // of one server process
 	seeding, idleSeeding        time.Duration // beside the load, and without it
 	recovery                    time.Duration // of a reboot, or the length of a scrub
@@ -254,7 +257,7 @@ func (r *workdayRunner) trial(ctx context.Context, binary string, multiple float
 	say := func(progress string) {
 		r.env.Say(fmt.Sprintf("%s at %.3g ×: %s", filepath.Base(binary), multiple, progress))
 	}
-	cfg := workday.Config{Company: r.company, Texts: r.texts, Say: say}
+	cfg := workday.Config{Company: r.company, Texts: r.texts, Say: say, Active: workday.Event(r.Event).IsFault()}
 	var site *workday.Site
 	if r.Cluster != nil {
 		cfg.Edges, cfg.TLS = r.Cluster.Edges, r.Cluster.TLS
@@ -289,6 +292,11 @@ func (r *workdayRunner) observe(ctx context.Context, site *workday.Site, g *work
 		return err
 	}
 	run.eventBegan = time.Now()
+	if workday.Event(r.Event).IsFault() {
+		var sampler sync.WaitGroup
+		defer sampler.Wait()
+		sampler.Go(func() { run.generatorAfterFault = ownCores(ctx, faultWindow) })
+	}
 	switch event := workday.Event(r.Event); event {
 	case workday.Seeding:
 		run.seeding, err = site.SeedStandby(ctx, r.env.Say)
@@ -298,7 +306,7 @@ func (r *workdayRunner) observe(ctx context.Context, site *workday.Site, g *work
 		return err
 	case workday.Reboot:
 		run.recovery, err = site.Reboot(ctx, g, r.env.Say)
-	case workday.MachineLoss, workday.Move, workday.Restart:
+	case workday.MachineLoss, workday.Hang, workday.Move, workday.Restart:
 		err = site.Disrupt(ctx, event, g)
 	}
 	if err != nil {
@@ -316,6 +324,22 @@ func (r *workdayRunner) observe(ctx context.Context, site *workday.Site, g *work
 	cores := func(cpu time.Duration) float64 { return cpu.Seconds() / after.At.Sub(before.At).Seconds() }
 	run.serverCores, run.generatorCores, run.peakRSS = cores(after.ServerCPU-before.ServerCPU), cores(after.OwnCPU-before.OwnCPU), after.PeakRSS
 	return err
+}
+
+// faultWindow is the time after a fault in which most users reconnect.
+const faultWindow = 10 * time.Second
+
+// ownCores returns the cores that this process uses in the next period, or 0 if that cannot be measured.
+func ownCores(ctx context.Context, period time.Duration) float64 {
+	before, err := process.CPUOf(os.Getpid())
+	if err != nil || sleep.For(ctx, period) != nil {
+		return 0
+	}
+	after, err := process.CPUOf(os.Getpid())
+	if err != nil {
+		return 0
+	}
+	return (after - before).Seconds() / period.Seconds()
 }
 
 // profile records a CPU profile of this build in an extra run.

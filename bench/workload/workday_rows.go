@@ -118,7 +118,7 @@ func (t *workdayTable) addEvent(e workday.Event) {
 		t.addRun("from the machine's start until the standby is ready, s", atMost(15, 5), func(run workdayRun) float64 { return run.recovery.Seconds() })
 	}
 	steady, displaced := atMost(2, 0.3), atMost(2, 0.3)
-	if e == workday.MachineLoss || e == workday.Reboot {
+	if e.IsFault() {
 		steady, displaced = atMost(5, 2), atMost(15, 5)
 	}
 	t.addRun("longest wait on a surviving edge, s", steady, func(run workdayRun) float64 { return run.Steady.LongestWait().Seconds() })
@@ -126,6 +126,24 @@ func (t *workdayTable) addEvent(e workday.Event) {
 		t.addRun("longest wait of a user who reconnects, s", displaced, func(run workdayRun) float64 { return run.Displaced.LongestWait().Seconds() })
 	}
 	t.addRun("failed posts on surviving sockets", atMost(0), func(run workdayRun) float64 { return float64(run.Steady[workday.Post].Failed()) })
+	if e.IsFault() {
+		t.addReconnects()
+	}
+}
+
+// addReconnects adds what the clients did after a fault.
+func (t *workdayTable) addReconnects() {
+	for _, row := range []struct {
+		measure string
+		of      func(workdayRun) float64
+	}{
+		{"failed posts of users who reconnect", func(run workdayRun) float64 { return float64(run.Displaced[workday.Post].Failed()) }},
+		{"connection attempts of the lost machine's users", func(run workdayRun) float64 { return float64(run.DisplacedAttempts) }},
+		{"connection attempts of the other users", func(run workdayRun) float64 { return float64(run.SteadyAttempts) }},
+		{"load generator CPU in the 10 s after the fault, cores", func(run workdayRun) float64 { return run.generatorAfterFault }},
+	} {
+		t.addRun(row.measure, nil, row.of)
+	}
 }
 
 // faults returns the errors that make the benchmark fail. A search overloads the server on purpose, and an event

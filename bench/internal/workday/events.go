@@ -2,6 +2,7 @@ package workday
 
 import (
 	"bytes"
+	"context"
 
 	"parley/internal/topology"
 	"parley/internal/wire/chat"
@@ -31,9 +32,10 @@ func number(text []byte) (n uint64) {
 }
 
 // handle processes an event from the server.
-func (s *socket) handle(event []byte) {
+func (s *socket) handle(ctx context.Context, event []byte) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	s.heard()
 	switch string(field(event, "type")) {
 	case chat.TypePong:
 		s.finish(number(field(event, "id")), ending{})
@@ -54,8 +56,7 @@ func (s *socket) handle(event []byte) {
 		}
 	case chat.TypeGoaway:
 		s.closing = true
-		s.changeEdge()
-		_ = s.conn.Close() // receive reconnects
+		s.startDialing(ctx, false).required = true
 	case chat.TypeTyping, chat.TypeReadState, chat.TypePresenceBatch, chat.TypeThreadState, chat.TypeInbox:
 	default:
 		s.advance(event)

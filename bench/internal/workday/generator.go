@@ -24,6 +24,8 @@ type Config struct {
 	TLS     *tls.Config
 	Texts   []string
 	Say     func(progress string)
+	// Active makes all users watch their screens, so their clients ping a socket after 2.5 s of silence.
+	Active bool
 }
 
 // Generator holds the sockets of a company's online users. It checks that each receives every change of its
@@ -39,9 +41,12 @@ type Generator struct {
 	recorder *recorder
 	threads  recentPosts
 
-	down     atomic.Int64 // the index of an edge that was stopped, or -1
-	silent   atomic.Bool  // that edge does not close its sockets
-	inFlight atomic.Int64 // actions that are scheduled or wait for a response
+	// down is the index of an edge that was stopped, or -1. It sorts the results, and the clients do not use it.
+	down        atomic.Int64
+	unreachable atomic.Bool  // the machine of that edge has no power
+	inFlight    atomic.Int64 // actions that are scheduled or wait for a response
+
+	processor sync.Mutex // see awaitProcessor
 
 	stop  context.CancelFunc
 	tasks sync.WaitGroup
@@ -77,6 +82,7 @@ func Connect(ctx context.Context, cfg Config) (*Generator, error) {
 	}
 	ctx, g.stop = context.WithCancel(ctx)
 	g.tasks.Go(func() { g.sendHeartbeats(ctx) })
+	g.tasks.Go(func() { g.watchSilence(ctx) })
 	opened, timeout := make(chan error, len(g.sockets)), time.After(connectTimeout)
 	for i := range len(g.sockets) + connectConcurrency {
 		if i >= connectConcurrency && i-connectConcurrency < len(g.sockets) {
@@ -177,10 +183,10 @@ func (g *Generator) missing() (n int64) {
 }
 
 // EdgeStopping tells the generator that an edge is about to stop, so that its users count as displaced.
-// silent means that it will not close its sockets, like a machine that loses power.
-func (g *Generator) EdgeStopping(edge int, silent bool) {
+// unreachable means that no new connection will get a response, as if its machine had lost power.
+func (g *Generator) EdgeStopping(edge int, unreachable bool) {
 	g.recorder.update(func(r *recorder) { r.result.EdgeStopped = time.Now() })
-	g.silent.Store(silent)
+	g.unreachable.Store(unreachable)
 	g.down.Store(int64(edge))
 }
 

@@ -74,6 +74,9 @@ type Result struct {
 	Broken                           int64  // sockets that closed although their edge stayed up
 	BrokenBy                         string // the error of one of them
 
+	// The connection attempts of each kind of user in the measured period, with those of the scheduled reconnects.
+	SteadyAttempts, DisplacedAttempts int64
+
 	Samples     []Sample  // by time
 	EdgeStopped time.Time // zero if no edge was stopped
 }
@@ -145,6 +148,18 @@ func (r *recorder) update(do func(*recorder)) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	do(r)
+}
+
+func (r *recorder) countAttempt(displaced bool) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	switch {
+	case r.from.IsZero() || !r.until.IsZero():
+	case displaced:
+		r.result.DisplacedAttempts++
+	default:
+		r.result.SteadyAttempts++
+	}
 }
 
 // ending is how an action ended. The zero value is a success.

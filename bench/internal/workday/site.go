@@ -151,13 +151,17 @@ type Event string
 
 // The events.
 const (
-	MachineLoss Event = "machine-loss" // it stops responding, and closes no connection
+	MachineLoss Event = "machine-loss" // it loses power, so it neither closes nor accepts a connection
+	Hang        Event = "hang"         // its process stops, and its kernel still accepts connections
 	Move        Event = "move"         // the workspace moves to the machine that has no copy of it
 	Restart     Event = "restart"      // it shuts down gracefully and starts again
 	Seeding     Event = "seeding"      // see SeedStandby
 	Reboot      Event = "reboot"       // see Site.Reboot
 	Scrub       Event = "scrub"        // see Site.Scrub
 )
+
+// IsFault reports whether the event takes a machine away without warning.
+func (e Event) IsFault() bool { return e == MachineLoss || e == Hang || e == Reboot }
 
 // rebootDuration is how long a machine stays down in a reboot.
 const rebootDuration = 20 * time.Second
@@ -171,7 +175,7 @@ func (s *Site) Reboot(ctx context.Context, g *Generator, say func(string)) (time
 	}
 	n := s.nodes[primary]
 	s.operator = spare
-	g.EdgeStopping(primary, true)
+	g.EdgeStopping(primary, false)
 	if err := cmp.Or(n.Kill(), sleep.For(ctx, rebootDuration)); err != nil {
 		return 0, launch.Unavailable(err)
 	}
@@ -198,8 +202,8 @@ func (s *Site) Disrupt(ctx context.Context, e Event, g *Generator) error {
 	}
 	n := s.nodes[primary]
 	switch e {
-	case MachineLoss:
-		g.EdgeStopping(primary, true)
+	case MachineLoss, Hang:
+		g.EdgeStopping(primary, e == MachineLoss)
 		err = n.Pause()
 	case Restart:
 		g.EdgeStopping(primary, false)

@@ -2,31 +2,17 @@ package workday
 
 import (
 	"context"
-	"encoding/json"
-	"errors"
+	"crypto/tls"
 	"maps"
-	"math/rand/v2"
-	"net/http"
 	"slices"
 	"strconv"
-	"strings"
 	"sync"
 	"time"
 
 	"github.com/gorilla/websocket"
 
-	"parley/internal/backoff"
-	"parley/internal/sleep"
 	"parley/internal/topology"
 	"parley/internal/wire/chat"
-)
-
-// These follow "Writing a reliable client" in docs/api/protocol.md.
-const (
-	helloTimeout    = 4 * time.Second
-	maxHelloTimeout = 15 * time.Second
-	// silenceTimeout is how long a client that waits for a response keeps a socket on which nothing arrives.
-	silenceTimeout = 1500 * time.Millisecond
 )
 
 // socket is a user's connection. After a reconnect it resumes, and repeats the requests without a response.
@@ -34,7 +20,10 @@ type socket struct {
 	g    *Generator
 	user int // index in Company.Users
 
-	mu        sync.Mutex
+	tlsSessions tls.ClientSessionCache
+
+	mu sync.Mutex
+	liveness
 	edge      int             // index in Config.Edges
 	conn      *websocket.Conn // nil unless a session is open
 	cursors   map[topology.ChannelID]uint64
@@ -53,7 +42,10 @@ type request struct {
 }
 
 func newSocket(g *Generator, user int) *socket {
-	return &socket{g: g, user: user, edge: user % len(g.cfg.Edges), pending: map[uint64]request{}}
+	return &socket{
+		g: g, user: user, edge: user % len(g.cfg.Edges), pending: map[uint64]request{},
+		tlsSessions: tls.NewLRUClientSessionCache(len(g.cfg.Edges)), liveness: liveness{pongTimeout: minPongTimeout},
+	}
 }
 
 func (s *socket) edgeURL() string {
@@ -65,94 +57,28 @@ func (s *socket) edgeURL() string {
 // run keeps the socket connected until ctx is done. It sends the result of the first attempt to opened, and
 // returns if that failed.
 func (s *socket) run(ctx context.Context, opened chan<- error) {
-	conn, err := s.open(ctx, connectTimeout)
-	if opened <- err; err != nil {
-		return
-	}
-	for conn != nil {
-		s.receive(ctx, conn)
-		conn = s.reopen(ctx)
+	c, err := s.open(ctx, s.edge, connectTimeout, func() {})
+	opened <- err
+	for c != nil {
+		s.begin(c)
+		c = <-s.receive(ctx, c.Conn).result
 	}
 }
 
-// reopen tries the edges in turn. It returns nil when ctx is done.
-func (s *socket) reopen(ctx context.Context) *websocket.Conn {
-	for attempt := 0; ctx.Err() == nil; attempt++ {
-		conn, err := s.open(ctx, min(helloTimeout<<min(attempt/len(s.g.cfg.Edges), 2), maxHelloTimeout))
-		if err == nil {
-			return conn
+// begin starts a session, and resumes if the socket has cursors.
+func (s *socket) begin(c *connection) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.conn, s.edge, s.closing, s.resuming = c.Conn, c.edge, false, len(s.cursors)-1
+	s.liveness = liveness{heardAt: time.Now(), pongTimeout: s.pongTimeout, promptSince: s.promptSince}
+	if s.cursors != nil {
+		resume := chat.ClientFrame{Type: chat.TypeResume, Cursors: make(map[topology.ChannelID]topology.Rev, len(s.cursors))}
+		for id, rev := range s.cursors {
+			resume.Cursors[id] = topology.Rev(rev)
 		}
-		s.mu.Lock()
-		s.changeEdge()
-		s.mu.Unlock()
-		_ = sleep.For(ctx, backoff.Policy{First: 50 * time.Millisecond, Max: 2 * time.Second, Jitter: 1}.Delay(attempt)) // the loop checks ctx
+		s.write(resume)
 	}
-	return nil
-}
-
-// changeEdge selects any other edge. The caller must hold s.mu.
-func (s *socket) changeEdge() {
-	if n := len(s.g.cfg.Edges); n > 1 {
-		s.edge = (s.edge + 1 + rand.IntN(n-1)) % n
-	}
-}
-
-// open connects, resumes if the socket has cursors, and waits for the hello.
-func (s *socket) open(ctx context.Context, timeout time.Duration) (*websocket.Conn, error) {
-	ctx, cancel := context.WithTimeout(ctx, timeout)
-	defer cancel()
-	resume, target := s.resumeFrame(), "ws"+strings.TrimPrefix(s.edgeURL(), "http")+"/connect"
-	if resume != nil {
-		target += "?resume=1"
-	}
-	dialer := websocket.Dialer{TLSClientConfig: s.g.cfg.TLS, ReadBufferSize: 1024, WriteBufferSize: 1024}
-	conn, res, err := dialer.DialContext(ctx, target, http.Header{"Authorization": {"Bearer " + s.g.cfg.Company.Users[s.user].Token}})
-	if res != nil {
-		_ = res.Body.Close() // gorilla has replaced the body with a buffer
-	}
-	if err != nil {
-		return nil, err
-	}
-	stop := context.AfterFunc(ctx, func() { _ = conn.Close() }) // interrupts the calls below
-	if resume != nil {
-		err = conn.WriteJSON(resume)
-	}
-	var hello chat.Hello
-	var first []byte
-	if err == nil {
-		_, first, err = conn.ReadMessage()
-	}
-	if err == nil && (json.Unmarshal(first, &hello) != nil || hello.Type != chat.TypeHello) {
-		err = errors.New("the first event is not hello: " + string(first))
-	}
-	if !stop() || err != nil {
-		return nil, errors.Join(err, ctx.Err(), conn.Close())
-	}
-	conn.SetPingHandler(func(data string) error { // the default gives up after a second
-		return conn.WriteControl(websocket.PongMessage, []byte(data), time.Now().Add(responseTimeout))
-	})
-	s.begin(conn, hello)
-	return conn, nil
-}
-
-func (s *socket) resumeFrame() *chat.ClientFrame {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if s.cursors == nil {
-		return nil
-	}
-	f := &chat.ClientFrame{Type: chat.TypeResume, Cursors: make(map[topology.ChannelID]topology.Rev, len(s.cursors))}
-	for c, rev := range s.cursors {
-		f.Cursors[c] = topology.Rev(rev)
-	}
-	return f
-}
-
-// begin starts a session.
-func (s *socket) begin(conn *websocket.Conn, hello chat.Hello) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	s.conn, s.closing, s.resuming = conn, false, len(s.cursors)-1
+	hello := c.hello
 	if s.cursors == nil {
 		s.cursors = map[topology.ChannelID]uint64{chat.UserCursor: uint64(hello.URev)}
 		for _, c := range hello.Channels {
@@ -170,24 +96,21 @@ func (s *socket) begin(conn *websocket.Conn, hello chat.Hello) {
 	}
 }
 
-// receive handles events until the connection closes.
-func (s *socket) receive(ctx context.Context, conn *websocket.Conn) {
+// receive handles events until the connection closes, and returns the search for the next one.
+func (s *socket) receive(ctx context.Context, conn *websocket.Conn) *dialing {
 	defer context.AfterFunc(ctx, func() { _ = conn.Close() })() // the read below reports errors
 	_, event, err := conn.ReadMessage()
 	for ; err == nil; _, event, err = conn.ReadMessage() {
-		s.handle(event)
+		s.handle(ctx, event)
 	}
 	_ = conn.Close() // it has failed already
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.conn = nil
-	switch {
-	case s.closing || ctx.Err() != nil:
-	case s.g.down.Load() == int64(s.edge):
-		s.changeEdge()
-	default:
+	if !s.closing && ctx.Err() == nil && s.g.down.Load() != int64(s.edge) {
 		s.g.recorder.update(func(r *recorder) { r.result.Broken, r.result.BrokenBy = r.result.Broken+1, err.Error() })
 	}
+	return s.startDialing(ctx, s.closing)
 }
 
 // write sends a frame if a session is open. The caller must hold s.mu.
@@ -199,8 +122,8 @@ func (s *socket) write(f chat.ClientFrame) {
 	if conn.SetWriteDeadline(time.Now().Add(responseTimeout)) != nil || conn.WriteMessage(websocket.TextMessage, chat.Encode(f)) != nil {
 		_ = conn.Close() // receive reconnects
 	}
-	if f.ID != "" && s.g.silent.Load() && s.g.down.Load() == int64(s.edge) { // a live edge would answer a ping
-		time.AfterFunc(silenceTimeout, func() { _ = conn.Close() })
+	if f.Type == chat.TypePost && s.ackDue.IsZero() {
+		s.ackDue = time.Now().Add(slowAck)
 	}
 }
 
@@ -256,6 +179,9 @@ func (s *socket) finish(id uint64, end ending) (r request, ok bool) {
 		return r, false
 	}
 	delete(s.pending, id)
+	if r.action == Post {
+		s.ackDue = time.Time{}
+	}
 	if r.action != Heartbeat {
 		s.g.inFlight.Add(-1)
 	}

@@ -40,7 +40,7 @@ func offline() *Generator {
 		Users: []User{{"U0", "token"}, {"U1", "token"}}, Channels: []Channel{{"C1", []int{0, 1}}},
 	}})
 	for _, s := range g.sockets {
-		s.begin(nil, chat.Hello{Channels: []chat.HelloChannel{{ID: "C1", Rev: 1}}})
+		s.begin(&connection{hello: chat.Hello{Channels: []chat.HelloChannel{{ID: "C1", Rev: 1}}}})
 	}
 	g.recorder.from = time.Now()
 	return g
@@ -56,9 +56,9 @@ func TestSocket_CountsSkippedDuplicatedAndUndeliveredChanges(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		g := offline()
 		for _, rev := range []topology.Rev{2, 2, 5} {
-			g.sockets[0].handle(message(rev, ""))
+			g.sockets[0].handle(t.Context(), message(rev, ""))
 		}
-		g.sockets[1].handle(chat.Encode(chat.AmendmentEvent{Type: chat.TypeReactionAdded, ChannelID: "C1", Rev: 2}))
+		g.sockets[1].handle(t.Context(), chat.Encode(chat.AmendmentEvent{Type: chat.TypeReactionAdded, ChannelID: "C1", Rev: 2}))
 		if r := g.recorder.summarize(); r.Skipped != 2 || r.Duplicated != 1 || g.missing() != 3 || r.Failure() == "" {
 			t.Errorf("%+v, with %d changes missing", r, g.missing())
 		}
@@ -70,9 +70,9 @@ func TestSocket_LatencyCountsFromTheScheduledTime(t *testing.T) {
 		g := offline()
 		key := g.postKey(1, time.Now())
 		<-time.After(300 * time.Millisecond)
-		g.sockets[0].handle(message(2, key))
+		g.sockets[0].handle(t.Context(), message(2, key))
 		g.EdgeStopping(1, true) // the author's
-		g.sockets[0].handle(message(3, key))
+		g.sockets[0].handle(t.Context(), message(3, key))
 		r := g.recorder.summarize()
 		if got := r.Steady[Delivery]; got.Count != 1 || got.Max.Round(time.Millisecond) != 300*time.Millisecond || r.Displaced[Delivery].Count != 1 {
 			t.Errorf("%+v", r)
@@ -88,12 +88,12 @@ func TestSocket_CountsRefusalsAndTimeouts(t *testing.T) {
 		g := offline()
 		s := g.sockets[0]
 		for rev := range topology.Rev(3) {
-			s.handle(message(rev+2, ""))
+			s.handle(t.Context(), message(rev+2, ""))
 		}
 		<-time.After(maxReadingTime) // the user sends three read marks
 		synctest.Wait()
-		s.handle(chat.Encode(chat.AckEvent{Type: chat.TypeAck, ID: "1"}))
-		s.handle(chat.Encode(chat.ErrorEvent{Type: chat.TypeError, ID: "2", Kind: "exhausted", Detail: "busy"}))
+		s.handle(t.Context(), chat.Encode(chat.AckEvent{Type: chat.TypeAck, ID: "1"}))
+		s.handle(t.Context(), chat.Encode(chat.ErrorEvent{Type: chat.TypeError, ID: "2", Kind: "exhausted", Detail: "busy"}))
 		s.expire()
 		if got := g.recorder.summarize().Failure(); !strings.Contains(got, "read mark: of 3, 1 refused and 1 timed out (exhausted: busy)") || g.inFlight.Load() != 0 {
 			t.Errorf("failure %q, with %d actions in flight", got, g.inFlight.Load())
