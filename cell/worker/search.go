@@ -30,8 +30,10 @@ const (
 	// maxFlushInterval. At 200 messages per second, a message must be searchable within 2 s, and
 	// the index may need most of that to make it visible.
 	flushIntervalStep = 500 * time.Microsecond
-	minFlushInterval  = 100 * time.Millisecond
-	maxFlushInterval  = 1500 * time.Millisecond
+	// localFlushIntervalStep applies without a FlushPeriod, to an index that shows a write at once.
+	localFlushIntervalStep = 5 * time.Millisecond
+	minFlushInterval       = 100 * time.Millisecond
+	maxFlushInterval       = 1500 * time.Millisecond
 	// Documents per index write in each lane. bulkBatchSizeBusy applies while users are posting,
 	// and delays their posts by only a few milliseconds.
 	liveBatchSize     = 5_000
@@ -131,6 +133,10 @@ func (s *searchIndexer) run(ctx context.Context, w *Worker) {
 func (s *searchIndexer) runLane(ctx context.Context, l lane, p *retrier) {
 	var last time.Time // time of the last successful index write
 	var gap time.Duration
+	step := flushIntervalStep
+	if s.period == 0 {
+		step = localFlushIntervalStep
+	}
 	for range sleep.Wakeups(ctx, s.backlog.wake[l]) {
 		_ = sleep.For(ctx, time.Until(last.Add(gap)))
 		spans, size, more := s.backlog.next(l, s.batchSize(l))
@@ -149,7 +155,7 @@ func (s *searchIndexer) runLane(ctx context.Context, l lane, p *retrier) {
 		now := time.Now()
 		if gap = 0; l == liveLane && !more {
 			perS := float64(size) / now.Sub(last).Seconds()
-			gap = min(max(time.Duration(perS*float64(flushIntervalStep)), minFlushInterval), maxFlushInterval)
+			gap = min(max(time.Duration(perS*float64(step)), minFlushInterval), maxFlushInterval)
 			gap = max(gap, now.Truncate(s.period).Add(s.period).Sub(now))
 		}
 		last = now
