@@ -161,22 +161,19 @@ func (s *socket) dialRounds(ctx context.Context, order []int) *connection {
 func (s *socket) dialHedged(ctx context.Context, order []int, timeout time.Duration) (winner *connection) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	results, waiting := make(chan *connection), make(chan struct{}, 1)
+	results, began, waiting := make(chan *connection), make(chan struct{}, 1), make(chan struct{}, 1)
 	next := time.NewTimer(0)
 	defer next.Stop()
 	for started, finished := 0, 0; finished < started || started < len(order) && ctx.Err() == nil; {
 		select {
 		case <-next.C:
 			if started < len(order) && ctx.Err() == nil {
-				s.g.awaitProcessor()
 				edge := order[started]
 				started++
-				go func() {
-					c, _ := s.open(ctx, edge, timeout, func() { sleep.Wake(waiting) }) // the next attempt follows an error
-					results <- c
-				}()
-				next.Reset(hedgeDelay)
+				go func() { results <- s.attempt(ctx, edge, timeout, began, waiting) }()
 			}
+		case <-began:
+			next.Reset(hedgeDelay)
 		case <-waiting:
 			next.Stop()
 		case c := <-results:
@@ -191,6 +188,17 @@ func (s *socket) dialHedged(ctx context.Context, order []int, timeout time.Durat
 		}
 	}
 	return winner
+}
+
+// attempt returns a connection or nil. It signals when it begins, and for each waiting event.
+func (s *socket) attempt(ctx context.Context, edge int, timeout time.Duration, began, waiting chan struct{}) *connection {
+	s.g.awaitProcessor()
+	if ctx.Err() != nil {
+		return nil
+	}
+	sleep.Wake(began)
+	c, _ := s.open(ctx, edge, timeout, func() { sleep.Wake(waiting) }) // the next attempt follows an error
+	return c
 }
 
 // open connects to an edge and waits for the hello. Each waiting event restarts the timeout, up to maxHelloTimeout.
