@@ -15,13 +15,14 @@ const (
 	priorityPost       openPriority = iota // a post is waiting
 	priorityConnecting                     // the client will give up and repeat its TLS handshake
 	priorityWaiting                        // the client has acted, or one of its channels has changed
+	priorityPatient                        // the client is connecting, and stays while it gets waiting events
 	priorityIdle
 	numPriorities
 )
 
 // window returns the number of unanswered opens on a link up to which sessions of this priority are sent. The others
 // stay at the edge, where they can still be promoted.
-func (p openPriority) window() int { return [...]int{2048, 512, 384, 128}[p] }
+func (p openPriority) window() int { return [...]int{2048, 512, 384, 256, 128}[p] }
 
 const (
 	// openBatch is the most sessions that are opened together, and minOpenBatch the room that a batch waits for.

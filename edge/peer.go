@@ -105,9 +105,12 @@ func (q *peer) enqueue(s *session) bool {
 		return false
 	}
 	s.queuedOn.Store(q)
-	if channels, idle := s.idleChannels(); idle {
+	switch channels, idle := s.idleChannels(); {
+	case idle:
 		q.queue.add(s, priorityIdle, channels)
-	} else {
+	case s.awaitsHelloPatiently():
+		q.queue.add(s, priorityPatient, nil)
+	default:
 		q.queue.add(s, priorityConnecting, nil)
 	}
 	switch { // after add, so that a concurrent request cannot be missed

@@ -21,7 +21,14 @@ const (
 )
 
 func waitingFrame() []byte {
-	return wsFrame(opText, chat.Encode(chat.WaitingEvent{Type: chat.TypeWaiting}))
+	return eventFrame(chat.WaitingEvent{Type: chat.TypeWaiting})
+}
+
+// awaitsHelloPatiently reports whether the client accepts waiting events, and has no hello yet.
+func (s *session) awaitsHelloPatiently() bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.socket.deadlines.waiting.isSet() && !s.stream.started()
 }
 
 // reportWaiting sends a waiting event if one is due. Only the sweep calls it, before the session's hello.
@@ -97,7 +104,7 @@ func refuseUpgraded(u upgrade, err error) {
 	if kind := problem.KindOf(err); kind == problem.Unauthentic || kind == problem.Denied {
 		code = closeRefused
 	}
-	event := wsFrame(opText, chat.Encode(errorEvent("", err)))
+	event := eventFrame(errorEvent("", err))
 	_ = u.writeNow(append(event, closeFrame(code, string(problem.KindOf(err)))...)) // the client may have left
 	_ = u.conn.Close()
 }

@@ -1,6 +1,11 @@
 package edge
 
-import "encoding/binary"
+import (
+	"encoding/binary"
+	"slices"
+
+	"parley/internal/wire/chat"
+)
 
 // Server WebSocket frames are not masked, so each event is framed once and the immutable buffer is
 // shared by all sockets.
@@ -35,8 +40,26 @@ const headerBytesMax = 10
 
 // appendWSFrame appends a WebSocket frame to b.
 func appendWSFrame(b []byte, op byte, payload []byte) []byte {
+	return append(appendWSHeader(b, op, len(payload)), payload...)
+}
+
+// textFrameInPlace turns a payload that the caller owns into a text frame. An allocation's spare capacity usually
+// holds the header.
+func textFrameInPlace(payload []byte) []byte {
+	var buf [headerBytesMax]byte
+	header := appendWSHeader(buf[:0], opText, len(payload))
+	if cap(payload)-len(payload) < len(header) {
+		return wsFrame(opText, payload)
+	}
+	return slices.Insert(payload, 0, header...)
+}
+
+// eventFrame returns an event as a text frame.
+func eventFrame(event any) []byte { return textFrameInPlace(chat.Encode(event)) }
+
+func appendWSHeader(b []byte, op byte, n int) []byte {
 	b = append(b, finBit|op)
-	switch n := len(payload); {
+	switch {
 	case n <= controlBytesMax:
 		b = append(b, byte(n))
 	case n <= 0xffff:
@@ -46,7 +69,7 @@ func appendWSFrame(b []byte, op byte, payload []byte) []byte {
 		b = append(b, 127)
 		b = binary.BigEndian.AppendUint64(b, uint64(n))
 	}
-	return append(b, payload...)
+	return b
 }
 
 func closeFrame(code uint16, reason string) []byte {
