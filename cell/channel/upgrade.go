@@ -12,16 +12,17 @@ type Level uint32
 
 // Feature levels. Each includes the previous ones; level 0 reads only version 1 changes.
 const (
-	LevelAmendments Level = 1 // edits, deletions, reactions, pins, broadcasts and channel settings
-	LevelFiles      Level = 2 // attachments and retention
-	LevelRich       Level = 3 // rich content, and lookup by timestamp
-	LevelStandby    Level = 4 // waiting for a standby, and Cluster.Barrier
-	LevelRemovals   Level = 5 // removing a file or a link preview from a message
-	LevelRepairs    Level = 6 // waiting for a standby's replacement, and hiding a former primary's unconfirmed changes
-	LevelReadFeeds  Level = 7 // appending to readstate.Feeds
-	LevelTokenizer  Level = 8 // indexing text.Text.Chars
+	LevelAmendments   Level = 1 // edits, deletions, reactions, pins, broadcasts and channel settings
+	LevelFiles        Level = 2 // attachments and retention
+	LevelRich         Level = 3 // rich content, and lookup by timestamp
+	LevelStandby      Level = 4 // waiting for a standby, and Cluster.Barrier
+	LevelRemovals     Level = 5 // removing a file or a link preview from a message
+	LevelRepairs      Level = 6 // waiting for a standby's replacement, and hiding a former primary's unconfirmed changes
+	LevelReadFeeds    Level = 7 // appending to readstate.Feeds
+	LevelTokenizer    Level = 8 // indexing text.Text.Chars
+	LevelThreadTyping Level = 9 // typing notices that name a thread
 
-	LevelCurrent = LevelTokenizer
+	LevelCurrent = LevelThreadTyping
 )
 
 // levelOf returns the lowest feature level that can read all of cs.

@@ -11,6 +11,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"parley/cell/channel"
+	"parley/cell/internal/levels"
 	"parley/cell/router"
 	"parley/internal/admission"
 	"parley/internal/problem"
@@ -24,6 +25,7 @@ type requestHandler struct {
 	now       func() time.Time
 	servers   channel.Servers
 	batches   channel.BatchPoster // nil unless servers is one
+	levels    levels.Checker
 	bus       router.Bus
 	tracer    *tracing.Tracer
 	posts     prometheus.Counter
@@ -39,7 +41,7 @@ func newRequestHandler(deps Deps, posts prometheus.Counter, tasks *taskGroup, hi
 	batches, _ := deps.Servers.(channel.BatchPoster)
 	return &requestHandler{
 		now: deps.Now, servers: deps.Servers, batches: batches, bus: deps.Bus, tracer: deps.Tracer,
-		posts: posts, tasks: tasks, admission: deps.Admission, hints: hints,
+		posts: posts, tasks: tasks, admission: deps.Admission, hints: hints, levels: levels.Of(deps.Servers),
 	}
 }
 
@@ -112,6 +114,9 @@ const (
 // membership.
 func (h *requestHandler) typing(s *session, ch topology.ChannelID, root topology.MessageID) {
 	if s.followerFor(ch) == nil || !s.isLive() {
+		return
+	}
+	if root != "" && h.levels.CheckLevel(channel.LevelThreadTyping) != nil { // an older gateway would read the root as part of the user's ID
 		return
 	}
 	if s.user.allowTyping(ch, h.now()) {
