@@ -167,7 +167,7 @@ func (a *attachment) handleSessionFrame(f frame.SessionFrame, batch *frameBatch)
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.binding.current == a && s.stream.advance(f) && len(f.Payload) > 0 {
-		batch.push(&s.socket, wsFrame(opText, f.Payload))
+		batch.push(&s.socket, textFrameInPlace(f.Payload))
 	}
 }
 

@@ -4,7 +4,6 @@ import (
 	"time"
 
 	"parley/internal/problem"
-	"parley/internal/wire/chat"
 )
 
 // postBackoff is how long the edge refuses a session's posts itself after the cell has refused one and asked
@@ -39,7 +38,7 @@ func (s *session) endBackoff() {
 	s.owner.metrics.refused.WithLabelValues(string(refusal.Kind)).Add(float64(len(ids)))
 	event, flush := errorEvent("", refusal), false
 	for _, event.ID = range ids {
-		flush = s.socket.push(wsFrame(opText, chat.Encode(event))) || flush
+		flush = s.socket.push(eventFrame(event)) || flush
 	}
 	if flush {
 		s.socket.flush(nil)

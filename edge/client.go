@@ -304,7 +304,7 @@ func (s *session) handleResponse(a *attachment, f frame.Answer, batch *frameBatc
 	if b.Message != "" {
 		ack.Posted = &chat.Posted{MessageID: b.Message, TS: chat.Timestamp(b.TS), Seq: b.Seq, Rev: b.Rev}
 	}
-	batch.push(&s.socket, wsFrame(opText, chat.Encode(ack)))
+	batch.push(&s.socket, eventFrame(ack))
 	return false
 }
 

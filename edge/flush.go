@@ -29,7 +29,8 @@ type flushers struct {
 
 	mu     sync.Mutex
 	queues map[topology.WorkspaceID]*flushQueue
-	turns  list.List // of the queues; the front one is next
+	turns  list.List   // of the queues; the front one is next
+	spare  *flushQueue // an emptied queue, so that a post needs no new one
 }
 
 // flushQueue holds the sockets of one workspace that wait for a write.
@@ -77,8 +78,11 @@ func (f *flushers) flush(ss []*clientSocket) {
 func (f *flushers) queueOf(ws topology.WorkspaceID) *flushQueue {
 	q := f.queues[ws]
 	if q == nil {
-		q = &flushQueue{workspace: ws}
-		f.queues[ws], q.waiting = q, q.first[:0]
+		q, f.spare = f.spare, nil
+		if q == nil {
+			q = new(flushQueue)
+		}
+		f.queues[ws], q.workspace, q.waiting = q, ws, q.first[:0]
 		f.turns.PushBack(q)
 	}
 	return q
@@ -100,6 +104,7 @@ func (f *flushers) take(turn []queuedSocket) (n int, more, overdue bool) {
 		}
 		f.turns.Remove(next)
 		delete(f.queues, q.workspace)
+		*q, f.spare = flushQueue{}, q
 	}
 	more = f.turns.Len() > 0
 	return n, more, more && (queueAt(f.turns.Front()).overdue() || queueAt(f.turns.Back()).overdue())

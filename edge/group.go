@@ -60,22 +60,23 @@ func (w *gatewayLink) handleGroupFrame(g *group, f frame.GroupFrame, batch *fram
 		g.startBuffer(f.Payload)
 	} else {
 		g.delay = g.delay && g.mayDelay(f.Payload)
+		g.buf = appendWSFrame(g.buf, opText, f.Payload)
 	}
-	g.buf = appendWSFrame(g.buf, opText, f.Payload)
 	g.frames++
 	w.pool.metrics.delivered.Add(float64(len(g.members)))
 }
 
-// startBuffer prepares buf for the first event of a batch. It never reuses written bytes, which may
-// still be in send queues.
+// startBuffer puts the first event of a batch in buf, and may overwrite payload. It never reuses written bytes of buf,
+// which may still be in send queues.
 func (g *group) startBuffer(payload []byte) {
-	size := headerBytesMax + len(payload)
-	switch g.delay = g.mayDelay(payload); {
-	case !g.delay:
-		g.buf = make([]byte, 0, size)
-	case cap(g.buf) < size:
+	if g.delay = g.mayDelay(payload); !g.delay {
+		g.buf = textFrameInPlace(payload)
+		return
+	}
+	if cap(g.buf) < headerBytesMax+len(payload) {
 		g.buf = make([]byte, 0, burstBufferBytes)
 	}
+	g.buf = appendWSFrame(g.buf, opText, payload)
 }
 
 // deliver queues each group's buffered frames for its members, who share one buffer. The caller

@@ -8,7 +8,6 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"parley/internal/topology"
-	"parley/internal/wire/chat"
 )
 
 // socketHandler receives the input and the state changes of a clientSocket.
@@ -68,7 +67,7 @@ func (c *clientSocket) push(f []byte) (wake bool) {
 }
 
 // send queues an event and flushes the socket.
-func (c *clientSocket) send(event any) { c.sendFrame(wsFrame(opText, chat.Encode(event))) }
+func (c *clientSocket) send(event any) { c.sendFrame(eventFrame(event)) }
 
 func (c *clientSocket) sendFrame(f []byte) {
 	if c.push(f) {
@@ -106,7 +105,7 @@ func (c *clientSocket) write(unwritten []byte) {
 func (c *clientSocket) close(code uint16, reason string, events ...any) {
 	fs := make([][]byte, 0, len(events)+1)
 	for _, e := range events {
-		fs = append(fs, wsFrame(opText, chat.Encode(e)))
+		fs = append(fs, eventFrame(e))
 	}
 	c.closeWithFrames(append(fs, closeFrame(code, reason))...)
 }
