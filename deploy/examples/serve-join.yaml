@@ -15,6 +15,9 @@ data: /var/lib/parley/serve
 # The file can be deleted once the machine has joined.
 join: "@/etc/parley/join-token"
 
+# A name that reaches only this machine. Clients move there when theirs is silent.
+# machine_url: https://chat-2.example.com
+
 # The address at which the other machines reach this one, if the detected one is wrong:
 # advertise: 10.0.0.2
 
