@@ -31,7 +31,8 @@ const (
 // replace returns the target that follows the current one: once it has a socket, after a goaway or a
 // silence or in a nearer region, or else when socketCtx is done.
 func (s *Stream) replace(ctx, socketCtx context.Context, current dialTarget, greeted <-chan struct{}, goaways <-chan []byte) dialTarget {
-	var due <-chan time.Time // nil before the hello, which has a timeout of its own
+	var due <-chan time.Time   // nil before the hello, which has a timeout of its own
+	var nearer <-chan struct{} // likewise, because only a stream with cursors can resume elsewhere
 	timer := time.NewTimer(activeSilence)
 	defer timer.Stop()
 	socket := current.socket
@@ -51,8 +52,9 @@ func (s *Stream) replace(ctx, socketCtx context.Context, current dialTarget, gre
 				return dialTarget{index: current.index + 1}
 			}
 		case <-greeted:
-			greeted, due = nil, timer.C
-		case <-socket.nearerFound:
+			greeted, due, nearer = nil, timer.C, socket.nearerFound
+		case <-nearer:
+			nearer = socket.to.endpoints.nearerFound()
 			next = dialNearer(socketCtx, current)
 		case <-due:
 			if socket.conn.silence() >= threshold {
@@ -72,7 +74,6 @@ func (s *Stream) replace(ctx, socketCtx context.Context, current dialTarget, gre
 // dialNearer opens a socket to the endpoint that the client has come to prefer. If that fails, the current one stays.
 func dialNearer(ctx context.Context, current dialTarget) dialTarget {
 	at := current.socket.to
-	current.socket.nearerFound = at.endpoints.nearerFound()
 	nearest, _ := at.endpoints.first()
 	if nearest == at.endpoint {
 		return dialTarget{}

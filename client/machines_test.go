@@ -61,7 +61,10 @@ func (m *namedMachine) serveSocket(w http.ResponseWriter, r *http.Request) {
 		<-time.After(time.Second)
 	}
 	_ = ws.WriteJSON(chat.Hello{Type: chat.TypeHello})
-	for f := (chat.ClientFrame{}); ws.ReadJSON(&f) == nil; {
+	for f, first := (chat.ClientFrame{}), true; ws.ReadJSON(&f) == nil; first = false {
+		if first && r.URL.Query().Has("resume") && f.Type != chat.TypeResume {
+			return
+		}
 		if f.Type == chat.TypePost {
 			_ = ws.WriteJSON(chat.AckEvent{Type: chat.TypeAck, ID: f.ID, Posted: &chat.Posted{}})
 		}
@@ -137,6 +140,7 @@ func TestClient_PrefersTheNearestRegionUnlessItUsesATunnel(t *testing.T) {
 			c, all := namedMachines(t, base, "eu", "us", "ap")
 			all[0].latency.Store(int64(40 * time.Millisecond))
 			all[2].latency.Store(int64(90 * time.Millisecond))
+			all[0].waits.Store(2) // the measurement ends before the first hello
 			s := connected(t, c)
 			<-time.After(2400 * time.Millisecond)
 			_, err := c.Me(t.Context())

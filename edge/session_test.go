@@ -279,7 +279,7 @@ func TestResume_TimesOut(t *testing.T) {
 	t.Run("simulated", func(t *testing.T) {
 		t.Parallel()
 		synctest.Test(t, func(t *testing.T) {
-			if took := awaitResumeTimeout(t, newSimulatedWorld(t)); took > 7*time.Second {
+			if took := awaitResumeTimeout(t, newSimulatedWorld(t)); took > chat.ResumeWait+2*time.Second {
 				t.Errorf("the edge waited %s for the resume frame, want about %s", took, chat.ResumeWait)
 			}
 		})
@@ -300,7 +300,7 @@ func awaitResumeTimeout(t *testing.T, w *world) time.Duration {
 		t.Errorf("error %+v", ee)
 	}
 	took := time.Since(start)
-	if d := time.Since(dialed); d < 4*time.Second {
+	if d := time.Since(dialed); d < chat.ResumeWait-time.Second {
 		t.Errorf("the edge waited only %s for the resume frame, want about %s", d, chat.ResumeWait)
 	}
 	if ce := s.closed(); ce.Code != 4002 {

@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"log/slog"
 	"math"
+	"runtime"
 	"strings"
 	"testing"
 	"time"
@@ -19,8 +20,8 @@ import (
 	"parley/internal/topology"
 )
 
-// maxAllocationsPerPost leaves a tenth of headroom. It includes the test's client.
-const maxAllocationsPerPost = 95
+// The limits leave a tenth of headroom.
+const maxAllocationsPerPost, maxBytesPerPost = 95, 9_400
 
 // TestPost_Allocations follows a post from the socket through the commit to its ack and its event.
 // Background work can only add allocations, so the lowest of many samples does not depend on the
@@ -38,10 +39,15 @@ func TestPost_Allocations(t *testing.T) {
 	testutil.Must(t, res.Body.Close())
 	testutil.CloseAtEnd(t, socket)
 	testutil.Must(t, socket.SetReadDeadline(time.Now().Add(2*time.Minute)))
+	var received bytes.Buffer // so that the test's client allocates little
 	await := func(types ...string) {
 		for left := len(types); left > 0; {
-			_, frame, err := socket.ReadMessage()
+			_, r, err := socket.NextReader()
 			testutil.Must(t, err)
+			received.Reset()
+			_, err = received.ReadFrom(r)
+			testutil.Must(t, err)
+			frame := received.Bytes()
 			if bytes.HasPrefix(frame, []byte(`{"type":"error"`)) {
 				t.Fatalf("the post failed: %s", frame)
 			}
@@ -54,14 +60,18 @@ func TestPost_Allocations(t *testing.T) {
 	}
 	await(`{"type":"hello"`)
 	post := fmt.Appendf(nil, `{"type":"post","id":"1","channel_id":%q,"text":%q}`, ws.Channels[0].ID, strings.Repeat("word ", 60))
-	least := math.Inf(1)
-	for range 40 { // 80 posts are within a socket's rate limit
-		least = min(least, testing.AllocsPerRun(1, func() {
-			testutil.Must(t, socket.WriteMessage(websocket.TextMessage, post))
-			await(`{"type":"ack"`, `{"type":"message"`)
-		}))
+	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(1))
+	var before, after runtime.MemStats
+	count, size := uint64(math.MaxUint64), uint64(math.MaxUint64)
+	for range 80 { // within a socket's rate limit
+		runtime.ReadMemStats(&before)
+		testutil.Must(t, socket.WriteMessage(websocket.TextMessage, post))
+		await(`{"type":"ack"`, `{"type":"message"`)
+		runtime.ReadMemStats(&after)
+		count, size = min(count, after.Mallocs-before.Mallocs), min(size, after.TotalAlloc-before.TotalAlloc)
 	}
-	if least > maxAllocationsPerPost {
-		t.Errorf("a post needs %.0f allocations, and the limit is %d", least, maxAllocationsPerPost)
+	t.Logf("a post allocates %d bytes in %d objects", size, count)
+	if count > maxAllocationsPerPost || size > maxBytesPerPost {
+		t.Errorf("the limits are %d bytes and %d objects", maxBytesPerPost, maxAllocationsPerPost)
 	}
 }

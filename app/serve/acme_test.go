@@ -17,6 +17,7 @@ import (
 
 	"parley/internal/credential/credentialtest"
 	"parley/internal/outbound/outboundtest"
+	"parley/internal/pki"
 	"parley/internal/problem"
 	"parley/internal/testutil"
 )
@@ -54,7 +55,7 @@ func firstCertificate(t *testing.T, c Config) error {
 	a, err := newACMECert(c, &certmagic.FileStorage{Path: t.TempDir()}, testutil.Logger())
 	testutil.Must(t, err)
 	defer a.cache.Stop()
-	_ = a.magic.ObtainCertSync(t.Context(), a.host) // unlike start, it leaves no retries running
+	_ = a.magic.ObtainCertSync(t.Context(), a.hosts[0]) // unlike start, it leaves no retries running
 	select {
 	case err = <-a.results:
 	default:
@@ -98,17 +99,33 @@ func TestACME_UsesTheOutboundProxy(t *testing.T) {
 func TestACME_WaitsForRetriesOfATemporaryError(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		a := &acmeCert{log: testutil.Logger(), results: make(chan error, 2)}
-		busy := a.explain(errors.New("connection reset"))
-		a.results <- busy
-		a.results <- nil
-		testutil.Must(t, a.awaitFirst(t.Context()))
-
+		c := Default()
+		c.URL, c.MachineURL = "https://chat.test", "https://a.chat.test"
+		a, err := newACMECert(c, &certmagic.FileStorage{Path: t.TempDir()}, testutil.Logger())
+		testutil.Must(t, err)
+		defer a.cache.Stop()
+		ca, err := pki.OpenAuthority(t.TempDir())
+		testutil.Must(t, err)
+		obtain := func(host string) {
+			bundle, err := ca.Issue(pki.Identity{Role: pki.RoleEdge, Name: "edge"}, []string{host})
+			testutil.Must(t, err)
+			cert, err := bundle.Public().GetCertificate(&tls.ClientHelloInfo{})
+			testutil.Must(t, err)
+			_, err = a.magic.CacheUnmanagedTLSCertificate(t.Context(), *cert, nil)
+			testutil.Must(t, err)
+			a.results <- nil
+		}
+		obtain("chat.test")
+		busy := a.explain("a.chat.test", errors.New("connection reset"))
 		a.results <- busy
 		began := time.Now()
 		if err := a.awaitFirst(t.Context()); !errors.Is(err, busy) || time.Since(began) != acmeTimeout {
 			t.Errorf("got %v after %s, want the CA's error after %s", err, time.Since(began), acmeTimeout)
 		}
+
+		a.results <- busy
+		time.AfterFunc(time.Minute, func() { obtain("a.chat.test") })
+		testutil.Must(t, a.awaitFirst(t.Context()))
 	})
 }
 
@@ -125,6 +142,6 @@ func TestACME_LogsStorageErrors(t *testing.T) {
 	a, err := newACMECert(config, leaderlessStorage{&certmagic.FileStorage{Path: t.TempDir()}}, slog.New(slog.NewTextHandler(&log, nil)))
 	testutil.Must(t, err)
 	defer a.cache.Stop()
-	testutil.Must(t, a.magic.ManageAsync(t.Context(), []string{a.host}))
+	testutil.Must(t, a.magic.ManageAsync(t.Context(), []string{a.hosts[0]}))
 	testutil.Eventually(t, "the log names the cause", func() bool { return strings.Contains(log.String(), "has no leader") })
 }

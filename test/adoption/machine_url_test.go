@@ -28,17 +28,19 @@ func TestMachineURL_LetsAClientLeaveAHungMachine(t *testing.T) {
 	first.Parley("workspace", "create", "--slug", "acme", "--region", "main")
 	first.Eventually("channel", "create", "general", "--workspace", "acme")
 	first.Parley("user", "create", "ann", "--workspace", "acme", "--channel", "general")
-	second, third := f.join(first, "main"), f.join(first, "main")
+	second, third := f.add("main"), f.add("main")
+	for _, m := range []fleetMachine{second, third} {
+		m.Config["machine_url"] = second.URL() // as if the configuration file was copied
+		testutil.Must(t, m.Join(t.Context(), first.Node))
+	}
 	workload.Until(t, "status suggests machine_url", func() bool {
 		r, _ := first.LocalCLI().Run(t.Context(), "status") // the result has the exit code
 		return r.Code == 0 && strings.Contains(r.Stderr, "give each a different machine_url")
 	})
 
 	first.Config["machine_url"] = strings.TrimSuffix(first.URL(), "8080") + "8081" // nothing listens there
-	for _, m := range []fleetMachine{first, second, third} {
-		if m.Config["machine_url"] == nil {
-			m.Config["machine_url"] = m.URL()
-		}
+	third.Config["machine_url"] = third.URL()
+	for _, m := range []fleetMachine{first, third} {
 		testutil.Must(t, m.Stop())
 		m.start()
 		m.Eventually("node", "wait")

@@ -39,8 +39,9 @@ const (
 	BulkMax = 1_000
 	// ImportBatchMax is the maximum number of messages in one import request.
 	ImportBatchMax = 2_000
-	// ResumeWait is how long the edge waits for a resume frame that the client has announced.
-	ResumeWait = 5 * time.Second
+	// ResumeWait is how long the edge waits for a resume frame that the client has announced. After a failover, a saturated
+	// edge takes seconds to send the hello and to read the reply.
+	ResumeWait = 20 * time.Second
 	// TypingTTL is how long a typing event stays valid. There is no typing_stop event.
 	TypingTTL = 5 * time.Second
 )
