@@ -308,7 +308,7 @@ func (c Config) checkClusterSettings(ctx context.Context, r *machinev1.JoinRespo
 		return err
 	}
 	given := c.sharedSettings(shared.Settings{})
-	if keys := given.Conflicts(cluster); len(keys) > 0 {
+	if keys := c.conflicts(given, cluster); len(keys) > 0 {
 		return problem.Field(keys[0], "is set once for the whole cluster, which has %s; remove it here, and change it after the join if necessary", cmp.Or(string(cluster.Values[keys[0]]), "no value"))
 	}
 	next, err := c.withSettings(cluster, given)

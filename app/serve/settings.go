@@ -77,6 +77,12 @@ func (c Config) sharedSettings(previous shared.Settings) shared.Settings {
 	return out
 }
 
+// conflicts returns the given settings that differ from the cluster's. An agent is told only the settings that its
+// roles need, and ignores the others, so all machines can use one configuration file.
+func (c Config) conflicts(given, cluster shared.Settings) []string {
+	return slices.DeleteFunc(given.Conflicts(cluster), func(key string) bool { return !c.roleSet().Needs(key) })
+}
+
 // mergeInto applies the edits since the previous publication to the cluster's settings. A start without
 // a URL deletes nothing, so that a machine can follow the cluster with only its data directory.
 func (s storedSettings) mergeInto(cluster, given shared.Settings) shared.Settings {

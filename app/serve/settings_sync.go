@@ -81,7 +81,7 @@ func (y *settingsSync) round(ctx context.Context) error {
 		y.log.Info("changed the cluster's settings")
 		cluster = next
 	}
-	if keys := given.Conflicts(cluster); len(keys) > 0 && cluster.Version != y.seen {
+	if keys := y.own.conflicts(given, cluster); len(keys) > 0 && cluster.Version != y.seen {
 		y.log.Warn("these settings were changed on another machine, so this machine's values are not used; see parley node settings", "keys", keys)
 	}
 	stored.Given = given
