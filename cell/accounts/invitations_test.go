@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"runtime"
 	"slices"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -74,6 +75,8 @@ func TestInvitation_ByEmail(t *testing.T) {
 	replaced := f.mailedURL("cid@example.com")
 	for deadline := time.Now().Add(patience); ; runtime.Gosched() {
 		list := must(f.Invitations(f.ctx, place, false, "", 10)).Invitations
+		// The IDs of one millisecond have a random order.
+		slices.SortFunc(list, func(a, b chat.Invitation) int { return strings.Compare(b.Email, a.Email) })
 		if list[0].Mail == chat.MailSent && list[1].Mail == chat.MailFailed {
 			break
 		}
