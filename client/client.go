@@ -249,7 +249,7 @@ func (c *Client) send(via *http.Client, req *http.Request, idempotent bool) (*ht
 	}
 	req = req.WithContext(ctx)
 	req.URL.Host, req.Host = to.url.Host, to.url.Host
-	res, err := via.Do(req)
+	res, err := via.Do(req) //nolint:gosec // the host is the configured one, or a machine that its cluster lists
 	if err != nil {
 		cancel()
 		if caller.Err() == nil || errors.Is(context.Cause(caller), errStalled) {

@@ -70,7 +70,7 @@ func (e *Edge) acceptWhileAuthenticating(w http.ResponseWriter, r *http.Request,
 	}
 	u, err := e.sockets.upgrade(w, r)
 	if err != nil {
-		return nil //nolint:nilerr // gorilla has already written the error response
+		return nil // gorilla has already written the error response
 	}
 	result := sendWaitingUntil(u, done)
 	if result.err == nil {

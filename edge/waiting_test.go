@@ -138,7 +138,7 @@ func TestTLS_ResumesAtAnotherEdgeWithTheSameCertificate(t *testing.T) {
 		cfg := &tls.Config{RootCAs: shared.CAPool(), ServerName: "localhost", MaxVersion: version, ClientSessionCache: tls.NewLRUClientSessionCache(1)}
 		web := &http.Client{Transport: &http.Transport{TLSClientConfig: cfg, DisableKeepAlives: true}}
 		resumes := func(addr string) bool {
-			res, err := web.Get("https://" + addr + "/healthz") //nolint:noctx // the edge is local
+			res, err := web.Get("https://" + addr + "/healthz")
 			testutil.Must(t, err)
 			testutil.Must(t, res.Body.Close())
 			return res.TLS.DidResume

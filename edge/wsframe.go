@@ -61,7 +61,7 @@ func appendWSHeader(b []byte, op byte, n int) []byte {
 	b = append(b, finBit|op)
 	switch {
 	case n <= controlBytesMax:
-		b = append(b, byte(n))
+		b = append(b, byte(n)) //nolint:gosec // at most 125
 	case n <= 0xffff:
 		b = append(b, 126)
 		b = binary.BigEndian.AppendUint16(b, uint16(n))

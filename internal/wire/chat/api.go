@@ -59,7 +59,7 @@ const HeaderMachineURL = "Parley-Machine-Url"
 // followed by its token or session key in unpadded base64url.
 const (
 	Subprotocol       = "parley"
-	SubprotocolBearer = "parley.bearer."
+	SubprotocolBearer = "parley.bearer." //nolint:gosec // only a prefix
 )
 
 // EdgesResponse is the response to GET /api/v1/edges.

@@ -1,16 +1,8 @@
-import type { Edges, WireEdge } from './edges'
+import type { Edges, Transport, WireEdge } from './edges'
 import type { Pool } from './pools'
 import { ApiError } from './problem'
 import type { HttpClient, RequestOptions } from './types'
 import type { WireSession } from './wire'
-
-/** The browser's network APIs. Tests replace them with fakes. */
-export interface Transport {
-  fetch: typeof fetch
-  socket: (url: string, protocols?: string[]) => WebSocket
-  /** The origin of the edge that served the page. */
-  origin: string
-}
 
 export const browser: Transport = {
   fetch: (input, init) => fetch(input, init),

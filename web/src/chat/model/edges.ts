@@ -1,5 +1,10 @@
 import { Pools, responds, SilenceCheck, type Origin } from './pools'
 
+/** The browser's network APIs. Tests replace them with fakes. */
+export interface Transport extends Origin {
+  socket: (url: string, protocols?: string[]) => WebSocket
+}
+
 /** An entry of `GET /api/v1/edges`. */
 export interface WireEdge {
   id: string
@@ -29,7 +34,7 @@ export class Edges {
   /** Called when a nearer edge has become the first choice. */
   readonly onNearer = new Set<() => void>()
 
-  constructor(readonly transport: Origin) {
+  constructor(readonly transport: Transport) {
     this.pools = new Pools(transport)
     this.#order = [transport.origin]
   }

@@ -1,4 +1,4 @@
-import type { Transport } from '../api'
+import type { Transport } from '../edges'
 import type { WireEdge } from '../edges'
 import type { Change, Event, WireChannel, WireMessage, WirePage, WireReadState, WireSession, WireUser } from '../wire'
 import { Account } from './account'
