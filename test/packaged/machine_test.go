@@ -150,7 +150,7 @@ func (m *machine) configure(example string) {
 func (m *machine) startJoin(token string) {
 	m.t.Helper()
 	m.configure("serve-join.yaml")
-	m.shell(`echo "$1" | install -o parley -m 0400 /dev/stdin /etc/parley/join-token; systemctl enable --now parley-serve`, token)
+	m.shell(`echo "$1" | install -o parley -m 0400 /dev/stdin /etc/parley/join-token; systemctl enable --now --no-block parley-serve`, token)
 }
 
 // runCloudInit renders the template of the Terraform example, and applies it as cloud-init does.
