@@ -11,6 +11,7 @@ import (
 	"syscall"
 	"time"
 
+	"parley/internal/nonblock"
 	"parley/internal/sleep"
 	"parley/internal/topology"
 )
@@ -36,8 +37,21 @@ type flushers struct {
 // flushQueue holds the sockets of one workspace that wait for a write.
 type flushQueue struct {
 	workspace topology.WorkspaceID
-	waiting   []queuedSocket          // oldest first, and never empty
-	first     [flushTurn]queuedSocket // the initial storage of waiting
+	waiting   []queuedSocket // oldest first, and never empty
+	storage   []queuedSocket // empty; waiting is a part of its capacity
+}
+
+// add appends a socket. When the storage is full, it reuses the part before waiting, unless that is too small.
+func (q *flushQueue) add(s queuedSocket) {
+	if n := len(q.waiting); n == cap(q.waiting) {
+		if 2*n >= cap(q.storage) {
+			q.storage = make([]queuedSocket, 0, 2*n+flushTurn)
+		}
+		earlier := q.waiting
+		q.waiting = append(q.storage, earlier...) //nolint:gocritic // storage stays empty
+		clear(earlier)
+	}
+	q.waiting = append(q.waiting, s)
 }
 
 type queuedSocket struct {
@@ -68,7 +82,7 @@ func (f *flushers) flush(ss []*clientSocket) {
 		if q == nil || q.workspace != *s.workspace {
 			q = f.queueOf(*s.workspace)
 		}
-		q.waiting = append(q.waiting, queuedSocket{s, now})
+		q.add(queuedSocket{s, now})
 	}
 	f.mu.Unlock()
 	sleep.Wake(f.wake)
@@ -82,7 +96,7 @@ func (f *flushers) queueOf(ws topology.WorkspaceID) *flushQueue {
 		if q == nil {
 			q = new(flushQueue)
 		}
-		f.queues[ws], q.workspace, q.waiting = q, ws, q.first[:0]
+		f.queues[ws], q.workspace, q.waiting = q, ws, q.storage
 		f.turns.PushBack(q)
 	}
 	return q
@@ -104,7 +118,7 @@ func (f *flushers) take(turn []queuedSocket) (n int, more, overdue bool) {
 		}
 		f.turns.Remove(next)
 		delete(f.queues, q.workspace)
-		*q, f.spare = flushQueue{}, q
+		f.spare = q
 	}
 	more = f.turns.Len() > 0
 	return n, more, more && (queueAt(f.turns.Front()).overdue() || queueAt(f.turns.Back()).overdue())
@@ -170,7 +184,7 @@ func newDirectWriter(c net.Conn) *directWriter {
 	d := &directWriter{conn: conn}
 	d.attempt = func(fd uintptr) bool {
 		for {
-			d.n, d.err = syscall.Write(int(fd), d.data)
+			d.n, d.err = nonblock.Write(fd, d.data)
 			if !errors.Is(d.err, syscall.EINTR) {
 				return true // also on EAGAIN, so that the runtime does not block
 			}

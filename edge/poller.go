@@ -14,6 +14,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"parley/internal/link"
+	"parley/internal/nonblock"
 	"parley/internal/problem"
 )
 
@@ -179,7 +180,7 @@ func (l *pollLoop) flush() {
 // poll calls epoll_wait without blocking. Returning false makes the runtime wait until the
 // descriptor is readable.
 func (l *pollLoop) poll(fd uintptr) bool {
-	l.n, l.err = unix.EpollWait(int(fd), l.events[:], 0)
+	l.n, l.err = nonblock.Poll(fd, l.events[:])
 	if errors.Is(l.err, unix.EINTR) {
 		l.n, l.err = 0, nil
 	}

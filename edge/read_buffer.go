@@ -8,6 +8,8 @@ import (
 	"syscall"
 
 	"golang.org/x/sys/unix"
+
+	"parley/internal/nonblock"
 )
 
 // readBufferBytes is large enough for most client frames.
@@ -123,7 +125,7 @@ func (in *readBuffer) readSocket(b []byte) (int, error) {
 
 func (in *readBuffer) readOnce(fd uintptr) bool {
 	for {
-		in.n, in.err = syscall.Read(int(fd), in.data)
+		in.n, in.err = nonblock.Read(fd, in.data)
 		if !errors.Is(in.err, syscall.EINTR) {
 			return !in.blocking || !errors.Is(in.err, syscall.EAGAIN)
 		}

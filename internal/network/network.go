@@ -5,6 +5,8 @@ package network
 import (
 	"context"
 	"net"
+
+	"parley/internal/nonblock"
 )
 
 // Network creates listeners and connections. Nil fields default to the operating system's network.
@@ -45,5 +47,9 @@ func (n Network) UDP(addr *net.UDPAddr) (net.PacketConn, error) {
 	if n.Packets != nil {
 		return n.Packets(addr)
 	}
-	return net.ListenUDP("udp", addr)
+	c, err := nonblock.ListenUDP(addr)
+	if err != nil {
+		return nil, err
+	}
+	return c, nil
 }
