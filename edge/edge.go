@@ -89,7 +89,6 @@ type Edge struct {
 	inFlight          inFlight
 	rates             *requestRates
 	document          openAPICache
-	compressor        compressor
 	local             *localListener
 	slack             *slackapi.Adapter
 	importer          Importer

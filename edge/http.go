@@ -260,14 +260,13 @@ func (e *Edge) createTicket(w http.ResponseWriter, r *http.Request) {
 
 // proxy forwards a request to the caller's cell.
 func (e *Edge) proxy(w http.ResponseWriter, r *http.Request) {
-	if err := e.forwardAndRelay(w, r); err != nil {
+	if r.Method == http.MethodGet { // the cell may compress its response
+		w.Header().Add("Vary", "Accept-Encoding")
+	}
+	if err := e.forward(w, r, func(res cellResponse) { relayResponse(w, res) }); err != nil {
 		e.log.Debug("request failed", "client", e.clientIP(r), "err", err)
 		problem.Write(w, err)
 	}
-}
-
-func (e *Edge) forwardAndRelay(w http.ResponseWriter, r *http.Request) error {
-	return e.forward(w, r, func(res cellResponse) { relayResponse(w, e.compressor.compress(w.Header(), r, res)) })
 }
 
 // checkRateLimits applies the rate limits of the user and the workspace to a request.

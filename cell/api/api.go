@@ -234,7 +234,7 @@ func Handler(d Deps) http.Handler {
 		_, _ = w.Write(b) // fails only if the peer has disconnected
 	})
 	a.registerForProcesses(root, d)
-	return a.withTimeoutAndRecovery(r)
+	return withCompression(a.withTimeoutAndRecovery(r))
 }
 
 func registerProvisioning(r *route.Router, d Deps) {
