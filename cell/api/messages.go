@@ -240,7 +240,7 @@ func readMessages(ch topology.ChannelID, viewer topology.UserID, limit int, read
 		for i := range batch {
 			at := len(page.Messages)
 			longer := append(page.Messages, history.ToWireFor(ch, &batch[i], viewer)) //nolint:gocritic // kept only if the message fits
-			if page.HasMore = at == limit || !budget.Add(&longer[at]); page.HasMore {
+			if page.HasMore = at == limit || !budget.AddAtMost(&longer[at], paging.MessageBound(&longer[at])); page.HasMore {
 				return page, nil
 			}
 			page.Messages, last = longer, batch[i].Seq

@@ -15,13 +15,43 @@ import (
 const Batch = 51
 
 // Budget counts the bytes of one page. The zero value is an empty page.
-type Budget struct{ bytes int }
+type Budget struct {
+	bytes      int   // of the measured items
+	unmeasured []any // the items that AddAtMost has accepted by their bounds
+	bounds     int   // the sum of those bounds
+}
 
 // Add counts an item and reports whether it belongs on the page. Once an item does not, no later one does.
 func (b *Budget) Add(item any) bool {
+	for _, earlier := range b.unmeasured {
+		b.bytes += Size(earlier)
+	}
+	b.unmeasured, b.bounds = b.unmeasured[:0], 0
 	first := b.bytes == 0
 	b.bytes += Size(item)
 	return first || b.bytes <= chat.PageBytesMax
+}
+
+// AddAtMost is like Add for an item whose Size is at most bound. It encodes nothing until the bounds could fill the
+// page, so the item must not change before the last call.
+func (b *Budget) AddAtMost(item any, bound int) bool {
+	if b.bytes+b.bounds+bound > chat.PageBytesMax {
+		return b.Add(item)
+	}
+	b.unmeasured, b.bounds = append(b.unmeasured, item), b.bounds+bound
+	return true
+}
+
+// MessageBound returns at least the Size of a message.
+func MessageBound(m *chat.Message) int {
+	const (
+		otherFields = 2 << 10       // names, numbers, times and IDs
+		escaped     = len(`\u0000`) // the longest encoding of a byte
+	)
+	if m.Rich != nil || len(m.Files)+len(m.Reactions)+len(m.RemovedPreviews) > 0 {
+		return Size(m)
+	}
+	return otherFields + escaped*(len(m.Text)+len(m.ClientMsgID))
 }
 
 // Size returns the bytes that an item takes in a JSON array, including its separator.
