@@ -186,14 +186,14 @@ func classifyCommon(err error) error {
 	return problem.Wrap(err, problem.Unavailable, "the directory database is unavailable; try again")
 }
 
-// queryOne returns the first row of a query. It returns NotFound if there is none, or if an
+// queryOne returns the first row of a lookup by key. It returns NotFound if there is none, or if an
 // argument is text that cannot be stored.
 func queryOne[T any](ctx context.Context, d *Directory, scan func(scanner) (T, error), notFoundMsg, query string, args ...any) (v T, err error) {
 	if unstorable(args) {
 		return v, problem.New(problem.NotFound, "%s", notFoundMsg)
 	}
 	err = d.call(ctx, func(ctx context.Context) error {
-		rows, err := queryRows(ctx, d.read, scan, query, args...)
+		rows, err := queryByKey(ctx, d, scan, query, args...)
 		if err == nil && len(rows) == 0 {
 			return problem.New(problem.NotFound, "%s", notFoundMsg)
 		}
@@ -203,6 +203,21 @@ func queryOne[T any](ctx context.Context, d *Directory, scan func(scanner) (T, e
 		return err
 	})
 	return v, err
+}
+
+// queryTotals returns the row of a query with aggregates, which may take long.
+func queryTotals[T any](ctx context.Context, d *Directory, scan func(scanner) (T, error), query string, args ...any) (T, error) {
+	rows, err := queryAll(ctx, d, scan, query, args...)
+	return firstRow(rows, err, nil)
+}
+
+// queryKeys returns the rows of a query that looks up a batch of storable keys.
+func queryKeys[T any](ctx context.Context, d *Directory, scan func(scanner) (T, error), query string, args ...any) (out []T, err error) {
+	err = d.call(ctx, func(ctx context.Context) (err error) {
+		out, err = queryByKey(ctx, d, scan, query, args...)
+		return err
+	})
+	return out, err
 }
 
 // queryAll returns all rows of a query. It reports invalid text as a bad cursor, because the cursor
@@ -216,6 +231,20 @@ func queryAll[T any](ctx context.Context, d *Directory, scan func(scanner) (T, e
 		return err
 	})
 	return out, err
+}
+
+// queryByKey runs a short query. On SQLite, only the wait for a connection ends with ctx, because database/sql and the
+// driver each start a goroutine to cancel a query, which costs more than the query itself.
+func queryByKey[T any](ctx context.Context, d *Directory, scan func(scanner) (T, error), query string, args ...any) ([]T, error) {
+	if !d.isSQLite() {
+		return queryRows(ctx, d.read, scan, query, args...)
+	}
+	conn, err := d.read.Conn(ctx)
+	if err != nil {
+		return nil, err
+	}
+	defer func() { _ = conn.Close() }() // only returns it to the pool
+	return queryRows(context.WithoutCancel(ctx), conn, scan, query, args...)
 }
 
 // querier is a pool or a transaction.

@@ -236,7 +236,7 @@ func (d *Directory) ChannelFiles(ctx context.Context, ch topology.ChannelRef, st
 // CountChannelFiles returns the number and total size of the files posted in a channel before a time.
 func (d *Directory) CountChannelFiles(ctx context.Context, ch topology.ChannelRef, before int64) (files, bytes int64, err error) {
 	scan := func(s scanner) (n [2]int64, err error) { err = s.Scan(&n[0], &n[1]); return n, err }
-	n, err := queryOne(ctx, d, scan, "no such channel", `SELECT COUNT(*), CAST(COALESCE(SUM(size), 0) AS BIGINT)`+fromChannelFiles+` AND ts < $5`,
+	n, err := queryTotals(ctx, d, scan, `SELECT COUNT(*), CAST(COALESCE(SUM(size), 0) AS BIGINT)`+fromChannelFiles+` AND ts < $5`,
 		ch.Workspace, ch.Generation, ch.Channel, FilePosted, before)
 	return n[0], n[1], err
 }
@@ -307,7 +307,7 @@ func (d *Directory) MissingChunks(ctx context.Context, p topology.Place, after C
 
 // MissingBytes returns the total size of the chunks in MissingChunks.
 func (d *Directory) MissingBytes(ctx context.Context, p topology.Place) (int64, error) {
-	return queryOne(ctx, d, scanInt64, "no such workspace", `SELECT CAST(COALESCE(SUM(size), 0) AS BIGINT) FROM file_chunks
+	return queryTotals(ctx, d, scanInt64, `SELECT CAST(COALESCE(SUM(size), 0) AS BIGINT) FROM file_chunks
 		WHERE workspace = $1 AND generation = $2 AND stored = 0`, p.Workspace, p.Generation)
 }
 

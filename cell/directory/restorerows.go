@@ -171,6 +171,6 @@ func (d *Directory) CountRestored(ctx context.Context, p topology.Place) (Restor
 		err = s.Scan(&n.Users, &n.Channels, &n.Files, &n.MissingChunks)
 		return n, err
 	}
-	return queryOne(ctx, d, scan, "no such workspace", `SELECT (SELECT COUNT(*) FROM users`+of+`), (SELECT COUNT(*) FROM channels`+of+`),
+	return queryTotals(ctx, d, scan, `SELECT (SELECT COUNT(*) FROM users`+of+`), (SELECT COUNT(*) FROM channels`+of+`),
 		(SELECT COUNT(*) FROM files`+of+`), (SELECT COUNT(*) FROM file_chunks`+of+` AND stored = 0)`, p.Workspace, p.Generation)
 }

@@ -130,7 +130,7 @@ func lookupAll[K ~string, T any](ctx context.Context, d *Directory, scan func(sc
 	var out []T
 	for part := range slices.Chunk(filterStorable(keys), maxBatchSize) {
 		query, args := build(part)
-		rows, err := queryAll(ctx, d, scan, query, args...)
+		rows, err := queryKeys(ctx, d, scan, query, args...)
 		if err != nil {
 			return nil, err
 		}

@@ -61,7 +61,7 @@ func (d *Directory) loadUsers(ctx context.Context, p topology.Place, us []topolo
 	}
 	args := []any{p.Workspace, p.Generation}
 	query := d.selectUsers(userColumns, `id`, placeholders(&args, us))
-	rows, err := queryAll(ctx, d, scanUser, query, args...)
+	rows, err := queryKeys(ctx, d, scanUser, query, args...)
 	for _, u := range rows {
 		out[u.ID] = u
 	}
