@@ -10,6 +10,7 @@ import (
 
 	"parley/internal/jsontext"
 	"parley/internal/problem"
+	"parley/internal/recycle"
 	"parley/internal/topology"
 	"parley/internal/tracing"
 	"parley/internal/wire/chat"
@@ -93,6 +94,9 @@ func (s *session) expectsResume() bool {
 	return s.stream.expectsResume()
 }
 
+// clientFrames holds the frames that parseClient decodes into. json.Unmarshal would move each to the heap.
+var clientFrames recycle.Pool[chat.ClientFrame]
+
 func parseClient(data []byte) (chat.ClientFrame, error) {
 	var f chat.ClientFrame
 	if !utf8.Valid(data) {
@@ -104,12 +108,15 @@ func parseClient(data []byte) (chat.ClientFrame, error) {
 	if err := jsontext.Count("", data, frameValuesMax); err != nil {
 		return f, problem.Wrap(err, problem.Invalid, "the frame has more than %d JSON values or %d levels of nesting", frameValuesMax, jsontext.DepthMax)
 	}
-	err := json.Unmarshal(data, &f)
-	var typed *json.UnmarshalTypeError
+	decoded := clientFrames.Get()
+	defer clientFrames.Put(decoded)
+	err := json.Unmarshal(data, decoded)
+	f = *decoded
+	typed, wrongType := errors.AsType[*json.UnmarshalTypeError](err)
 	switch {
-	case errors.As(err, &typed) && typed.Field == fieldCursors:
+	case wrongType && typed.Field == fieldCursors:
 		return f, problem.Field(fieldCursors, "must map each channel ID to a non-negative integer rev, but got a JSON %s", typed.Value)
-	case errors.As(err, &typed):
+	case wrongType:
 		return f, problem.Field(typed.Field, "can't be a JSON %s", typed.Value)
 	case err != nil:
 		return f, problem.Wrap(err, problem.Invalid, "the frame is not a JSON object: %v", err)

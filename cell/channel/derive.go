@@ -3,6 +3,7 @@ package channel
 import (
 	"context"
 	"slices"
+	"sync"
 	"time"
 
 	"parley/cell/change"
@@ -135,9 +136,21 @@ type deriveBatch struct {
 	tombstones []history.Part
 }
 
+// roundChanges holds the buffers into which rounds copy their changes.
+var roundChanges sync.Pool
+
 // deriveRound applies pending changes of the given channels to the history store.
 func (cp *commitPipeline) deriveRound(channels []*openChannel) error {
-	todo, err := cp.gather(channels)
+	buffer, ok := roundChanges.Get().(*[]change.Change)
+	if !ok {
+		buffer = new([]change.Change)
+	}
+	defer func() {
+		clear(*buffer)
+		*buffer = (*buffer)[:0]
+		roundChanges.Put(buffer)
+	}()
+	todo, err := cp.gather(channels, buffer)
 	if len(todo) == 0 {
 		return err
 	}
@@ -162,7 +175,7 @@ func (cp *commitPipeline) deriveRound(channels []*openChannel) error {
 
 // gather collects the channels' unapplied changes, up to the budget of one round, and redacts the
 // messages that they delete in the log. An error in one channel does not block the others.
-func (cp *commitPipeline) gather(channels []*openChannel) (todo []deriveBatch, err error) {
+func (cp *commitPipeline) gather(channels []*openChannel, buffer *[]change.Change) (todo []deriveBatch, err error) {
 	todo = make([]deriveBatch, 0, len(channels))
 	left := budget{changes: deriveChanges, bytes: deriveBytes}
 	for _, c := range channels {
@@ -172,7 +185,7 @@ func (cp *commitPipeline) gather(channels []*openChannel) (todo []deriveBatch, e
 		if c.sh.ctx.Err() != nil {
 			continue // shard lost; the next owner applies these changes
 		}
-		cs, e := c.sh.unappliedChanges(cp.ctx, c, &left)
+		cs, e := c.sh.unappliedChanges(cp.ctx, c, &left, buffer)
 		if len(cs) > 0 && cs[0].Kind == change.Expired {
 			left.changes -= expiryWeight
 		}
@@ -204,15 +217,15 @@ func (sh *shard) recordApplied(b deriveBatch, now time.Time) {
 	sh.scheduleEmit(b.channel.ref, was, last, b.changes)
 }
 
-// unappliedChanges returns the channel's next changes that are not in the history store. They come
-// from memory, or from the log if the history store has lost writes. Only the first may be an
+// unappliedChanges returns the channel's next changes that are not in the history store. They are
+// copied from memory to buffer, or come from the log if the history store has lost writes. Only the first may be an
 // Expired change, because its messages are erased from what the store already has.
-func (sh *shard) unappliedChanges(ctx context.Context, c *openChannel, left *budget) ([]change.Change, error) {
+func (sh *shard) unappliedChanges(ctx context.Context, c *openChannel, left *budget, buffer *[]change.Change) ([]change.Change, error) {
 	c.mu.Lock()
 	t := c.tail
 	from, head := t.applied+1, t.head.Rev
 	if from >= t.from {
-		cs := make([]change.Change, 0, min(int(head+1-from), left.changes)) //nolint:gosec // at most the tail's entries
+		first := len(*buffer)
 		for rev := from; rev <= head && left.changes > 0 && left.bytes > 0; rev++ {
 			e := t.at(rev)
 			if e.Kind == change.Expired && rev > from {
@@ -220,10 +233,10 @@ func (sh *shard) unappliedChanges(ctx context.Context, c *openChannel, left *bud
 			}
 			left.changes--
 			left.bytes -= e.bytes()
-			cs = append(cs, e.Change)
+			*buffer = append(*buffer, e.Change)
 		}
 		c.mu.Unlock()
-		return cs, nil
+		return slices.Clip((*buffer)[first:]), nil
 	}
 	until := t.from - 1
 	c.mu.Unlock()

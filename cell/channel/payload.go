@@ -4,6 +4,7 @@ import (
 	"parley/cell/change"
 	"parley/cell/history"
 	"parley/cell/router"
+	"parley/internal/recycle"
 	"parley/internal/topology"
 	"parley/internal/wire/chat"
 )
@@ -18,8 +19,7 @@ func payloadOf(ch topology.ChannelID, c *change.Change) []byte {
 	}
 	switch c.Kind {
 	case change.Message, change.Reply:
-		m := history.ToWire(ch, &history.Message{Change: *c})
-		return chat.Encode(chat.MessageEvent{Type: chat.TypeMessage, ChannelID: ch, Rev: c.Rev, Message: m})
+		return messagePayload(ch, c)
 	case change.Expired:
 		before := chat.Timestamp(c.Bound(change.Bound{}).TS + 1)
 		return chat.Encode(chat.MessagesExpiredEvent{Type: chat.TypeMessagesExpired, ChannelID: ch, Rev: c.Rev, BeforeTS: before})
@@ -36,6 +36,16 @@ func payloadOf(ch topology.ChannelID, c *change.Change) []byte {
 	default: // a kind from a newer release; clients must still receive its rev
 		return memberPayload(ch, c, "unknown")
 	}
+}
+
+// messageEvents holds the events that messagePayload encodes. json.Marshal would move each to the heap.
+var messageEvents recycle.Pool[chat.MessageEvent]
+
+func messagePayload(ch topology.ChannelID, c *change.Change) []byte {
+	e := messageEvents.Get()
+	defer messageEvents.Put(e)
+	*e = chat.MessageEvent{Type: chat.TypeMessage, ChannelID: ch, Rev: c.Rev, Message: history.ToWire(ch, &history.Message{Change: *c})}
+	return chat.Encode(e)
 }
 
 func memberPayload(ch topology.ChannelID, c *change.Change, what string) []byte {

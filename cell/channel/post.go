@@ -11,6 +11,7 @@ import (
 	"parley/cell/change"
 	"parley/cell/internal/mention"
 	"parley/internal/problem"
+	"parley/internal/recycle"
 	"parley/internal/topology"
 	"parley/internal/wire/chat"
 	"parley/internal/wire/markup"
@@ -38,7 +39,7 @@ func (s *Server) post(ctx context.Context, p Post) (change.Change, error) {
 	if err != nil {
 		return change.Change{}, err
 	}
-	defer op.release()
+	defer op.channel.sh.release(op.channel)
 	if op.isDuplicate {
 		return op.checkDuplicate(*op.lookup.change)
 	}
@@ -47,8 +48,13 @@ func (s *Server) post(ctx context.Context, p Post) (change.Change, error) {
 		q.trace = &commitTrace{span: p.Trace, began: time.Now()}
 	}
 	res, err := op.channel.sh.submit(ctx, q)
+	if err == nil { // after a timeout, the pipeline may still stage the post
+		postOps.Put(op)
+	}
 	return res.change, err
 }
+
+var postOps recycle.Pool[postOp]
 
 func (p *Post) bytes() int { return len(p.Text) + len(p.Rich) + change.FilesBytes(p.Files) }
 
@@ -61,7 +67,8 @@ func (s *Server) preparePost(ctx context.Context, p Post) (*postOp, error) {
 	if err != nil {
 		return nil, err
 	}
-	op := &postOp{Post: p, removals: sh.members.removals.Load(), shutCount: s.admission.shutCount.Load(), key: keyID{p.Author, p.Key}}
+	op := postOps.Get()
+	*op = postOp{Post: p, removals: sh.members.removals.Load(), shutCount: s.admission.shutCount.Load(), key: keyID{p.Author, p.Key}}
 	if op.info, err = s.admit(ctx, sh, p); err != nil {
 		return nil, err
 	}

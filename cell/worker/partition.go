@@ -2,6 +2,7 @@ package worker
 
 import (
 	"context"
+	"slices"
 	"sync/atomic"
 	"time"
 
@@ -182,15 +183,19 @@ func (p *partition) handle(ctx context.Context, events []eventlog.Event) error {
 
 // dedupe drops events that were already handled. A producer appends events again after a crash.
 func (p *partition) dedupe(events []eventlog.Event) []eventlog.Event {
-	fresh := make([]eventlog.Event, 0, len(events))
 	inBatch := make(map[topology.ChannelRef]topology.Rev)
-	for _, e := range events {
-		if e.Rev > max(p.lastRev[e.Channel], inBatch[e.Channel]) {
-			inBatch[e.Channel] = e.Rev
-			fresh = append(fresh, e)
+	isRepeat := func(e eventlog.Event) bool {
+		if e.Rev <= max(p.lastRev[e.Channel], inBatch[e.Channel]) {
+			return true
 		}
+		inBatch[e.Channel] = e.Rev
+		return false
 	}
-	return fresh
+	first := slices.IndexFunc(events, isRepeat)
+	if first < 0 {
+		return events
+	}
+	return append(events[:first:first], slices.DeleteFunc(slices.Clone(events[first:]), isRepeat)...)
 }
 
 func (p *partition) commitDue() bool {

@@ -3,6 +3,8 @@ package embedded
 import (
 	"slices"
 	"strings"
+	"sync"
+	"sync/atomic"
 
 	"parley/cell/search/text"
 )
@@ -14,6 +16,34 @@ type builder struct {
 	text  text.Text // tokens of the current document
 	meta  []byte
 	ends  []int // end offset in meta of each document's record
+
+	terms, termAt, metaAt []byte // lent to the writer
+}
+
+// maxSpareOccurrences limits the builder that an index keeps to about 10 MB.
+const maxSpareOccurrences = 1 << 18
+
+// builderPool holds unused builders. It keeps one outside the sync.Pool, which a busy server's garbage collections
+// empty more often than it builds a segment.
+type builderPool struct {
+	spare  atomic.Pointer[builder]
+	others sync.Pool
+}
+
+func (p *builderPool) get() *builder {
+	if b := p.spare.Swap(nil); b != nil {
+		return b
+	}
+	if b, ok := p.others.Get().(*builder); ok {
+		return b
+	}
+	return newBuilder()
+}
+
+func (p *builderPool) put(b *builder) {
+	if cap(b.kinds[kindWord].grouped) > maxSpareOccurrences || !p.spare.CompareAndSwap(nil, b) {
+		p.others.Put(b)
+	}
 }
 
 // Indexes into builder.kinds, in the sort order of the term kinds.
@@ -105,6 +135,8 @@ func (b *builder) add(n uint32, d stampedDoc) {
 }
 
 func (b *builder) write(w *writer) error {
+	w.terms, w.termAt, w.metaAt = b.terms[:0], b.termAt[:0], b.metaAt[:0]
+	defer func() { b.terms, b.termAt, b.metaAt = w.terms, w.termAt, w.metaAt }()
 	for i, kind := range []byte{keyAuthor, keyChannel, keyWord, keyExtra} {
 		b.kinds[i].write(w, kind)
 	}

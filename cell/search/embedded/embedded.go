@@ -75,7 +75,7 @@ type DB struct {
 	stop           context.CancelFunc
 	background     sync.WaitGroup
 
-	builders sync.Pool
+	builders builderPool
 	damage   damageState
 
 	// mu guards the fields below. It is held while an index is opened or closed, so that none is
@@ -122,7 +122,6 @@ func open(cfg Config, limits journalLimits) (*DB, error) {
 		indexes: map[key]*yearIndex{},
 	}
 	d.loadDamage()
-	d.builders.New = func() any { return newBuilder() }
 	d.background.Go(func() { d.mergeLoop(ctx) })
 	d.background.Go(func() { d.checkpointLoop(ctx) })
 	return d, nil

@@ -63,7 +63,7 @@ func (p *yearIndex) replace(segs []*segment) error {
 }
 
 // put stores the documents whose version is at least the stored one.
-func (p *yearIndex) put(docs []stampedDoc, builders *sync.Pool) error {
+func (p *yearIndex) put(docs []stampedDoc, builders *builderPool) error {
 	// For each ID, the last document with the highest version wins.
 	slices.SortStableFunc(docs, func(a, b stampedDoc) int { return cmp.Or(cmp.Compare(a.ID, b.ID), cmp.Compare(a.Version, b.Version)) })
 	p.writeMu.Lock()
@@ -87,8 +87,8 @@ func (p *yearIndex) put(docs []stampedDoc, builders *sync.Pool) error {
 		return nil
 	}
 	f, err := p.write(func(w *writer) error {
-		b, _ := builders.Get().(*builder)
-		defer builders.Put(b)
+		b := builders.get()
+		defer builders.put(b)
 		return b.build(w, newest)
 	})
 	if err != nil {

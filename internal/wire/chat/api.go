@@ -24,7 +24,7 @@ func (t Timestamp) String() string { return t.Time().Format(TimestampLayout) }
 
 // MarshalText writes the JSON form.
 func (t Timestamp) MarshalText() ([]byte, error) {
-	return t.Time().AppendFormat(nil, TimestampLayout), nil
+	return t.Time().AppendFormat(make([]byte, 0, len(time.RFC3339Nano)), TimestampLayout), nil
 }
 
 // UnmarshalText parses any RFC 3339 time.
