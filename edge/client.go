@@ -39,7 +39,7 @@ func (s *session) handleMessage(text bool, data []byte, now time.Time) {
 
 // handleClientFrame parses, rate-limits and dispatches one client frame.
 func (s *session) handleClientFrame(data []byte, now time.Time) {
-	f, err := parseClient(data)
+	f, err := parseClient(data, &s.socket.shared.clientFrames)
 	if s.expectsResume() {
 		if err == nil {
 			err = s.handleFirstFrame(f)
@@ -94,10 +94,8 @@ func (s *session) expectsResume() bool {
 	return s.stream.expectsResume()
 }
 
-// clientFrames holds the frames that parseClient decodes into. json.Unmarshal would move each to the heap.
-var clientFrames recycle.Pool[chat.ClientFrame]
-
-func parseClient(data []byte) (chat.ClientFrame, error) {
+// parseClient decodes into a frame from the pool, because json.Unmarshal would move a local variable to the heap.
+func parseClient(data []byte, pool *recycle.Pool[chat.ClientFrame]) (chat.ClientFrame, error) {
 	var f chat.ClientFrame
 	if !utf8.Valid(data) {
 		return f, problem.New(problem.Invalid, "the frame is not valid UTF-8")
@@ -108,8 +106,8 @@ func parseClient(data []byte) (chat.ClientFrame, error) {
 	if err := jsontext.Count("", data, frameValuesMax); err != nil {
 		return f, problem.Wrap(err, problem.Invalid, "the frame has more than %d JSON values or %d levels of nesting", frameValuesMax, jsontext.DepthMax)
 	}
-	decoded := clientFrames.Get()
-	defer clientFrames.Put(decoded)
+	decoded := pool.Get()
+	defer pool.Put(decoded)
 	err := json.Unmarshal(data, decoded)
 	f = *decoded
 	typed, wrongType := errors.AsType[*json.UnmarshalTypeError](err)

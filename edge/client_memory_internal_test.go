@@ -5,13 +5,14 @@ import (
 
 	"parley/internal/memtest"
 	"parley/internal/problem"
+	"parley/internal/recycle"
 	"parley/internal/wire/chat"
 )
 
 func TestParseClient_MemoryIsBounded(t *testing.T) {
 	memtest.Run(t, 32, func() {
 		for _, c := range [][3]string{{`{"user_ids":[`, `"",`, `""]}`}, {`{"cursors":{`, `"":0,`, `"":0}}`}, {`{"a":`, "[", ""}} {
-			if _, err := parseClient([]byte(memtest.Fill(chat.SocketFrameBytesMax, c[0], c[1], c[2]))); !problem.Is(err, problem.Invalid) {
+			if _, err := parseClient([]byte(memtest.Fill(chat.SocketFrameBytesMax, c[0], c[1], c[2])), new(recycle.Pool[chat.ClientFrame])); !problem.Is(err, problem.Invalid) {
 				t.Errorf("%q: got %v", c, err)
 			}
 		}

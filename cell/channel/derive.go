@@ -3,7 +3,6 @@ package channel
 import (
 	"context"
 	"slices"
-	"sync"
 	"time"
 
 	"parley/cell/change"
@@ -136,19 +135,16 @@ type deriveBatch struct {
 	tombstones []history.Part
 }
 
-// roundChanges holds the buffers into which rounds copy their changes.
-var roundChanges sync.Pool
-
 // deriveRound applies pending changes of the given channels to the history store.
 func (cp *commitPipeline) deriveRound(channels []*openChannel) error {
-	buffer, ok := roundChanges.Get().(*[]change.Change)
+	buffer, ok := cp.s.deriveBuffers.Get().(*[]change.Change)
 	if !ok {
 		buffer = new([]change.Change)
 	}
 	defer func() {
 		clear(*buffer)
 		*buffer = (*buffer)[:0]
-		roundChanges.Put(buffer)
+		cp.s.deriveBuffers.Put(buffer)
 	}()
 	todo, err := cp.gather(channels, buffer)
 	if len(todo) == 0 {

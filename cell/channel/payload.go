@@ -4,7 +4,6 @@ import (
 	"parley/cell/change"
 	"parley/cell/history"
 	"parley/cell/router"
-	"parley/internal/recycle"
 	"parley/internal/topology"
 	"parley/internal/wire/chat"
 )
@@ -13,13 +12,13 @@ func topicOf(ref topology.ChannelRef) string { return router.ChannelTopic(ref.Ch
 
 // payloadOf returns the encoded client event for a change. It is deterministic, so an event
 // replayed from the log has the same bytes as the live event, unless its message was deleted or expired since.
-func payloadOf(ch topology.ChannelID, c *change.Change) []byte {
+func (s *Server) payloadOf(ch topology.ChannelID, c *change.Change) []byte {
 	if c.Kind.Amends() {
 		return amendmentPayload(ch, c)
 	}
 	switch c.Kind {
 	case change.Message, change.Reply:
-		return messagePayload(ch, c)
+		return s.messagePayload(ch, c)
 	case change.Expired:
 		before := chat.Timestamp(c.Bound(change.Bound{}).TS + 1)
 		return chat.Encode(chat.MessagesExpiredEvent{Type: chat.TypeMessagesExpired, ChannelID: ch, Rev: c.Rev, BeforeTS: before})
@@ -38,12 +37,9 @@ func payloadOf(ch topology.ChannelID, c *change.Change) []byte {
 	}
 }
 
-// messageEvents holds the events that messagePayload encodes. json.Marshal would move each to the heap.
-var messageEvents recycle.Pool[chat.MessageEvent]
-
-func messagePayload(ch topology.ChannelID, c *change.Change) []byte {
-	e := messageEvents.Get()
-	defer messageEvents.Put(e)
+func (s *Server) messagePayload(ch topology.ChannelID, c *change.Change) []byte {
+	e := s.messageEvents.Get() // json.Marshal would move a local variable to the heap
+	defer s.messageEvents.Put(e)
 	*e = chat.MessageEvent{Type: chat.TypeMessage, ChannelID: ch, Rev: c.Rev, Message: history.ToWire(ch, &history.Message{Change: *c})}
 	return chat.Encode(e)
 }

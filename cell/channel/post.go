@@ -11,7 +11,6 @@ import (
 	"parley/cell/change"
 	"parley/cell/internal/mention"
 	"parley/internal/problem"
-	"parley/internal/recycle"
 	"parley/internal/topology"
 	"parley/internal/wire/chat"
 	"parley/internal/wire/markup"
@@ -49,12 +48,10 @@ func (s *Server) post(ctx context.Context, p Post) (change.Change, error) {
 	}
 	res, err := op.channel.sh.submit(ctx, q)
 	if err == nil { // after a timeout, the pipeline may still stage the post
-		postOps.Put(op)
+		s.postOps.Put(op)
 	}
 	return res.change, err
 }
-
-var postOps recycle.Pool[postOp]
 
 func (p *Post) bytes() int { return len(p.Text) + len(p.Rich) + change.FilesBytes(p.Files) }
 
@@ -67,7 +64,7 @@ func (s *Server) preparePost(ctx context.Context, p Post) (*postOp, error) {
 	if err != nil {
 		return nil, err
 	}
-	op := postOps.Get()
+	op := s.postOps.Get()
 	*op = postOp{Post: p, removals: sh.members.removals.Load(), shutCount: s.admission.shutCount.Load(), key: keyID{p.Author, p.Key}}
 	if op.info, err = s.admit(ctx, sh, p); err != nil {
 		return nil, err

@@ -157,7 +157,7 @@ func (s *Server) Changes(ctx context.Context, ch topology.ChannelRef, after topo
 	if slices.ContainsFunc(es, func(e entry) bool { return e.Kind == change.Forgotten }) {
 		return nil, errLogTruncated(after + 1)
 	}
-	return toEvents(ch.Channel, withoutDeletedText(es, v.entries)), nil
+	return s.toEvents(ch.Channel, withoutDeletedText(es, v.entries)), nil
 }
 
 // errLogTruncated returns the error for a read of changes that the log no longer retains.
@@ -238,12 +238,12 @@ func limitBytes(es []entry) []entry {
 
 // toEvents converts entries to Events, encoding any missing payloads. JSON can be six times as large as
 // the text, so it stops once the payloads exceed maxChangesBytes.
-func toEvents(ch topology.ChannelID, es []entry) []Event {
+func (s *Server) toEvents(ch topology.ChannelID, es []entry) []Event {
 	out, bytes := make([]Event, len(es)), 0
 	for i := range es {
 		out[i] = Event{Change: es[i].Change, Payload: es[i].payload}
 		if out[i].Payload == nil {
-			out[i].Payload = payloadOf(ch, &out[i].Change)
+			out[i].Payload = s.payloadOf(ch, &out[i].Change)
 		}
 		if bytes += len(out[i].Payload); bytes > maxChangesBytes {
 			return out[:i+1]

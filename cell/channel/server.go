@@ -13,8 +13,10 @@ import (
 	"parley/internal/cache"
 	"parley/internal/failpoint"
 	"parley/internal/problem"
+	"parley/internal/recycle"
 	"parley/internal/sleep"
 	"parley/internal/topology"
+	"parley/internal/wire/chat"
 	"parley/internal/workerpool"
 )
 
@@ -51,6 +53,10 @@ type Server struct {
 	crashed          atomic.Bool   // a drill simulated a crash, so peers are not notified
 
 	recoveries chan struct{} // replaces Cluster.recoveries for a server that runs alone
+
+	postOps       recycle.Pool[postOp]
+	messageEvents recycle.Pool[chat.MessageEvent]
+	deriveBuffers sync.Pool // of *[]change.Change, into which a round copies its changes
 
 	memberLoads      chan memberLoad
 	memberPrefetches chan memberLoad // lower priority than memberLoads
