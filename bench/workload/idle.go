@@ -22,10 +22,12 @@ type Idle struct {
 
 const (
 	idleMembers = 100 // per channel
-	// idleSettle is the time allowed for the server to become idle: it must send presence updates
-	// and release the memory used temporarily for connecting.
+	// idleSettle is the time allowed for an idle server to release the memory that it used temporarily.
 	idleSettle = 30 * time.Second
 	idleWait   = 5 * time.Second
+	// presenceUpdateTime is how long a gateway stays busy for each user who connects, because it sends 200 presence
+	// updates per second to clients without a subscription.
+	presenceUpdateTime = time.Second / 200
 )
 
 func (i Idle) validate() error {
@@ -117,6 +119,9 @@ func (i Idle) measureParley(ctx context.Context, e *Env, dir string, seeded clus
 	}
 	defer l.Close()
 	full, err := c.RSS()
+	if err == nil {
+		err = l.Stay(ctx, time.Duration(i.Sockets)*presenceUpdateTime)
+	}
 	if err != nil {
 		return 0, 0, sum, err
 	}
