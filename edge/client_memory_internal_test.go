@@ -12,7 +12,8 @@ import (
 func TestParseClient_MemoryIsBounded(t *testing.T) {
 	memtest.Run(t, 32, func() {
 		for _, c := range [][3]string{{`{"user_ids":[`, `"",`, `""]}`}, {`{"cursors":{`, `"":0,`, `"":0}}`}, {`{"a":`, "[", ""}} {
-			if _, err := parseClient([]byte(memtest.Fill(chat.SocketFrameBytesMax, c[0], c[1], c[2])), new(recycle.Pool[chat.ClientFrame])); !problem.Is(err, problem.Invalid) {
+			frame := []byte(memtest.Fill(chat.SocketFrameBytesMax, c[0], c[1], c[2]))
+			if _, err := parseClient(frame, new(recycle.Pool[chat.ClientFrame])); !problem.Is(err, problem.Invalid) {
 				t.Errorf("%q: got %v", c, err)
 			}
 		}

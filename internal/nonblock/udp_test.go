@@ -82,7 +82,8 @@ func TestUDPConn_PassesControlMessages(t *testing.T) {
 	ip, source := net.IPv4(127, 0, 0, 1), net.IPv4(127, 0, 0, 2)
 	sender, receiver := listen(t, ip), listen(t, ip)
 	testutil.Must(t, ipv4.NewPacketConn(receiver.UDPConn).SetControlMessage(ipv4.FlagDst, true))
-	_, _, err := sender.WriteMsgUDP([]byte("x"), (&ipv4.ControlMessage{Src: source}).Marshal(), &net.UDPAddr{IP: ip, Port: portOf(receiver)})
+	sent := ipv4.ControlMessage{Src: source}
+	_, _, err := sender.WriteMsgUDP([]byte("x"), sent.Marshal(), &net.UDPAddr{IP: ip, Port: portOf(receiver)})
 	testutil.Must(t, err)
 	ms := messages(1)
 	_, err = receiver.ReadBatch(ms, 0)
