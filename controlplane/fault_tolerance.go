@@ -249,12 +249,7 @@ func (l *layout) summarize(t *controlv1.FaultTolerance) string {
 	if len(unserved) > 0 { // an assurance about further losses would mislead
 		return strings.Join(sentences, " ")
 	}
-	if len(l.machines) > 0 {
-		sentences = append(sentences, describeDomains("machine", t.GetMachines()))
-	}
-	if len(t.GetRegions()) > 1 || len(l.machines) == 0 {
-		sentences = append(sentences, describeDomains("region", t.GetRegions()))
-	}
+	sentences = append(sentences, l.describeLosses(t)...)
 	switch n := l.controlNodes; {
 	case n == 2 && len(l.voters) == 1:
 		sentences = append(sentences, fmt.Sprintf("With two machines, failover is manual: if %s is lost, run `parley node recover` on the other one.", l.voters[0].machine))
@@ -263,6 +258,21 @@ func (l *layout) summarize(t *controlv1.FaultTolerance) string {
 		sentences = append(sentences, "For automatic failover, "+growRemedy)
 	}
 	return strings.Join(sentences, " ")
+}
+
+// describeLosses says which machines and regions can be lost, and what users would notice.
+func (l *layout) describeLosses(t *controlv1.FaultTolerance) (sentences []string) {
+	var described []*controlv1.FailureDomain
+	if len(l.machines) > 0 {
+		sentences, described = append(sentences, describeDomains("machine", t.GetMachines())), append(described, t.GetMachines()...)
+	}
+	if len(t.GetRegions()) > 1 || len(l.machines) == 0 {
+		sentences, described = append(sentences, describeDomains("region", t.GetRegions())), append(described, t.GetRegions()...)
+	}
+	if slices.ContainsFunc(described, (*controlv1.FailureDomain).GetCanBeLost) {
+		sentences = append(sentences, "Users may then wait for several seconds.")
+	}
+	return sentences
 }
 
 func describeDomains(kind string, all []*controlv1.FailureDomain) string {
@@ -276,10 +286,10 @@ func describeDomains(kind string, all []*controlv1.FailureDomain) string {
 	case 0:
 		return "No " + kind + " can be lost without an outage."
 	case len(all):
-		return "Any one " + kind + " can be lost without an outage."
+		return "Any one " + kind + " can be lost."
 	case 1:
-		return "Only " + kind + " " + safe[0] + " can be lost without an outage."
+		return "Only " + kind + " " + safe[0] + " can be lost."
 	default:
-		return "Only " + kind + " " + strings.Join(safe[:len(safe)-1], ", ") + " or " + safe[len(safe)-1] + " can be lost without an outage."
+		return "Only " + kind + " " + strings.Join(safe[:len(safe)-1], ", ") + " or " + safe[len(safe)-1] + " can be lost."
 	}
 }

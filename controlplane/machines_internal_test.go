@@ -74,7 +74,7 @@ func TestFaultTolerance_Summary(t *testing.T) {
 		want                       []string
 	}{
 		{"eu1:v", "eu1", "", []string{"No machine can be lost", "run three machines"}},
-		{"eu1:v eu2", "eu1", "eu2", []string{"Only machine eu2 can be lost", "failover is manual: if eu1 is lost"}},
+		{"eu1:v eu2", "eu1", "eu2", []string{"Only machine eu2 can be lost. Users may then wait", "failover is manual: if eu1 is lost"}},
 		{"eu1:vd eu2", "eu1", "eu2", []string{"Not running: eu1.", "no quorum", "parley node recover"}},
 		{"eu1:v eu2:v us1:v", "eu1", "eu2", []string{"Any one machine", "Only region us"}},
 		{"eu1:v eu2:v us1:v", "eu1", "", []string{"Only machine eu2 or us1"}},

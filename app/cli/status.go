@@ -25,7 +25,7 @@ const cellHealthHelp = "Health values of cells:\n\n" +
 func statusCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "status", Short: "Show the health of control nodes, cells, edges, etcd and workspaces", Args: exactArgs(),
-		Long: "Say which single machine or region can be lost without an outage. Then show the health of the\n" +
+		Long: "Say which single machine or region can be lost, with a wait of seconds. Then show the health of the\n" +
 			"control nodes, the cells, the edges and each region's etcd, and list the workspaces that no cell\n" +
 			"serves. Exits with code 1 and a summary if anything is unhealthy, and with 5 if no control node\n" +
 			"responds. Without a leader, it shows only the machines and the control nodes.\n\n" +

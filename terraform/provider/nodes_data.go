@@ -44,10 +44,10 @@ func (*nodes) Metadata(_ context.Context, _ datasource.MetadataRequest, r *datas
 // Schema implements datasource.DataSource.
 func (*nodes) Schema(_ context.Context, _ datasource.SchemaRequest, r *datasource.SchemaResponse) {
 	r.Schema = schema.Schema{
-		MarkdownDescription: "Lists the machines of a `parley serve` cluster, and which of them can be lost without an outage. Intended for `check` blocks.",
+		MarkdownDescription: "Lists the machines of a `parley serve` cluster, and which of them can be lost. Intended for `check` blocks.",
 		Attributes: map[string]schema.Attribute{
 			"fault_tolerance":    schema.StringAttribute{Computed: true, MarkdownDescription: "The summary that `parley node list` prints."},
-			"region_can_be_lost": schema.MapAttribute{Computed: true, ElementType: types.BoolType, MarkdownDescription: "Whether each region can be lost now without an outage."},
+			"region_can_be_lost": schema.MapAttribute{Computed: true, ElementType: types.BoolType, MarkdownDescription: "Whether each region can be lost now. Users may then wait for several seconds."},
 			"nodes": listAttribute("Machines, sorted by name. Empty unless the cluster was started with `advertise`.", map[string]schema.Attribute{
 				"name":        schema.StringAttribute{Computed: true, MarkdownDescription: "Name of the machine, and of its own cell."},
 				"region":      schema.StringAttribute{Computed: true, MarkdownDescription: "Region of the machine."},
@@ -56,7 +56,7 @@ func (*nodes) Schema(_ context.Context, _ datasource.SchemaRequest, r *datasourc
 				"voter":       schema.BoolAttribute{Computed: true, MarkdownDescription: "Whether the machine votes in leader elections."},
 				"health":      schema.StringAttribute{Computed: true, MarkdownDescription: "`up`, `down`, `stopping` or `joining`."},
 				"build":       schema.StringAttribute{Computed: true, MarkdownDescription: "Parley version that the machine last reported."},
-				"can_be_lost": schema.BoolAttribute{Computed: true, MarkdownDescription: "Whether the machine is up, and can be lost now without an outage."},
+				"can_be_lost": schema.BoolAttribute{Computed: true, MarkdownDescription: "Whether the machine is up, and can be lost now. Users may then wait for several seconds."},
 				"roles": schema.ListAttribute{
 					Computed: true, ElementType: types.StringType,
 					MarkdownDescription: "Some of `control`, `cell` and `edge`. Empty for a witness.",

@@ -121,7 +121,7 @@ func TestMachines_WitnessDrainAndRemoval(t *testing.T) {
 	b, witness := f.join(a, "us"), f.add("third")
 	witness.Config["witness"] = true
 	testutil.Must(t, witness.Join(t.Context(), a.Node))
-	if summary := witness.Parley("node", "wait").Stderr; !strings.Contains(summary, "Any one machine can be lost without an outage. Any one region") {
+	if summary := witness.Parley("node", "wait").Stderr; !strings.Contains(summary, "Any one machine can be lost. Any one region") {
 		t.Errorf("got %q", summary)
 	}
 

@@ -16,7 +16,7 @@ const noQuorum = 'the cluster would lose its quorum, so 4 workspaces, including 
 export const machineLists = {
   none: {
     faultTolerance: {
-      summary: 'Only region us can be lost without an outage.',
+      summary: 'Only region us can be lost. Users may then wait for several seconds.',
       regions: [
         { name: 'eu', reasons: [noQuorum] },
         { name: 'us', canBeLost: true },
@@ -33,7 +33,7 @@ export const machineLists = {
     nodes: [machine('eu-1', 1, { standbys: 4 }), machine('eu-2', 2, { voter: true, leader: true, workspaces: 4 })],
     faultTolerance: {
       summary:
-        'Only machine eu-1 can be lost without an outage. With two machines, failover is manual: if eu-2 is lost, run `parley node recover` on the other one.',
+        'Only machine eu-1 can be lost. Users may then wait for several seconds. With two machines, failover is manual: if eu-2 is lost, run `parley node recover` on the other one.',
       machines: [
         { name: 'eu-1', canBeLost: true },
         { name: 'eu-2', reasons: [noQuorum] },
@@ -51,7 +51,7 @@ export const machineLists = {
     ],
     faultTolerance: {
       summary:
-        'Not running: eu-3. Any one machine can be lost without an outage. Only region us can be lost without an outage.',
+        'Not running: eu-3. Any one machine can be lost. Only region us can be lost. Users may then wait for several seconds.',
       machines: ['eu-1', 'eu-2', 'us-1', 'us-2'].map((name) => ({ name, canBeLost: true })),
       regions: [
         { name: 'eu', reasons: ['there is no ready standby elsewhere for 4 workspaces, including team-1'] },

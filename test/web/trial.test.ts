@@ -26,7 +26,7 @@ async function openConsole(m: Machine) {
   await page.goto(await m.run('console'))
   await page.getByRole('button', { name: /^Sign in/ }).click()
   const card = page.getByRole('region', { name: 'Fault tolerance' })
-  await card.getByText('Any one machine can be lost without an outage.').waitFor()
+  await card.getByText('Any one machine can be lost. Users may then wait for several seconds.').waitFor()
   return { page, card, violations }
 }
 

@@ -7,7 +7,7 @@
   import InlineCode from './InlineCode.svelte'
   import Scroll from './Scroll.svelte'
 
-  /** Says which single machine or region can be lost without an outage, and lists the machines. */
+  /** Says which single machine or region can be lost, and lists the machines. */
   let { f: all }: { f: Fleet } = $props()
   const { t, f } = $derived(i18n)
   const hasMachines = $derived(all.peers.some((p) => p.machine))
