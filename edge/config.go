@@ -15,6 +15,7 @@ import (
 	"parley/internal/problem"
 	"parley/internal/token"
 	"parley/internal/topology"
+	"parley/internal/wire/cellapi"
 )
 
 // CellSeed is a cell from which an edge can bootstrap its routes when it has no saved table and
@@ -81,7 +82,7 @@ type Config struct {
 const (
 	queueFramesMax = 4096             // send queue limit per socket, in addition to QueueBytesMax
 	writeTimeout   = 15 * time.Second // a socket is closed if one write takes longer
-	requestTimeout = 10 * time.Second // for one HTTP request, including all retries
+	requestTimeout = cellapi.EdgeTimeout
 )
 
 func (c Config) withDefaults() Config {
@@ -90,7 +91,7 @@ func (c Config) withDefaults() Config {
 	c.SocketsMax = cmp.Or(c.SocketsMax, 50_000)
 	c.QueueBytesMax = cmp.Or(c.QueueBytesMax, 2<<20)
 	c.Heartbeat = cmp.Or(c.Heartbeat, 10*time.Second)
-	c.HoldMax = cmp.Or(c.HoldMax, 10*time.Second)
+	c.HoldMax = cmp.Or(c.HoldMax, cellapi.EdgeTimeout)
 	c.HoldPostsMax = cmp.Or(c.HoldPostsMax, 256)
 	c.HomelessMax = cmp.Or(c.HomelessMax, time.Minute)
 	c.FramesPerS = cmp.Or(c.FramesPerS, 50)

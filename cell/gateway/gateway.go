@@ -49,6 +49,7 @@ import (
 	"parley/internal/sleep"
 	"parley/internal/topology"
 	"parley/internal/tracing"
+	"parley/internal/wire/cellapi"
 	"parley/internal/wire/chat"
 	"parley/internal/wire/frame"
 )
@@ -102,9 +103,10 @@ func (c Config) withDefaults() Config {
 const (
 	heartbeatInterval = 10 * time.Second // how often clients must ping
 	postsMax          = 64               // in-flight requests per session; further requests are rejected
-	requestTimeout    = 8 * time.Second  // timeout of each request made for a session
 	pollInterval      = 2 * time.Second  // for shards without beacons; a poll takes one request per 500 channels
 	followerIdleTTL   = 30 * time.Second // how long an unreferenced follower is kept
+
+	requestTimeout = cellapi.GatewayTimeout
 )
 
 // Directory is the subset of the cell's directory that a gateway uses. ChannelsOf, URevs and

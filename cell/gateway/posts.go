@@ -10,13 +10,13 @@ import (
 	"parley/internal/problem"
 	"parley/internal/sleep"
 	"parley/internal/topology"
+	"parley/internal/wire/cellapi"
 	"parley/internal/wire/frame"
 )
 
 const (
-	// postQueueTimeout limits how long a post waits for the session's earlier ones. After 10 s the edge reports an
-	// unknown outcome, so the cell would otherwise spend its capacity on posts that have already timed out.
-	postQueueTimeout = 7 * time.Second
+	// Without postQueueTimeout, the cell would spend its capacity on posts that have already timed out at the edge.
+	postQueueTimeout = cellapi.PostQueueTimeout
 	// shortPostQueue is the number of a session's requests that wait without that limit, so that a stall does not
 	// reorder a user's messages.
 	shortPostQueue = 16
