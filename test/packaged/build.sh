@@ -2,7 +2,7 @@
 # Builds the packages that the tests install into bin/test-package. cluster_test.go names the same versions.
 set -euo pipefail
 cd "$(dirname "$0")/../.."
-previous=0.1.0 commit=849aaf55
+previous=0.2.0 commit=0f7c5648
 current=$(sed -n 's/^const Number = "\(.*\)"$/\1/p' internal/version/version.go)
 
 # The previous release is built once, with its own Makefile and packaging.

@@ -18,7 +18,7 @@ import (
 
 const (
 	// build.sh builds these packages. The last two have the same code.
-	previousVersion, currentVersion, nextVersion = "0.1.0", version.Number, "99.0.0"
+	previousVersion, currentVersion, nextVersion = "0.2.0", version.Number, "99.0.0"
 
 	mtu = 1500
 	// handOverTimeout is how long a stopping machine may take to hand over its workspaces.

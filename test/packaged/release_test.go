@@ -10,7 +10,8 @@ import (
 	"parley/test/workload"
 )
 
-// TestUpgradeFromThePreviousRelease follows docs/operations/upgrades.md while users post. No post may fail or be lost.
+// TestUpgradeFromThePreviousRelease follows docs/operations/upgrades.md and then grows the cluster, while users post. No
+// post may fail or be lost.
 func TestUpgradeFromThePreviousRelease(t *testing.T) {
 	c := bootCluster(t, "main", "main", "main")
 	c.startFirst(previousVersion)
@@ -43,7 +44,7 @@ func TestUpgradeFromThePreviousRelease(t *testing.T) {
 	third.Parley("status")
 	third.Parley("scrub", "start") // fails if the two copies differ
 
-	t.Log("a user from SCIM, whose tables the upgrade has added, survives a failover")
+	t.Log("a user from SCIM survives a failover")
 	var scim struct{ Token string }
 	third.Decode(&scim, "scim", "create-token", "--workspace", "acme")
 	third.callSCIM(scim.Token, "/Users", "--data", `{"schemas":["urn:ietf:params:scim:schemas:core:2.0:User"],"userName":"zoe@example.com","externalId":"employee-7"}`)
@@ -54,7 +55,39 @@ func TestUpgradeFromThePreviousRelease(t *testing.T) {
 			t.Errorf("the user %s is missing after the failover:\n%s", want, users)
 		}
 	}
+	c.growByEdgeAndCell()
 	c.users.Verify()
+}
+
+// growByEdgeAndCell moves the workspace to a new cell, while further users post through a new edge in another region.
+func (c *cluster) growByEdgeAndCell() {
+	c.t.Log("the cluster grows by an edge and a cell")
+	first := c.machines[0]
+	edge, cell := c.joinWithRole("edge", "us"), c.joinWithRole("cell", "main")
+	first.Parley("node", "wait", "--timeout", "2m")
+	first.Parley("workspace", "create", "--slug", "globex", "--region", "main")
+	seeded := first.Eventually(append(workload.SeedArgs("globex"), "-o", "json")...).Stdout
+	remote := workload.StartFrom(c.t, c.addLink(), []byte(seeded), "http://"+edge.link.IP)
+	target := c.cellOf(cell)
+	for _, workspace := range []string{"acme", "globex"} {
+		c.awaitStandby(workspace)
+		first.Parley("workspace", "move", workspace, "--to", target)
+		if p := c.awaitStandby(workspace); p.Cell != target {
+			c.t.Errorf("%s is in cell %s after its move to %s", workspace, p.Cell, target)
+		}
+	}
+	remote.AwaitPosts()
+	c.users.AwaitPosts()
+	first.Eventually("status")
+	remote.Verify()
+}
+
+func (c *cluster) joinWithRole(role, region string) *machine {
+	m := boot(c.t, c.addLink(), region)
+	m.install(currentVersion)
+	m.startJoin(strings.TrimSpace(c.machines[0].Parley("node", "token", "--roles", role, "--region", region).Stdout))
+	m.awaitReady()
+	return m
 }
 
 type placement struct {
@@ -73,22 +106,30 @@ func (c *cluster) awaitStandby(workspace string) (p placement) {
 	return p
 }
 
-// machineOf returns the machine that runs a cell.
-func (c *cluster) machineOf(cell string) *machine {
+// cellOf returns the name of a machine's cell.
+func (c *cluster) cellOf(m *machine) string {
 	c.t.Helper()
 	var list struct {
 		Nodes []struct{ Name, Address string }
 	}
 	c.machines[0].Decode(&list, "node", "list")
 	for _, n := range list.Nodes {
-		for _, m := range c.machines {
-			if n.Name == cell && strings.HasPrefix(n.Address, m.link.IP+":") {
-				return m
-			}
+		if n.Address == m.link.IP || strings.HasPrefix(n.Address, m.link.IP+":") {
+			return n.Name
 		}
 	}
-	c.t.Fatalf("no machine runs cell %s: %+v", cell, list)
-	return nil
+	c.t.Fatalf("the cluster has no machine at %s: %+v", m.link.IP, list)
+	return ""
+}
+
+// machineOf returns the machine that runs a cell.
+func (c *cluster) machineOf(cell string) *machine {
+	c.t.Helper()
+	i := slices.IndexFunc(c.machines, func(m *machine) bool { return c.cellOf(m) == cell })
+	if i < 0 {
+		c.t.Fatalf("no machine runs cell %s", cell)
+	}
+	return c.machines[i]
 }
 
 // callSCIM sends a request that must succeed to the machine's SCIM API, and returns the response.
