@@ -24,6 +24,7 @@ const stepMax = 5 * time.Minute
 type cluster struct {
 	*testcluster.Cluster
 	binaries string
+	previous string // if set, the source tree of the release whose modules to use
 	api      string // the control plane's address
 	etcd     map[string]string
 	edges    map[string]string // their URLs, by region

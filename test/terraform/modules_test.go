@@ -3,6 +3,7 @@
 package terraform_test
 
 import (
+	"cmp"
 	"fmt"
 	"io/fs"
 	"os"
@@ -17,7 +18,7 @@ import (
 // module returns a block that uses one of our modules, with its data directory under the cluster's.
 func (c *cluster) module(t *testing.T, name, source, settings string) string {
 	t.Helper()
-	at, err := filepath.Abs("../../terraform/modules")
+	at, err := filepath.Abs(cmp.Or(c.previous, "../..") + "/terraform/modules")
 	testutil.Must(t, err)
 	return fmt.Sprintf("\nmodule %q {\n  source = %q\n  ca     = %q\n  dir    = %q\n  parley = %q\n%s\n}\n",
 		name, at+"//"+source, filepath.Dir(c.CAFile()), filepath.Join(c.Dir, name), c.Binary, settings)
