@@ -373,6 +373,7 @@ terraform-provider: ## Build bin/terraform-provider-parley and the CLI config bi
 terraform: ## Test the provider and modules with the Terraform CLI on a local cluster
 	@command -v terraform >/dev/null || { echo "terraform is not on the PATH: install 1.11 or later" >&2; exit 1; }
 	$(MAKE) build etcd terraform-provider
+	bash test/terraform/build-previous.sh
 	cd terraform && $(TEST) ./...
 	$(TEST) -tags e2e -timeout 25m ./test/terraform
 
@@ -409,6 +410,24 @@ bench: build etcd ## Generate docs/benchmarks.md; about 40 minutes, resumable (T
 	before=$(if $(BEFORE),$$(GO=$(GO) bash bench/build.sh $(BEFORE))) && \
 	bin/parley-bench bench report --compare-with "$$before" --texts "$(TEXTS)" --texts-credit "$$TEXTS_CREDIT" \
 		$(if $(ROUNDS),--rounds "$(ROUNDS)",$(if $(QUICK),--rounds 1)) --duration 4s --profile 4s $(call bench_flags,benchmarks)
+	$(MAKE) figures
+
+# capacity-run saves the results of `parley bench $(2)` as $(1), unless the run fails.
+capacity-run = bin/parley bench $(2) --baseline=false --dir "$(BENCH_DIR)" -o json >bin/capacity.json && mv bin/capacity.json docs/data/capacity/$(1).json
+
+.PHONY: bench-capacity
+bench-capacity: build ## Measure the inputs of the capacity plan; about 40 minutes (BENCH_DIR=dir)
+	$(call capacity-run,one-machine,workday --duration 30s)
+	$(call capacity-run,three-machines,workday --machines 3)
+	$(call capacity-run,reboot,workday --machines 3 --event reboot --duration 10s)
+	$(call capacity-run,idle-5000,idle --sockets 5000 --tls --runs 1)
+	$(call capacity-run,idle-15000,idle --sockets 15000 --tls --runs 1)
+	echo "$$(sed -n 's/^model name\s*: //p' /proc/cpuinfo | head -1), $$(nproc) cores" >docs/data/capacity/cpu.txt
+	$(MAKE) figures
+
+.PHONY: figures
+figures: ## Write the figures of the README, the capacity plan and the availability budget from docs/data
+	$(GO) run ./cmd/internal/figures
 
 # Engine benchmarks need parley, the benchmark runner, etcd and the installed engines.
 .PHONY: engine-binaries
@@ -422,7 +441,7 @@ bench-engines: engine-binaries ## Generate docs/benchmarks-engines.md on real en
 	bin/parley-bench bench engines --runs 3 --compare-with "$$before" $(call bench_flags,benchmarks-engines)
 
 .PHONY: result-pages
-result-pages: build ## Generate the benchmark and drill pages from the files in docs/data, without measuring
+result-pages: build figures ## Generate the benchmark and drill pages from the files in docs/data, without measuring
 	$(if $(wildcard $(RESULTS)/data/benchmarks.json),bin/parley bench report --render $(call bench_files,benchmarks))
 	$(if $(wildcard $(RESULTS)/data/benchmarks-engines.json),bin/parley bench engines --render $(call bench_files,benchmarks-engines))
 	$(if $(wildcard $(RESULTS)/data/drills.json),bin/parley chaos run --render $(drill-files))
@@ -463,6 +482,11 @@ browser: web/node_modules/.stamp
 .PHONY: screenshots
 screenshots: browser ## Capture every screen into bin/screens, in both themes and three widths (SCREEN=thread,search)
 	cd test/web && SHOTS="$(CURDIR)/bin/screens" SCREEN="$(SCREEN)" node_modules/.bin/vitest run screens.test
+
+.PHONY: manual-images
+manual-images: build ## Retake every screenshot of the README and the manual
+	$(MAKE) screenshots SCREEN=thread,channel,console-overview
+	bash test/web/manual-images.sh
 
 .PHONY: test-web
 test-web: ## Run the web unit tests, then the browser tests (ONLY=chat; SHORT=1 skips the slow files)

@@ -22,7 +22,8 @@ const methodPublished = `- **The working day** runs on ` + "`parley serve`" + ` 
 - **One machine** has 10,000 users, all connected, and 100,000 earlier messages. A [larger company](operations/capacity.md#a-working-day) takes too long to create.
 - **Three machines**, with the default standby, get a fifth of those users, messages and rates, because the full load would measure four
   processes competing for two cores. One machine also runs that size for comparison. CPU is the sum of all servers.
-- **Machine loss** suspends the primary of those three, so it closes no connections. Its idle users notice through a heartbeat, which they send every 10 s.
+- **Machine loss** suspends the primary of those three, so it closes no connections. Its users notice by the
+  [rules of the real clients](api/protocol.md#writing-a-reliable-client).
   A **reboot** kills it and starts it 20 s later. A **move** goes to the machine without a copy, and its wait covers both copy and cutover.
 - A **wait** lasts from when a post was due until its ack or delivery. At 20 posts/s, the longest wait can understate a pause by about 50 ms.
 - **The highest post rate** uses one process, 1,000 channels with 10 online members, and 2,000 sockets without TLS. Posts arrive at random

@@ -52,6 +52,8 @@ func TestGuide_README(t *testing.T) {
 				t.Errorf("the printed link returned %+v, want the workspace acme", r)
 			}
 		}},
-		{Block: "make test", Elsewhere: "it is a suite of its own, and the first that CI runs"},
+		{Block: "--advertise 10.0.0.1", Elsewhere: "the guide to high availability has the same command"},
+		{Block: "--join TOKEN", Elsewhere: "the guide to high availability has the same commands"},
+		{Block: "--roles edge", Elsewhere: "it needs engines, and the guide to a large installation has the same commands"},
 	})
 }

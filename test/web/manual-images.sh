@@ -1,0 +1,13 @@
+#!/usr/bin/env bash
+# Updates docs/images from bin/screens and from the report of a drill. `make manual-images` runs it.
+set -euo pipefail
+cd "$(dirname "$0")/../.."
+cp bin/screens/thread-laptop-light.png docs/images/chat.png
+cp bin/screens/channel-phone-dark.png docs/images/chat-phone.png
+cp bin/screens/console-overview-laptop-light.png docs/images/console.png
+
+dir=$(mktemp -d)
+trap 'rm -rf "$dir"' EXIT
+bin/parley chaos run edge-kill --short --dir "$dir/drill"
+"${CHROMIUM:-chromium}" --headless --no-sandbox --hide-scrollbars --user-data-dir="$dir/profile" --window-size=1060,1060 \
+  --screenshot="$PWD/docs/images/drill-report.png" "file://$dir/drill/edge-kill.html"
