@@ -18,6 +18,7 @@ func functions(d data) template.FuncMap {
 		},
 		"drill":       func(names ...string) ([]float64, error) { return d.pauses(false, names...) },
 		"engineDrill": func(names ...string) ([]float64, error) { return d.pauses(true, names...) },
+		"engineCores": d.engineCores,
 		"setup":       d.setup,
 		"capacity":    d.capacity,
 		"capacityCPU": d.capacityCPU,
@@ -32,7 +33,19 @@ func functions(d data) template.FuncMap {
 		"mul": func(a, b float64) float64 { return a * b },
 		"div": func(a, b float64) float64 { return a / b },
 		"max": math.Max,
+
+		"ceil": math.Ceil,
 	}
+}
+
+// engineCores returns the whole cores that a role needs in a planned cell on engines.
+func (d data) engineCores(role string) (float64, error) {
+	const plannedConnections, measuredConnections, utilization = 200_000, 1000, 0.5
+	msPerS, err := d.benchmark("benchmarks-engines", "replicas", "1 replica(s): CPU ms/s: "+role+", above idle")
+	if err != nil {
+		return 0, err
+	}
+	return math.Ceil(median(msPerS) / 1000 * plannedConnections / measuredConnections / utilization), nil
 }
 
 func median(runs []float64) float64 {
