@@ -310,9 +310,15 @@ func postToDeposedPrimary(s *fixture) {
 }
 
 // postToDeposedPrimaryAfterSwap posts in cell a when its standby's cell has become the standby of
-// another primary.
+// another primary. Its requests for leases are lost, because a refusal would make it stop serving.
 func postToDeposedPrimaryAfterSwap(s *fixture) {
 	s.protect(s.b)
+	defer s.a.alterRequests(func(req *http.Request, next http.RoundTripper) (*http.Response, error) {
+		if req.URL.Path == cellapi.PathLeases {
+			return nil, errLost
+		}
+		return next.RoundTrip(req)
+	})()
 	defer s.depose()()
 	s.await(placement.protected)
 	testutil.Must(s.t, s.control.moveTo(s.c))
