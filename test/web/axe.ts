@@ -13,11 +13,17 @@ export async function defects(page: Page, name: string): Promise<string[]> {
   await page.evaluate(axe.source)
   for (const colorScheme of themes) {
     await page.emulateMedia({ colorScheme })
+    await page.evaluate(finishTransitions)
     if (shots) await page.screenshot({ path: join(shots, `${name}-${colorScheme}.png`) })
     found.push(...(await findings(page, colorScheme)).map((line) => `${colorScheme}: ${line}`))
   }
   const over = await page.evaluate(() => document.documentElement.scrollWidth - innerWidth)
   return over > 0 ? [...found, `${over} px wider than the page`] : found
+}
+
+/** Runs in the page. During a transition, a button has the text color of one theme and the background of the other. */
+function finishTransitions(): void {
+  for (const animation of document.getAnimations()) if (animation instanceof CSSTransition) animation.finish()
 }
 
 /** Returns axe violations, one line per element. The second theme affects only the color checks. */
