@@ -86,8 +86,10 @@ func wantNoPlaintext(t *testing.T, c *cell, secrets ...string) {
 			b, err = decoder.DecodeAll(body, nil)
 			testutil.Must(t, err)
 		}
+		// A random name can contain a short word by chance, so only whole parts of the path count.
+		parts := strings.FieldsFunc(strings.TrimPrefix(path, c.dir), func(r rune) bool { return strings.ContainsRune("/-_.", r) })
 		for _, secret := range secrets {
-			if bytes.Contains(b, []byte(secret)) || strings.Contains(strings.TrimPrefix(path, c.dir), secret) {
+			if bytes.Contains(b, []byte(secret)) || slices.Contains(parts, secret) {
 				t.Errorf("%s reveals %q", path, secret)
 			}
 		}
