@@ -36,6 +36,8 @@ type history struct {
 	flying []func()
 	passed uint64 // the assignment version under which the standby last completed a pass
 
+	refused state.Type // the entry that the state machine refused in the planner's last round
+
 	acked  []topology.Timeline // by write
 	waived map[int]bool        // the writes that an operator has given up
 }
@@ -213,12 +215,17 @@ func (h *history) driveStandby() {
 	for name, c := range h.cells {
 		k.Retaining[name] = c.row.Retained() && c.row.Assigned == r.Version
 	}
+	// As in the driver, a refused entry is delayed, so that the planner can propose another.
+	if h.refused != "" {
+		k.Proposals[h.refused] = time.Now().Add(time.Hour)
+	}
+	h.refused = ""
 	actions, _ := failover.Plan(v, k, time.Now())
 	for _, a := range actions {
 		if a.Entry == "" {
 			h.sendOrder(a.Cell, a.Order)
-		} else {
-			h.apply(a.Entry, state.StepsBody{Steps: []state.Step{a.Step}})
+		} else if !h.apply(a.Entry, state.StepsBody{Steps: []state.Step{a.Step}}) {
+			h.refused = a.Entry
 		}
 	}
 }
