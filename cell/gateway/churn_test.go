@@ -90,7 +90,7 @@ func TestGateway_G2_MembershipIsExactUnderLoad(t *testing.T) {
 	for i := 1; i < len(us); i++ {
 		s := all[i]
 		s.e.mu.Lock()
-		got := slices.Clone(s.revs["C1"])
+		got, refused := slices.Clone(s.revs["C1"]), s.refused
 		s.e.mu.Unlock()
 		if !slices.IsSorted(got) || len(slices.Compact(slices.Clone(got))) != len(got) {
 			t.Errorf("%s: revs are out of order or duplicated: %v", us[i], got)
@@ -106,8 +106,8 @@ func TestGateway_G2_MembershipIsExactUnderLoad(t *testing.T) {
 		if len(got) > 0 {
 			t.Errorf("%s received revs %v from while the user was not a member", us[i], got)
 		}
-		if s.refused != nil {
-			t.Errorf("%s was refused: %+v", us[i], *s.refused)
+		if refused != nil {
+			t.Errorf("%s was refused: %+v", us[i], *refused)
 		}
 	}
 }

@@ -369,17 +369,23 @@ func (c *client) exactly(ch topology.ChannelID, from, to topology.Rev) {
 	}
 }
 
-// got returns the received events of the given type.
-func (c *client) got(kind string) []event {
+// received returns a copy of the events so far. More can arrive on another lane at any time.
+func (c *client) received() []event {
 	c.e.mu.Lock()
 	defer c.e.mu.Unlock()
-	var out []event
-	for _, ev := range c.events {
-		if ev.Type == kind {
-			out = append(out, ev)
-		}
-	}
-	return out
+	return slices.Clone(c.events)
+}
+
+// got returns the received events of the given type.
+func (c *client) got(kind string) []event {
+	return slices.DeleteFunc(c.received(), func(ev event) bool { return ev.Type != kind })
+}
+
+// redirect returns the i-th Moved frame.
+func (e *edge) redirect(i int) frame.Moved {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	return e.moved[i]
 }
 
 // list returns the received channel list updates as "event channel urev" strings.

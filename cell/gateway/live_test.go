@@ -303,8 +303,8 @@ func TestGateway_MovedNamesTheEpoch(t *testing.T) {
 	late := e.open(us[0], nil) // at epoch 1
 	late.see("the edge is redirected", func() bool { return len(e.moved) == 1 })
 	want := frame.Moved{Workspace: place.Workspace, Epoch: 3, Cell: "eu-1"}
-	if e.moved[0] != want {
-		t.Fatalf("moved %+v, want %+v", e.moved[0], want)
+	if got := e.redirect(0); got != want {
+		t.Fatalf("moved %+v, want %+v", got, want)
 	}
 	none := e.openAs(us[0], nil, frame.Open{Workspace: "W9", Epoch: 1})
 	none.see("the gateway reports an unknown workspace", func() bool { return len(e.moved) == 2 && e.moved[1].Epoch == 0 })
@@ -432,6 +432,8 @@ func TestGateway_RejectsSessionsOfAMovedWorkspace(t *testing.T) {
 	e := c.edge(c.gateway("gw", func(_ *gateway.Config, d *gateway.Deps) { d.Directory = leavingDirectory{d.Directory, leave} }), 1)
 	s := e.openAs(us[0], nil, frame.Open{Workspace: place.Workspace, Epoch: 3})
 	s.see("the session is redirected or opened", func() bool { return len(e.moved) == 1 || s.opened })
+	e.mu.Lock()
+	defer e.mu.Unlock()
 	if want := (frame.Moved{Workspace: place.Workspace, Epoch: 4, Cell: "eu-2"}); s.opened || e.moved[0] != want {
 		t.Errorf("opened: %v; moved %+v, want %+v", s.opened, e.moved, want)
 	}

@@ -121,10 +121,10 @@ func TestGateway_UnservableCursorIsReset(t *testing.T) {
 			if len(got) != 1 || got[0].ChannelID != tc.channel || got[0].Rev != tc.reset {
 				t.Fatalf("resets %+v", got)
 			}
-			if slices.ContainsFunc(s.events, func(ev event) bool { return strings.Contains(string(ev.raw), "secret") }) {
+			s.close()
+			if slices.ContainsFunc(s.received(), func(ev event) bool { return strings.Contains(string(ev.raw), "secret") }) {
 				t.Fatal("received messages from before the user joined")
 			}
-			s.close()
 		})
 	}
 }
