@@ -39,7 +39,7 @@ func (p *page) write(w io.Writer) {
 func (p *page) setup(w io.Writer) {
 	fmt.Fprintf(w, "\n| setup | |\n| --- | --- |\n")
 	for _, s := range p.results.Setup {
-		if !p.config.Publish || p.config.Engines || affectsPublished(s) {
+		if !p.config.Publish || p.config.Engines && s.Value != noEarlierBuild || affectsPublished(s) {
 			fmt.Fprintf(w, "| %s | %s |\n", s.Name, s.Value)
 		}
 	}

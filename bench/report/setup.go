@@ -38,6 +38,7 @@ const (
 // Names and values of the options.
 const (
 	earlierBuildSetting = "earlier build"
+	noEarlierBuild      = "not measured: make bench BEFORE=COMMIT"
 	textsSetting        = "open-loop message texts"
 	searchesSetting     = "searches for each highest rate"
 	runsSetting         = "runs"
@@ -99,7 +100,7 @@ func describeSetup(e *workload.Env, c Config) []setting {
 // differ between clones.
 func describeEarlierBuild(binary string, publish bool) string {
 	if binary == "" {
-		return "not measured: make bench BEFORE=COMMIT"
+		return noEarlierBuild
 	}
 	if commit := buildSetting(binary, "vcs.revision"); len(commit) >= commitDigits {
 		return commit[:commitDigits]

@@ -62,7 +62,7 @@ const methodEngines = `- The cell's replicas, its edge, etcd, the control node a
 const replicaNotes = `- Each replica has a gateway, a channel server and all workers. Every run restarts the replicas, so their caches start empty.
 - 1,000 ms of CPU time per second are one core. "Above idle" subtracts what the same processes used before the users connected.
 - A user action is a post, read mark, history page, presence subscription, reconnect, reaction or search. The requests include background work.
-- A baseline without a name is the earlier build, which runs on the same data.
+- With BEFORE=COMMIT, the baseline of one replica is that commit's build, which runs on the same data.
 `
 
 const moveAndSearchNotes = `- The longest wait is that of any user's action, from the start of the move until 10 s after its end. Nothing is subtracted.

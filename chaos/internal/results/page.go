@@ -204,17 +204,27 @@ func (p *page) verdicts(engines bool) {
 	fmt.Fprint(p, "\n")
 }
 
-// gaps says what has not been measured.
-func (p *page) gaps() {
-	var gaps []string
-	for _, engines := range []bool{false, true} {
-		for _, d := range drill.Drills() {
-			key := Key{Drill: d.Name, Engines: engines}
-			if applies := engines && !d.Embedded || !engines && !d.Engines; applies && p.set.Find(key) == nil {
-				gaps = append(gaps, key.label())
-			}
+// maxNamedGaps is the most drills without a run that the summary names for one kind of stores.
+const maxNamedGaps = 8
+
+// missingDrills names the drills that have not run on one kind of stores, or counts them if there are many.
+func (p *page) missingDrills(engines bool) (names []string) {
+	for _, d := range drill.Drills() {
+		key := Key{Drill: d.Name, Engines: engines}
+		applies := engines && !d.Embedded || !engines && !d.Engines
+		if applies && p.set.Find(key) == nil {
+			names = append(names, key.label())
 		}
 	}
+	if len(names) > maxNamedGaps {
+		return []string{fmt.Sprintf("%d drills on %s", len(names), storesName(engines))}
+	}
+	return names
+}
+
+// gaps says what has not been measured.
+func (p *page) gaps() {
+	gaps := append(p.missingDrills(false), p.missingDrills(true)...)
 	for _, g := range []struct {
 		name string
 		is   func(Run) bool

@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/xml"
 	"errors"
+	"fmt"
 	"os"
 	"path/filepath"
 	"strings"
@@ -78,6 +79,21 @@ func TestWritePage_ShowsResultsAndTheMeasuredVersion(t *testing.T) {
 	if err := xml.Unmarshal([]byte(plot), &svg); err != nil || len(svg.Points) != 2 || svg.Points[0].X >= svg.Points[1].X {
 		t.Errorf("want two points with the longer pause on the right: %v:\n%s", err, plot)
 	}
+}
+
+func TestWritePage_NamesAFewMissingDrillsAndCountsMany(t *testing.T) {
+	var runs []results.Run
+	onEngines := 0
+	for _, d := range drill.Drills() {
+		if !d.Engines && d.Name != "edge-kill" {
+			runs = append(runs, run(results.Key{Drill: d.Name}, time.Second))
+		}
+		if !d.Embedded {
+			onEngines++
+		}
+	}
+	page, _ := render(t, runs...)
+	expect(t, page, true, fmt.Sprintf("Not measured yet: `edge-kill`; %d drills on engines;", onEngines))
 }
 
 func TestWritePage_CountsFailuresAndGivesTheirReasons(t *testing.T) {
