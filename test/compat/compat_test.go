@@ -15,8 +15,8 @@ import (
 	"testing"
 )
 
-// baselineCommit is release 0.2.0.
-const baselineCommit = "0f7c5648"
+// baselineCommit is release 0.3.0.
+const baselineCommit = "6cb8c0a1"
 
 const (
 	root          = "../.."
@@ -33,7 +33,6 @@ type module struct {
 }
 
 func modules() []module {
-	const unread = "0.2.0 added the method, which broke implementations written for 0.1.0; a gateway accepts those of either release"
 	return []module{
 		{name: "parley", dir: ".", policy: policy{
 			versionCounters: []string{
@@ -42,10 +41,6 @@ func modules() []module {
 				"parley/cell/channelnet.Version",
 				"parley/controlplane/state.SnapshotVersion",
 				"parley/controlplane/state.Version",
-			},
-			exceptions: map[string]string{
-				"parley/cell/gateway.Unread.Advance: removed":   unread,
-				"parley/cell/gateway.Unread.CheckMark: removed": unread,
 			},
 		}},
 		{name: "terraform", dir: "terraform"},
