@@ -171,9 +171,10 @@ func (p *page) summary() {
 	p.gaps()
 }
 
-// verdicts counts the verdicts of the drills on one kind of stores.
+// verdicts counts the verdicts of the drills on one kind of stores, and names the drills that failed.
 func (p *page) verdicts(engines bool) {
-	var total, pauses, isolation int
+	var total int
+	var failed []string
 	counts := map[report.Verdict]int{}
 	for _, r := range p.set.counted() {
 		if r.Engines != engines || r.Drill == drill.ConsistencyCheck {
@@ -181,20 +182,15 @@ func (p *page) verdicts(engines bool) {
 		}
 		total++
 		counts[r.verdict()]++
-		switch {
-		case r.verdict() != report.Failed:
-		case r.violated(isolationCheck):
-			isolation++
-		case r.violated(pauseCheck):
-			pauses++
+		if r.verdict() == report.Failed {
+			failed = append(failed, Key{Drill: r.Drill, Length: r.Length}.label())
 		}
 	}
 	if total == 0 {
 		return
 	}
-	if failed := counts[report.Failed]; failed > 0 {
-		fmt.Fprintf(p, "- **On %s, %d of %d drills failed:** %d failed the cell isolation check, and another %d exceeded their pause budget.",
-			storesName(engines), failed, total, isolation, pauses)
+	if len(failed) > 0 {
+		fmt.Fprintf(p, "- **On %s, %d of %d drills failed:** %s.", storesName(engines), len(failed), total, strings.Join(failed, ", "))
 	} else {
 		fmt.Fprintf(p, "- On %s, %d of %d drills passed.", storesName(engines), counts[report.Passed], total)
 	}

@@ -102,7 +102,7 @@ func TestWritePage_CountsFailuresAndGivesTheirReasons(t *testing.T) {
 	isolation := check.Result{Name: "walls", Verdict: check.Violated, Late: true}
 	page, _ := render(t, run(key("wan"), time.Second), run(key("move"), 4*time.Second, pause), run(key("drain"), 4*time.Second, isolation, pause),
 		results.NewRun(key("removal"), drill.Result{Err: errors.New("a | b\nc")}), results.NewRun(key(drill.ConsistencyCheck), drill.Result{}))
-	expect(t, page, true, "On engines, 2 of 4 drills failed:** 1 failed the cell isolation check, and another 1 exceeded", "Inconclusive or aborted: 1.",
+	expect(t, page, true, "On engines, 2 of 4 drills failed:** `move`, `drain`.", "Inconclusive or aborted: 1.",
 		"| wan | 0.50 / 1.00 | passed |", "| move | 2.00 / 4.00 | **failed**: pause over 2s |",
 		"| drain | 2.00 / 4.00 | **failed**: control group latency; pause over 2s |", `| removal | **no result** | **inconclusive**: a \| b; c |`)
 }

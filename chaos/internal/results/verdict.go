@@ -41,11 +41,6 @@ func (r *Run) failedChecks() []report.Guarantee {
 	return slices.DeleteFunc(slices.Clone(r.Report.Guarantees), func(g report.Guarantee) bool { return g.Verdict == check.OK })
 }
 
-// violated reports whether the run violated the named check.
-func (r *Run) violated(name string) bool {
-	return slices.ContainsFunc(r.failedChecks(), func(g report.Guarantee) bool { return g.Name == name && g.Verdict == check.Violated })
-}
-
 // verdictCell returns the verdict and every reason for it as the content of a table cell.
 func (r *Run) verdictCell() string {
 	if r.OK {
