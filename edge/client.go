@@ -297,6 +297,9 @@ func (s *session) handleResponse(a *attachment, f frame.Answer, batch *frameBatc
 	if r == nil {
 		return moved
 	}
+	if r.isPost() {
+		s.owner.metrics.waits.record(s.credential.workspace, r.before+time.Since(r.submitted))
+	}
 	b := f.Body
 	if b.Kind != "" {
 		err := &problem.Error{Kind: b.Kind, Msg: b.Detail, Field: b.Field, RetryAfter: time.Duration(b.RetryMS) * time.Millisecond} //nolint:gosec // the delay is only a hint, so overflow is harmless

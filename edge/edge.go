@@ -41,6 +41,7 @@ import (
 	"parley/internal/auth/token"
 	"parley/internal/cache"
 	"parley/internal/problem"
+	"parley/internal/server/observe"
 	"parley/internal/server/tracing"
 	"parley/internal/sleep"
 	"parley/internal/topology"
@@ -71,6 +72,7 @@ type Deps struct {
 	Tracer   *tracing.Tracer       // nil disables tracing
 	Importer Importer              // nil disables imports from the admin pages
 	Load     *admission.Monitor    // nil never slows file transfers
+	Process  *observe.Process      // nil disables the probes of gateways, and with them evacuation
 }
 
 // Edge is an edge server. Create it with New and call Run once. For a graceful shutdown, call Drain
@@ -85,6 +87,7 @@ type Edge struct {
 	cells             *cellClient // HTTP/3 to gateways
 	peers             *pool       // links to gateways
 	sockets           *sockets
+	observer          *observer // nil without Deps.Process
 	transfers         *transfers
 	inFlight          inFlight
 	rates             *requestRates
@@ -140,6 +143,9 @@ func New(cfg Config, deps Deps) (*Edge, error) {
 	e.rates, e.sockets.load = e.sockets.rates, deps.Load
 	e.tracer, e.sockets.tracer = deps.Tracer, deps.Tracer
 	e.slack = e.newSlackAdapter(deps.Metrics)
+	if deps.Process != nil {
+		e.observer = newObserver(e, deps.Process)
+	}
 	return e, nil
 }
 
@@ -175,6 +181,9 @@ func (e *Edge) Run(ctx context.Context, ready func()) error {
 	e.wg.Go(func() { e.cells.restoreDirectPaths(workCtx, e.cfg.DirectEvery) })
 	e.wg.Go(func() { e.sockets.run(workCtx) })
 	e.wg.Go(func() { e.peers.run(workCtx) })
+	if e.observer != nil {
+		e.wg.Go(func() { e.observer.run(workCtx) })
+	}
 	srv := e.newServer(workCtx)
 	failed := make(chan error, 1)
 	e.wg.Go(func() {

@@ -163,7 +163,7 @@ func (e *Edge) Ready() error {
 	case len(e.routes.keys())+len(e.cfg.ColdKeys) == 0:
 		return problem.New(problem.Unavailable, "no token signing keys have been loaded yet")
 	default:
-		return nil
+		return e.observer.check()
 	}
 }
 
@@ -356,8 +356,12 @@ func (e *Edge) sendAs(w http.ResponseWriter, r *http.Request, c token.Claims, bo
 	}
 	trace := e.startTrace(r, c, header)
 	w.Header().Set(cellapi.HeaderRequestID, id)
+	began := time.Now()
 	res, err := e.cells.send(r.Context(), req)
 	trace.End(spanError(res, err))
+	if isMessagePost(r) {
+		e.metrics.waits.record(c.Workspace, time.Since(began))
+	}
 	return res, err
 }
 

@@ -26,6 +26,7 @@ type metrics struct {
 	refused    *prometheus.CounterVec
 	signIns    *prometheus.CounterVec
 	pauses     *pauseTracker
+	waits      waitTracker
 
 	limited           *prometheus.CounterVec
 	retriesDenied     prometheus.Counter

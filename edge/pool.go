@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"parley/internal/auth/pki"
+	"parley/internal/server/observe"
 	"parley/internal/sleep"
 	"parley/internal/topology"
 	"parley/internal/transport/link"
@@ -30,7 +31,9 @@ type pool struct {
 	inFlight atomic.Int64
 	flushers *flushers
 	paths    paths
-	wg       sync.WaitGroup
+	// evacuated is updated by the observer.
+	evacuated observe.Evacuated
+	wg        sync.WaitGroup
 
 	mu         sync.Mutex
 	ctx        context.Context //nolint:containedctx // peers run under it; nil before start and after stop
@@ -191,7 +194,33 @@ func (p *pool) findPeer(g regions.Gateway) *peer {
 
 func (p *pool) shouldAvoid(g regions.Gateway, now time.Time) bool {
 	q := p.findPeer(g)
-	return q != nil && q.shouldAvoid(g, now)
+	return q != nil && q.shouldAvoid(g, now) || p.evacuated.HasGateway(g.Cell, g.ID)
+}
+
+// links returns the established links.
+func (p *pool) links() (links []*gatewayLink) {
+	p.mu.Lock()
+	peers := slices.Collect(maps.Values(p.peers))
+	p.mu.Unlock()
+	for _, q := range peers {
+		if w := q.currentLink(); w != nil {
+			links = append(links, w)
+		}
+	}
+	return links
+}
+
+// leaveEvacuated moves some sessions from each evacuated gateway to the other gateways of its cell.
+func (p *pool) leaveEvacuated() {
+	const batch = 500
+	now := time.Now()
+	usable := func(g regions.Gateway) bool { return !g.Draining && !p.shouldAvoid(g, now) }
+	for _, w := range p.links() {
+		if g := w.gateway; p.evacuated.HasGateway(g.Cell, g.ID) && slices.ContainsFunc(p.routes.gateways(g.Cell), usable) {
+			as := w.all()
+			p.reattach(as[:min(len(as), batch)], true)
+		}
+	}
 }
 
 // hasServingGateway reports whether the cell of g has another gateway that is not draining.

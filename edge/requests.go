@@ -35,6 +35,7 @@ type pendingRequest struct {
 	bytes     int
 	submitted time.Time     // when its timeout began
 	restarted bool          // submitted is when a gateway accepted the session
+	before    time.Duration // how long it had waited by then
 	trace     *tracing.Span // nil if not traced
 
 	req   uint64
@@ -74,7 +75,7 @@ func (q *requestQueue) connect(a *attachment, now time.Time) {
 	q.target = a
 	for _, r := range q.pending {
 		if !r.restarted { // a failover must not use up the time that the new gateway has to respond
-			r.submitted, r.restarted = now, true
+			r.submitted, r.restarted, r.before = now, true, now.Sub(r.submitted)
 		}
 		r.sendTo(a)
 	}

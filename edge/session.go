@@ -107,6 +107,7 @@ func (s *session) enforceDeadlines(now time.Time) {
 	}
 	if max(gatewayWait, responseWait) >= minPause && !closed {
 		s.owner.metrics.pauses.observeSocket(s.credential.workspace, gatewayWait, responseWait, now)
+		s.owner.metrics.waits.record(s.credential.workspace, max(gatewayWait, responseWait))
 	}
 	switch {
 	case deadlines.abort.passed(now):

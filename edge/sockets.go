@@ -193,6 +193,16 @@ func (k *sockets) shed(ctx context.Context) {
 	}
 }
 
+// sendAway asks all clients to move to another edge, at the pace of shed, and returns their number. It closes no socket.
+func (k *sockets) sendAway() int {
+	all := k.list()
+	spread := min(time.Duration(max(len(all)-shedRemainder, 1))*time.Second/shedPerSecond, maxShedTime)
+	for _, s := range all {
+		s.socket.send(chat.GoawayEvent{Type: chat.TypeGoaway, Reason: "draining", AfterMS: rand.N(spread).Milliseconds()})
+	}
+	return len(all)
+}
+
 // goawayGrace is the extra time that a client has after its goaway deadline before the edge closes
 // its socket.
 const goawayGrace = time.Second

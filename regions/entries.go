@@ -39,6 +39,8 @@ type Edge struct {
 	MachineURL string `json:"machine_url,omitempty"`
 	// RelayAddr is the TCP address at which the edge relays for other edges; empty if it does not.
 	RelayAddr string `json:"relay_addr,omitempty"`
+	// Probes means that the edge reports to the gateways, which release 0.3.0 does not; see cellapi.PathProbe.
+	Probes bool `json:"probes,omitempty"`
 }
 
 // Cell is a cell's record as published by the control plane.

@@ -41,6 +41,7 @@ import (
 	"parley/internal/failpoint"
 	"parley/internal/server/admin"
 	"parley/internal/server/lifecycle"
+	"parley/internal/server/observe"
 	"parley/internal/server/tracing"
 	"parley/internal/topology"
 	"parley/internal/transport/h3"
@@ -89,6 +90,8 @@ type Cell struct {
 	Joined bool `yaml:"-"`
 	// OnStart, if set, receives the component that knows whether the cell can write.
 	OnStart func(*standby.Manager) `yaml:"-"`
+	// OnEvacuation, if set, is told repeatedly whether the process is evacuated.
+	OnEvacuation func(evacuated bool) `yaml:"-"`
 
 	cluster string                               // result of readCluster; a running process uses clusterID
 	damaged func(store string) func(what string) // see cell.onDamage
@@ -178,7 +181,9 @@ type cell struct {
 	lastFound regions.StoreID // latest result of readStoreID; used only by the store check
 	unpaired  bool            // the directory has channels whose messages are not in this message log
 
-	damage damageReport
+	damage    damageReport
+	evacuated observe.Evacuated
+	probeLog  func(context.Context) error // writes to the message log; nil without gateways
 
 	failedEngines sync.Map // error message of each database that failed its last health check, by name
 	monitors      lossMonitors
@@ -497,7 +502,7 @@ func (w *cell) wireServices() error {
 	w.wireScheduler(&deps)
 	w.wireErasure(&deps, marks)
 	w.add(lifecycle.Part{Name: "streams", Run: deps.Streams.Run})
-	w.handler = withControlRoute(api.Handler(deps), cellapi.PathReachability, w.checkReachability)
+	w.handler = w.wireProbes(withControlRoute(api.Handler(deps), cellapi.PathReachability, w.checkReachability))
 	w.wireUpgrade()
 	w.wireIndexRepair()
 	return w.wirePurger()

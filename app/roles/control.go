@@ -168,7 +168,7 @@ func RunControl(ctx context.Context, ready func(), c Control, log *slog.Logger) 
 	}
 	var n *node.Node
 	n, err = node.New(cfg, node.Deps{
-		Identity: identity, Now: time.Now, Log: log, Metrics: metrics, Tracer: tracer, Net: c.Net,
+		Identity: identity, Now: time.Now, Log: log, Metrics: metrics, Tracer: tracer, Net: c.Net, Process: &processLoad().observed,
 		Console: web.Handler(web.Console(), web.Reaching(func() []string { return c.origins(n) })),
 	})
 	if err != nil {
@@ -177,6 +177,7 @@ func RunControl(ctx context.Context, ready func(), c Control, log *slog.Logger) 
 	return c.serve(ctx, ready, &admin.Server{Metrics: metrics, Check: n.Ready}, log, []lifecycle.Part{
 		certReloader(certs, log),
 		{Name: "traces", Run: tracer.Run},
+		processLoad().part(),
 		{Name: "control plane", Run: func(ctx context.Context, ready func()) error { return controlplane.Run(ctx, n, ready) }},
 	})
 }

@@ -166,7 +166,8 @@ func RunEdge(ctx context.Context, ready func(), c Edge, log *slog.Logger) error 
 		c.OnStart(e)
 	}
 	register := untilDone(func(ctx context.Context) (func(), error) {
-		g, err := registry.RegisterEdge(ctx, regions.Edge{ID: c.ID, Region: c.Region, URL: c.URL, MachineURL: c.MachineURL, RelayAddr: c.RelayAddr})
+		self := regions.Edge{ID: c.ID, Region: c.Region, URL: c.URL, MachineURL: c.MachineURL, RelayAddr: c.RelayAddr, Probes: true}
+		g, err := registry.RegisterEdge(ctx, self)
 		if err != nil {
 			return nil, err
 		}
@@ -232,7 +233,10 @@ func (c Edge) wire(
 	registry.RegisterMetrics(metrics)
 	c.registerHostMetrics(metrics, certs)
 	imports := importjob.New(&http.Transport{Proxy: proxy.ForRequest, ForceAttemptHTTP2: true, IdleConnTimeout: time.Minute}, log.With("edge", string(c.ID)))
-	e, err := edge.New(cfg, edge.Deps{Routes: registry, Identity: identity, Metrics: metrics, Log: log, Tracer: tracer, Importer: imports, Load: processLoad().monitor})
+	e, err := edge.New(cfg, edge.Deps{
+		Routes: registry, Identity: identity, Metrics: metrics, Log: log, Tracer: tracer, Importer: imports,
+		Load: processLoad().monitor, Process: &processLoad().observed,
+	})
 	return e, registry, metrics, certs, err
 }
 

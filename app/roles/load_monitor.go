@@ -5,9 +5,12 @@ import (
 	"sync"
 	"time"
 
+	"golang.org/x/sys/unix"
+
 	"parley/cell/job/pace"
 	"parley/internal/admission"
 	"parley/internal/server/lifecycle"
+	"parley/internal/server/observe"
 	"parley/internal/sleep"
 )
 
@@ -19,9 +22,10 @@ var processLoad = sync.OnceValue(func() *loadSampler { //nolint:gochecknoglobals
 
 // loadSampler measures the process's scheduling delay once for all of its roles.
 type loadSampler struct {
-	pacer   *pace.Pacer
-	monitor *admission.Monitor
-	turn    chan struct{} // held by the role that samples
+	pacer    *pace.Pacer
+	monitor  *admission.Monitor
+	turn     chan struct{} // held by the role that samples
+	observed observe.Process
 
 	mu    sync.Mutex
 	delay time.Duration
@@ -44,8 +48,9 @@ func (l *loadSampler) part() lifecycle.Part {
 		defer sensor.Close()
 		var boost processorBoost
 		defer boost.end()
-		for ctx.Err() == nil {
+		for last := readProcessUsage(); ctx.Err() == nil; {
 			delay := sensor.Sample(ctx, admission.SampleInterval)
+			last = l.observe(last, delay)
 			l.monitor.RecordDelay(delay, time.Now())
 			boost.update(delay, l.monitor.HasUrgent(), time.Now())
 			l.mu.Lock()
@@ -54,6 +59,31 @@ func (l *loadSampler) part() lifecycle.Part {
 		}
 		return nil
 	}}
+}
+
+// processUsage is what the process has used until a time.
+type processUsage struct {
+	at      time.Time
+	cpu     time.Duration
+	written int64
+}
+
+func readProcessUsage() processUsage {
+	const blockBytes = 512
+	var u unix.Rusage
+	_ = unix.Getrusage(unix.RUSAGE_SELF, &u) // fails only for invalid arguments
+	return processUsage{time.Now(), time.Duration(u.Utime.Nano() + u.Stime.Nano()), u.Oublock * blockBytes}
+}
+
+// observe records the sample that began at last, and returns the start of the next one.
+func (l *loadSampler) observe(last processUsage, delay time.Duration) processUsage {
+	now := readProcessUsage()
+	if took := now.at.Sub(last.at); took >= admission.SampleInterval { // a shorter one was canceled
+		l.observed.Record(now.at, observe.Sample{
+			Took: took, Late: took - admission.SampleInterval, Delay: delay, CPU: now.cpu - last.cpu, Written: now.written - last.written,
+		})
+	}
+	return now
 }
 
 // latest implements admission.Sensor.

@@ -42,10 +42,18 @@ func (w *cell) wireSender() error {
 }
 
 // gatewayAddrs returns the API addresses of a cell's gateways from the registry's cache, which
-// works without etcd and the control plane.
+// works without etcd and the control plane. It omits an evacuated gateway if there are others.
 func (w *cell) gatewayAddrs(id topology.CellID) (addrs []string) {
+	var evacuated []string
 	for _, g := range w.registry.Gateways(id) {
-		addrs = append(addrs, g.APIAddr)
+		if w.evacuated.HasGateway(id, g.ID) {
+			evacuated = append(evacuated, g.APIAddr)
+		} else {
+			addrs = append(addrs, g.APIAddr)
+		}
+	}
+	if len(addrs) == 0 {
+		return evacuated
 	}
 	return addrs
 }
@@ -68,6 +76,7 @@ func (w *cell) wireStandbys(target replica.Target) (*standby.Manager, error) {
 	if !ok {
 		return nil, problem.New(problem.Internal, "the message store %T does not support write probes", w.messages)
 	}
+	w.probeLog = log.ProbeWrite
 	witness := &checkpoint.Witness{}
 	w.add(lifecycle.Part{Name: "partner checkpoints", Run: func(ctx context.Context, ready func()) error {
 		loaded := func() {

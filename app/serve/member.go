@@ -243,6 +243,7 @@ func (m *member) verify(ctx context.Context, local *machinev1.DescribeResponse) 
 		return err
 	}
 	m.applyRevocations(local)
+	m.cutOff.Store(local.GetHasLeader() && slices.Contains(local.GetCutOff(), m.id.Name))
 	peers := m.current().Peers
 	if len(peers) == 0 || !m.started.Load() || m.isAgent() {
 		return nil

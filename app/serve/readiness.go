@@ -7,8 +7,10 @@ import (
 	"time"
 
 	"parley/cell/copies/standby"
+	"parley/internal/auth/machinerole"
 	"parley/internal/problem"
 	"parley/internal/sleep"
+	"parley/internal/transport/pathmtu"
 )
 
 // readinessInterval is how often a machine checks whether a load balancer should send it users.
@@ -44,6 +46,10 @@ func (s *server) whyUnfit(ctx context.Context) error {
 	defer cancel()
 	cell := s.runningCell.Load()
 	switch {
+	case s.cutOff.Load():
+		return problem.New(problem.Unavailable, "this machine exchanges nothing with the others over UDP; %s", pathmtu.Advice)
+	case s.cellEvacuated.Load() && !s.runs(machinerole.Edge): // an edge is told separately, because the last one must stay
+		return problem.New(problem.Unavailable, "this machine is evacuated, because it is slow or has been recently; see: parley status")
 	case s.isAgent() && (cell == nil || s.replica != nil): // it serves without the control plane, and has no data
 		return nil
 	case s.isAgent():

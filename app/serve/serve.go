@@ -88,7 +88,9 @@ type server struct {
 	revocationsVersion atomic.Pointer[string]             // of the list that was last applied
 	expected           atomic.Pointer[expectation]
 	unfit              atomic.Pointer[error] // the result of whyUnfit
-	reloaded           atomic.Bool           // a reload signal has arrived since the last check of the settings
+	cellEvacuated      atomic.Bool
+	cutOff             atomic.Bool // the leader finds that no other machine reaches this one over UDP
+	reloaded           atomic.Bool // a reload signal has arrived since the last check of the settings
 }
 
 // Run runs the installation until ctx is done. It calls ready once users can connect.
@@ -282,7 +284,7 @@ func (s *server) runControl(ctx context.Context, ready func()) error {
 
 func (s *server) runCell(ctx context.Context, ready func(), c roles.Cell) error {
 	c.Monitor, c.Net.Offer, c.OnStart = &s.monitor, &s.inProcess, s.runningCell.Store
-	c.Identity = s.certs.bundles[s.id.Name]
+	c.Identity, c.OnEvacuation = s.certs.bundles[s.id.Name], s.cellEvacuated.Store
 	c.Recorded = func() cellapi.Checkpoint { return *cmp.Or(s.recorded.Load(), &cellapi.Checkpoint{}) }
 	return roles.RunCell(ctx, ready, c, s.log)
 }

@@ -25,13 +25,16 @@ func requiredScopes() map[string]state.Scope {
 			"ListMigrations", "GetMigration", "ListOperatorTokens", "ListSigningKeys", "ListPeers", "ListAudit", "Watch",
 			"ListConvoys", "ListSightings", "ListTrends", "CreateConsoleLink",
 			"GetHealth", "GetCellContents", "GetCellUsage", "ListEtcdMembers", "GetBackupStatus", "ListNodes", "GetNode", "ListJoinTokens",
-			"ListCopies", "GetScrubStatus",
+			"ListCopies", "GetScrubStatus", "ListEvents",
 		},
 		state.ScopePlace: {
 			"CreateRegion", "UpdateRegion", "DeleteRegion", "CreateCell", "UpdateCell", "SetCellState", "DeleteCell",
 			"CreateWorkspace", "UpdateWorkspace", "DeleteWorkspace", "AddEtcdMember", "PromoteEtcdMember", "RemoveEtcdMember", "DiscardCopy", "StartScrub",
 		},
-		state.ScopeMove:  {"Failover", "ReplaceStandby", "SetPlacementPolicy", "MoveWorkspace", "CancelMigration", "TuneMigration", "FinalizeMigration", "StartConvoy", "StopConvoy", "Undrain", "RecordDrillEvent"},
+		state.ScopeMove: {
+			"Failover", "ReplaceStandby", "SetPlacementPolicy", "MoveWorkspace", "CancelMigration", "TuneMigration", "FinalizeMigration",
+			"StartConvoy", "StopConvoy", "Undrain", "RecordDrillEvent", "SetEvacuationPause",
+		},
 		state.ScopeIssue: {"IssueToken"},
 		state.ScopeAll: {
 			"CreateOperatorToken", "RevokeOperatorToken", "DropSigningKey", "TransferLeader", "SaveSnapshot", "RestoreSnapshot", "CompareSnapshot",

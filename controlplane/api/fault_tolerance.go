@@ -197,7 +197,7 @@ func (l *layout) losing(name string, lost func(component) bool) *controlv1.Failu
 		add(notPromoted, "the cluster would lose its quorum, so %s would not fail over")
 	}
 	add(stalled, "the cluster would lose its quorum, so writes to %s would wait for the lost standby")
-	if !quorum && len(l.workspaces) == 0 {
+	if !quorum && len(notPromoted)+len(stalled) == 0 {
 		d.Reasons = append(d.Reasons, "the cluster would lose its quorum")
 	}
 	d.CanBeLost = len(d.GetReasons()) == 0

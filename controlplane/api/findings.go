@@ -21,6 +21,9 @@ func (a *Server) addFindings(out *controlv1.GetHealthResponse, loads map[topolog
 		for _, c := range state.Sorted(s.Cells, "", len(s.Cells)) {
 			load := loads[topology.CellID(c.ID)]
 			out.Problems = slices.Concat(out.GetProblems(), lockFindings(s, load), offboardingFindings(s, load), jobFindings(load))
+			for _, w := range lockedIn(s, load) {
+				out.Locked = append(out.Locked, w.ID)
+			}
 			if load.FileStoreRefusal != "" {
 				out.Problems = append(out.Problems, "cell "+c.ID+" cannot store or delete files: "+load.FileStoreRefusal)
 			}
@@ -44,13 +47,20 @@ func (a *Server) addMachineFindings(out *controlv1.GetHealthResponse, survey nod
 	a.addRotationFindings(out, survey)
 }
 
-// lockFindings describes the workspaces of a cell that wait for a review.
-func lockFindings(s *state.State, load regions.Load) (findings []string) {
+// lockedIn returns the workspaces of a cell that wait for a review.
+func lockedIn(s *state.State, load regions.Load) (locked []state.Workspace) {
 	for _, id := range load.Locked {
 		if w := s.Workspaces[string(id)]; w.Cell == string(load.Cell) && w.State == state.WorkspaceActive {
-			findings = append(findings, fmt.Sprintf("workspace %s is locked: it may have lost changes, and its users cannot sign in; "+
-				"run `parley workspace review %[1]s`, and then `parley workspace unlock %[1]s`", w.Slug))
+			locked = append(locked, w)
 		}
+	}
+	return locked
+}
+
+func lockFindings(s *state.State, load regions.Load) (findings []string) {
+	for _, w := range lockedIn(s, load) {
+		findings = append(findings, fmt.Sprintf("workspace %s is locked: it may have lost changes, and its users cannot sign in; "+
+			"run `parley workspace review %[1]s`, and then `parley workspace unlock %[1]s`", w.Slug))
 	}
 	return findings
 }

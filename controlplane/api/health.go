@@ -80,6 +80,7 @@ func (a *Server) GetHealth(ctx context.Context, _ *controlv1.GetHealthRequest) (
 		out.Problems = append(out.Problems, "no edge is registered, so users cannot connect")
 	}
 	a.addStorageHealth(ctx, out, loads)
+	a.addVerdicts(out, machines)
 	a.addMachineHealth(out, machines)
 	a.addProtection(out, regionRows)
 	a.addFindings(out, loads)

@@ -38,7 +38,7 @@ func (a *Server) GetNode(ctx context.Context, r *controlv1.GetNodeRequest) (*con
 }
 
 func (a *Server) describeMachines(survey node.MachineSurvey) (out []*controlv1.Node) {
-	primaries, standbys := map[string]int32{}, map[string]int32{}
+	primaries, standbys, verdicts := map[string]int32{}, map[string]int32{}, a.verdictsOf(survey)
 	a.n.FSM.Read(func(s *state.State) {
 		for id, w := range s.Workspaces {
 			primaries[w.Cell]++
@@ -51,6 +51,7 @@ func (a *Server) describeMachines(survey node.MachineSurvey) (out []*controlv1.N
 			}
 			out = append(out, &controlv1.Node{
 				Roles: roles, Cell: m.Cell, JoinTokenId: m.Group,
+				Verdict: verdicts[m.Name].State, Cause: verdicts[m.Name].Cause, Evacuated: s.Health.IsEvacuated(m.Name),
 				Name: m.Name, Region: m.Region, Address: m.Address, Hostname: m.Hostname, Witness: m.Witness, ControlId: m.Control,
 				Voter: m.Member.Voter, Leader: m.Responds() && m.Status.Leads, Health: m.Health(), Drained: s.Cells[m.Name].State == state.CellCordoned,
 				Build: m.Build, Workspaces: primaries[m.Name], Standbys: standbys[m.Name], SettingsError: m.SettingsError, Version: m.Version, CreatedUs: m.Created,
@@ -69,8 +70,10 @@ func (a *Server) addMachineHealth(out *controlv1.GetHealthResponse, survey node.
 			out.Problems = append(out.Problems, problem.Show(err))
 		}
 	}
-	for _, m := range survey {
+	for i, m := range survey {
+		judged := out.GetNodes()[i]
 		switch health := m.Health(); {
+		case health == node.MachineDown && judged.GetVerdict() == state.Degraded: // it responds too slowly for the survey
 		case health == node.MachineDown && m.Status.Foreign:
 			problems = append(problems, fmt.Sprintf("machine %s at %s runs another cluster, so its data was probably wiped; stop it, run `parley node remove %[1]s`, "+
 				"and let it join with an empty data directory and a new token", m.Name, m.Address))
@@ -83,7 +86,7 @@ func (a *Server) addMachineHealth(out *controlv1.GetHealthResponse, survey node.
 		default:
 			builds = append(builds, m.Build)
 		}
-		if m.NotReady != "" && !m.Stopping && m.StoresError == "" {
+		if m.NotReady != "" && !m.Stopping && m.StoresError == "" && !judged.GetEvacuated() {
 			problems = append(problems, fmt.Sprintf("machine %s at %s is not ready: %s", m.Name, m.Address, m.NotReady))
 		}
 		if m.SettingsError != "" {

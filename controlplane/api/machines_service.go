@@ -111,6 +111,7 @@ func (m machineAPI) Describe(ctx context.Context, r *machinev1.DescribeRequest) 
 	m.n.FSM.Read(func(s *state.State) {
 		describeMembers(out, s, requestHeader(ctx).Get(headerAgent))
 		describeRevocations(out, s, r.GetRevocationsVersion())
+		out.CutOff = cutOffMachines(s)
 		for key, v := range s.Shared {
 			if strings.HasPrefix(key, settingsPrefix) {
 				out.SettingsVersion = max(out.GetSettingsVersion(), v.Version)

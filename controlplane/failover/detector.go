@@ -290,7 +290,7 @@ func (d *Driver) failOverTo(ctx context.Context, standby string, h Health) {
 		if damage == "" && !timedOut && !hasFailed(primary, link, d.cfg.After, time.Now()) {
 			continue
 		}
-		body := state.FailoverBody{From: cell, To: standby, Automatic: true}
+		body := state.FailoverBody{From: cell, To: standby, Automatic: true, Why: describeFailure(cell, standby, primary, link, damage)}
 		var ready, unready []state.Workspace
 		d.world.Read(func(s *state.State) { ready, unready = s.FailoverCandidates(body) })
 		if len(ready) == 0 || !d.propose(ctx, state.Failover, body) {
@@ -301,6 +301,15 @@ func (d *Driver) failOverTo(ctx context.Context, standby string, h Health) {
 			d.cfg.FailedOver(len(ready))
 		}
 	}
+}
+
+// describeFailure returns the evidence for a failover.
+func describeFailure(cell, standby string, primary Health, link cellapi.PartnerLag, damage string) string {
+	why := cell + " has failed: " + cmp.Or(primary.Error, damage)
+	if link.FailingUS > 0 {
+		why += fmt.Sprintf("; heartbeats from %s have failed for %.1f s", standby, float64(link.FailingUS)/1e6)
+	}
+	return why
 }
 
 // worseDamage returns what is damaged in a primary's cell, unless the standby's is damaged too.

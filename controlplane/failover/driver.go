@@ -73,7 +73,9 @@ func (d *Driver) planAll(s *state.State, now time.Time) (due map[lane][]Action, 
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	cells := d.cellViews(s)
-	settled := func(r state.Replication) bool { return Settled(r) && !cells[r.Standby.Cell].Damaged }
+	settled := func(r state.Replication) bool {
+		return Settled(r) && !cells[r.Standby.Cell].Damaged && !cells[r.Standby.Cell].Evacuated
+	}
 	for id := range d.known {
 		if r, ok := s.Replication[id]; !ok || settled(r) || s.Reconciling() {
 			delete(d.known, id)
@@ -125,7 +127,10 @@ func (d *Driver) cellViews(s *state.State) map[string]CellView {
 	out := make(map[string]CellView, len(d.health))
 	for cell, h := range d.health {
 		if !h.At.IsZero() {
-			out[cell] = CellView{Up: h.Up(), Damaged: s.ScrubOf(cell).Damage != "", Repairs: h.Report.Repairs, Compares: h.Report.Compares}
+			out[cell] = CellView{
+				Up: h.Up(), Damaged: s.ScrubOf(cell).Damage != "", Evacuated: s.CellEvacuated(cell),
+				Repairs: h.Report.Repairs, Compares: h.Report.Compares,
+			}
 		}
 	}
 	return out

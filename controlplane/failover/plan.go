@@ -48,10 +48,11 @@ type View struct {
 
 // CellView is what the planner knows about a cell.
 type CellView struct {
-	Up       bool
-	Damaged  bool
-	Repairs  bool // see cellapi.ReplicationReport
-	Compares bool // see cellapi.ReplicationReport
+	Up        bool
+	Damaged   bool
+	Evacuated bool
+	Repairs   bool // see cellapi.ReplicationReport
+	Compares  bool // see cellapi.ReplicationReport
 }
 
 // Class separates the orders to one cell, so that slow ones do not delay urgent ones.
@@ -194,6 +195,10 @@ func (p *planner) attach() {
 	case p.diverged():
 		p.replaceDiverged()
 	case v.Policy.Mode != state.StandbyAuto:
+	case v.Cells[p.b.Cell].Evacuated: // a ready standby stays until the new one is ready, or if no other cell is eligible
+		if p.healthy(v.PrimaryUp && (p.primaryCell().Repairs || !p.b.Ready())) {
+			p.propose(p.attachType(), "", "the standby's cell is evacuated")
+		}
 	case !p.b.Ready():
 		if p.healthy(v.StandbyLost && v.PrimaryUp) {
 			p.propose(p.attachType(), "", "the standby's cell is lost or cut off from the primary")

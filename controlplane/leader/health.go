@@ -19,6 +19,7 @@ const (
 	ConditionHealthy     = "healthy"
 	ConditionDegraded    = "degraded"
 	conditionDamaged     = "damaged"
+	conditionEvacuated   = "evacuated"
 	ConditionLost        = "lost"
 	ConditionUnreachable = "unreachable"
 	ConditionStopped     = "stopped"

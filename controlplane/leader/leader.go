@@ -18,6 +18,7 @@ import (
 	"github.com/oklog/ulid/v2"
 
 	"parley/controlplane/failover"
+	"parley/controlplane/health"
 	"parley/controlplane/node"
 	"parley/controlplane/state"
 	"parley/internal/auth/token"
@@ -32,7 +33,8 @@ import (
 // Leader runs the leader-only tasks, such as rotating keys, publishing routes, and opening and
 // deleting workspaces in their cells.
 type Leader struct {
-	n *node.Node
+	n       *node.Node
+	started time.Time
 
 	recoveryMu sync.Mutex // see ensureAdminToken
 
@@ -52,6 +54,8 @@ type Leader struct {
 	orders        *MoveOrders                  // nil unless this node is the leader
 
 	standbys atomic.Pointer[failover.Driver] // nil unless this node is the leader
+	observed atomic.Pointer[observations]    // likewise
+	verdicts atomic.Pointer[health.Report]   // likewise
 
 	rotationWait    atomic.Pointer[RotationWait] // nil unless a rotation cannot continue
 	rotationChanged chan struct{}                // capacity 1; wakes runRotations
@@ -80,7 +84,7 @@ type regionStatus struct {
 // New returns the leader tasks of a node. It performs no I/O.
 func New(n *node.Node) *Leader {
 	const cachedCells = 1024
-	l := &Leader{n: n, statusChanged: make(chan struct{}), connectivity: cache.New[string, connectivityResult](cachedCells)}
+	l := &Leader{n: n, started: time.Now(), statusChanged: make(chan struct{}), connectivity: cache.New[string, connectivityResult](cachedCells)}
 	l.rotationChanged = make(chan struct{}, 1)
 	l.reset()
 	return l
@@ -149,6 +153,7 @@ func (l *Leader) start(ctx context.Context) (stop func()) {
 		tasks.Go(func() { l.runCommands(ctx) })
 		tasks.Go(func() { l.runMoves(ctx) })
 		tasks.Go(func() { l.runStandbys(ctx) })
+		tasks.Go(func() { l.runVerdicts(ctx) })
 		tasks.Go(func() { l.runReconciliation(ctx) })
 		tasks.Go(func() { l.runStoreChecks(ctx) })
 		tasks.Go(func() { l.runCheckpoints(ctx) })

@@ -59,6 +59,9 @@ func (l *Leader) trackFailures(ctx context.Context, survey node.MachineSurvey, d
 			l.n.Log.Info("a machine responds again", "machine", m.Name)
 		}
 	}
+	if o := l.observed.Load(); o != nil && ctx.Err() == nil {
+		o.recordSurvey(survey)
+	}
 	l.n.Metrics.SetMachines(survey)
 }
 

@@ -14,7 +14,7 @@ import (
 
 // Collectors returns the metrics that only the leader exports.
 func (l *Leader) Collectors() []prometheus.Collector {
-	return []prometheus.Collector{newLeaderCollector(l), newStandbyCollector(l)}
+	return []prometheus.Collector{newLeaderCollector(l), newStandbyCollector(l), newVerdictCollector(l)}
 }
 
 // leaderCollector exports the leader-only metrics: cells that have stopped reporting, move

@@ -90,6 +90,8 @@ func (l *Leader) PlacementState(cellLoad func(regions.Load) placement.Load) (in 
 				c.State = conditionDamaged
 			case s.CellStopping(c.ID):
 				c.State = node.MachineStopping
+			case c.State == state.CellActive && s.CellEvacuated(c.ID):
+				c.State = conditionEvacuated
 			}
 			p := PlacementCell(c)
 			load, reported := loads[p.ID]

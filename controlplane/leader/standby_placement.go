@@ -31,6 +31,9 @@ func (l *Leader) chooseStandbys(ids, avoid []string) (cells map[string]string, r
 	}
 	for _, r := range requests {
 		d := placement.DecideStandby(in, r)
+		if d.Cell == "" && r.Standby == "" { // a slow standby is better than none
+			d = placement.DecideStandby(includingEvacuated(in), r)
+		}
 		if d.Cell == "" {
 			refused[string(r.Workspace)] = NoStandbyCellError(slugs[r.Workspace], d)
 			continue
@@ -41,6 +44,17 @@ func (l *Leader) chooseStandbys(ids, avoid []string) (cells map[string]string, r
 		}
 	}
 	return cells, refused
+}
+
+// includingEvacuated returns a copy of in whose evacuated cells accept workspaces.
+func includingEvacuated(in placement.State) placement.State {
+	in.Cells = slices.Clone(in.Cells)
+	for i := range in.Cells {
+		if in.Cells[i].State == conditionEvacuated {
+			in.Cells[i].State = placement.Active
+		}
+	}
+	return in
 }
 
 // DecideStandby runs placement for the standby that r's policy asks for.

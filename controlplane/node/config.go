@@ -15,6 +15,7 @@ import (
 
 	"parley/internal/auth/pki"
 	"parley/internal/problem"
+	"parley/internal/server/observe"
 	"parley/internal/server/storesfile"
 	"parley/internal/server/tracing"
 	"parley/internal/transport/network"
@@ -122,6 +123,7 @@ type Deps struct {
 	Free     func(dir string) (uint64, error) // returns the free disk space in bytes; default disk.Free
 	Console  http.Handler                     // serves the web console; nil disables it
 	Tracer   *tracing.Tracer                  // traces moves; nil disables tracing
+	Process  *observe.Process                 // explains the leader's own slowness; may be nil
 }
 
 const (

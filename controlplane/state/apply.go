@@ -34,7 +34,7 @@ func appliers() map[Type]applier {
 		BeginMove: withBody(beginMove), AheadMove: withBody(beginMove), AdvanceMove: withBody(advanceMove), DropMove: withBody(dropMove), TuneMove: withBody(tuneMove),
 		SetPolicy: withBody(setPolicy), HaltPolicy: withBody(haltPolicy),
 		CreateToken: withBody(createToken), LimitToken: withBody(createToken), TokensUsed: withBody(tokensUsed), RevokeToken: withBody(revokeToken), AddKey: withBody(addKey), DropKey: withBody(dropKey),
-		Note: withBody(note), RetireKeys: withBody(retireKeys),
+		Note: withBody(note), RetireKeys: withBody(retireKeys), PauseEvacuation: withBody(pauseEvacuation),
 	}
 	maps.Copy(all, restoreAppliers())
 	maps.Copy(all, storeAppliers())
@@ -402,6 +402,9 @@ func note(s *State, index uint64, at int64, b NoteBody) (string, error) {
 	s.recordRevocations(b.Revoked, at)
 	if b.Integrity != nil {
 		s.recordIntegrity(*b.Integrity, index, at)
+	}
+	if b.Health != nil {
+		s.recordHealth(*b.Health, index, at)
 	}
 	if b.Cluster != nil {
 		s.setCluster(*b.Cluster)

@@ -156,6 +156,8 @@ type (
 		Integrity *IntegrityBody `json:"integrity,omitempty"`
 		// Issued, if set, records a token that a signing key has signed.
 		Issued *IssuedBody `json:"issued,omitempty"`
+		// Health, if set, records verdicts and evacuations.
+		Health *HealthBody `json:"health,omitempty"`
 		// Revoked records revocations of operator tokens that the state does not have.
 		Revoked token.Revocations `json:"revoked,omitempty"`
 	}

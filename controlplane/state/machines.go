@@ -432,10 +432,11 @@ func (s *State) dropMachine(m Machine, at int64) {
 }
 
 // keepMachines gives s, a snapshot, the machines of the running cluster, with their cells, operator
-// tokens and shared values. A restore must not cut off a machine or readmit a removed one.
+// tokens, health and shared values. A restore must not cut off a machine or readmit a removed one.
 func (s *State) keepMachines(now *State, at int64) {
 	s.dropSecretShared()
 	maps.Copy(s.Shared, now.Shared)
+	s.Health = now.Health
 	if len(now.Machines) == 0 {
 		return
 	}

@@ -250,6 +250,9 @@ func (s *State) CanAttach(w Workspace) bool {
 	return w.State == WorkspaceActive && (!moved || m.Over()) && s.checkNotRestoring(w.ID) == nil
 }
 
+// IsRestoring reports whether a workspace is being restored from a backup.
+func (s *State) IsRestoring(id string) bool { return s.checkNotRestoring(id) != nil }
+
 // ChangedAt returns the workspaces whose record or assignment the entry at a Raft index changed,
 // sorted by ID.
 func (s *State) ChangedAt(index uint64) []string {

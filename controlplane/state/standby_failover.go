@@ -3,6 +3,7 @@ package state
 import (
 	"cmp"
 	"fmt"
+	"maps"
 	"slices"
 
 	"parley/internal/failpoint"
@@ -20,6 +21,7 @@ type (
 		To         string   `json:"to"`                   // the standby cell
 		Workspaces []string `json:"workspaces,omitempty"` // empty = all of this pair of cells
 		Automatic  bool     `json:"automatic,omitempty"`
+		Why        string   `json:"why,omitempty"` // the evidence for its event
 	}
 	// ForceFailoverBody is the body of ForceFailover.
 	ForceFailoverBody struct {
@@ -70,6 +72,7 @@ func failover(s *State, index uint64, at int64, b FailoverBody) (string, error) 
 	if b.Automatic {
 		kind = "automatic"
 	}
+	s.recordFailover(b.From, b.To, ready, cmp.Or(b.Why, "it was "+kind), index, at)
 	return fmt.Sprintf("%s to %s, %s: promoted %s; %d not ready", b.From, b.To, kind, formatNames("workspace", slugsOf(ready)), len(unready)), nil
 }
 
@@ -79,6 +82,7 @@ func forceFailover(s *State, index uint64, at int64, b ForceFailoverBody) (strin
 		return "", err
 	}
 	slugs, lossy := make([]string, len(b.Workspaces)), 0
+	promoted := map[[2]string][]Workspace{} // by the old and the new primary
 	for i, f := range b.Workspaces {
 		w, standby := s.Workspaces[f.ID], s.Replication[f.ID].Standby
 		p := Promotion{Cell: standby.Cell, Generation: standby.Generation}
@@ -88,6 +92,10 @@ func forceFailover(s *State, index uint64, at int64, b ForceFailoverBody) (strin
 		}
 		s.promote(w, p, index, at)
 		slugs[i] = w.Slug
+		promoted[[2]string{w.Cell, p.Cell}] = append(promoted[[2]string{w.Cell, p.Cell}], w)
+	}
+	for _, cells := range slices.SortedFunc(maps.Keys(promoted), func(a, b [2]string) int { return slices.Compare(a[:], b[:]) }) {
+		s.recordFailover(cells[0], cells[1], promoted[cells], b.Actor+" forced it", index, at)
 	}
 	return fmt.Sprintf("promoted %s; %d may have lost changes", formatNames("workspace", slugs), lossy), nil
 }
@@ -119,6 +127,7 @@ func forceCopy(s *State, index uint64, at int64, b ForceCopyBody) (string, error
 		return "", err
 	}
 	r := s.Replication[w.ID]
+	s.recordFailover(w.Cell, b.Cell, []Workspace{w}, b.Actor+" forced it, to a former copy", index, at)
 	r.retainAll(loss)
 	s.putReplication(w.ID, r, at)
 	return fmt.Sprintf("promoted the former copy of %s in %s, which may have lost changes", w.Slug, b.Cell), nil

@@ -201,6 +201,8 @@ type State struct {
 	Scrubs        map[string]Scrub              `json:"scrubs,omitempty"`        // by cell
 	Verifications map[string]Verifications      `json:"verifications,omitempty"` // by workspace ID
 
+	Health Health `json:"health,omitzero"`
+
 	// Secondary indexes, built by buildIndexes and maintained by the appliers.
 	slugs          map[string]string   // slug → workspace id
 	hashes         map[string]string   // hash → token id
@@ -307,7 +309,7 @@ func (s *State) Clone() *State {
 		Restore: s.Restore, Cluster: s.Cluster, Retired: s.Retired,
 		Replication: maps.Clone(s.Replication), Restores: maps.Clone(s.Restores), activeMoves: maps.Clone(s.activeMoves),
 		Machines: maps.Clone(s.Machines), RemovedMachines: s.RemovedMachines, JoinTokens: maps.Clone(s.JoinTokens), Shared: maps.Clone(s.Shared),
-		RemovedEdges: s.RemovedEdges, RevokedTokens: s.RevokedTokens, RevokedAt: s.RevokedAt,
+		RemovedEdges: s.RemovedEdges, RevokedTokens: s.RevokedTokens, RevokedAt: s.RevokedAt, Health: s.Health,
 		Checkpoints: maps.Clone(s.Checkpoints), Scrubs: maps.Clone(s.Scrubs), Verifications: maps.Clone(s.Verifications),
 	}
 }

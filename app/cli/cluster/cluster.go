@@ -7,6 +7,7 @@ import "github.com/spf13/cobra"
 func Commands() []*cobra.Command {
 	return []*cobra.Command{
 		nodeCommand(), regionCommand(), migrationCommand(), rebalanceCommand(), policyCommand(), storeCommand(), scrubCommand(),
-		raftCommand(), tokenCommand(), keyCommand(), auditCommand(), consoleCommand(), statusCommand(),
+		raftCommand(), tokenCommand(), keyCommand(), auditCommand(), eventsCommand(), evacuationCommand(), consoleCommand(),
+		statusCommand(),
 	}
 }

@@ -80,6 +80,12 @@ func nodeTable(nodes []*controlv1.Node, tolerance *controlv1.FaultTolerance) cmd
 		case jobs != "" && jobs != string(machinerole.All):
 			role += ", " + jobs
 		}
+		if n.GetCause() != "" {
+			health = n.GetVerdict() + " (" + n.GetCause() + ")"
+		}
+		if n.GetEvacuated() {
+			health += ", evacuated"
+		}
 		if n.GetDrained() {
 			health += ", drained"
 		}

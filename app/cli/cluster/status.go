@@ -18,7 +18,7 @@ import (
 
 const cellHealthHelp = "Health values of cells:\n\n" +
 	"  healthy      serves all its workspaces\n" +
-	"  degraded     running, but a workspace or a process has a problem\n" +
+	"  degraded     running, but it is slow, or a workspace or a process has a problem\n" +
 	"  lost         running without its data\n" +
 	"  unreachable  not registered and not responding\n" +
 	"  stopped      cordoned, empty and not running; needs no attention"
@@ -30,9 +30,10 @@ func statusCommand() *cobra.Command {
 			"control nodes, the cells, the edges and each region's etcd, and list the workspaces that no cell\n" +
 			"serves. Exits with code 1 and a summary if anything is unhealthy, and with 5 if no control node\n" +
 			"responds. Without a leader, it shows only the machines and the control nodes.\n\n" +
-			"It also fails if a standby stays unready without progress, backups have stopped, a workspace is\n" +
-			"locked, or a background job keeps failing. It only warns if backups were never configured, a standby\n" +
-			"is still being seeded, or losing one region would lose the control plane's quorum.\n\n" + healthHelp + "\n\n" + cellHealthHelp,
+			"It also fails if a machine is slow, users keep waiting, a standby stays unready without progress,\n" +
+			"backups have stopped, a workspace is locked, or a background job keeps failing. It only warns if\n" +
+			"packets are being lost, evacuation is paused, backups were never configured, a standby is still being\n" +
+			"seeded, or losing one region would lose the control plane's quorum.\n\n" + healthHelp + "\n\n" + cellHealthHelp,
 		Example: `  # Check the local development cluster
   parley status
 

@@ -2,6 +2,7 @@ package channel
 
 import (
 	"context"
+	"maps"
 	"slices"
 	"time"
 
@@ -145,6 +146,11 @@ func (s *Server) liveServers(ctx context.Context) (alive map[topology.ServerID]b
 		for id := range status {
 			consider(id)
 		}
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if len(candidates) == 0 && s.evacuated && !s.draining { // a slow server is better than none
+		candidates = slices.Sorted(maps.Keys(alive))
 	}
 	return alive, candidates
 }

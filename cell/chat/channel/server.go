@@ -63,6 +63,7 @@ type Server struct {
 	sharedPipeline *commitPipeline // nil if each shard has its own pipeline
 	fences         *msglog.Log
 	draining       bool
+	evacuated      bool
 	freed          map[topology.Shard]topology.Token // handed over to this server by a peer
 }
 
@@ -187,6 +188,16 @@ func (s *Server) Drain(ctx context.Context) error {
 	}
 }
 
+// SetEvacuated makes the server hand its shards over for as long as another server can take them, or ends that.
+func (s *Server) SetEvacuated(evacuated bool) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.evacuated != evacuated {
+		s.evacuated = evacuated
+		s.Wake()
+	}
+}
+
 // Status is a server's response to Ping.
 type Status struct {
 	Draining bool // the server is handing over its shards and accepts no new ones
@@ -202,7 +213,7 @@ func (s *Server) Ping(ctx context.Context) (Status, error) {
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return Status{Draining: s.draining}, nil
+	return Status{Draining: s.draining || s.evacuated}, nil
 }
 
 // Wake asks the server to reconcile shard ownership soon. It does not block.

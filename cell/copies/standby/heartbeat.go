@@ -13,6 +13,7 @@ import (
 
 	"parley/cell/directory"
 	"parley/internal/problem"
+	"parley/internal/server/observe"
 	"parley/internal/sleep"
 	"parley/internal/topology"
 	"parley/internal/transport/link"
@@ -37,6 +38,18 @@ func (m *Manager) Report() cellapi.ReplicationReport {
 		out.Partners = append(out.Partners, m.deps.Sender.batcher(cell).report())
 	}
 	return out
+}
+
+// Paths returns what the heartbeats have observed of the partner cells.
+func (s *Sender) Paths(now time.Time) (paths []cellapi.PathReport) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for cell, b := range s.batchers {
+		if path := b.path.Load(); path != nil {
+			paths = append(paths, path.Report(now, cellapi.GatewayRef{Cell: cell}))
+		}
+	}
+	return paths
 }
 
 // changedRows collects the workspace rows that may have changed.
@@ -186,18 +199,24 @@ func (m *Manager) setPartners(cells map[topology.CellID]*leases) {
 var errUnwritable = errors.New("the write probe failed")
 
 func (m *Manager) sendHeartbeats(ctx context.Context, p *partner) {
-	label := string(p.cell)
+	label, path := string(p.cell), &observe.Path{}
+	p.path.Store(path)
 	defer func() {
 		p.setHealth(time.Time{}, false, "")
+		p.path.CompareAndSwap(path, nil)
 		m.metrics.lag.DeleteLabelValues(label)
 		m.metrics.failing.DeleteLabelValues(label)
 	}()
 	var failingSince time.Time
 	for silent := 0; ; {
 		began := time.Now()
+		path.Begin(began)
 		beat, err := p.heartbeat(ctx)
 		if ctx.Err() != nil {
 			return
+		}
+		if err == nil || heartbeatCause(err) != "" {
+			path.Responded(time.Now(), 0)
 		}
 		if silent++; err == nil || errors.Is(err, errUnwritable) {
 			silent = 0

@@ -15,6 +15,7 @@ import (
 
 	"parley/internal/checkpoint"
 	"parley/internal/problem"
+	"parley/internal/server/observe"
 	"parley/internal/topology"
 )
 
@@ -29,6 +30,8 @@ type partner struct {
 	lease   atomic.Pointer[time.Time]
 	refused atomic.Pointer[map[topology.WorkspaceID]refusedLease]
 	leases  atomic.Pointer[leases]
+	// path times the heartbeats. It is nil without them.
+	path atomic.Pointer[observe.Path]
 
 	mu           sync.Mutex
 	failingSince time.Time // start of the first heartbeat that failed after the last success; zero if none

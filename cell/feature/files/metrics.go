@@ -3,6 +3,7 @@ package files
 import (
 	"context"
 	"errors"
+	"sync/atomic"
 
 	"github.com/prometheus/client_golang/prometheus"
 
@@ -17,6 +18,7 @@ type metrics struct {
 	erased      prometheus.Counter
 	orphans     prometheus.Counter
 	damaged     *prometheus.CounterVec
+	storeFailed atomic.Bool // see Service.TakeStoreFailure
 }
 
 func newMetrics(r prometheus.Registerer) *metrics {
@@ -49,6 +51,10 @@ func newMetrics(r prometheus.Registerer) *metrics {
 func (m *metrics) countStoreError(ctx context.Context, err error) error {
 	if err != nil && !errors.Is(ctx.Err(), context.Canceled) {
 		m.storeErrors.WithLabelValues(string(problem.KindOf(err))).Inc()
+		m.storeFailed.Store(true)
 	}
 	return err
 }
+
+// TakeStoreFailure reports whether a call to the blob store has failed since the previous call.
+func (s *Service) TakeStoreFailure() bool { return s.metrics.storeFailed.Swap(false) }

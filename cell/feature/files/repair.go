@@ -85,10 +85,15 @@ func (s *Service) readLocalBlob(ctx context.Context, p topology.Place, c Chunk) 
 func (s *Service) readBlob(ctx context.Context, p topology.Place, c Chunk) ([]byte, error) {
 	data, err := s.readLocalBlob(ctx, p, c)
 	if IsContentLost(err) {
-		return s.repair(ctx, p, c, s.otherCopy.Load())
+		if data, err = s.repair(ctx, p, c, s.otherCopy.Load()); errors.Is(err, errNotReplaced) {
+			return data, nil
+		}
 	}
 	return data, err
 }
+
+// errNotReplaced marks the error of a repair that returns the right content, but has not stored it.
+var errNotReplaced = errors.New("the damaged blob was not replaced")
 
 // repair replaces a damaged blob and returns its content. fetch may be nil.
 func (s *Service) repair(ctx context.Context, p topology.Place, c Chunk, fetch *ChunkSource) (data []byte, err error) {
@@ -103,12 +108,12 @@ func (s *Service) repair(ctx context.Context, p topology.Place, c Chunk, fetch *
 		s.log.Error("blob is corrupt or missing from the file store, and no other copy supplied it; restore it from a backup", "workspace", p.Workspace, "key", blobKey(p, c), "err", err)
 		return nil, errContentLost(c, err)
 	}
-	s.metrics.damaged.WithLabelValues("repaired").Inc()
 	if err := s.WriteChunk(ctx, p, c, data); err != nil { // the next read tries again
 		s.log.Error("failed to replace a damaged blob", "workspace", p.Workspace, "key", blobKey(p, c), "err", err)
-	} else {
-		s.log.Warn("repaired a damaged blob from another copy; check this disk", "workspace", p.Workspace, "key", blobKey(p, c))
+		return data, problem.Wrap(errors.Join(errNotReplaced, err), problem.Unavailable, "cannot repair file %s: %s", c.File, problem.Show(err))
 	}
+	s.metrics.damaged.WithLabelValues("repaired").Inc()
+	s.log.Warn("repaired a damaged blob from another copy; check this disk", "workspace", p.Workspace, "key", blobKey(p, c))
 	if s.onRepair != nil {
 		s.onRepair("a chunk of file " + string(c.File) + " came from another copy")
 	}

@@ -25,6 +25,7 @@ var ErrNotSent = errors.New("the request was not sent")
 type Requests struct {
 	transport *http3.Transport
 	local     *localRequests
+	dialed    *latestConns
 }
 
 // dialTimeout limits the QUIC handshake of an HTTP/3 connection.
@@ -55,8 +56,8 @@ func newRequests(tc *tls.Config, via network.Network, cfg *quic.Config) *Request
 	cfg.HandshakeIdleTimeout, cfg.MaxIdleTimeout = dialTimeout, idleTimeout
 	cfg.KeepAlivePeriod = idleTimeout / 3 // keeps connections warm and finds dead ones
 	cfg.Allow0RTT = false                 // 0-RTT can be replayed
-	var dialed latestConns
-	return &Requests{local: newLocalRequests(tc, via.Local), transport: &http3.Transport{
+	dialed := &latestConns{}
+	return &Requests{dialed: dialed, local: newLocalRequests(tc, via.Local), transport: &http3.Transport{
 		TLSClientConfig: tc, QUICConfig: pathmtu.Limit(cfg), MaxResponseHeaderBytes: 64 << 10,
 		DisableCompression: true, // the client and the cell negotiate compression end to end
 		Dial: func(ctx context.Context, addr string, tc *tls.Config, cfg *quic.Config) (*quic.Conn, error) {
@@ -118,6 +119,16 @@ func (r *Requests) RoundTrip(q *http.Request) (*http.Response, error) {
 		return r.local.roundTrip(q)
 	}
 	return r.transport.RoundTrip(pathmtu.PadRequest(q))
+}
+
+// Packets returns how many packets the current connection to addr has sent and lost, or zeros if there is none.
+func (r *Requests) Packets(addr string) (sent, lost uint64) {
+	latest, _ := r.dialed.byAddr.Load(addr)
+	if c, ok := latest.(*quic.Conn); ok {
+		stats := c.ConnectionStats()
+		return stats.PacketsSent, stats.PacketsLost
+	}
+	return 0, 0
 }
 
 // Close closes all connections. In-flight requests fail.

@@ -176,6 +176,11 @@ export interface Done {
   index?: Digits
 }
 
+export interface Page {
+  size?: number
+  token?: string
+}
+
 /** RPCs of parley.control.v1.ConsoleService. */
 export interface ConsoleService {
   LookAtLink: [LookAtLinkRequest, LookAtLinkResponse]
@@ -230,6 +235,8 @@ export type SignOutResponse = Record<string, never>
 export interface ControlService {
   GetStatus: [GetStatusRequest, GetStatusResponse]
   GetHealth: [GetHealthRequest, GetHealthResponse]
+  ListEvents: [ListEventsRequest, ListEventsResponse]
+  SetEvacuationPause: [SetEvacuationPauseRequest, SetEvacuationPauseResponse]
   ListNodes: [ListNodesRequest, ListNodesResponse]
   GetNode: [GetNodeRequest, GetNodeResponse]
   RemoveNode: [RemoveNodeRequest, RemoveNodeResponse]
@@ -300,11 +307,6 @@ export interface ControlService {
   Reconcile: [ReconcileRequest, ReconcileResponse]
   RecordDrillEvent: [RecordDrillEventRequest, RecordDrillEventResponse]
   ListAudit: [ListAuditRequest, ListAuditResponse]
-}
-
-export interface Page {
-  size?: number
-  token?: string
 }
 
 export interface Region {
@@ -1199,6 +1201,83 @@ export interface ClaimEtcdResponse {
   unknownRoutes?: Digits
 }
 
+export interface HealthVerdict {
+  name?: string
+  kind?: string
+  region?: string
+  state?: string
+  cause?: string
+  evidence?: string[]
+  sinceUs?: Digits
+  cell?: string
+  edge?: string
+  controlId?: string
+  evacuation?: Evacuation
+  notEvacuated?: string
+}
+
+export interface Evacuation {
+  cause?: string
+  beganUs?: Digits
+  returnsUs?: Digits
+  recurrences?: number
+  primaries?: number
+  standbys?: number
+  blockers?: string[]
+}
+
+export interface EvacuationPause {
+  actor?: string
+  reason?: string
+  sinceUs?: Digits
+}
+
+export interface SetEvacuationPauseRequest {
+  mutation?: Mutation
+  paused?: boolean
+  reason?: string
+}
+
+export interface SetEvacuationPauseResponse {
+  done?: Done
+  returned?: string[]
+}
+
+export interface WorkspaceWait {
+  id?: string
+  slug?: string
+  waitUs?: Digits
+}
+
+export interface ClusterEvent {
+  id?: Digits
+  atUs?: Digits
+  kind?: string
+  target?: string
+  state?: string
+  cause?: string
+  summary?: string
+  evidence?: string[]
+  workspaces?: WorkspaceWait[]
+  workspaceCount?: number
+  longestWaitUs?: Digits
+  to?: string
+}
+
+export interface ListEventsRequest {
+  page?: Page
+  workspace?: string
+  target?: string
+  kind?: string
+  fromUs?: Digits
+  untilUs?: Digits
+}
+
+export interface ListEventsResponse {
+  events?: ClusterEvent[]
+  nextPageToken?: string
+}
+
 export type GetHealthRequest = Record<string, never>
 
 export interface GetHealthResponse {
@@ -1212,6 +1291,10 @@ export interface GetHealthResponse {
   warnings?: string[]
   faultTolerance?: FaultTolerance
   nodes?: Node[]
+  verdicts?: HealthVerdict[]
+  evacuationPause?: EvacuationPause
+  waiting?: WorkspaceWait[]
+  locked?: string[]
 }
 
 export interface CellHealth {
@@ -1369,6 +1452,9 @@ export interface Node {
   roles?: string[]
   cell?: string
   joinTokenId?: string
+  verdict?: string
+  cause?: string
+  evacuated?: boolean
 }
 
 export interface FaultTolerance {

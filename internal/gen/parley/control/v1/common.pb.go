@@ -130,6 +130,60 @@ func (x *Done) GetIndex() uint64 {
 	return 0
 }
 
+type Page struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// 1 to 1,000; default 100.
+	Size int32 `protobuf:"varint,1,opt,name=size,proto3" json:"size,omitempty"`
+	// The next_page_token of the previous page.
+	Token         string `protobuf:"bytes,2,opt,name=token,proto3" json:"token,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Page) Reset() {
+	*x = Page{}
+	mi := &file_parley_control_v1_common_proto_msgTypes[2]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Page) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Page) ProtoMessage() {}
+
+func (x *Page) ProtoReflect() protoreflect.Message {
+	mi := &file_parley_control_v1_common_proto_msgTypes[2]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Page.ProtoReflect.Descriptor instead.
+func (*Page) Descriptor() ([]byte, []int) {
+	return file_parley_control_v1_common_proto_rawDescGZIP(), []int{2}
+}
+
+func (x *Page) GetSize() int32 {
+	if x != nil {
+		return x.Size
+	}
+	return 0
+}
+
+func (x *Page) GetToken() string {
+	if x != nil {
+		return x.Token
+	}
+	return ""
+}
+
 var File_parley_control_v1_common_proto protoreflect.FileDescriptor
 
 const file_parley_control_v1_common_proto_rawDesc = "" +
@@ -140,7 +194,10 @@ const file_parley_control_v1_common_proto_rawDesc = "" +
 	"\x10expected_version\x18\x02 \x01(\x04R\x0fexpectedVersion\"7\n" +
 	"\x04Done\x12\x19\n" +
 	"\baudit_id\x18\x01 \x01(\tR\aauditId\x12\x14\n" +
-	"\x05index\x18\x02 \x01(\x04R\x05indexB1Z/parley/internal/gen/parley/control/v1;controlv1b\x06proto3"
+	"\x05index\x18\x02 \x01(\x04R\x05index\"0\n" +
+	"\x04Page\x12\x12\n" +
+	"\x04size\x18\x01 \x01(\x05R\x04size\x12\x14\n" +
+	"\x05token\x18\x02 \x01(\tR\x05tokenB1Z/parley/internal/gen/parley/control/v1;controlv1b\x06proto3"
 
 var (
 	file_parley_control_v1_common_proto_rawDescOnce sync.Once
@@ -154,10 +211,11 @@ func file_parley_control_v1_common_proto_rawDescGZIP() []byte {
 	return file_parley_control_v1_common_proto_rawDescData
 }
 
-var file_parley_control_v1_common_proto_msgTypes = make([]protoimpl.MessageInfo, 2)
+var file_parley_control_v1_common_proto_msgTypes = make([]protoimpl.MessageInfo, 3)
 var file_parley_control_v1_common_proto_goTypes = []any{
 	(*Mutation)(nil), // 0: parley.control.v1.Mutation
 	(*Done)(nil),     // 1: parley.control.v1.Done
+	(*Page)(nil),     // 2: parley.control.v1.Page
 }
 var file_parley_control_v1_common_proto_depIdxs = []int32{
 	0, // [0:0] is the sub-list for method output_type
@@ -178,7 +236,7 @@ func file_parley_control_v1_common_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_parley_control_v1_common_proto_rawDesc), len(file_parley_control_v1_common_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   2,
+			NumMessages:   3,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

@@ -28,60 +28,6 @@ const (
 	_ = protoimpl.EnforceVersion(protoimpl.MaxVersion - 20)
 )
 
-type Page struct {
-	state protoimpl.MessageState `protogen:"open.v1"`
-	// 1 to 1,000; default 100.
-	Size int32 `protobuf:"varint,1,opt,name=size,proto3" json:"size,omitempty"`
-	// The next_page_token of the previous page.
-	Token         string `protobuf:"bytes,2,opt,name=token,proto3" json:"token,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
-}
-
-func (x *Page) Reset() {
-	*x = Page{}
-	mi := &file_parley_control_v1_control_proto_msgTypes[0]
-	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-	ms.StoreMessageInfo(mi)
-}
-
-func (x *Page) String() string {
-	return protoimpl.X.MessageStringOf(x)
-}
-
-func (*Page) ProtoMessage() {}
-
-func (x *Page) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_control_v1_control_proto_msgTypes[0]
-	if x != nil {
-		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-		if ms.LoadMessageInfo() == nil {
-			ms.StoreMessageInfo(mi)
-		}
-		return ms
-	}
-	return mi.MessageOf(x)
-}
-
-// Deprecated: Use Page.ProtoReflect.Descriptor instead.
-func (*Page) Descriptor() ([]byte, []int) {
-	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{0}
-}
-
-func (x *Page) GetSize() int32 {
-	if x != nil {
-		return x.Size
-	}
-	return 0
-}
-
-func (x *Page) GetToken() string {
-	if x != nil {
-		return x.Token
-	}
-	return ""
-}
-
 type Region struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Id    string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
@@ -95,7 +41,7 @@ type Region struct {
 
 func (x *Region) Reset() {
 	*x = Region{}
-	mi := &file_parley_control_v1_control_proto_msgTypes[1]
+	mi := &file_parley_control_v1_control_proto_msgTypes[0]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -107,7 +53,7 @@ func (x *Region) String() string {
 func (*Region) ProtoMessage() {}
 
 func (x *Region) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_control_v1_control_proto_msgTypes[1]
+	mi := &file_parley_control_v1_control_proto_msgTypes[0]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -120,7 +66,7 @@ func (x *Region) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Region.ProtoReflect.Descriptor instead.
 func (*Region) Descriptor() ([]byte, []int) {
-	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{1}
+	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{0}
 }
 
 func (x *Region) GetId() string {
@@ -163,7 +109,7 @@ type Capacity struct {
 
 func (x *Capacity) Reset() {
 	*x = Capacity{}
-	mi := &file_parley_control_v1_control_proto_msgTypes[2]
+	mi := &file_parley_control_v1_control_proto_msgTypes[1]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -175,7 +121,7 @@ func (x *Capacity) String() string {
 func (*Capacity) ProtoMessage() {}
 
 func (x *Capacity) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_control_v1_control_proto_msgTypes[2]
+	mi := &file_parley_control_v1_control_proto_msgTypes[1]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -188,7 +134,7 @@ func (x *Capacity) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Capacity.ProtoReflect.Descriptor instead.
 func (*Capacity) Descriptor() ([]byte, []int) {
-	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{2}
+	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{1}
 }
 
 func (x *Capacity) GetWorkspaces() int64 {
@@ -227,7 +173,7 @@ type Load struct {
 
 func (x *Load) Reset() {
 	*x = Load{}
-	mi := &file_parley_control_v1_control_proto_msgTypes[3]
+	mi := &file_parley_control_v1_control_proto_msgTypes[2]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -239,7 +185,7 @@ func (x *Load) String() string {
 func (*Load) ProtoMessage() {}
 
 func (x *Load) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_control_v1_control_proto_msgTypes[3]
+	mi := &file_parley_control_v1_control_proto_msgTypes[2]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -252,7 +198,7 @@ func (x *Load) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Load.ProtoReflect.Descriptor instead.
 func (*Load) Descriptor() ([]byte, []int) {
-	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{3}
+	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{2}
 }
 
 func (x *Load) GetConnections() int64 {
@@ -346,7 +292,7 @@ type Cell struct {
 
 func (x *Cell) Reset() {
 	*x = Cell{}
-	mi := &file_parley_control_v1_control_proto_msgTypes[4]
+	mi := &file_parley_control_v1_control_proto_msgTypes[3]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -358,7 +304,7 @@ func (x *Cell) String() string {
 func (*Cell) ProtoMessage() {}
 
 func (x *Cell) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_control_v1_control_proto_msgTypes[4]
+	mi := &file_parley_control_v1_control_proto_msgTypes[3]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -371,7 +317,7 @@ func (x *Cell) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Cell.ProtoReflect.Descriptor instead.
 func (*Cell) Descriptor() ([]byte, []int) {
-	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{4}
+	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{3}
 }
 
 func (x *Cell) GetId() string {
@@ -556,7 +502,7 @@ type CellStores struct {
 
 func (x *CellStores) Reset() {
 	*x = CellStores{}
-	mi := &file_parley_control_v1_control_proto_msgTypes[5]
+	mi := &file_parley_control_v1_control_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -568,7 +514,7 @@ func (x *CellStores) String() string {
 func (*CellStores) ProtoMessage() {}
 
 func (x *CellStores) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_control_v1_control_proto_msgTypes[5]
+	mi := &file_parley_control_v1_control_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -581,7 +527,7 @@ func (x *CellStores) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CellStores.ProtoReflect.Descriptor instead.
 func (*CellStores) Descriptor() ([]byte, []int) {
-	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{5}
+	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *CellStores) GetYaml() string {
@@ -607,7 +553,7 @@ type Labels struct {
 
 func (x *Labels) Reset() {
 	*x = Labels{}
-	mi := &file_parley_control_v1_control_proto_msgTypes[6]
+	mi := &file_parley_control_v1_control_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -619,7 +565,7 @@ func (x *Labels) String() string {
 func (*Labels) ProtoMessage() {}
 
 func (x *Labels) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_control_v1_control_proto_msgTypes[6]
+	mi := &file_parley_control_v1_control_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -632,7 +578,7 @@ func (x *Labels) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Labels.ProtoReflect.Descriptor instead.
 func (*Labels) Descriptor() ([]byte, []int) {
-	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{6}
+	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *Labels) GetAll() map[string]string {
@@ -651,7 +597,7 @@ type Regions struct {
 
 func (x *Regions) Reset() {
 	*x = Regions{}
-	mi := &file_parley_control_v1_control_proto_msgTypes[7]
+	mi := &file_parley_control_v1_control_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -663,7 +609,7 @@ func (x *Regions) String() string {
 func (*Regions) ProtoMessage() {}
 
 func (x *Regions) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_control_v1_control_proto_msgTypes[7]
+	mi := &file_parley_control_v1_control_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -676,7 +622,7 @@ func (x *Regions) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Regions.ProtoReflect.Descriptor instead.
 func (*Regions) Descriptor() ([]byte, []int) {
-	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{7}
+	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *Regions) GetIds() []string {
@@ -745,7 +691,7 @@ type Workspace struct {
 
 func (x *Workspace) Reset() {
 	*x = Workspace{}
-	mi := &file_parley_control_v1_control_proto_msgTypes[8]
+	mi := &file_parley_control_v1_control_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -757,7 +703,7 @@ func (x *Workspace) String() string {
 func (*Workspace) ProtoMessage() {}
 
 func (x *Workspace) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_control_v1_control_proto_msgTypes[8]
+	mi := &file_parley_control_v1_control_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -770,7 +716,7 @@ func (x *Workspace) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Workspace.ProtoReflect.Descriptor instead.
 func (*Workspace) Descriptor() ([]byte, []int) {
-	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{8}
+	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *Workspace) GetId() string {
@@ -1000,7 +946,7 @@ type PlacementPolicy struct {
 
 func (x *PlacementPolicy) Reset() {
 	*x = PlacementPolicy{}
-	mi := &file_parley_control_v1_control_proto_msgTypes[9]
+	mi := &file_parley_control_v1_control_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1012,7 +958,7 @@ func (x *PlacementPolicy) String() string {
 func (*PlacementPolicy) ProtoMessage() {}
 
 func (x *PlacementPolicy) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_control_v1_control_proto_msgTypes[9]
+	mi := &file_parley_control_v1_control_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1025,7 +971,7 @@ func (x *PlacementPolicy) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PlacementPolicy.ProtoReflect.Descriptor instead.
 func (*PlacementPolicy) Descriptor() ([]byte, []int) {
-	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{9}
+	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *PlacementPolicy) GetAutomatic() bool {
@@ -1090,7 +1036,7 @@ type Verdict struct {
 
 func (x *Verdict) Reset() {
 	*x = Verdict{}
-	mi := &file_parley_control_v1_control_proto_msgTypes[10]
+	mi := &file_parley_control_v1_control_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1102,7 +1048,7 @@ func (x *Verdict) String() string {
 func (*Verdict) ProtoMessage() {}
 
 func (x *Verdict) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_control_v1_control_proto_msgTypes[10]
+	mi := &file_parley_control_v1_control_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1115,7 +1061,7 @@ func (x *Verdict) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Verdict.ProtoReflect.Descriptor instead.
 func (*Verdict) Descriptor() ([]byte, []int) {
-	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{10}
+	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *Verdict) GetCell() string {
@@ -1172,7 +1118,7 @@ type OperatorToken struct {
 
 func (x *OperatorToken) Reset() {
 	*x = OperatorToken{}
-	mi := &file_parley_control_v1_control_proto_msgTypes[11]
+	mi := &file_parley_control_v1_control_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1184,7 +1130,7 @@ func (x *OperatorToken) String() string {
 func (*OperatorToken) ProtoMessage() {}
 
 func (x *OperatorToken) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_control_v1_control_proto_msgTypes[11]
+	mi := &file_parley_control_v1_control_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1197,7 +1143,7 @@ func (x *OperatorToken) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OperatorToken.ProtoReflect.Descriptor instead.
 func (*OperatorToken) Descriptor() ([]byte, []int) {
-	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{11}
+	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *OperatorToken) GetId() string {
@@ -1263,7 +1209,7 @@ type SigningKey struct {
 
 func (x *SigningKey) Reset() {
 	*x = SigningKey{}
-	mi := &file_parley_control_v1_control_proto_msgTypes[12]
+	mi := &file_parley_control_v1_control_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1275,7 +1221,7 @@ func (x *SigningKey) String() string {
 func (*SigningKey) ProtoMessage() {}
 
 func (x *SigningKey) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_control_v1_control_proto_msgTypes[12]
+	mi := &file_parley_control_v1_control_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1288,7 +1234,7 @@ func (x *SigningKey) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SigningKey.ProtoReflect.Descriptor instead.
 func (*SigningKey) Descriptor() ([]byte, []int) {
-	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{12}
+	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *SigningKey) GetId() string {
@@ -1327,7 +1273,7 @@ type ListSigningKeysRequest struct {
 
 func (x *ListSigningKeysRequest) Reset() {
 	*x = ListSigningKeysRequest{}
-	mi := &file_parley_control_v1_control_proto_msgTypes[13]
+	mi := &file_parley_control_v1_control_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1339,7 +1285,7 @@ func (x *ListSigningKeysRequest) String() string {
 func (*ListSigningKeysRequest) ProtoMessage() {}
 
 func (x *ListSigningKeysRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_control_v1_control_proto_msgTypes[13]
+	mi := &file_parley_control_v1_control_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1352,7 +1298,7 @@ func (x *ListSigningKeysRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListSigningKeysRequest.ProtoReflect.Descriptor instead.
 func (*ListSigningKeysRequest) Descriptor() ([]byte, []int) {
-	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{13}
+	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{12}
 }
 
 type ListSigningKeysResponse struct {
@@ -1364,7 +1310,7 @@ type ListSigningKeysResponse struct {
 
 func (x *ListSigningKeysResponse) Reset() {
 	*x = ListSigningKeysResponse{}
-	mi := &file_parley_control_v1_control_proto_msgTypes[14]
+	mi := &file_parley_control_v1_control_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1376,7 +1322,7 @@ func (x *ListSigningKeysResponse) String() string {
 func (*ListSigningKeysResponse) ProtoMessage() {}
 
 func (x *ListSigningKeysResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_control_v1_control_proto_msgTypes[14]
+	mi := &file_parley_control_v1_control_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1389,7 +1335,7 @@ func (x *ListSigningKeysResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListSigningKeysResponse.ProtoReflect.Descriptor instead.
 func (*ListSigningKeysResponse) Descriptor() ([]byte, []int) {
-	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{14}
+	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *ListSigningKeysResponse) GetKeys() []*SigningKey {
@@ -1409,7 +1355,7 @@ type DropSigningKeyRequest struct {
 
 func (x *DropSigningKeyRequest) Reset() {
 	*x = DropSigningKeyRequest{}
-	mi := &file_parley_control_v1_control_proto_msgTypes[15]
+	mi := &file_parley_control_v1_control_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1421,7 +1367,7 @@ func (x *DropSigningKeyRequest) String() string {
 func (*DropSigningKeyRequest) ProtoMessage() {}
 
 func (x *DropSigningKeyRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_control_v1_control_proto_msgTypes[15]
+	mi := &file_parley_control_v1_control_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1434,7 +1380,7 @@ func (x *DropSigningKeyRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DropSigningKeyRequest.ProtoReflect.Descriptor instead.
 func (*DropSigningKeyRequest) Descriptor() ([]byte, []int) {
-	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{15}
+	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *DropSigningKeyRequest) GetId() string {
@@ -1460,7 +1406,7 @@ type DropSigningKeyResponse struct {
 
 func (x *DropSigningKeyResponse) Reset() {
 	*x = DropSigningKeyResponse{}
-	mi := &file_parley_control_v1_control_proto_msgTypes[16]
+	mi := &file_parley_control_v1_control_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1472,7 +1418,7 @@ func (x *DropSigningKeyResponse) String() string {
 func (*DropSigningKeyResponse) ProtoMessage() {}
 
 func (x *DropSigningKeyResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_control_v1_control_proto_msgTypes[16]
+	mi := &file_parley_control_v1_control_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1485,7 +1431,7 @@ func (x *DropSigningKeyResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DropSigningKeyResponse.ProtoReflect.Descriptor instead.
 func (*DropSigningKeyResponse) Descriptor() ([]byte, []int) {
-	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{16}
+	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *DropSigningKeyResponse) GetDone() *Done {
@@ -1523,7 +1469,7 @@ type Peer struct {
 
 func (x *Peer) Reset() {
 	*x = Peer{}
-	mi := &file_parley_control_v1_control_proto_msgTypes[17]
+	mi := &file_parley_control_v1_control_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1535,7 +1481,7 @@ func (x *Peer) String() string {
 func (*Peer) ProtoMessage() {}
 
 func (x *Peer) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_control_v1_control_proto_msgTypes[17]
+	mi := &file_parley_control_v1_control_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1548,7 +1494,7 @@ func (x *Peer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Peer.ProtoReflect.Descriptor instead.
 func (*Peer) Descriptor() ([]byte, []int) {
-	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{17}
+	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *Peer) GetId() string {
@@ -1654,7 +1600,7 @@ type AuditEntry struct {
 
 func (x *AuditEntry) Reset() {
 	*x = AuditEntry{}
-	mi := &file_parley_control_v1_control_proto_msgTypes[18]
+	mi := &file_parley_control_v1_control_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1666,7 +1612,7 @@ func (x *AuditEntry) String() string {
 func (*AuditEntry) ProtoMessage() {}
 
 func (x *AuditEntry) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_control_v1_control_proto_msgTypes[18]
+	mi := &file_parley_control_v1_control_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1679,7 +1625,7 @@ func (x *AuditEntry) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AuditEntry.ProtoReflect.Descriptor instead.
 func (*AuditEntry) Descriptor() ([]byte, []int) {
-	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{18}
+	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *AuditEntry) GetId() string {
@@ -1791,7 +1737,7 @@ type Migration struct {
 
 func (x *Migration) Reset() {
 	*x = Migration{}
-	mi := &file_parley_control_v1_control_proto_msgTypes[19]
+	mi := &file_parley_control_v1_control_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1803,7 +1749,7 @@ func (x *Migration) String() string {
 func (*Migration) ProtoMessage() {}
 
 func (x *Migration) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_control_v1_control_proto_msgTypes[19]
+	mi := &file_parley_control_v1_control_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1816,7 +1762,7 @@ func (x *Migration) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Migration.ProtoReflect.Descriptor instead.
 func (*Migration) Descriptor() ([]byte, []int) {
-	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{19}
+	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *Migration) GetNumber() uint64 {
@@ -2032,7 +1978,7 @@ type MoveWorkspaceRequest struct {
 
 func (x *MoveWorkspaceRequest) Reset() {
 	*x = MoveWorkspaceRequest{}
-	mi := &file_parley_control_v1_control_proto_msgTypes[20]
+	mi := &file_parley_control_v1_control_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2044,7 +1990,7 @@ func (x *MoveWorkspaceRequest) String() string {
 func (*MoveWorkspaceRequest) ProtoMessage() {}
 
 func (x *MoveWorkspaceRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_control_v1_control_proto_msgTypes[20]
+	mi := &file_parley_control_v1_control_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2057,7 +2003,7 @@ func (x *MoveWorkspaceRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MoveWorkspaceRequest.ProtoReflect.Descriptor instead.
 func (*MoveWorkspaceRequest) Descriptor() ([]byte, []int) {
-	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{20}
+	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *MoveWorkspaceRequest) GetWorkspace() string {
@@ -2149,7 +2095,7 @@ type MoveWorkspaceResponse struct {
 
 func (x *MoveWorkspaceResponse) Reset() {
 	*x = MoveWorkspaceResponse{}
-	mi := &file_parley_control_v1_control_proto_msgTypes[21]
+	mi := &file_parley_control_v1_control_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2161,7 +2107,7 @@ func (x *MoveWorkspaceResponse) String() string {
 func (*MoveWorkspaceResponse) ProtoMessage() {}
 
 func (x *MoveWorkspaceResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_control_v1_control_proto_msgTypes[21]
+	mi := &file_parley_control_v1_control_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2174,7 +2120,7 @@ func (x *MoveWorkspaceResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MoveWorkspaceResponse.ProtoReflect.Descriptor instead.
 func (*MoveWorkspaceResponse) Descriptor() ([]byte, []int) {
-	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{21}
+	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *MoveWorkspaceResponse) GetMigration() *Migration {
@@ -2239,7 +2185,7 @@ type MoveForecast struct {
 
 func (x *MoveForecast) Reset() {
 	*x = MoveForecast{}
-	mi := &file_parley_control_v1_control_proto_msgTypes[22]
+	mi := &file_parley_control_v1_control_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2251,7 +2197,7 @@ func (x *MoveForecast) String() string {
 func (*MoveForecast) ProtoMessage() {}
 
 func (x *MoveForecast) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_control_v1_control_proto_msgTypes[22]
+	mi := &file_parley_control_v1_control_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2264,7 +2210,7 @@ func (x *MoveForecast) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MoveForecast.ProtoReflect.Descriptor instead.
 func (*MoveForecast) Descriptor() ([]byte, []int) {
-	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{22}
+	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *MoveForecast) GetChannels() int64 {
@@ -2328,7 +2274,7 @@ type PlanRebalanceRequest struct {
 
 func (x *PlanRebalanceRequest) Reset() {
 	*x = PlanRebalanceRequest{}
-	mi := &file_parley_control_v1_control_proto_msgTypes[23]
+	mi := &file_parley_control_v1_control_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2340,7 +2286,7 @@ func (x *PlanRebalanceRequest) String() string {
 func (*PlanRebalanceRequest) ProtoMessage() {}
 
 func (x *PlanRebalanceRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_control_v1_control_proto_msgTypes[23]
+	mi := &file_parley_control_v1_control_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2353,7 +2299,7 @@ func (x *PlanRebalanceRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PlanRebalanceRequest.ProtoReflect.Descriptor instead.
 func (*PlanRebalanceRequest) Descriptor() ([]byte, []int) {
-	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{23}
+	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *PlanRebalanceRequest) GetId() string {
@@ -2385,7 +2331,7 @@ type PlanRebalanceResponse struct {
 
 func (x *PlanRebalanceResponse) Reset() {
 	*x = PlanRebalanceResponse{}
-	mi := &file_parley_control_v1_control_proto_msgTypes[24]
+	mi := &file_parley_control_v1_control_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2397,7 +2343,7 @@ func (x *PlanRebalanceResponse) String() string {
 func (*PlanRebalanceResponse) ProtoMessage() {}
 
 func (x *PlanRebalanceResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_control_v1_control_proto_msgTypes[24]
+	mi := &file_parley_control_v1_control_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2410,7 +2356,7 @@ func (x *PlanRebalanceResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PlanRebalanceResponse.ProtoReflect.Descriptor instead.
 func (*PlanRebalanceResponse) Descriptor() ([]byte, []int) {
-	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{24}
+	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *PlanRebalanceResponse) GetId() string {
@@ -2460,7 +2406,7 @@ type SkippedMove struct {
 
 func (x *SkippedMove) Reset() {
 	*x = SkippedMove{}
-	mi := &file_parley_control_v1_control_proto_msgTypes[25]
+	mi := &file_parley_control_v1_control_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2472,7 +2418,7 @@ func (x *SkippedMove) String() string {
 func (*SkippedMove) ProtoMessage() {}
 
 func (x *SkippedMove) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_control_v1_control_proto_msgTypes[25]
+	mi := &file_parley_control_v1_control_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2485,7 +2431,7 @@ func (x *SkippedMove) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SkippedMove.ProtoReflect.Descriptor instead.
 func (*SkippedMove) Descriptor() ([]byte, []int) {
-	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{25}
+	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *SkippedMove) GetWorkspace() string {
@@ -2537,7 +2483,7 @@ type PlannedMove struct {
 
 func (x *PlannedMove) Reset() {
 	*x = PlannedMove{}
-	mi := &file_parley_control_v1_control_proto_msgTypes[26]
+	mi := &file_parley_control_v1_control_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2549,7 +2495,7 @@ func (x *PlannedMove) String() string {
 func (*PlannedMove) ProtoMessage() {}
 
 func (x *PlannedMove) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_control_v1_control_proto_msgTypes[26]
+	mi := &file_parley_control_v1_control_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2562,7 +2508,7 @@ func (x *PlannedMove) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PlannedMove.ProtoReflect.Descriptor instead.
 func (*PlannedMove) Descriptor() ([]byte, []int) {
-	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{26}
+	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *PlannedMove) GetWorkspace() string {
@@ -2655,7 +2601,7 @@ type CellHeat struct {
 
 func (x *CellHeat) Reset() {
 	*x = CellHeat{}
-	mi := &file_parley_control_v1_control_proto_msgTypes[27]
+	mi := &file_parley_control_v1_control_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2667,7 +2613,7 @@ func (x *CellHeat) String() string {
 func (*CellHeat) ProtoMessage() {}
 
 func (x *CellHeat) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_control_v1_control_proto_msgTypes[27]
+	mi := &file_parley_control_v1_control_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2680,7 +2626,7 @@ func (x *CellHeat) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CellHeat.ProtoReflect.Descriptor instead.
 func (*CellHeat) Descriptor() ([]byte, []int) {
-	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{27}
+	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *CellHeat) GetCell() string {
@@ -2738,7 +2684,7 @@ type Convoy struct {
 
 func (x *Convoy) Reset() {
 	*x = Convoy{}
-	mi := &file_parley_control_v1_control_proto_msgTypes[28]
+	mi := &file_parley_control_v1_control_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2750,7 +2696,7 @@ func (x *Convoy) String() string {
 func (*Convoy) ProtoMessage() {}
 
 func (x *Convoy) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_control_v1_control_proto_msgTypes[28]
+	mi := &file_parley_control_v1_control_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2763,7 +2709,7 @@ func (x *Convoy) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Convoy.ProtoReflect.Descriptor instead.
 func (*Convoy) Descriptor() ([]byte, []int) {
-	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{28}
+	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *Convoy) GetId() string {
@@ -2882,7 +2828,7 @@ type StartConvoyRequest struct {
 
 func (x *StartConvoyRequest) Reset() {
 	*x = StartConvoyRequest{}
-	mi := &file_parley_control_v1_control_proto_msgTypes[29]
+	mi := &file_parley_control_v1_control_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2894,7 +2840,7 @@ func (x *StartConvoyRequest) String() string {
 func (*StartConvoyRequest) ProtoMessage() {}
 
 func (x *StartConvoyRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_control_v1_control_proto_msgTypes[29]
+	mi := &file_parley_control_v1_control_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2907,7 +2853,7 @@ func (x *StartConvoyRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StartConvoyRequest.ProtoReflect.Descriptor instead.
 func (*StartConvoyRequest) Descriptor() ([]byte, []int) {
-	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{29}
+	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *StartConvoyRequest) GetConvoy() *Convoy {
@@ -2935,7 +2881,7 @@ type StartConvoyResponse struct {
 
 func (x *StartConvoyResponse) Reset() {
 	*x = StartConvoyResponse{}
-	mi := &file_parley_control_v1_control_proto_msgTypes[30]
+	mi := &file_parley_control_v1_control_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2947,7 +2893,7 @@ func (x *StartConvoyResponse) String() string {
 func (*StartConvoyResponse) ProtoMessage() {}
 
 func (x *StartConvoyResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_control_v1_control_proto_msgTypes[30]
+	mi := &file_parley_control_v1_control_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2960,7 +2906,7 @@ func (x *StartConvoyResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StartConvoyResponse.ProtoReflect.Descriptor instead.
 func (*StartConvoyResponse) Descriptor() ([]byte, []int) {
-	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{30}
+	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *StartConvoyResponse) GetConvoy() *Convoy {
@@ -2985,7 +2931,7 @@ type ListConvoysRequest struct {
 
 func (x *ListConvoysRequest) Reset() {
 	*x = ListConvoysRequest{}
-	mi := &file_parley_control_v1_control_proto_msgTypes[31]
+	mi := &file_parley_control_v1_control_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2997,7 +2943,7 @@ func (x *ListConvoysRequest) String() string {
 func (*ListConvoysRequest) ProtoMessage() {}
 
 func (x *ListConvoysRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_control_v1_control_proto_msgTypes[31]
+	mi := &file_parley_control_v1_control_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3010,7 +2956,7 @@ func (x *ListConvoysRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListConvoysRequest.ProtoReflect.Descriptor instead.
 func (*ListConvoysRequest) Descriptor() ([]byte, []int) {
-	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{31}
+	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{30}
 }
 
 type ListConvoysResponse struct {
@@ -3022,7 +2968,7 @@ type ListConvoysResponse struct {
 
 func (x *ListConvoysResponse) Reset() {
 	*x = ListConvoysResponse{}
-	mi := &file_parley_control_v1_control_proto_msgTypes[32]
+	mi := &file_parley_control_v1_control_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3034,7 +2980,7 @@ func (x *ListConvoysResponse) String() string {
 func (*ListConvoysResponse) ProtoMessage() {}
 
 func (x *ListConvoysResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_control_v1_control_proto_msgTypes[32]
+	mi := &file_parley_control_v1_control_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3047,7 +2993,7 @@ func (x *ListConvoysResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListConvoysResponse.ProtoReflect.Descriptor instead.
 func (*ListConvoysResponse) Descriptor() ([]byte, []int) {
-	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{32}
+	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *ListConvoysResponse) GetConvoys() []*Convoy {
@@ -3067,7 +3013,7 @@ type StopConvoyRequest struct {
 
 func (x *StopConvoyRequest) Reset() {
 	*x = StopConvoyRequest{}
-	mi := &file_parley_control_v1_control_proto_msgTypes[33]
+	mi := &file_parley_control_v1_control_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3079,7 +3025,7 @@ func (x *StopConvoyRequest) String() string {
 func (*StopConvoyRequest) ProtoMessage() {}
 
 func (x *StopConvoyRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_control_v1_control_proto_msgTypes[33]
+	mi := &file_parley_control_v1_control_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3092,7 +3038,7 @@ func (x *StopConvoyRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StopConvoyRequest.ProtoReflect.Descriptor instead.
 func (*StopConvoyRequest) Descriptor() ([]byte, []int) {
-	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{33}
+	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *StopConvoyRequest) GetId() string {
@@ -3118,7 +3064,7 @@ type StopConvoyResponse struct {
 
 func (x *StopConvoyResponse) Reset() {
 	*x = StopConvoyResponse{}
-	mi := &file_parley_control_v1_control_proto_msgTypes[34]
+	mi := &file_parley_control_v1_control_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3130,7 +3076,7 @@ func (x *StopConvoyResponse) String() string {
 func (*StopConvoyResponse) ProtoMessage() {}
 
 func (x *StopConvoyResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_control_v1_control_proto_msgTypes[34]
+	mi := &file_parley_control_v1_control_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3143,7 +3089,7 @@ func (x *StopConvoyResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StopConvoyResponse.ProtoReflect.Descriptor instead.
 func (*StopConvoyResponse) Descriptor() ([]byte, []int) {
-	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{34}
+	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *StopConvoyResponse) GetConvoy() *Convoy {
@@ -3165,7 +3111,7 @@ type UndrainRequest struct {
 
 func (x *UndrainRequest) Reset() {
 	*x = UndrainRequest{}
-	mi := &file_parley_control_v1_control_proto_msgTypes[35]
+	mi := &file_parley_control_v1_control_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3177,7 +3123,7 @@ func (x *UndrainRequest) String() string {
 func (*UndrainRequest) ProtoMessage() {}
 
 func (x *UndrainRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_control_v1_control_proto_msgTypes[35]
+	mi := &file_parley_control_v1_control_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3190,7 +3136,7 @@ func (x *UndrainRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UndrainRequest.ProtoReflect.Descriptor instead.
 func (*UndrainRequest) Descriptor() ([]byte, []int) {
-	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{35}
+	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *UndrainRequest) GetCell() string {
@@ -3224,7 +3170,7 @@ type UndrainResponse struct {
 
 func (x *UndrainResponse) Reset() {
 	*x = UndrainResponse{}
-	mi := &file_parley_control_v1_control_proto_msgTypes[36]
+	mi := &file_parley_control_v1_control_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3236,7 +3182,7 @@ func (x *UndrainResponse) String() string {
 func (*UndrainResponse) ProtoMessage() {}
 
 func (x *UndrainResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_control_v1_control_proto_msgTypes[36]
+	mi := &file_parley_control_v1_control_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3249,7 +3195,7 @@ func (x *UndrainResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UndrainResponse.ProtoReflect.Descriptor instead.
 func (*UndrainResponse) Descriptor() ([]byte, []int) {
-	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{36}
+	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *UndrainResponse) GetMigrations() []*Migration {
@@ -3269,7 +3215,7 @@ type Edge struct {
 
 func (x *Edge) Reset() {
 	*x = Edge{}
-	mi := &file_parley_control_v1_control_proto_msgTypes[37]
+	mi := &file_parley_control_v1_control_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3281,7 +3227,7 @@ func (x *Edge) String() string {
 func (*Edge) ProtoMessage() {}
 
 func (x *Edge) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_control_v1_control_proto_msgTypes[37]
+	mi := &file_parley_control_v1_control_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3294,7 +3240,7 @@ func (x *Edge) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Edge.ProtoReflect.Descriptor instead.
 func (*Edge) Descriptor() ([]byte, []int) {
-	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{37}
+	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *Edge) GetId() string {
@@ -3326,7 +3272,7 @@ type Sighting struct {
 
 func (x *Sighting) Reset() {
 	*x = Sighting{}
-	mi := &file_parley_control_v1_control_proto_msgTypes[38]
+	mi := &file_parley_control_v1_control_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3338,7 +3284,7 @@ func (x *Sighting) String() string {
 func (*Sighting) ProtoMessage() {}
 
 func (x *Sighting) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_control_v1_control_proto_msgTypes[38]
+	mi := &file_parley_control_v1_control_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3351,7 +3297,7 @@ func (x *Sighting) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Sighting.ProtoReflect.Descriptor instead.
 func (*Sighting) Descriptor() ([]byte, []int) {
-	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{38}
+	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *Sighting) GetRegion() string {
@@ -3390,7 +3336,7 @@ type ListSightingsRequest struct {
 
 func (x *ListSightingsRequest) Reset() {
 	*x = ListSightingsRequest{}
-	mi := &file_parley_control_v1_control_proto_msgTypes[39]
+	mi := &file_parley_control_v1_control_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3402,7 +3348,7 @@ func (x *ListSightingsRequest) String() string {
 func (*ListSightingsRequest) ProtoMessage() {}
 
 func (x *ListSightingsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_control_v1_control_proto_msgTypes[39]
+	mi := &file_parley_control_v1_control_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3415,7 +3361,7 @@ func (x *ListSightingsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListSightingsRequest.ProtoReflect.Descriptor instead.
 func (*ListSightingsRequest) Descriptor() ([]byte, []int) {
-	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{39}
+	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{38}
 }
 
 type ListSightingsResponse struct {
@@ -3427,7 +3373,7 @@ type ListSightingsResponse struct {
 
 func (x *ListSightingsResponse) Reset() {
 	*x = ListSightingsResponse{}
-	mi := &file_parley_control_v1_control_proto_msgTypes[40]
+	mi := &file_parley_control_v1_control_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3439,7 +3385,7 @@ func (x *ListSightingsResponse) String() string {
 func (*ListSightingsResponse) ProtoMessage() {}
 
 func (x *ListSightingsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_control_v1_control_proto_msgTypes[40]
+	mi := &file_parley_control_v1_control_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3452,7 +3398,7 @@ func (x *ListSightingsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListSightingsResponse.ProtoReflect.Descriptor instead.
 func (*ListSightingsResponse) Descriptor() ([]byte, []int) {
-	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{40}
+	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *ListSightingsResponse) GetSightings() []*Sighting {
@@ -3477,7 +3423,7 @@ type Trend struct {
 
 func (x *Trend) Reset() {
 	*x = Trend{}
-	mi := &file_parley_control_v1_control_proto_msgTypes[41]
+	mi := &file_parley_control_v1_control_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3489,7 +3435,7 @@ func (x *Trend) String() string {
 func (*Trend) ProtoMessage() {}
 
 func (x *Trend) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_control_v1_control_proto_msgTypes[41]
+	mi := &file_parley_control_v1_control_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3502,7 +3448,7 @@ func (x *Trend) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Trend.ProtoReflect.Descriptor instead.
 func (*Trend) Descriptor() ([]byte, []int) {
-	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{41}
+	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *Trend) GetCell() string {
@@ -3548,7 +3494,7 @@ type ListTrendsRequest struct {
 
 func (x *ListTrendsRequest) Reset() {
 	*x = ListTrendsRequest{}
-	mi := &file_parley_control_v1_control_proto_msgTypes[42]
+	mi := &file_parley_control_v1_control_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3560,7 +3506,7 @@ func (x *ListTrendsRequest) String() string {
 func (*ListTrendsRequest) ProtoMessage() {}
 
 func (x *ListTrendsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_control_v1_control_proto_msgTypes[42]
+	mi := &file_parley_control_v1_control_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3573,7 +3519,7 @@ func (x *ListTrendsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListTrendsRequest.ProtoReflect.Descriptor instead.
 func (*ListTrendsRequest) Descriptor() ([]byte, []int) {
-	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{42}
+	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{41}
 }
 
 type ListTrendsResponse struct {
@@ -3585,7 +3531,7 @@ type ListTrendsResponse struct {
 
 func (x *ListTrendsResponse) Reset() {
 	*x = ListTrendsResponse{}
-	mi := &file_parley_control_v1_control_proto_msgTypes[43]
+	mi := &file_parley_control_v1_control_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3597,7 +3543,7 @@ func (x *ListTrendsResponse) String() string {
 func (*ListTrendsResponse) ProtoMessage() {}
 
 func (x *ListTrendsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_control_v1_control_proto_msgTypes[43]
+	mi := &file_parley_control_v1_control_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3610,7 +3556,7 @@ func (x *ListTrendsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListTrendsResponse.ProtoReflect.Descriptor instead.
 func (*ListTrendsResponse) Descriptor() ([]byte, []int) {
-	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{43}
+	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *ListTrendsResponse) GetTrends() []*Trend {
@@ -3630,7 +3576,7 @@ type CreateConsoleLinkRequest struct {
 
 func (x *CreateConsoleLinkRequest) Reset() {
 	*x = CreateConsoleLinkRequest{}
-	mi := &file_parley_control_v1_control_proto_msgTypes[44]
+	mi := &file_parley_control_v1_control_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3642,7 +3588,7 @@ func (x *CreateConsoleLinkRequest) String() string {
 func (*CreateConsoleLinkRequest) ProtoMessage() {}
 
 func (x *CreateConsoleLinkRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_control_v1_control_proto_msgTypes[44]
+	mi := &file_parley_control_v1_control_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3655,7 +3601,7 @@ func (x *CreateConsoleLinkRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateConsoleLinkRequest.ProtoReflect.Descriptor instead.
 func (*CreateConsoleLinkRequest) Descriptor() ([]byte, []int) {
-	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{44}
+	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *CreateConsoleLinkRequest) GetTtlSeconds() int64 {
@@ -3676,7 +3622,7 @@ type CreateConsoleLinkResponse struct {
 
 func (x *CreateConsoleLinkResponse) Reset() {
 	*x = CreateConsoleLinkResponse{}
-	mi := &file_parley_control_v1_control_proto_msgTypes[45]
+	mi := &file_parley_control_v1_control_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3688,7 +3634,7 @@ func (x *CreateConsoleLinkResponse) String() string {
 func (*CreateConsoleLinkResponse) ProtoMessage() {}
 
 func (x *CreateConsoleLinkResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_control_v1_control_proto_msgTypes[45]
+	mi := &file_parley_control_v1_control_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3701,7 +3647,7 @@ func (x *CreateConsoleLinkResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateConsoleLinkResponse.ProtoReflect.Descriptor instead.
 func (*CreateConsoleLinkResponse) Descriptor() ([]byte, []int) {
-	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{45}
+	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *CreateConsoleLinkResponse) GetSecret() string {
@@ -3736,7 +3682,7 @@ type ListMigrationsRequest struct {
 
 func (x *ListMigrationsRequest) Reset() {
 	*x = ListMigrationsRequest{}
-	mi := &file_parley_control_v1_control_proto_msgTypes[46]
+	mi := &file_parley_control_v1_control_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3748,7 +3694,7 @@ func (x *ListMigrationsRequest) String() string {
 func (*ListMigrationsRequest) ProtoMessage() {}
 
 func (x *ListMigrationsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_control_v1_control_proto_msgTypes[46]
+	mi := &file_parley_control_v1_control_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3761,7 +3707,7 @@ func (x *ListMigrationsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListMigrationsRequest.ProtoReflect.Descriptor instead.
 func (*ListMigrationsRequest) Descriptor() ([]byte, []int) {
-	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{46}
+	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *ListMigrationsRequest) GetPage() *Page {
@@ -3788,7 +3734,7 @@ type ListMigrationsResponse struct {
 
 func (x *ListMigrationsResponse) Reset() {
 	*x = ListMigrationsResponse{}
-	mi := &file_parley_control_v1_control_proto_msgTypes[47]
+	mi := &file_parley_control_v1_control_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3800,7 +3746,7 @@ func (x *ListMigrationsResponse) String() string {
 func (*ListMigrationsResponse) ProtoMessage() {}
 
 func (x *ListMigrationsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_control_v1_control_proto_msgTypes[47]
+	mi := &file_parley_control_v1_control_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3813,7 +3759,7 @@ func (x *ListMigrationsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListMigrationsResponse.ProtoReflect.Descriptor instead.
 func (*ListMigrationsResponse) Descriptor() ([]byte, []int) {
-	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{47}
+	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *ListMigrationsResponse) GetMigrations() []*Migration {
@@ -3839,7 +3785,7 @@ type GetMigrationRequest struct {
 
 func (x *GetMigrationRequest) Reset() {
 	*x = GetMigrationRequest{}
-	mi := &file_parley_control_v1_control_proto_msgTypes[48]
+	mi := &file_parley_control_v1_control_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3851,7 +3797,7 @@ func (x *GetMigrationRequest) String() string {
 func (*GetMigrationRequest) ProtoMessage() {}
 
 func (x *GetMigrationRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_control_v1_control_proto_msgTypes[48]
+	mi := &file_parley_control_v1_control_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3864,7 +3810,7 @@ func (x *GetMigrationRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetMigrationRequest.ProtoReflect.Descriptor instead.
 func (*GetMigrationRequest) Descriptor() ([]byte, []int) {
-	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{48}
+	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *GetMigrationRequest) GetNumber() uint64 {
@@ -3883,7 +3829,7 @@ type GetMigrationResponse struct {
 
 func (x *GetMigrationResponse) Reset() {
 	*x = GetMigrationResponse{}
-	mi := &file_parley_control_v1_control_proto_msgTypes[49]
+	mi := &file_parley_control_v1_control_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3895,7 +3841,7 @@ func (x *GetMigrationResponse) String() string {
 func (*GetMigrationResponse) ProtoMessage() {}
 
 func (x *GetMigrationResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_control_v1_control_proto_msgTypes[49]
+	mi := &file_parley_control_v1_control_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3908,7 +3854,7 @@ func (x *GetMigrationResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetMigrationResponse.ProtoReflect.Descriptor instead.
 func (*GetMigrationResponse) Descriptor() ([]byte, []int) {
-	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{49}
+	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *GetMigrationResponse) GetMigration() *Migration {
@@ -3928,7 +3874,7 @@ type CancelMigrationRequest struct {
 
 func (x *CancelMigrationRequest) Reset() {
 	*x = CancelMigrationRequest{}
-	mi := &file_parley_control_v1_control_proto_msgTypes[50]
+	mi := &file_parley_control_v1_control_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3940,7 +3886,7 @@ func (x *CancelMigrationRequest) String() string {
 func (*CancelMigrationRequest) ProtoMessage() {}
 
 func (x *CancelMigrationRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_control_v1_control_proto_msgTypes[50]
+	mi := &file_parley_control_v1_control_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3953,7 +3899,7 @@ func (x *CancelMigrationRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CancelMigrationRequest.ProtoReflect.Descriptor instead.
 func (*CancelMigrationRequest) Descriptor() ([]byte, []int) {
-	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{50}
+	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *CancelMigrationRequest) GetNumber() uint64 {
@@ -3980,7 +3926,7 @@ type CancelMigrationResponse struct {
 
 func (x *CancelMigrationResponse) Reset() {
 	*x = CancelMigrationResponse{}
-	mi := &file_parley_control_v1_control_proto_msgTypes[51]
+	mi := &file_parley_control_v1_control_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3992,7 +3938,7 @@ func (x *CancelMigrationResponse) String() string {
 func (*CancelMigrationResponse) ProtoMessage() {}
 
 func (x *CancelMigrationResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_control_v1_control_proto_msgTypes[51]
+	mi := &file_parley_control_v1_control_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4005,7 +3951,7 @@ func (x *CancelMigrationResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CancelMigrationResponse.ProtoReflect.Descriptor instead.
 func (*CancelMigrationResponse) Descriptor() ([]byte, []int) {
-	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{51}
+	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *CancelMigrationResponse) GetMigration() *Migration {
@@ -4036,7 +3982,7 @@ type TuneMigrationRequest struct {
 
 func (x *TuneMigrationRequest) Reset() {
 	*x = TuneMigrationRequest{}
-	mi := &file_parley_control_v1_control_proto_msgTypes[52]
+	mi := &file_parley_control_v1_control_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4048,7 +3994,7 @@ func (x *TuneMigrationRequest) String() string {
 func (*TuneMigrationRequest) ProtoMessage() {}
 
 func (x *TuneMigrationRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_control_v1_control_proto_msgTypes[52]
+	mi := &file_parley_control_v1_control_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4061,7 +4007,7 @@ func (x *TuneMigrationRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TuneMigrationRequest.ProtoReflect.Descriptor instead.
 func (*TuneMigrationRequest) Descriptor() ([]byte, []int) {
-	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{52}
+	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *TuneMigrationRequest) GetNumber() uint64 {
@@ -4109,7 +4055,7 @@ type TuneMigrationResponse struct {
 
 func (x *TuneMigrationResponse) Reset() {
 	*x = TuneMigrationResponse{}
-	mi := &file_parley_control_v1_control_proto_msgTypes[53]
+	mi := &file_parley_control_v1_control_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4121,7 +4067,7 @@ func (x *TuneMigrationResponse) String() string {
 func (*TuneMigrationResponse) ProtoMessage() {}
 
 func (x *TuneMigrationResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_control_v1_control_proto_msgTypes[53]
+	mi := &file_parley_control_v1_control_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4134,7 +4080,7 @@ func (x *TuneMigrationResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TuneMigrationResponse.ProtoReflect.Descriptor instead.
 func (*TuneMigrationResponse) Descriptor() ([]byte, []int) {
-	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{53}
+	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *TuneMigrationResponse) GetMigration() *Migration {
@@ -4161,7 +4107,7 @@ type FinalizeMigrationRequest struct {
 
 func (x *FinalizeMigrationRequest) Reset() {
 	*x = FinalizeMigrationRequest{}
-	mi := &file_parley_control_v1_control_proto_msgTypes[54]
+	mi := &file_parley_control_v1_control_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4173,7 +4119,7 @@ func (x *FinalizeMigrationRequest) String() string {
 func (*FinalizeMigrationRequest) ProtoMessage() {}
 
 func (x *FinalizeMigrationRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_control_v1_control_proto_msgTypes[54]
+	mi := &file_parley_control_v1_control_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4186,7 +4132,7 @@ func (x *FinalizeMigrationRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FinalizeMigrationRequest.ProtoReflect.Descriptor instead.
 func (*FinalizeMigrationRequest) Descriptor() ([]byte, []int) {
-	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{54}
+	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *FinalizeMigrationRequest) GetNumber() uint64 {
@@ -4213,7 +4159,7 @@ type FinalizeMigrationResponse struct {
 
 func (x *FinalizeMigrationResponse) Reset() {
 	*x = FinalizeMigrationResponse{}
-	mi := &file_parley_control_v1_control_proto_msgTypes[55]
+	mi := &file_parley_control_v1_control_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4225,7 +4171,7 @@ func (x *FinalizeMigrationResponse) String() string {
 func (*FinalizeMigrationResponse) ProtoMessage() {}
 
 func (x *FinalizeMigrationResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_control_v1_control_proto_msgTypes[55]
+	mi := &file_parley_control_v1_control_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4238,7 +4184,7 @@ func (x *FinalizeMigrationResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FinalizeMigrationResponse.ProtoReflect.Descriptor instead.
 func (*FinalizeMigrationResponse) Descriptor() ([]byte, []int) {
-	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{55}
+	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *FinalizeMigrationResponse) GetMigration() *Migration {
@@ -4263,7 +4209,7 @@ type GetStatusRequest struct {
 
 func (x *GetStatusRequest) Reset() {
 	*x = GetStatusRequest{}
-	mi := &file_parley_control_v1_control_proto_msgTypes[56]
+	mi := &file_parley_control_v1_control_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4275,7 +4221,7 @@ func (x *GetStatusRequest) String() string {
 func (*GetStatusRequest) ProtoMessage() {}
 
 func (x *GetStatusRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_control_v1_control_proto_msgTypes[56]
+	mi := &file_parley_control_v1_control_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4288,7 +4234,7 @@ func (x *GetStatusRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetStatusRequest.ProtoReflect.Descriptor instead.
 func (*GetStatusRequest) Descriptor() ([]byte, []int) {
-	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{56}
+	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{55}
 }
 
 type GetStatusResponse struct {
@@ -4308,7 +4254,7 @@ type GetStatusResponse struct {
 
 func (x *GetStatusResponse) Reset() {
 	*x = GetStatusResponse{}
-	mi := &file_parley_control_v1_control_proto_msgTypes[57]
+	mi := &file_parley_control_v1_control_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4320,7 +4266,7 @@ func (x *GetStatusResponse) String() string {
 func (*GetStatusResponse) ProtoMessage() {}
 
 func (x *GetStatusResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_control_v1_control_proto_msgTypes[57]
+	mi := &file_parley_control_v1_control_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4333,7 +4279,7 @@ func (x *GetStatusResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetStatusResponse.ProtoReflect.Descriptor instead.
 func (*GetStatusResponse) Descriptor() ([]byte, []int) {
-	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{57}
+	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{56}
 }
 
 func (x *GetStatusResponse) GetNode() string {
@@ -4387,7 +4333,7 @@ type ListRegionsRequest struct {
 
 func (x *ListRegionsRequest) Reset() {
 	*x = ListRegionsRequest{}
-	mi := &file_parley_control_v1_control_proto_msgTypes[58]
+	mi := &file_parley_control_v1_control_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4399,7 +4345,7 @@ func (x *ListRegionsRequest) String() string {
 func (*ListRegionsRequest) ProtoMessage() {}
 
 func (x *ListRegionsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_control_v1_control_proto_msgTypes[58]
+	mi := &file_parley_control_v1_control_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4412,7 +4358,7 @@ func (x *ListRegionsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListRegionsRequest.ProtoReflect.Descriptor instead.
 func (*ListRegionsRequest) Descriptor() ([]byte, []int) {
-	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{58}
+	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{57}
 }
 
 func (x *ListRegionsRequest) GetPage() *Page {
@@ -4432,7 +4378,7 @@ type ListRegionsResponse struct {
 
 func (x *ListRegionsResponse) Reset() {
 	*x = ListRegionsResponse{}
-	mi := &file_parley_control_v1_control_proto_msgTypes[59]
+	mi := &file_parley_control_v1_control_proto_msgTypes[58]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4444,7 +4390,7 @@ func (x *ListRegionsResponse) String() string {
 func (*ListRegionsResponse) ProtoMessage() {}
 
 func (x *ListRegionsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_control_v1_control_proto_msgTypes[59]
+	mi := &file_parley_control_v1_control_proto_msgTypes[58]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4457,7 +4403,7 @@ func (x *ListRegionsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListRegionsResponse.ProtoReflect.Descriptor instead.
 func (*ListRegionsResponse) Descriptor() ([]byte, []int) {
-	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{59}
+	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{58}
 }
 
 func (x *ListRegionsResponse) GetRegions() []*Region {
@@ -4483,7 +4429,7 @@ type GetRegionRequest struct {
 
 func (x *GetRegionRequest) Reset() {
 	*x = GetRegionRequest{}
-	mi := &file_parley_control_v1_control_proto_msgTypes[60]
+	mi := &file_parley_control_v1_control_proto_msgTypes[59]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4495,7 +4441,7 @@ func (x *GetRegionRequest) String() string {
 func (*GetRegionRequest) ProtoMessage() {}
 
 func (x *GetRegionRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_control_v1_control_proto_msgTypes[60]
+	mi := &file_parley_control_v1_control_proto_msgTypes[59]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4508,7 +4454,7 @@ func (x *GetRegionRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetRegionRequest.ProtoReflect.Descriptor instead.
 func (*GetRegionRequest) Descriptor() ([]byte, []int) {
-	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{60}
+	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{59}
 }
 
 func (x *GetRegionRequest) GetId() string {
@@ -4527,7 +4473,7 @@ type GetRegionResponse struct {
 
 func (x *GetRegionResponse) Reset() {
 	*x = GetRegionResponse{}
-	mi := &file_parley_control_v1_control_proto_msgTypes[61]
+	mi := &file_parley_control_v1_control_proto_msgTypes[60]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4539,7 +4485,7 @@ func (x *GetRegionResponse) String() string {
 func (*GetRegionResponse) ProtoMessage() {}
 
 func (x *GetRegionResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_control_v1_control_proto_msgTypes[61]
+	mi := &file_parley_control_v1_control_proto_msgTypes[60]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4552,7 +4498,7 @@ func (x *GetRegionResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetRegionResponse.ProtoReflect.Descriptor instead.
 func (*GetRegionResponse) Descriptor() ([]byte, []int) {
-	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{61}
+	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{60}
 }
 
 func (x *GetRegionResponse) GetRegion() *Region {
@@ -4572,7 +4518,7 @@ type CreateRegionRequest struct {
 
 func (x *CreateRegionRequest) Reset() {
 	*x = CreateRegionRequest{}
-	mi := &file_parley_control_v1_control_proto_msgTypes[62]
+	mi := &file_parley_control_v1_control_proto_msgTypes[61]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4584,7 +4530,7 @@ func (x *CreateRegionRequest) String() string {
 func (*CreateRegionRequest) ProtoMessage() {}
 
 func (x *CreateRegionRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_control_v1_control_proto_msgTypes[62]
+	mi := &file_parley_control_v1_control_proto_msgTypes[61]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4597,7 +4543,7 @@ func (x *CreateRegionRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateRegionRequest.ProtoReflect.Descriptor instead.
 func (*CreateRegionRequest) Descriptor() ([]byte, []int) {
-	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{62}
+	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{61}
 }
 
 func (x *CreateRegionRequest) GetRegion() *Region {
@@ -4624,7 +4570,7 @@ type CreateRegionResponse struct {
 
 func (x *CreateRegionResponse) Reset() {
 	*x = CreateRegionResponse{}
-	mi := &file_parley_control_v1_control_proto_msgTypes[63]
+	mi := &file_parley_control_v1_control_proto_msgTypes[62]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4636,7 +4582,7 @@ func (x *CreateRegionResponse) String() string {
 func (*CreateRegionResponse) ProtoMessage() {}
 
 func (x *CreateRegionResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_control_v1_control_proto_msgTypes[63]
+	mi := &file_parley_control_v1_control_proto_msgTypes[62]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4649,7 +4595,7 @@ func (x *CreateRegionResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateRegionResponse.ProtoReflect.Descriptor instead.
 func (*CreateRegionResponse) Descriptor() ([]byte, []int) {
-	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{63}
+	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{62}
 }
 
 func (x *CreateRegionResponse) GetRegion() *Region {
@@ -4678,7 +4624,7 @@ type UpdateRegionRequest struct {
 
 func (x *UpdateRegionRequest) Reset() {
 	*x = UpdateRegionRequest{}
-	mi := &file_parley_control_v1_control_proto_msgTypes[64]
+	mi := &file_parley_control_v1_control_proto_msgTypes[63]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4690,7 +4636,7 @@ func (x *UpdateRegionRequest) String() string {
 func (*UpdateRegionRequest) ProtoMessage() {}
 
 func (x *UpdateRegionRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_control_v1_control_proto_msgTypes[64]
+	mi := &file_parley_control_v1_control_proto_msgTypes[63]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4703,7 +4649,7 @@ func (x *UpdateRegionRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateRegionRequest.ProtoReflect.Descriptor instead.
 func (*UpdateRegionRequest) Descriptor() ([]byte, []int) {
-	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{64}
+	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{63}
 }
 
 func (x *UpdateRegionRequest) GetId() string {
@@ -4737,7 +4683,7 @@ type UpdateRegionResponse struct {
 
 func (x *UpdateRegionResponse) Reset() {
 	*x = UpdateRegionResponse{}
-	mi := &file_parley_control_v1_control_proto_msgTypes[65]
+	mi := &file_parley_control_v1_control_proto_msgTypes[64]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4749,7 +4695,7 @@ func (x *UpdateRegionResponse) String() string {
 func (*UpdateRegionResponse) ProtoMessage() {}
 
 func (x *UpdateRegionResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_control_v1_control_proto_msgTypes[65]
+	mi := &file_parley_control_v1_control_proto_msgTypes[64]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4762,7 +4708,7 @@ func (x *UpdateRegionResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateRegionResponse.ProtoReflect.Descriptor instead.
 func (*UpdateRegionResponse) Descriptor() ([]byte, []int) {
-	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{65}
+	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{64}
 }
 
 func (x *UpdateRegionResponse) GetRegion() *Region {
@@ -4789,7 +4735,7 @@ type DeleteRegionRequest struct {
 
 func (x *DeleteRegionRequest) Reset() {
 	*x = DeleteRegionRequest{}
-	mi := &file_parley_control_v1_control_proto_msgTypes[66]
+	mi := &file_parley_control_v1_control_proto_msgTypes[65]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4801,7 +4747,7 @@ func (x *DeleteRegionRequest) String() string {
 func (*DeleteRegionRequest) ProtoMessage() {}
 
 func (x *DeleteRegionRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_control_v1_control_proto_msgTypes[66]
+	mi := &file_parley_control_v1_control_proto_msgTypes[65]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4814,7 +4760,7 @@ func (x *DeleteRegionRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteRegionRequest.ProtoReflect.Descriptor instead.
 func (*DeleteRegionRequest) Descriptor() ([]byte, []int) {
-	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{66}
+	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{65}
 }
 
 func (x *DeleteRegionRequest) GetId() string {
@@ -4840,7 +4786,7 @@ type DeleteRegionResponse struct {
 
 func (x *DeleteRegionResponse) Reset() {
 	*x = DeleteRegionResponse{}
-	mi := &file_parley_control_v1_control_proto_msgTypes[67]
+	mi := &file_parley_control_v1_control_proto_msgTypes[66]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4852,7 +4798,7 @@ func (x *DeleteRegionResponse) String() string {
 func (*DeleteRegionResponse) ProtoMessage() {}
 
 func (x *DeleteRegionResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_control_v1_control_proto_msgTypes[67]
+	mi := &file_parley_control_v1_control_proto_msgTypes[66]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4865,7 +4811,7 @@ func (x *DeleteRegionResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteRegionResponse.ProtoReflect.Descriptor instead.
 func (*DeleteRegionResponse) Descriptor() ([]byte, []int) {
-	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{67}
+	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{66}
 }
 
 func (x *DeleteRegionResponse) GetDone() *Done {
@@ -4884,7 +4830,7 @@ type ListCellsRequest struct {
 
 func (x *ListCellsRequest) Reset() {
 	*x = ListCellsRequest{}
-	mi := &file_parley_control_v1_control_proto_msgTypes[68]
+	mi := &file_parley_control_v1_control_proto_msgTypes[67]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4896,7 +4842,7 @@ func (x *ListCellsRequest) String() string {
 func (*ListCellsRequest) ProtoMessage() {}
 
 func (x *ListCellsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_control_v1_control_proto_msgTypes[68]
+	mi := &file_parley_control_v1_control_proto_msgTypes[67]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4909,7 +4855,7 @@ func (x *ListCellsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListCellsRequest.ProtoReflect.Descriptor instead.
 func (*ListCellsRequest) Descriptor() ([]byte, []int) {
-	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{68}
+	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{67}
 }
 
 func (x *ListCellsRequest) GetPage() *Page {
@@ -4929,7 +4875,7 @@ type ListCellsResponse struct {
 
 func (x *ListCellsResponse) Reset() {
 	*x = ListCellsResponse{}
-	mi := &file_parley_control_v1_control_proto_msgTypes[69]
+	mi := &file_parley_control_v1_control_proto_msgTypes[68]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4941,7 +4887,7 @@ func (x *ListCellsResponse) String() string {
 func (*ListCellsResponse) ProtoMessage() {}
 
 func (x *ListCellsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_control_v1_control_proto_msgTypes[69]
+	mi := &file_parley_control_v1_control_proto_msgTypes[68]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4954,7 +4900,7 @@ func (x *ListCellsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListCellsResponse.ProtoReflect.Descriptor instead.
 func (*ListCellsResponse) Descriptor() ([]byte, []int) {
-	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{69}
+	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{68}
 }
 
 func (x *ListCellsResponse) GetCells() []*Cell {
@@ -4980,7 +4926,7 @@ type GetCellRequest struct {
 
 func (x *GetCellRequest) Reset() {
 	*x = GetCellRequest{}
-	mi := &file_parley_control_v1_control_proto_msgTypes[70]
+	mi := &file_parley_control_v1_control_proto_msgTypes[69]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4992,7 +4938,7 @@ func (x *GetCellRequest) String() string {
 func (*GetCellRequest) ProtoMessage() {}
 
 func (x *GetCellRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_control_v1_control_proto_msgTypes[70]
+	mi := &file_parley_control_v1_control_proto_msgTypes[69]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5005,7 +4951,7 @@ func (x *GetCellRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetCellRequest.ProtoReflect.Descriptor instead.
 func (*GetCellRequest) Descriptor() ([]byte, []int) {
-	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{70}
+	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{69}
 }
 
 func (x *GetCellRequest) GetId() string {
@@ -5024,7 +4970,7 @@ type GetCellResponse struct {
 
 func (x *GetCellResponse) Reset() {
 	*x = GetCellResponse{}
-	mi := &file_parley_control_v1_control_proto_msgTypes[71]
+	mi := &file_parley_control_v1_control_proto_msgTypes[70]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5036,7 +4982,7 @@ func (x *GetCellResponse) String() string {
 func (*GetCellResponse) ProtoMessage() {}
 
 func (x *GetCellResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_control_v1_control_proto_msgTypes[71]
+	mi := &file_parley_control_v1_control_proto_msgTypes[70]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5049,7 +4995,7 @@ func (x *GetCellResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetCellResponse.ProtoReflect.Descriptor instead.
 func (*GetCellResponse) Descriptor() ([]byte, []int) {
-	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{71}
+	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{70}
 }
 
 func (x *GetCellResponse) GetCell() *Cell {
@@ -5071,7 +5017,7 @@ type CreateCellRequest struct {
 
 func (x *CreateCellRequest) Reset() {
 	*x = CreateCellRequest{}
-	mi := &file_parley_control_v1_control_proto_msgTypes[72]
+	mi := &file_parley_control_v1_control_proto_msgTypes[71]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5083,7 +5029,7 @@ func (x *CreateCellRequest) String() string {
 func (*CreateCellRequest) ProtoMessage() {}
 
 func (x *CreateCellRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_control_v1_control_proto_msgTypes[72]
+	mi := &file_parley_control_v1_control_proto_msgTypes[71]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5096,7 +5042,7 @@ func (x *CreateCellRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateCellRequest.ProtoReflect.Descriptor instead.
 func (*CreateCellRequest) Descriptor() ([]byte, []int) {
-	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{72}
+	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{71}
 }
 
 func (x *CreateCellRequest) GetCell() *Cell {
@@ -5130,7 +5076,7 @@ type CreateCellResponse struct {
 
 func (x *CreateCellResponse) Reset() {
 	*x = CreateCellResponse{}
-	mi := &file_parley_control_v1_control_proto_msgTypes[73]
+	mi := &file_parley_control_v1_control_proto_msgTypes[72]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5142,7 +5088,7 @@ func (x *CreateCellResponse) String() string {
 func (*CreateCellResponse) ProtoMessage() {}
 
 func (x *CreateCellResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_control_v1_control_proto_msgTypes[73]
+	mi := &file_parley_control_v1_control_proto_msgTypes[72]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5155,7 +5101,7 @@ func (x *CreateCellResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateCellResponse.ProtoReflect.Descriptor instead.
 func (*CreateCellResponse) Descriptor() ([]byte, []int) {
-	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{73}
+	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{72}
 }
 
 func (x *CreateCellResponse) GetCell() *Cell {
@@ -5183,7 +5129,7 @@ type SetCellStateRequest struct {
 
 func (x *SetCellStateRequest) Reset() {
 	*x = SetCellStateRequest{}
-	mi := &file_parley_control_v1_control_proto_msgTypes[74]
+	mi := &file_parley_control_v1_control_proto_msgTypes[73]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5195,7 +5141,7 @@ func (x *SetCellStateRequest) String() string {
 func (*SetCellStateRequest) ProtoMessage() {}
 
 func (x *SetCellStateRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_control_v1_control_proto_msgTypes[74]
+	mi := &file_parley_control_v1_control_proto_msgTypes[73]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5208,7 +5154,7 @@ func (x *SetCellStateRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetCellStateRequest.ProtoReflect.Descriptor instead.
 func (*SetCellStateRequest) Descriptor() ([]byte, []int) {
-	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{74}
+	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{73}
 }
 
 func (x *SetCellStateRequest) GetId() string {
@@ -5242,7 +5188,7 @@ type SetCellStateResponse struct {
 
 func (x *SetCellStateResponse) Reset() {
 	*x = SetCellStateResponse{}
-	mi := &file_parley_control_v1_control_proto_msgTypes[75]
+	mi := &file_parley_control_v1_control_proto_msgTypes[74]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5254,7 +5200,7 @@ func (x *SetCellStateResponse) String() string {
 func (*SetCellStateResponse) ProtoMessage() {}
 
 func (x *SetCellStateResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_control_v1_control_proto_msgTypes[75]
+	mi := &file_parley_control_v1_control_proto_msgTypes[74]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5267,7 +5213,7 @@ func (x *SetCellStateResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetCellStateResponse.ProtoReflect.Descriptor instead.
 func (*SetCellStateResponse) Descriptor() ([]byte, []int) {
-	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{75}
+	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{74}
 }
 
 func (x *SetCellStateResponse) GetCell() *Cell {
@@ -5303,7 +5249,7 @@ type UpdateCellRequest struct {
 
 func (x *UpdateCellRequest) Reset() {
 	*x = UpdateCellRequest{}
-	mi := &file_parley_control_v1_control_proto_msgTypes[76]
+	mi := &file_parley_control_v1_control_proto_msgTypes[75]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5315,7 +5261,7 @@ func (x *UpdateCellRequest) String() string {
 func (*UpdateCellRequest) ProtoMessage() {}
 
 func (x *UpdateCellRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_control_v1_control_proto_msgTypes[76]
+	mi := &file_parley_control_v1_control_proto_msgTypes[75]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5328,7 +5274,7 @@ func (x *UpdateCellRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateCellRequest.ProtoReflect.Descriptor instead.
 func (*UpdateCellRequest) Descriptor() ([]byte, []int) {
-	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{76}
+	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{75}
 }
 
 func (x *UpdateCellRequest) GetId() string {
@@ -5393,7 +5339,7 @@ type UpdateCellResponse struct {
 
 func (x *UpdateCellResponse) Reset() {
 	*x = UpdateCellResponse{}
-	mi := &file_parley_control_v1_control_proto_msgTypes[77]
+	mi := &file_parley_control_v1_control_proto_msgTypes[76]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5405,7 +5351,7 @@ func (x *UpdateCellResponse) String() string {
 func (*UpdateCellResponse) ProtoMessage() {}
 
 func (x *UpdateCellResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_control_v1_control_proto_msgTypes[77]
+	mi := &file_parley_control_v1_control_proto_msgTypes[76]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5418,7 +5364,7 @@ func (x *UpdateCellResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateCellResponse.ProtoReflect.Descriptor instead.
 func (*UpdateCellResponse) Descriptor() ([]byte, []int) {
-	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{77}
+	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{76}
 }
 
 func (x *UpdateCellResponse) GetCell() *Cell {
@@ -5459,7 +5405,7 @@ type DeleteCellRequest struct {
 
 func (x *DeleteCellRequest) Reset() {
 	*x = DeleteCellRequest{}
-	mi := &file_parley_control_v1_control_proto_msgTypes[78]
+	mi := &file_parley_control_v1_control_proto_msgTypes[77]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5471,7 +5417,7 @@ func (x *DeleteCellRequest) String() string {
 func (*DeleteCellRequest) ProtoMessage() {}
 
 func (x *DeleteCellRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_control_v1_control_proto_msgTypes[78]
+	mi := &file_parley_control_v1_control_proto_msgTypes[77]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5484,7 +5430,7 @@ func (x *DeleteCellRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteCellRequest.ProtoReflect.Descriptor instead.
 func (*DeleteCellRequest) Descriptor() ([]byte, []int) {
-	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{78}
+	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{77}
 }
 
 func (x *DeleteCellRequest) GetId() string {
@@ -5512,7 +5458,7 @@ type DeleteCellResponse struct {
 
 func (x *DeleteCellResponse) Reset() {
 	*x = DeleteCellResponse{}
-	mi := &file_parley_control_v1_control_proto_msgTypes[79]
+	mi := &file_parley_control_v1_control_proto_msgTypes[78]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5524,7 +5470,7 @@ func (x *DeleteCellResponse) String() string {
 func (*DeleteCellResponse) ProtoMessage() {}
 
 func (x *DeleteCellResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_control_v1_control_proto_msgTypes[79]
+	mi := &file_parley_control_v1_control_proto_msgTypes[78]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5537,7 +5483,7 @@ func (x *DeleteCellResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteCellResponse.ProtoReflect.Descriptor instead.
 func (*DeleteCellResponse) Descriptor() ([]byte, []int) {
-	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{79}
+	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{78}
 }
 
 func (x *DeleteCellResponse) GetDone() *Done {
@@ -5568,7 +5514,7 @@ type ListWorkspacesRequest struct {
 
 func (x *ListWorkspacesRequest) Reset() {
 	*x = ListWorkspacesRequest{}
-	mi := &file_parley_control_v1_control_proto_msgTypes[80]
+	mi := &file_parley_control_v1_control_proto_msgTypes[79]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5580,7 +5526,7 @@ func (x *ListWorkspacesRequest) String() string {
 func (*ListWorkspacesRequest) ProtoMessage() {}
 
 func (x *ListWorkspacesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_control_v1_control_proto_msgTypes[80]
+	mi := &file_parley_control_v1_control_proto_msgTypes[79]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5593,7 +5539,7 @@ func (x *ListWorkspacesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListWorkspacesRequest.ProtoReflect.Descriptor instead.
 func (*ListWorkspacesRequest) Descriptor() ([]byte, []int) {
-	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{80}
+	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{79}
 }
 
 func (x *ListWorkspacesRequest) GetPage() *Page {
@@ -5634,7 +5580,7 @@ type ListWorkspacesResponse struct {
 
 func (x *ListWorkspacesResponse) Reset() {
 	*x = ListWorkspacesResponse{}
-	mi := &file_parley_control_v1_control_proto_msgTypes[81]
+	mi := &file_parley_control_v1_control_proto_msgTypes[80]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5646,7 +5592,7 @@ func (x *ListWorkspacesResponse) String() string {
 func (*ListWorkspacesResponse) ProtoMessage() {}
 
 func (x *ListWorkspacesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_control_v1_control_proto_msgTypes[81]
+	mi := &file_parley_control_v1_control_proto_msgTypes[80]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5659,7 +5605,7 @@ func (x *ListWorkspacesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListWorkspacesResponse.ProtoReflect.Descriptor instead.
 func (*ListWorkspacesResponse) Descriptor() ([]byte, []int) {
-	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{81}
+	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{80}
 }
 
 func (x *ListWorkspacesResponse) GetWorkspaces() []*Workspace {
@@ -5686,7 +5632,7 @@ type GetWorkspaceRequest struct {
 
 func (x *GetWorkspaceRequest) Reset() {
 	*x = GetWorkspaceRequest{}
-	mi := &file_parley_control_v1_control_proto_msgTypes[82]
+	mi := &file_parley_control_v1_control_proto_msgTypes[81]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5698,7 +5644,7 @@ func (x *GetWorkspaceRequest) String() string {
 func (*GetWorkspaceRequest) ProtoMessage() {}
 
 func (x *GetWorkspaceRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_control_v1_control_proto_msgTypes[82]
+	mi := &file_parley_control_v1_control_proto_msgTypes[81]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5711,7 +5657,7 @@ func (x *GetWorkspaceRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetWorkspaceRequest.ProtoReflect.Descriptor instead.
 func (*GetWorkspaceRequest) Descriptor() ([]byte, []int) {
-	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{82}
+	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{81}
 }
 
 func (x *GetWorkspaceRequest) GetWorkspace() string {
@@ -5730,7 +5676,7 @@ type GetWorkspaceResponse struct {
 
 func (x *GetWorkspaceResponse) Reset() {
 	*x = GetWorkspaceResponse{}
-	mi := &file_parley_control_v1_control_proto_msgTypes[83]
+	mi := &file_parley_control_v1_control_proto_msgTypes[82]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5742,7 +5688,7 @@ func (x *GetWorkspaceResponse) String() string {
 func (*GetWorkspaceResponse) ProtoMessage() {}
 
 func (x *GetWorkspaceResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_control_v1_control_proto_msgTypes[83]
+	mi := &file_parley_control_v1_control_proto_msgTypes[82]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5755,7 +5701,7 @@ func (x *GetWorkspaceResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetWorkspaceResponse.ProtoReflect.Descriptor instead.
 func (*GetWorkspaceResponse) Descriptor() ([]byte, []int) {
-	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{83}
+	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{82}
 }
 
 func (x *GetWorkspaceResponse) GetWorkspace() *Workspace {
@@ -5775,7 +5721,7 @@ type CreateWorkspaceRequest struct {
 
 func (x *CreateWorkspaceRequest) Reset() {
 	*x = CreateWorkspaceRequest{}
-	mi := &file_parley_control_v1_control_proto_msgTypes[84]
+	mi := &file_parley_control_v1_control_proto_msgTypes[83]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5787,7 +5733,7 @@ func (x *CreateWorkspaceRequest) String() string {
 func (*CreateWorkspaceRequest) ProtoMessage() {}
 
 func (x *CreateWorkspaceRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_control_v1_control_proto_msgTypes[84]
+	mi := &file_parley_control_v1_control_proto_msgTypes[83]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5800,7 +5746,7 @@ func (x *CreateWorkspaceRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateWorkspaceRequest.ProtoReflect.Descriptor instead.
 func (*CreateWorkspaceRequest) Descriptor() ([]byte, []int) {
-	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{84}
+	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{83}
 }
 
 func (x *CreateWorkspaceRequest) GetWorkspace() *Workspace {
@@ -5830,7 +5776,7 @@ type CreateWorkspaceResponse struct {
 
 func (x *CreateWorkspaceResponse) Reset() {
 	*x = CreateWorkspaceResponse{}
-	mi := &file_parley_control_v1_control_proto_msgTypes[85]
+	mi := &file_parley_control_v1_control_proto_msgTypes[84]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5842,7 +5788,7 @@ func (x *CreateWorkspaceResponse) String() string {
 func (*CreateWorkspaceResponse) ProtoMessage() {}
 
 func (x *CreateWorkspaceResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_control_v1_control_proto_msgTypes[85]
+	mi := &file_parley_control_v1_control_proto_msgTypes[84]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5855,7 +5801,7 @@ func (x *CreateWorkspaceResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateWorkspaceResponse.ProtoReflect.Descriptor instead.
 func (*CreateWorkspaceResponse) Descriptor() ([]byte, []int) {
-	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{85}
+	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{84}
 }
 
 func (x *CreateWorkspaceResponse) GetWorkspace() *Workspace {
@@ -5910,7 +5856,7 @@ type UpdateWorkspaceRequest struct {
 
 func (x *UpdateWorkspaceRequest) Reset() {
 	*x = UpdateWorkspaceRequest{}
-	mi := &file_parley_control_v1_control_proto_msgTypes[86]
+	mi := &file_parley_control_v1_control_proto_msgTypes[85]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5922,7 +5868,7 @@ func (x *UpdateWorkspaceRequest) String() string {
 func (*UpdateWorkspaceRequest) ProtoMessage() {}
 
 func (x *UpdateWorkspaceRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_control_v1_control_proto_msgTypes[86]
+	mi := &file_parley_control_v1_control_proto_msgTypes[85]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5935,7 +5881,7 @@ func (x *UpdateWorkspaceRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateWorkspaceRequest.ProtoReflect.Descriptor instead.
 func (*UpdateWorkspaceRequest) Descriptor() ([]byte, []int) {
-	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{86}
+	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{85}
 }
 
 func (x *UpdateWorkspaceRequest) GetWorkspace() string {
@@ -6037,7 +5983,7 @@ type UpdateWorkspaceResponse struct {
 
 func (x *UpdateWorkspaceResponse) Reset() {
 	*x = UpdateWorkspaceResponse{}
-	mi := &file_parley_control_v1_control_proto_msgTypes[87]
+	mi := &file_parley_control_v1_control_proto_msgTypes[86]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6049,7 +5995,7 @@ func (x *UpdateWorkspaceResponse) String() string {
 func (*UpdateWorkspaceResponse) ProtoMessage() {}
 
 func (x *UpdateWorkspaceResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_control_v1_control_proto_msgTypes[87]
+	mi := &file_parley_control_v1_control_proto_msgTypes[86]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6062,7 +6008,7 @@ func (x *UpdateWorkspaceResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateWorkspaceResponse.ProtoReflect.Descriptor instead.
 func (*UpdateWorkspaceResponse) Descriptor() ([]byte, []int) {
-	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{87}
+	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{86}
 }
 
 func (x *UpdateWorkspaceResponse) GetWorkspace() *Workspace {
@@ -6108,7 +6054,7 @@ type DeleteWorkspaceRequest struct {
 
 func (x *DeleteWorkspaceRequest) Reset() {
 	*x = DeleteWorkspaceRequest{}
-	mi := &file_parley_control_v1_control_proto_msgTypes[88]
+	mi := &file_parley_control_v1_control_proto_msgTypes[87]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6120,7 +6066,7 @@ func (x *DeleteWorkspaceRequest) String() string {
 func (*DeleteWorkspaceRequest) ProtoMessage() {}
 
 func (x *DeleteWorkspaceRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_control_v1_control_proto_msgTypes[88]
+	mi := &file_parley_control_v1_control_proto_msgTypes[87]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6133,7 +6079,7 @@ func (x *DeleteWorkspaceRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteWorkspaceRequest.ProtoReflect.Descriptor instead.
 func (*DeleteWorkspaceRequest) Descriptor() ([]byte, []int) {
-	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{88}
+	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{87}
 }
 
 func (x *DeleteWorkspaceRequest) GetWorkspace() string {
@@ -6168,7 +6114,7 @@ type DeleteWorkspaceResponse struct {
 
 func (x *DeleteWorkspaceResponse) Reset() {
 	*x = DeleteWorkspaceResponse{}
-	mi := &file_parley_control_v1_control_proto_msgTypes[89]
+	mi := &file_parley_control_v1_control_proto_msgTypes[88]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6180,7 +6126,7 @@ func (x *DeleteWorkspaceResponse) String() string {
 func (*DeleteWorkspaceResponse) ProtoMessage() {}
 
 func (x *DeleteWorkspaceResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_control_v1_control_proto_msgTypes[89]
+	mi := &file_parley_control_v1_control_proto_msgTypes[88]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6193,7 +6139,7 @@ func (x *DeleteWorkspaceResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteWorkspaceResponse.ProtoReflect.Descriptor instead.
 func (*DeleteWorkspaceResponse) Descriptor() ([]byte, []int) {
-	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{89}
+	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{88}
 }
 
 func (x *DeleteWorkspaceResponse) GetWorkspace() *Workspace {
@@ -6218,7 +6164,7 @@ type GetPlacementPolicyRequest struct {
 
 func (x *GetPlacementPolicyRequest) Reset() {
 	*x = GetPlacementPolicyRequest{}
-	mi := &file_parley_control_v1_control_proto_msgTypes[90]
+	mi := &file_parley_control_v1_control_proto_msgTypes[89]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6230,7 +6176,7 @@ func (x *GetPlacementPolicyRequest) String() string {
 func (*GetPlacementPolicyRequest) ProtoMessage() {}
 
 func (x *GetPlacementPolicyRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_control_v1_control_proto_msgTypes[90]
+	mi := &file_parley_control_v1_control_proto_msgTypes[89]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6243,7 +6189,7 @@ func (x *GetPlacementPolicyRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetPlacementPolicyRequest.ProtoReflect.Descriptor instead.
 func (*GetPlacementPolicyRequest) Descriptor() ([]byte, []int) {
-	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{90}
+	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{89}
 }
 
 type GetPlacementPolicyResponse struct {
@@ -6255,7 +6201,7 @@ type GetPlacementPolicyResponse struct {
 
 func (x *GetPlacementPolicyResponse) Reset() {
 	*x = GetPlacementPolicyResponse{}
-	mi := &file_parley_control_v1_control_proto_msgTypes[91]
+	mi := &file_parley_control_v1_control_proto_msgTypes[90]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6267,7 +6213,7 @@ func (x *GetPlacementPolicyResponse) String() string {
 func (*GetPlacementPolicyResponse) ProtoMessage() {}
 
 func (x *GetPlacementPolicyResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_control_v1_control_proto_msgTypes[91]
+	mi := &file_parley_control_v1_control_proto_msgTypes[90]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6280,7 +6226,7 @@ func (x *GetPlacementPolicyResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetPlacementPolicyResponse.ProtoReflect.Descriptor instead.
 func (*GetPlacementPolicyResponse) Descriptor() ([]byte, []int) {
-	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{91}
+	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{90}
 }
 
 func (x *GetPlacementPolicyResponse) GetPolicy() *PlacementPolicy {
@@ -6300,7 +6246,7 @@ type SetPlacementPolicyRequest struct {
 
 func (x *SetPlacementPolicyRequest) Reset() {
 	*x = SetPlacementPolicyRequest{}
-	mi := &file_parley_control_v1_control_proto_msgTypes[92]
+	mi := &file_parley_control_v1_control_proto_msgTypes[91]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6312,7 +6258,7 @@ func (x *SetPlacementPolicyRequest) String() string {
 func (*SetPlacementPolicyRequest) ProtoMessage() {}
 
 func (x *SetPlacementPolicyRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_control_v1_control_proto_msgTypes[92]
+	mi := &file_parley_control_v1_control_proto_msgTypes[91]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6325,7 +6271,7 @@ func (x *SetPlacementPolicyRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetPlacementPolicyRequest.ProtoReflect.Descriptor instead.
 func (*SetPlacementPolicyRequest) Descriptor() ([]byte, []int) {
-	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{92}
+	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{91}
 }
 
 func (x *SetPlacementPolicyRequest) GetPolicy() *PlacementPolicy {
@@ -6352,7 +6298,7 @@ type SetPlacementPolicyResponse struct {
 
 func (x *SetPlacementPolicyResponse) Reset() {
 	*x = SetPlacementPolicyResponse{}
-	mi := &file_parley_control_v1_control_proto_msgTypes[93]
+	mi := &file_parley_control_v1_control_proto_msgTypes[92]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6364,7 +6310,7 @@ func (x *SetPlacementPolicyResponse) String() string {
 func (*SetPlacementPolicyResponse) ProtoMessage() {}
 
 func (x *SetPlacementPolicyResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_control_v1_control_proto_msgTypes[93]
+	mi := &file_parley_control_v1_control_proto_msgTypes[92]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6377,7 +6323,7 @@ func (x *SetPlacementPolicyResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetPlacementPolicyResponse.ProtoReflect.Descriptor instead.
 func (*SetPlacementPolicyResponse) Descriptor() ([]byte, []int) {
-	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{93}
+	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{92}
 }
 
 func (x *SetPlacementPolicyResponse) GetPolicy() *PlacementPolicy {
@@ -6404,7 +6350,7 @@ type ExplainPlacementRequest struct {
 
 func (x *ExplainPlacementRequest) Reset() {
 	*x = ExplainPlacementRequest{}
-	mi := &file_parley_control_v1_control_proto_msgTypes[94]
+	mi := &file_parley_control_v1_control_proto_msgTypes[93]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6416,7 +6362,7 @@ func (x *ExplainPlacementRequest) String() string {
 func (*ExplainPlacementRequest) ProtoMessage() {}
 
 func (x *ExplainPlacementRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_control_v1_control_proto_msgTypes[94]
+	mi := &file_parley_control_v1_control_proto_msgTypes[93]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6429,7 +6375,7 @@ func (x *ExplainPlacementRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExplainPlacementRequest.ProtoReflect.Descriptor instead.
 func (*ExplainPlacementRequest) Descriptor() ([]byte, []int) {
-	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{94}
+	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{93}
 }
 
 func (x *ExplainPlacementRequest) GetWorkspace() string {
@@ -6451,7 +6397,7 @@ type ExplainPlacementResponse struct {
 
 func (x *ExplainPlacementResponse) Reset() {
 	*x = ExplainPlacementResponse{}
-	mi := &file_parley_control_v1_control_proto_msgTypes[95]
+	mi := &file_parley_control_v1_control_proto_msgTypes[94]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6463,7 +6409,7 @@ func (x *ExplainPlacementResponse) String() string {
 func (*ExplainPlacementResponse) ProtoMessage() {}
 
 func (x *ExplainPlacementResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_control_v1_control_proto_msgTypes[95]
+	mi := &file_parley_control_v1_control_proto_msgTypes[94]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6476,7 +6422,7 @@ func (x *ExplainPlacementResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExplainPlacementResponse.ProtoReflect.Descriptor instead.
 func (*ExplainPlacementResponse) Descriptor() ([]byte, []int) {
-	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{95}
+	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{94}
 }
 
 func (x *ExplainPlacementResponse) GetWorkspace() *Workspace {
@@ -6518,7 +6464,7 @@ type IssueTokenRequest struct {
 
 func (x *IssueTokenRequest) Reset() {
 	*x = IssueTokenRequest{}
-	mi := &file_parley_control_v1_control_proto_msgTypes[96]
+	mi := &file_parley_control_v1_control_proto_msgTypes[95]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6530,7 +6476,7 @@ func (x *IssueTokenRequest) String() string {
 func (*IssueTokenRequest) ProtoMessage() {}
 
 func (x *IssueTokenRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_control_v1_control_proto_msgTypes[96]
+	mi := &file_parley_control_v1_control_proto_msgTypes[95]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6543,7 +6489,7 @@ func (x *IssueTokenRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use IssueTokenRequest.ProtoReflect.Descriptor instead.
 func (*IssueTokenRequest) Descriptor() ([]byte, []int) {
-	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{96}
+	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{95}
 }
 
 func (x *IssueTokenRequest) GetWorkspace() string {
@@ -6592,7 +6538,7 @@ type IssueTokenResponse struct {
 
 func (x *IssueTokenResponse) Reset() {
 	*x = IssueTokenResponse{}
-	mi := &file_parley_control_v1_control_proto_msgTypes[97]
+	mi := &file_parley_control_v1_control_proto_msgTypes[96]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6604,7 +6550,7 @@ func (x *IssueTokenResponse) String() string {
 func (*IssueTokenResponse) ProtoMessage() {}
 
 func (x *IssueTokenResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_control_v1_control_proto_msgTypes[97]
+	mi := &file_parley_control_v1_control_proto_msgTypes[96]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6617,7 +6563,7 @@ func (x *IssueTokenResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use IssueTokenResponse.ProtoReflect.Descriptor instead.
 func (*IssueTokenResponse) Descriptor() ([]byte, []int) {
-	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{97}
+	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{96}
 }
 
 func (x *IssueTokenResponse) GetToken() string {
@@ -6650,7 +6596,7 @@ type ListOperatorTokensRequest struct {
 
 func (x *ListOperatorTokensRequest) Reset() {
 	*x = ListOperatorTokensRequest{}
-	mi := &file_parley_control_v1_control_proto_msgTypes[98]
+	mi := &file_parley_control_v1_control_proto_msgTypes[97]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6662,7 +6608,7 @@ func (x *ListOperatorTokensRequest) String() string {
 func (*ListOperatorTokensRequest) ProtoMessage() {}
 
 func (x *ListOperatorTokensRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_control_v1_control_proto_msgTypes[98]
+	mi := &file_parley_control_v1_control_proto_msgTypes[97]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6675,7 +6621,7 @@ func (x *ListOperatorTokensRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListOperatorTokensRequest.ProtoReflect.Descriptor instead.
 func (*ListOperatorTokensRequest) Descriptor() ([]byte, []int) {
-	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{98}
+	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{97}
 }
 
 func (x *ListOperatorTokensRequest) GetPage() *Page {
@@ -6695,7 +6641,7 @@ type ListOperatorTokensResponse struct {
 
 func (x *ListOperatorTokensResponse) Reset() {
 	*x = ListOperatorTokensResponse{}
-	mi := &file_parley_control_v1_control_proto_msgTypes[99]
+	mi := &file_parley_control_v1_control_proto_msgTypes[98]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6707,7 +6653,7 @@ func (x *ListOperatorTokensResponse) String() string {
 func (*ListOperatorTokensResponse) ProtoMessage() {}
 
 func (x *ListOperatorTokensResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_control_v1_control_proto_msgTypes[99]
+	mi := &file_parley_control_v1_control_proto_msgTypes[98]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6720,7 +6666,7 @@ func (x *ListOperatorTokensResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListOperatorTokensResponse.ProtoReflect.Descriptor instead.
 func (*ListOperatorTokensResponse) Descriptor() ([]byte, []int) {
-	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{99}
+	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{98}
 }
 
 func (x *ListOperatorTokensResponse) GetTokens() []*OperatorToken {
@@ -6750,7 +6696,7 @@ type CreateOperatorTokenRequest struct {
 
 func (x *CreateOperatorTokenRequest) Reset() {
 	*x = CreateOperatorTokenRequest{}
-	mi := &file_parley_control_v1_control_proto_msgTypes[100]
+	mi := &file_parley_control_v1_control_proto_msgTypes[99]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6762,7 +6708,7 @@ func (x *CreateOperatorTokenRequest) String() string {
 func (*CreateOperatorTokenRequest) ProtoMessage() {}
 
 func (x *CreateOperatorTokenRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_control_v1_control_proto_msgTypes[100]
+	mi := &file_parley_control_v1_control_proto_msgTypes[99]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6775,7 +6721,7 @@ func (x *CreateOperatorTokenRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateOperatorTokenRequest.ProtoReflect.Descriptor instead.
 func (*CreateOperatorTokenRequest) Descriptor() ([]byte, []int) {
-	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{100}
+	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{99}
 }
 
 func (x *CreateOperatorTokenRequest) GetName() string {
@@ -6818,7 +6764,7 @@ type CreateOperatorTokenResponse struct {
 
 func (x *CreateOperatorTokenResponse) Reset() {
 	*x = CreateOperatorTokenResponse{}
-	mi := &file_parley_control_v1_control_proto_msgTypes[101]
+	mi := &file_parley_control_v1_control_proto_msgTypes[100]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6830,7 +6776,7 @@ func (x *CreateOperatorTokenResponse) String() string {
 func (*CreateOperatorTokenResponse) ProtoMessage() {}
 
 func (x *CreateOperatorTokenResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_control_v1_control_proto_msgTypes[101]
+	mi := &file_parley_control_v1_control_proto_msgTypes[100]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6843,7 +6789,7 @@ func (x *CreateOperatorTokenResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateOperatorTokenResponse.ProtoReflect.Descriptor instead.
 func (*CreateOperatorTokenResponse) Descriptor() ([]byte, []int) {
-	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{101}
+	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{100}
 }
 
 func (x *CreateOperatorTokenResponse) GetOperatorToken() *OperatorToken {
@@ -6879,7 +6825,7 @@ type RevokeOperatorTokenRequest struct {
 
 func (x *RevokeOperatorTokenRequest) Reset() {
 	*x = RevokeOperatorTokenRequest{}
-	mi := &file_parley_control_v1_control_proto_msgTypes[102]
+	mi := &file_parley_control_v1_control_proto_msgTypes[101]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6891,7 +6837,7 @@ func (x *RevokeOperatorTokenRequest) String() string {
 func (*RevokeOperatorTokenRequest) ProtoMessage() {}
 
 func (x *RevokeOperatorTokenRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_control_v1_control_proto_msgTypes[102]
+	mi := &file_parley_control_v1_control_proto_msgTypes[101]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6904,7 +6850,7 @@ func (x *RevokeOperatorTokenRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RevokeOperatorTokenRequest.ProtoReflect.Descriptor instead.
 func (*RevokeOperatorTokenRequest) Descriptor() ([]byte, []int) {
-	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{102}
+	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{101}
 }
 
 func (x *RevokeOperatorTokenRequest) GetId() string {
@@ -6937,7 +6883,7 @@ type RevokeOperatorTokenResponse struct {
 
 func (x *RevokeOperatorTokenResponse) Reset() {
 	*x = RevokeOperatorTokenResponse{}
-	mi := &file_parley_control_v1_control_proto_msgTypes[103]
+	mi := &file_parley_control_v1_control_proto_msgTypes[102]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6949,7 +6895,7 @@ func (x *RevokeOperatorTokenResponse) String() string {
 func (*RevokeOperatorTokenResponse) ProtoMessage() {}
 
 func (x *RevokeOperatorTokenResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_control_v1_control_proto_msgTypes[103]
+	mi := &file_parley_control_v1_control_proto_msgTypes[102]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6962,7 +6908,7 @@ func (x *RevokeOperatorTokenResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RevokeOperatorTokenResponse.ProtoReflect.Descriptor instead.
 func (*RevokeOperatorTokenResponse) Descriptor() ([]byte, []int) {
-	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{103}
+	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{102}
 }
 
 func (x *RevokeOperatorTokenResponse) GetDone() *Done {
@@ -6980,7 +6926,7 @@ type ListPeersRequest struct {
 
 func (x *ListPeersRequest) Reset() {
 	*x = ListPeersRequest{}
-	mi := &file_parley_control_v1_control_proto_msgTypes[104]
+	mi := &file_parley_control_v1_control_proto_msgTypes[103]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6992,7 +6938,7 @@ func (x *ListPeersRequest) String() string {
 func (*ListPeersRequest) ProtoMessage() {}
 
 func (x *ListPeersRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_control_v1_control_proto_msgTypes[104]
+	mi := &file_parley_control_v1_control_proto_msgTypes[103]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7005,7 +6951,7 @@ func (x *ListPeersRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListPeersRequest.ProtoReflect.Descriptor instead.
 func (*ListPeersRequest) Descriptor() ([]byte, []int) {
-	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{104}
+	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{103}
 }
 
 type ListPeersResponse struct {
@@ -7022,7 +6968,7 @@ type ListPeersResponse struct {
 
 func (x *ListPeersResponse) Reset() {
 	*x = ListPeersResponse{}
-	mi := &file_parley_control_v1_control_proto_msgTypes[105]
+	mi := &file_parley_control_v1_control_proto_msgTypes[104]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7034,7 +6980,7 @@ func (x *ListPeersResponse) String() string {
 func (*ListPeersResponse) ProtoMessage() {}
 
 func (x *ListPeersResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_control_v1_control_proto_msgTypes[105]
+	mi := &file_parley_control_v1_control_proto_msgTypes[104]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7047,7 +6993,7 @@ func (x *ListPeersResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListPeersResponse.ProtoReflect.Descriptor instead.
 func (*ListPeersResponse) Descriptor() ([]byte, []int) {
-	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{105}
+	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{104}
 }
 
 func (x *ListPeersResponse) GetPeers() []*Peer {
@@ -7092,7 +7038,7 @@ type AddPeerRequest struct {
 
 func (x *AddPeerRequest) Reset() {
 	*x = AddPeerRequest{}
-	mi := &file_parley_control_v1_control_proto_msgTypes[106]
+	mi := &file_parley_control_v1_control_proto_msgTypes[105]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7104,7 +7050,7 @@ func (x *AddPeerRequest) String() string {
 func (*AddPeerRequest) ProtoMessage() {}
 
 func (x *AddPeerRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_control_v1_control_proto_msgTypes[106]
+	mi := &file_parley_control_v1_control_proto_msgTypes[105]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7117,7 +7063,7 @@ func (x *AddPeerRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AddPeerRequest.ProtoReflect.Descriptor instead.
 func (*AddPeerRequest) Descriptor() ([]byte, []int) {
-	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{106}
+	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{105}
 }
 
 func (x *AddPeerRequest) GetId() string {
@@ -7161,7 +7107,7 @@ type AddPeerResponse struct {
 
 func (x *AddPeerResponse) Reset() {
 	*x = AddPeerResponse{}
-	mi := &file_parley_control_v1_control_proto_msgTypes[107]
+	mi := &file_parley_control_v1_control_proto_msgTypes[106]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7173,7 +7119,7 @@ func (x *AddPeerResponse) String() string {
 func (*AddPeerResponse) ProtoMessage() {}
 
 func (x *AddPeerResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_control_v1_control_proto_msgTypes[107]
+	mi := &file_parley_control_v1_control_proto_msgTypes[106]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7186,7 +7132,7 @@ func (x *AddPeerResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AddPeerResponse.ProtoReflect.Descriptor instead.
 func (*AddPeerResponse) Descriptor() ([]byte, []int) {
-	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{107}
+	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{106}
 }
 
 func (x *AddPeerResponse) GetDone() *Done {
@@ -7221,7 +7167,7 @@ type RemovePeerRequest struct {
 
 func (x *RemovePeerRequest) Reset() {
 	*x = RemovePeerRequest{}
-	mi := &file_parley_control_v1_control_proto_msgTypes[108]
+	mi := &file_parley_control_v1_control_proto_msgTypes[107]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7233,7 +7179,7 @@ func (x *RemovePeerRequest) String() string {
 func (*RemovePeerRequest) ProtoMessage() {}
 
 func (x *RemovePeerRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_control_v1_control_proto_msgTypes[108]
+	mi := &file_parley_control_v1_control_proto_msgTypes[107]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7246,7 +7192,7 @@ func (x *RemovePeerRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemovePeerRequest.ProtoReflect.Descriptor instead.
 func (*RemovePeerRequest) Descriptor() ([]byte, []int) {
-	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{108}
+	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{107}
 }
 
 func (x *RemovePeerRequest) GetId() string {
@@ -7276,7 +7222,7 @@ type RemovePeerResponse struct {
 
 func (x *RemovePeerResponse) Reset() {
 	*x = RemovePeerResponse{}
-	mi := &file_parley_control_v1_control_proto_msgTypes[109]
+	mi := &file_parley_control_v1_control_proto_msgTypes[108]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7288,7 +7234,7 @@ func (x *RemovePeerResponse) String() string {
 func (*RemovePeerResponse) ProtoMessage() {}
 
 func (x *RemovePeerResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_control_v1_control_proto_msgTypes[109]
+	mi := &file_parley_control_v1_control_proto_msgTypes[108]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7301,7 +7247,7 @@ func (x *RemovePeerResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemovePeerResponse.ProtoReflect.Descriptor instead.
 func (*RemovePeerResponse) Descriptor() ([]byte, []int) {
-	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{109}
+	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{108}
 }
 
 func (x *RemovePeerResponse) GetDone() *Done {
@@ -7338,7 +7284,7 @@ type RevokeCertificatesRequest struct {
 
 func (x *RevokeCertificatesRequest) Reset() {
 	*x = RevokeCertificatesRequest{}
-	mi := &file_parley_control_v1_control_proto_msgTypes[110]
+	mi := &file_parley_control_v1_control_proto_msgTypes[109]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7350,7 +7296,7 @@ func (x *RevokeCertificatesRequest) String() string {
 func (*RevokeCertificatesRequest) ProtoMessage() {}
 
 func (x *RevokeCertificatesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_control_v1_control_proto_msgTypes[110]
+	mi := &file_parley_control_v1_control_proto_msgTypes[109]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7363,7 +7309,7 @@ func (x *RevokeCertificatesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RevokeCertificatesRequest.ProtoReflect.Descriptor instead.
 func (*RevokeCertificatesRequest) Descriptor() ([]byte, []int) {
-	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{110}
+	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{109}
 }
 
 func (x *RevokeCertificatesRequest) GetName() string {
@@ -7398,7 +7344,7 @@ type RevokeCertificatesResponse struct {
 
 func (x *RevokeCertificatesResponse) Reset() {
 	*x = RevokeCertificatesResponse{}
-	mi := &file_parley_control_v1_control_proto_msgTypes[111]
+	mi := &file_parley_control_v1_control_proto_msgTypes[110]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7410,7 +7356,7 @@ func (x *RevokeCertificatesResponse) String() string {
 func (*RevokeCertificatesResponse) ProtoMessage() {}
 
 func (x *RevokeCertificatesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_control_v1_control_proto_msgTypes[111]
+	mi := &file_parley_control_v1_control_proto_msgTypes[110]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7423,7 +7369,7 @@ func (x *RevokeCertificatesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RevokeCertificatesResponse.ProtoReflect.Descriptor instead.
 func (*RevokeCertificatesResponse) Descriptor() ([]byte, []int) {
-	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{111}
+	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{110}
 }
 
 func (x *RevokeCertificatesResponse) GetDone() *Done {
@@ -7457,7 +7403,7 @@ type TransferLeaderRequest struct {
 
 func (x *TransferLeaderRequest) Reset() {
 	*x = TransferLeaderRequest{}
-	mi := &file_parley_control_v1_control_proto_msgTypes[112]
+	mi := &file_parley_control_v1_control_proto_msgTypes[111]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7469,7 +7415,7 @@ func (x *TransferLeaderRequest) String() string {
 func (*TransferLeaderRequest) ProtoMessage() {}
 
 func (x *TransferLeaderRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_control_v1_control_proto_msgTypes[112]
+	mi := &file_parley_control_v1_control_proto_msgTypes[111]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7482,7 +7428,7 @@ func (x *TransferLeaderRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TransferLeaderRequest.ProtoReflect.Descriptor instead.
 func (*TransferLeaderRequest) Descriptor() ([]byte, []int) {
-	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{112}
+	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{111}
 }
 
 func (x *TransferLeaderRequest) GetTo() string {
@@ -7501,7 +7447,7 @@ type TransferLeaderResponse struct {
 
 func (x *TransferLeaderResponse) Reset() {
 	*x = TransferLeaderResponse{}
-	mi := &file_parley_control_v1_control_proto_msgTypes[113]
+	mi := &file_parley_control_v1_control_proto_msgTypes[112]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7513,7 +7459,7 @@ func (x *TransferLeaderResponse) String() string {
 func (*TransferLeaderResponse) ProtoMessage() {}
 
 func (x *TransferLeaderResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_control_v1_control_proto_msgTypes[113]
+	mi := &file_parley_control_v1_control_proto_msgTypes[112]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7526,7 +7472,7 @@ func (x *TransferLeaderResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TransferLeaderResponse.ProtoReflect.Descriptor instead.
 func (*TransferLeaderResponse) Descriptor() ([]byte, []int) {
-	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{113}
+	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{112}
 }
 
 func (x *TransferLeaderResponse) GetLeader() string {
@@ -7544,7 +7490,7 @@ type SaveSnapshotRequest struct {
 
 func (x *SaveSnapshotRequest) Reset() {
 	*x = SaveSnapshotRequest{}
-	mi := &file_parley_control_v1_control_proto_msgTypes[114]
+	mi := &file_parley_control_v1_control_proto_msgTypes[113]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7556,7 +7502,7 @@ func (x *SaveSnapshotRequest) String() string {
 func (*SaveSnapshotRequest) ProtoMessage() {}
 
 func (x *SaveSnapshotRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_control_v1_control_proto_msgTypes[114]
+	mi := &file_parley_control_v1_control_proto_msgTypes[113]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7569,7 +7515,7 @@ func (x *SaveSnapshotRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SaveSnapshotRequest.ProtoReflect.Descriptor instead.
 func (*SaveSnapshotRequest) Descriptor() ([]byte, []int) {
-	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{114}
+	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{113}
 }
 
 type SaveSnapshotResponse struct {
@@ -7581,7 +7527,7 @@ type SaveSnapshotResponse struct {
 
 func (x *SaveSnapshotResponse) Reset() {
 	*x = SaveSnapshotResponse{}
-	mi := &file_parley_control_v1_control_proto_msgTypes[115]
+	mi := &file_parley_control_v1_control_proto_msgTypes[114]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7593,7 +7539,7 @@ func (x *SaveSnapshotResponse) String() string {
 func (*SaveSnapshotResponse) ProtoMessage() {}
 
 func (x *SaveSnapshotResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_control_v1_control_proto_msgTypes[115]
+	mi := &file_parley_control_v1_control_proto_msgTypes[114]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7606,7 +7552,7 @@ func (x *SaveSnapshotResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SaveSnapshotResponse.ProtoReflect.Descriptor instead.
 func (*SaveSnapshotResponse) Descriptor() ([]byte, []int) {
-	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{115}
+	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{114}
 }
 
 func (x *SaveSnapshotResponse) GetData() []byte {
@@ -7625,7 +7571,7 @@ type RestoreSnapshotRequest struct {
 
 func (x *RestoreSnapshotRequest) Reset() {
 	*x = RestoreSnapshotRequest{}
-	mi := &file_parley_control_v1_control_proto_msgTypes[116]
+	mi := &file_parley_control_v1_control_proto_msgTypes[115]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7637,7 +7583,7 @@ func (x *RestoreSnapshotRequest) String() string {
 func (*RestoreSnapshotRequest) ProtoMessage() {}
 
 func (x *RestoreSnapshotRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_control_v1_control_proto_msgTypes[116]
+	mi := &file_parley_control_v1_control_proto_msgTypes[115]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7650,7 +7596,7 @@ func (x *RestoreSnapshotRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RestoreSnapshotRequest.ProtoReflect.Descriptor instead.
 func (*RestoreSnapshotRequest) Descriptor() ([]byte, []int) {
-	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{116}
+	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{115}
 }
 
 func (x *RestoreSnapshotRequest) GetData() []byte {
@@ -7670,7 +7616,7 @@ type RestoreSnapshotResponse struct {
 
 func (x *RestoreSnapshotResponse) Reset() {
 	*x = RestoreSnapshotResponse{}
-	mi := &file_parley_control_v1_control_proto_msgTypes[117]
+	mi := &file_parley_control_v1_control_proto_msgTypes[116]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7682,7 +7628,7 @@ func (x *RestoreSnapshotResponse) String() string {
 func (*RestoreSnapshotResponse) ProtoMessage() {}
 
 func (x *RestoreSnapshotResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_control_v1_control_proto_msgTypes[117]
+	mi := &file_parley_control_v1_control_proto_msgTypes[116]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7695,7 +7641,7 @@ func (x *RestoreSnapshotResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RestoreSnapshotResponse.ProtoReflect.Descriptor instead.
 func (*RestoreSnapshotResponse) Descriptor() ([]byte, []int) {
-	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{117}
+	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{116}
 }
 
 func (x *RestoreSnapshotResponse) GetDone() *Done {
@@ -7721,7 +7667,7 @@ type CompareSnapshotRequest struct {
 
 func (x *CompareSnapshotRequest) Reset() {
 	*x = CompareSnapshotRequest{}
-	mi := &file_parley_control_v1_control_proto_msgTypes[118]
+	mi := &file_parley_control_v1_control_proto_msgTypes[117]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7733,7 +7679,7 @@ func (x *CompareSnapshotRequest) String() string {
 func (*CompareSnapshotRequest) ProtoMessage() {}
 
 func (x *CompareSnapshotRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_control_v1_control_proto_msgTypes[118]
+	mi := &file_parley_control_v1_control_proto_msgTypes[117]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7746,7 +7692,7 @@ func (x *CompareSnapshotRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CompareSnapshotRequest.ProtoReflect.Descriptor instead.
 func (*CompareSnapshotRequest) Descriptor() ([]byte, []int) {
-	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{118}
+	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{117}
 }
 
 func (x *CompareSnapshotRequest) GetData() []byte {
@@ -7770,7 +7716,7 @@ type CompareSnapshotResponse struct {
 
 func (x *CompareSnapshotResponse) Reset() {
 	*x = CompareSnapshotResponse{}
-	mi := &file_parley_control_v1_control_proto_msgTypes[119]
+	mi := &file_parley_control_v1_control_proto_msgTypes[118]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7782,7 +7728,7 @@ func (x *CompareSnapshotResponse) String() string {
 func (*CompareSnapshotResponse) ProtoMessage() {}
 
 func (x *CompareSnapshotResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_control_v1_control_proto_msgTypes[119]
+	mi := &file_parley_control_v1_control_proto_msgTypes[118]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7795,7 +7741,7 @@ func (x *CompareSnapshotResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CompareSnapshotResponse.ProtoReflect.Descriptor instead.
 func (*CompareSnapshotResponse) Descriptor() ([]byte, []int) {
-	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{119}
+	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{118}
 }
 
 func (x *CompareSnapshotResponse) GetIndex() uint64 {
@@ -7849,7 +7795,7 @@ type SnapshotDifference struct {
 
 func (x *SnapshotDifference) Reset() {
 	*x = SnapshotDifference{}
-	mi := &file_parley_control_v1_control_proto_msgTypes[120]
+	mi := &file_parley_control_v1_control_proto_msgTypes[119]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7861,7 +7807,7 @@ func (x *SnapshotDifference) String() string {
 func (*SnapshotDifference) ProtoMessage() {}
 
 func (x *SnapshotDifference) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_control_v1_control_proto_msgTypes[120]
+	mi := &file_parley_control_v1_control_proto_msgTypes[119]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7874,7 +7820,7 @@ func (x *SnapshotDifference) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotDifference.ProtoReflect.Descriptor instead.
 func (*SnapshotDifference) Descriptor() ([]byte, []int) {
-	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{120}
+	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{119}
 }
 
 func (x *SnapshotDifference) GetKind() string {
@@ -7961,7 +7907,7 @@ type ListAuditRequest struct {
 
 func (x *ListAuditRequest) Reset() {
 	*x = ListAuditRequest{}
-	mi := &file_parley_control_v1_control_proto_msgTypes[121]
+	mi := &file_parley_control_v1_control_proto_msgTypes[120]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7973,7 +7919,7 @@ func (x *ListAuditRequest) String() string {
 func (*ListAuditRequest) ProtoMessage() {}
 
 func (x *ListAuditRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_control_v1_control_proto_msgTypes[121]
+	mi := &file_parley_control_v1_control_proto_msgTypes[120]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7986,7 +7932,7 @@ func (x *ListAuditRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListAuditRequest.ProtoReflect.Descriptor instead.
 func (*ListAuditRequest) Descriptor() ([]byte, []int) {
-	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{121}
+	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{120}
 }
 
 func (x *ListAuditRequest) GetPage() *Page {
@@ -8048,7 +7994,7 @@ type ListAuditResponse struct {
 
 func (x *ListAuditResponse) Reset() {
 	*x = ListAuditResponse{}
-	mi := &file_parley_control_v1_control_proto_msgTypes[122]
+	mi := &file_parley_control_v1_control_proto_msgTypes[121]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8060,7 +8006,7 @@ func (x *ListAuditResponse) String() string {
 func (*ListAuditResponse) ProtoMessage() {}
 
 func (x *ListAuditResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_control_v1_control_proto_msgTypes[122]
+	mi := &file_parley_control_v1_control_proto_msgTypes[121]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8073,7 +8019,7 @@ func (x *ListAuditResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListAuditResponse.ProtoReflect.Descriptor instead.
 func (*ListAuditResponse) Descriptor() ([]byte, []int) {
-	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{122}
+	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{121}
 }
 
 func (x *ListAuditResponse) GetEntries() []*AuditEntry {
@@ -8099,7 +8045,7 @@ type WatchRequest struct {
 
 func (x *WatchRequest) Reset() {
 	*x = WatchRequest{}
-	mi := &file_parley_control_v1_control_proto_msgTypes[123]
+	mi := &file_parley_control_v1_control_proto_msgTypes[122]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8111,7 +8057,7 @@ func (x *WatchRequest) String() string {
 func (*WatchRequest) ProtoMessage() {}
 
 func (x *WatchRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_control_v1_control_proto_msgTypes[123]
+	mi := &file_parley_control_v1_control_proto_msgTypes[122]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8124,7 +8070,7 @@ func (x *WatchRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchRequest.ProtoReflect.Descriptor instead.
 func (*WatchRequest) Descriptor() ([]byte, []int) {
-	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{123}
+	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{122}
 }
 
 func (x *WatchRequest) GetAfterIndex() uint64 {
@@ -8147,7 +8093,7 @@ type WatchResponse struct {
 
 func (x *WatchResponse) Reset() {
 	*x = WatchResponse{}
-	mi := &file_parley_control_v1_control_proto_msgTypes[124]
+	mi := &file_parley_control_v1_control_proto_msgTypes[123]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8159,7 +8105,7 @@ func (x *WatchResponse) String() string {
 func (*WatchResponse) ProtoMessage() {}
 
 func (x *WatchResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_control_v1_control_proto_msgTypes[124]
+	mi := &file_parley_control_v1_control_proto_msgTypes[123]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8172,7 +8118,7 @@ func (x *WatchResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchResponse.ProtoReflect.Descriptor instead.
 func (*WatchResponse) Descriptor() ([]byte, []int) {
-	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{124}
+	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{123}
 }
 
 func (x *WatchResponse) GetIndex() uint64 {
@@ -8207,10 +8153,7 @@ var File_parley_control_v1_control_proto protoreflect.FileDescriptor
 
 const file_parley_control_v1_control_proto_rawDesc = "" +
 	"\n" +
-	"\x1fparley/control/v1/control.proto\x12\x11parley.control.v1\x1a\x1eparley/control/v1/backup.proto\x1a\x1eparley/control/v1/common.proto\x1a\x1dparley/control/v1/drill.proto\x1a\x1cparley/control/v1/etcd.proto\x1a\x1eparley/control/v1/health.proto\x1a!parley/control/v1/integrity.proto\x1a\x1cparley/control/v1/lost.proto\x1a\x1cparley/control/v1/node.proto\x1a\x1fparley/control/v1/restore.proto\x1a\x1fparley/control/v1/standby.proto\x1a\x1eparley/control/v1/stores.proto\x1a\x1dparley/control/v1/usage.proto\"0\n" +
-	"\x04Page\x12\x12\n" +
-	"\x04size\x18\x01 \x01(\x05R\x04size\x12\x14\n" +
-	"\x05token\x18\x02 \x01(\tR\x05token\"x\n" +
+	"\x1fparley/control/v1/control.proto\x12\x11parley.control.v1\x1a\x1eparley/control/v1/backup.proto\x1a\x1eparley/control/v1/common.proto\x1a\x1dparley/control/v1/drill.proto\x1a\x1cparley/control/v1/etcd.proto\x1a\"parley/control/v1/evacuation.proto\x1a\x1eparley/control/v1/health.proto\x1a!parley/control/v1/integrity.proto\x1a\x1cparley/control/v1/lost.proto\x1a\x1cparley/control/v1/node.proto\x1a\x1fparley/control/v1/restore.proto\x1a\x1fparley/control/v1/standby.proto\x1a\x1eparley/control/v1/stores.proto\x1a\x1dparley/control/v1/usage.proto\"x\n" +
 	"\x06Region\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12%\n" +
 	"\x0eetcd_endpoints\x18\x02 \x03(\tR\retcdEndpoints\x12\x18\n" +
@@ -8853,10 +8796,13 @@ const file_parley_control_v1_control_proto_rawDesc = "" +
 	"\x05index\x18\x01 \x01(\x04R\x05index\x12\x12\n" +
 	"\x04kind\x18\x02 \x01(\tR\x04kind\x12\x0e\n" +
 	"\x02id\x18\x03 \x01(\tR\x02id\x12\x16\n" +
-	"\x06action\x18\x04 \x01(\tR\x06action2\xae<\n" +
+	"\x06action\x18\x04 \x01(\tR\x06action2\xfc=\n" +
 	"\x0eControlService\x12V\n" +
 	"\tGetStatus\x12#.parley.control.v1.GetStatusRequest\x1a$.parley.control.v1.GetStatusResponse\x12V\n" +
-	"\tGetHealth\x12#.parley.control.v1.GetHealthRequest\x1a$.parley.control.v1.GetHealthResponse\x12V\n" +
+	"\tGetHealth\x12#.parley.control.v1.GetHealthRequest\x1a$.parley.control.v1.GetHealthResponse\x12Y\n" +
+	"\n" +
+	"ListEvents\x12$.parley.control.v1.ListEventsRequest\x1a%.parley.control.v1.ListEventsResponse\x12q\n" +
+	"\x12SetEvacuationPause\x12,.parley.control.v1.SetEvacuationPauseRequest\x1a-.parley.control.v1.SetEvacuationPauseResponse\x12V\n" +
 	"\tListNodes\x12#.parley.control.v1.ListNodesRequest\x1a$.parley.control.v1.ListNodesResponse\x12P\n" +
 	"\aGetNode\x12!.parley.control.v1.GetNodeRequest\x1a\".parley.control.v1.GetNodeResponse\x12Y\n" +
 	"\n" +
@@ -8957,485 +8903,493 @@ func file_parley_control_v1_control_proto_rawDescGZIP() []byte {
 	return file_parley_control_v1_control_proto_rawDescData
 }
 
-var file_parley_control_v1_control_proto_msgTypes = make([]protoimpl.MessageInfo, 130)
+var file_parley_control_v1_control_proto_msgTypes = make([]protoimpl.MessageInfo, 129)
 var file_parley_control_v1_control_proto_goTypes = []any{
-	(*Page)(nil),                        // 0: parley.control.v1.Page
-	(*Region)(nil),                      // 1: parley.control.v1.Region
-	(*Capacity)(nil),                    // 2: parley.control.v1.Capacity
-	(*Load)(nil),                        // 3: parley.control.v1.Load
-	(*Cell)(nil),                        // 4: parley.control.v1.Cell
-	(*CellStores)(nil),                  // 5: parley.control.v1.CellStores
-	(*Labels)(nil),                      // 6: parley.control.v1.Labels
-	(*Regions)(nil),                     // 7: parley.control.v1.Regions
-	(*Workspace)(nil),                   // 8: parley.control.v1.Workspace
-	(*PlacementPolicy)(nil),             // 9: parley.control.v1.PlacementPolicy
-	(*Verdict)(nil),                     // 10: parley.control.v1.Verdict
-	(*OperatorToken)(nil),               // 11: parley.control.v1.OperatorToken
-	(*SigningKey)(nil),                  // 12: parley.control.v1.SigningKey
-	(*ListSigningKeysRequest)(nil),      // 13: parley.control.v1.ListSigningKeysRequest
-	(*ListSigningKeysResponse)(nil),     // 14: parley.control.v1.ListSigningKeysResponse
-	(*DropSigningKeyRequest)(nil),       // 15: parley.control.v1.DropSigningKeyRequest
-	(*DropSigningKeyResponse)(nil),      // 16: parley.control.v1.DropSigningKeyResponse
-	(*Peer)(nil),                        // 17: parley.control.v1.Peer
-	(*AuditEntry)(nil),                  // 18: parley.control.v1.AuditEntry
-	(*Migration)(nil),                   // 19: parley.control.v1.Migration
-	(*MoveWorkspaceRequest)(nil),        // 20: parley.control.v1.MoveWorkspaceRequest
-	(*MoveWorkspaceResponse)(nil),       // 21: parley.control.v1.MoveWorkspaceResponse
-	(*MoveForecast)(nil),                // 22: parley.control.v1.MoveForecast
-	(*PlanRebalanceRequest)(nil),        // 23: parley.control.v1.PlanRebalanceRequest
-	(*PlanRebalanceResponse)(nil),       // 24: parley.control.v1.PlanRebalanceResponse
-	(*SkippedMove)(nil),                 // 25: parley.control.v1.SkippedMove
-	(*PlannedMove)(nil),                 // 26: parley.control.v1.PlannedMove
-	(*CellHeat)(nil),                    // 27: parley.control.v1.CellHeat
-	(*Convoy)(nil),                      // 28: parley.control.v1.Convoy
-	(*StartConvoyRequest)(nil),          // 29: parley.control.v1.StartConvoyRequest
-	(*StartConvoyResponse)(nil),         // 30: parley.control.v1.StartConvoyResponse
-	(*ListConvoysRequest)(nil),          // 31: parley.control.v1.ListConvoysRequest
-	(*ListConvoysResponse)(nil),         // 32: parley.control.v1.ListConvoysResponse
-	(*StopConvoyRequest)(nil),           // 33: parley.control.v1.StopConvoyRequest
-	(*StopConvoyResponse)(nil),          // 34: parley.control.v1.StopConvoyResponse
-	(*UndrainRequest)(nil),              // 35: parley.control.v1.UndrainRequest
-	(*UndrainResponse)(nil),             // 36: parley.control.v1.UndrainResponse
-	(*Edge)(nil),                        // 37: parley.control.v1.Edge
-	(*Sighting)(nil),                    // 38: parley.control.v1.Sighting
-	(*ListSightingsRequest)(nil),        // 39: parley.control.v1.ListSightingsRequest
-	(*ListSightingsResponse)(nil),       // 40: parley.control.v1.ListSightingsResponse
-	(*Trend)(nil),                       // 41: parley.control.v1.Trend
-	(*ListTrendsRequest)(nil),           // 42: parley.control.v1.ListTrendsRequest
-	(*ListTrendsResponse)(nil),          // 43: parley.control.v1.ListTrendsResponse
-	(*CreateConsoleLinkRequest)(nil),    // 44: parley.control.v1.CreateConsoleLinkRequest
-	(*CreateConsoleLinkResponse)(nil),   // 45: parley.control.v1.CreateConsoleLinkResponse
-	(*ListMigrationsRequest)(nil),       // 46: parley.control.v1.ListMigrationsRequest
-	(*ListMigrationsResponse)(nil),      // 47: parley.control.v1.ListMigrationsResponse
-	(*GetMigrationRequest)(nil),         // 48: parley.control.v1.GetMigrationRequest
-	(*GetMigrationResponse)(nil),        // 49: parley.control.v1.GetMigrationResponse
-	(*CancelMigrationRequest)(nil),      // 50: parley.control.v1.CancelMigrationRequest
-	(*CancelMigrationResponse)(nil),     // 51: parley.control.v1.CancelMigrationResponse
-	(*TuneMigrationRequest)(nil),        // 52: parley.control.v1.TuneMigrationRequest
-	(*TuneMigrationResponse)(nil),       // 53: parley.control.v1.TuneMigrationResponse
-	(*FinalizeMigrationRequest)(nil),    // 54: parley.control.v1.FinalizeMigrationRequest
-	(*FinalizeMigrationResponse)(nil),   // 55: parley.control.v1.FinalizeMigrationResponse
-	(*GetStatusRequest)(nil),            // 56: parley.control.v1.GetStatusRequest
-	(*GetStatusResponse)(nil),           // 57: parley.control.v1.GetStatusResponse
-	(*ListRegionsRequest)(nil),          // 58: parley.control.v1.ListRegionsRequest
-	(*ListRegionsResponse)(nil),         // 59: parley.control.v1.ListRegionsResponse
-	(*GetRegionRequest)(nil),            // 60: parley.control.v1.GetRegionRequest
-	(*GetRegionResponse)(nil),           // 61: parley.control.v1.GetRegionResponse
-	(*CreateRegionRequest)(nil),         // 62: parley.control.v1.CreateRegionRequest
-	(*CreateRegionResponse)(nil),        // 63: parley.control.v1.CreateRegionResponse
-	(*UpdateRegionRequest)(nil),         // 64: parley.control.v1.UpdateRegionRequest
-	(*UpdateRegionResponse)(nil),        // 65: parley.control.v1.UpdateRegionResponse
-	(*DeleteRegionRequest)(nil),         // 66: parley.control.v1.DeleteRegionRequest
-	(*DeleteRegionResponse)(nil),        // 67: parley.control.v1.DeleteRegionResponse
-	(*ListCellsRequest)(nil),            // 68: parley.control.v1.ListCellsRequest
-	(*ListCellsResponse)(nil),           // 69: parley.control.v1.ListCellsResponse
-	(*GetCellRequest)(nil),              // 70: parley.control.v1.GetCellRequest
-	(*GetCellResponse)(nil),             // 71: parley.control.v1.GetCellResponse
-	(*CreateCellRequest)(nil),           // 72: parley.control.v1.CreateCellRequest
-	(*CreateCellResponse)(nil),          // 73: parley.control.v1.CreateCellResponse
-	(*SetCellStateRequest)(nil),         // 74: parley.control.v1.SetCellStateRequest
-	(*SetCellStateResponse)(nil),        // 75: parley.control.v1.SetCellStateResponse
-	(*UpdateCellRequest)(nil),           // 76: parley.control.v1.UpdateCellRequest
-	(*UpdateCellResponse)(nil),          // 77: parley.control.v1.UpdateCellResponse
-	(*DeleteCellRequest)(nil),           // 78: parley.control.v1.DeleteCellRequest
-	(*DeleteCellResponse)(nil),          // 79: parley.control.v1.DeleteCellResponse
-	(*ListWorkspacesRequest)(nil),       // 80: parley.control.v1.ListWorkspacesRequest
-	(*ListWorkspacesResponse)(nil),      // 81: parley.control.v1.ListWorkspacesResponse
-	(*GetWorkspaceRequest)(nil),         // 82: parley.control.v1.GetWorkspaceRequest
-	(*GetWorkspaceResponse)(nil),        // 83: parley.control.v1.GetWorkspaceResponse
-	(*CreateWorkspaceRequest)(nil),      // 84: parley.control.v1.CreateWorkspaceRequest
-	(*CreateWorkspaceResponse)(nil),     // 85: parley.control.v1.CreateWorkspaceResponse
-	(*UpdateWorkspaceRequest)(nil),      // 86: parley.control.v1.UpdateWorkspaceRequest
-	(*UpdateWorkspaceResponse)(nil),     // 87: parley.control.v1.UpdateWorkspaceResponse
-	(*DeleteWorkspaceRequest)(nil),      // 88: parley.control.v1.DeleteWorkspaceRequest
-	(*DeleteWorkspaceResponse)(nil),     // 89: parley.control.v1.DeleteWorkspaceResponse
-	(*GetPlacementPolicyRequest)(nil),   // 90: parley.control.v1.GetPlacementPolicyRequest
-	(*GetPlacementPolicyResponse)(nil),  // 91: parley.control.v1.GetPlacementPolicyResponse
-	(*SetPlacementPolicyRequest)(nil),   // 92: parley.control.v1.SetPlacementPolicyRequest
-	(*SetPlacementPolicyResponse)(nil),  // 93: parley.control.v1.SetPlacementPolicyResponse
-	(*ExplainPlacementRequest)(nil),     // 94: parley.control.v1.ExplainPlacementRequest
-	(*ExplainPlacementResponse)(nil),    // 95: parley.control.v1.ExplainPlacementResponse
-	(*IssueTokenRequest)(nil),           // 96: parley.control.v1.IssueTokenRequest
-	(*IssueTokenResponse)(nil),          // 97: parley.control.v1.IssueTokenResponse
-	(*ListOperatorTokensRequest)(nil),   // 98: parley.control.v1.ListOperatorTokensRequest
-	(*ListOperatorTokensResponse)(nil),  // 99: parley.control.v1.ListOperatorTokensResponse
-	(*CreateOperatorTokenRequest)(nil),  // 100: parley.control.v1.CreateOperatorTokenRequest
-	(*CreateOperatorTokenResponse)(nil), // 101: parley.control.v1.CreateOperatorTokenResponse
-	(*RevokeOperatorTokenRequest)(nil),  // 102: parley.control.v1.RevokeOperatorTokenRequest
-	(*RevokeOperatorTokenResponse)(nil), // 103: parley.control.v1.RevokeOperatorTokenResponse
-	(*ListPeersRequest)(nil),            // 104: parley.control.v1.ListPeersRequest
-	(*ListPeersResponse)(nil),           // 105: parley.control.v1.ListPeersResponse
-	(*AddPeerRequest)(nil),              // 106: parley.control.v1.AddPeerRequest
-	(*AddPeerResponse)(nil),             // 107: parley.control.v1.AddPeerResponse
-	(*RemovePeerRequest)(nil),           // 108: parley.control.v1.RemovePeerRequest
-	(*RemovePeerResponse)(nil),          // 109: parley.control.v1.RemovePeerResponse
-	(*RevokeCertificatesRequest)(nil),   // 110: parley.control.v1.RevokeCertificatesRequest
-	(*RevokeCertificatesResponse)(nil),  // 111: parley.control.v1.RevokeCertificatesResponse
-	(*TransferLeaderRequest)(nil),       // 112: parley.control.v1.TransferLeaderRequest
-	(*TransferLeaderResponse)(nil),      // 113: parley.control.v1.TransferLeaderResponse
-	(*SaveSnapshotRequest)(nil),         // 114: parley.control.v1.SaveSnapshotRequest
-	(*SaveSnapshotResponse)(nil),        // 115: parley.control.v1.SaveSnapshotResponse
-	(*RestoreSnapshotRequest)(nil),      // 116: parley.control.v1.RestoreSnapshotRequest
-	(*RestoreSnapshotResponse)(nil),     // 117: parley.control.v1.RestoreSnapshotResponse
-	(*CompareSnapshotRequest)(nil),      // 118: parley.control.v1.CompareSnapshotRequest
-	(*CompareSnapshotResponse)(nil),     // 119: parley.control.v1.CompareSnapshotResponse
-	(*SnapshotDifference)(nil),          // 120: parley.control.v1.SnapshotDifference
-	(*ListAuditRequest)(nil),            // 121: parley.control.v1.ListAuditRequest
-	(*ListAuditResponse)(nil),           // 122: parley.control.v1.ListAuditResponse
-	(*WatchRequest)(nil),                // 123: parley.control.v1.WatchRequest
-	(*WatchResponse)(nil),               // 124: parley.control.v1.WatchResponse
-	nil,                                 // 125: parley.control.v1.Cell.LabelsEntry
-	nil,                                 // 126: parley.control.v1.CellStores.FilesEntry
-	nil,                                 // 127: parley.control.v1.Labels.AllEntry
-	nil,                                 // 128: parley.control.v1.GetStatusResponse.PublishedEntry
-	nil,                                 // 129: parley.control.v1.ListPeersResponse.PublishedEntry
-	(*Partner)(nil),                     // 130: parley.control.v1.Partner
-	(*Standby)(nil),                     // 131: parley.control.v1.Standby
-	(*RetainedCopy)(nil),                // 132: parley.control.v1.RetainedCopy
-	(*Mutation)(nil),                    // 133: parley.control.v1.Mutation
-	(*Done)(nil),                        // 134: parley.control.v1.Done
+	(*Region)(nil),                      // 0: parley.control.v1.Region
+	(*Capacity)(nil),                    // 1: parley.control.v1.Capacity
+	(*Load)(nil),                        // 2: parley.control.v1.Load
+	(*Cell)(nil),                        // 3: parley.control.v1.Cell
+	(*CellStores)(nil),                  // 4: parley.control.v1.CellStores
+	(*Labels)(nil),                      // 5: parley.control.v1.Labels
+	(*Regions)(nil),                     // 6: parley.control.v1.Regions
+	(*Workspace)(nil),                   // 7: parley.control.v1.Workspace
+	(*PlacementPolicy)(nil),             // 8: parley.control.v1.PlacementPolicy
+	(*Verdict)(nil),                     // 9: parley.control.v1.Verdict
+	(*OperatorToken)(nil),               // 10: parley.control.v1.OperatorToken
+	(*SigningKey)(nil),                  // 11: parley.control.v1.SigningKey
+	(*ListSigningKeysRequest)(nil),      // 12: parley.control.v1.ListSigningKeysRequest
+	(*ListSigningKeysResponse)(nil),     // 13: parley.control.v1.ListSigningKeysResponse
+	(*DropSigningKeyRequest)(nil),       // 14: parley.control.v1.DropSigningKeyRequest
+	(*DropSigningKeyResponse)(nil),      // 15: parley.control.v1.DropSigningKeyResponse
+	(*Peer)(nil),                        // 16: parley.control.v1.Peer
+	(*AuditEntry)(nil),                  // 17: parley.control.v1.AuditEntry
+	(*Migration)(nil),                   // 18: parley.control.v1.Migration
+	(*MoveWorkspaceRequest)(nil),        // 19: parley.control.v1.MoveWorkspaceRequest
+	(*MoveWorkspaceResponse)(nil),       // 20: parley.control.v1.MoveWorkspaceResponse
+	(*MoveForecast)(nil),                // 21: parley.control.v1.MoveForecast
+	(*PlanRebalanceRequest)(nil),        // 22: parley.control.v1.PlanRebalanceRequest
+	(*PlanRebalanceResponse)(nil),       // 23: parley.control.v1.PlanRebalanceResponse
+	(*SkippedMove)(nil),                 // 24: parley.control.v1.SkippedMove
+	(*PlannedMove)(nil),                 // 25: parley.control.v1.PlannedMove
+	(*CellHeat)(nil),                    // 26: parley.control.v1.CellHeat
+	(*Convoy)(nil),                      // 27: parley.control.v1.Convoy
+	(*StartConvoyRequest)(nil),          // 28: parley.control.v1.StartConvoyRequest
+	(*StartConvoyResponse)(nil),         // 29: parley.control.v1.StartConvoyResponse
+	(*ListConvoysRequest)(nil),          // 30: parley.control.v1.ListConvoysRequest
+	(*ListConvoysResponse)(nil),         // 31: parley.control.v1.ListConvoysResponse
+	(*StopConvoyRequest)(nil),           // 32: parley.control.v1.StopConvoyRequest
+	(*StopConvoyResponse)(nil),          // 33: parley.control.v1.StopConvoyResponse
+	(*UndrainRequest)(nil),              // 34: parley.control.v1.UndrainRequest
+	(*UndrainResponse)(nil),             // 35: parley.control.v1.UndrainResponse
+	(*Edge)(nil),                        // 36: parley.control.v1.Edge
+	(*Sighting)(nil),                    // 37: parley.control.v1.Sighting
+	(*ListSightingsRequest)(nil),        // 38: parley.control.v1.ListSightingsRequest
+	(*ListSightingsResponse)(nil),       // 39: parley.control.v1.ListSightingsResponse
+	(*Trend)(nil),                       // 40: parley.control.v1.Trend
+	(*ListTrendsRequest)(nil),           // 41: parley.control.v1.ListTrendsRequest
+	(*ListTrendsResponse)(nil),          // 42: parley.control.v1.ListTrendsResponse
+	(*CreateConsoleLinkRequest)(nil),    // 43: parley.control.v1.CreateConsoleLinkRequest
+	(*CreateConsoleLinkResponse)(nil),   // 44: parley.control.v1.CreateConsoleLinkResponse
+	(*ListMigrationsRequest)(nil),       // 45: parley.control.v1.ListMigrationsRequest
+	(*ListMigrationsResponse)(nil),      // 46: parley.control.v1.ListMigrationsResponse
+	(*GetMigrationRequest)(nil),         // 47: parley.control.v1.GetMigrationRequest
+	(*GetMigrationResponse)(nil),        // 48: parley.control.v1.GetMigrationResponse
+	(*CancelMigrationRequest)(nil),      // 49: parley.control.v1.CancelMigrationRequest
+	(*CancelMigrationResponse)(nil),     // 50: parley.control.v1.CancelMigrationResponse
+	(*TuneMigrationRequest)(nil),        // 51: parley.control.v1.TuneMigrationRequest
+	(*TuneMigrationResponse)(nil),       // 52: parley.control.v1.TuneMigrationResponse
+	(*FinalizeMigrationRequest)(nil),    // 53: parley.control.v1.FinalizeMigrationRequest
+	(*FinalizeMigrationResponse)(nil),   // 54: parley.control.v1.FinalizeMigrationResponse
+	(*GetStatusRequest)(nil),            // 55: parley.control.v1.GetStatusRequest
+	(*GetStatusResponse)(nil),           // 56: parley.control.v1.GetStatusResponse
+	(*ListRegionsRequest)(nil),          // 57: parley.control.v1.ListRegionsRequest
+	(*ListRegionsResponse)(nil),         // 58: parley.control.v1.ListRegionsResponse
+	(*GetRegionRequest)(nil),            // 59: parley.control.v1.GetRegionRequest
+	(*GetRegionResponse)(nil),           // 60: parley.control.v1.GetRegionResponse
+	(*CreateRegionRequest)(nil),         // 61: parley.control.v1.CreateRegionRequest
+	(*CreateRegionResponse)(nil),        // 62: parley.control.v1.CreateRegionResponse
+	(*UpdateRegionRequest)(nil),         // 63: parley.control.v1.UpdateRegionRequest
+	(*UpdateRegionResponse)(nil),        // 64: parley.control.v1.UpdateRegionResponse
+	(*DeleteRegionRequest)(nil),         // 65: parley.control.v1.DeleteRegionRequest
+	(*DeleteRegionResponse)(nil),        // 66: parley.control.v1.DeleteRegionResponse
+	(*ListCellsRequest)(nil),            // 67: parley.control.v1.ListCellsRequest
+	(*ListCellsResponse)(nil),           // 68: parley.control.v1.ListCellsResponse
+	(*GetCellRequest)(nil),              // 69: parley.control.v1.GetCellRequest
+	(*GetCellResponse)(nil),             // 70: parley.control.v1.GetCellResponse
+	(*CreateCellRequest)(nil),           // 71: parley.control.v1.CreateCellRequest
+	(*CreateCellResponse)(nil),          // 72: parley.control.v1.CreateCellResponse
+	(*SetCellStateRequest)(nil),         // 73: parley.control.v1.SetCellStateRequest
+	(*SetCellStateResponse)(nil),        // 74: parley.control.v1.SetCellStateResponse
+	(*UpdateCellRequest)(nil),           // 75: parley.control.v1.UpdateCellRequest
+	(*UpdateCellResponse)(nil),          // 76: parley.control.v1.UpdateCellResponse
+	(*DeleteCellRequest)(nil),           // 77: parley.control.v1.DeleteCellRequest
+	(*DeleteCellResponse)(nil),          // 78: parley.control.v1.DeleteCellResponse
+	(*ListWorkspacesRequest)(nil),       // 79: parley.control.v1.ListWorkspacesRequest
+	(*ListWorkspacesResponse)(nil),      // 80: parley.control.v1.ListWorkspacesResponse
+	(*GetWorkspaceRequest)(nil),         // 81: parley.control.v1.GetWorkspaceRequest
+	(*GetWorkspaceResponse)(nil),        // 82: parley.control.v1.GetWorkspaceResponse
+	(*CreateWorkspaceRequest)(nil),      // 83: parley.control.v1.CreateWorkspaceRequest
+	(*CreateWorkspaceResponse)(nil),     // 84: parley.control.v1.CreateWorkspaceResponse
+	(*UpdateWorkspaceRequest)(nil),      // 85: parley.control.v1.UpdateWorkspaceRequest
+	(*UpdateWorkspaceResponse)(nil),     // 86: parley.control.v1.UpdateWorkspaceResponse
+	(*DeleteWorkspaceRequest)(nil),      // 87: parley.control.v1.DeleteWorkspaceRequest
+	(*DeleteWorkspaceResponse)(nil),     // 88: parley.control.v1.DeleteWorkspaceResponse
+	(*GetPlacementPolicyRequest)(nil),   // 89: parley.control.v1.GetPlacementPolicyRequest
+	(*GetPlacementPolicyResponse)(nil),  // 90: parley.control.v1.GetPlacementPolicyResponse
+	(*SetPlacementPolicyRequest)(nil),   // 91: parley.control.v1.SetPlacementPolicyRequest
+	(*SetPlacementPolicyResponse)(nil),  // 92: parley.control.v1.SetPlacementPolicyResponse
+	(*ExplainPlacementRequest)(nil),     // 93: parley.control.v1.ExplainPlacementRequest
+	(*ExplainPlacementResponse)(nil),    // 94: parley.control.v1.ExplainPlacementResponse
+	(*IssueTokenRequest)(nil),           // 95: parley.control.v1.IssueTokenRequest
+	(*IssueTokenResponse)(nil),          // 96: parley.control.v1.IssueTokenResponse
+	(*ListOperatorTokensRequest)(nil),   // 97: parley.control.v1.ListOperatorTokensRequest
+	(*ListOperatorTokensResponse)(nil),  // 98: parley.control.v1.ListOperatorTokensResponse
+	(*CreateOperatorTokenRequest)(nil),  // 99: parley.control.v1.CreateOperatorTokenRequest
+	(*CreateOperatorTokenResponse)(nil), // 100: parley.control.v1.CreateOperatorTokenResponse
+	(*RevokeOperatorTokenRequest)(nil),  // 101: parley.control.v1.RevokeOperatorTokenRequest
+	(*RevokeOperatorTokenResponse)(nil), // 102: parley.control.v1.RevokeOperatorTokenResponse
+	(*ListPeersRequest)(nil),            // 103: parley.control.v1.ListPeersRequest
+	(*ListPeersResponse)(nil),           // 104: parley.control.v1.ListPeersResponse
+	(*AddPeerRequest)(nil),              // 105: parley.control.v1.AddPeerRequest
+	(*AddPeerResponse)(nil),             // 106: parley.control.v1.AddPeerResponse
+	(*RemovePeerRequest)(nil),           // 107: parley.control.v1.RemovePeerRequest
+	(*RemovePeerResponse)(nil),          // 108: parley.control.v1.RemovePeerResponse
+	(*RevokeCertificatesRequest)(nil),   // 109: parley.control.v1.RevokeCertificatesRequest
+	(*RevokeCertificatesResponse)(nil),  // 110: parley.control.v1.RevokeCertificatesResponse
+	(*TransferLeaderRequest)(nil),       // 111: parley.control.v1.TransferLeaderRequest
+	(*TransferLeaderResponse)(nil),      // 112: parley.control.v1.TransferLeaderResponse
+	(*SaveSnapshotRequest)(nil),         // 113: parley.control.v1.SaveSnapshotRequest
+	(*SaveSnapshotResponse)(nil),        // 114: parley.control.v1.SaveSnapshotResponse
+	(*RestoreSnapshotRequest)(nil),      // 115: parley.control.v1.RestoreSnapshotRequest
+	(*RestoreSnapshotResponse)(nil),     // 116: parley.control.v1.RestoreSnapshotResponse
+	(*CompareSnapshotRequest)(nil),      // 117: parley.control.v1.CompareSnapshotRequest
+	(*CompareSnapshotResponse)(nil),     // 118: parley.control.v1.CompareSnapshotResponse
+	(*SnapshotDifference)(nil),          // 119: parley.control.v1.SnapshotDifference
+	(*ListAuditRequest)(nil),            // 120: parley.control.v1.ListAuditRequest
+	(*ListAuditResponse)(nil),           // 121: parley.control.v1.ListAuditResponse
+	(*WatchRequest)(nil),                // 122: parley.control.v1.WatchRequest
+	(*WatchResponse)(nil),               // 123: parley.control.v1.WatchResponse
+	nil,                                 // 124: parley.control.v1.Cell.LabelsEntry
+	nil,                                 // 125: parley.control.v1.CellStores.FilesEntry
+	nil,                                 // 126: parley.control.v1.Labels.AllEntry
+	nil,                                 // 127: parley.control.v1.GetStatusResponse.PublishedEntry
+	nil,                                 // 128: parley.control.v1.ListPeersResponse.PublishedEntry
+	(*Partner)(nil),                     // 129: parley.control.v1.Partner
+	(*Standby)(nil),                     // 130: parley.control.v1.Standby
+	(*RetainedCopy)(nil),                // 131: parley.control.v1.RetainedCopy
+	(*Mutation)(nil),                    // 132: parley.control.v1.Mutation
+	(*Done)(nil),                        // 133: parley.control.v1.Done
+	(*Page)(nil),                        // 134: parley.control.v1.Page
 	(*RestoreReport)(nil),               // 135: parley.control.v1.RestoreReport
 	(*GetHealthRequest)(nil),            // 136: parley.control.v1.GetHealthRequest
-	(*ListNodesRequest)(nil),            // 137: parley.control.v1.ListNodesRequest
-	(*GetNodeRequest)(nil),              // 138: parley.control.v1.GetNodeRequest
-	(*RemoveNodeRequest)(nil),           // 139: parley.control.v1.RemoveNodeRequest
-	(*CreateJoinTokenRequest)(nil),      // 140: parley.control.v1.CreateJoinTokenRequest
-	(*ListJoinTokensRequest)(nil),       // 141: parley.control.v1.ListJoinTokensRequest
-	(*RevokeJoinTokenRequest)(nil),      // 142: parley.control.v1.RevokeJoinTokenRequest
-	(*ListEtcdMembersRequest)(nil),      // 143: parley.control.v1.ListEtcdMembersRequest
-	(*AddEtcdMemberRequest)(nil),        // 144: parley.control.v1.AddEtcdMemberRequest
-	(*PromoteEtcdMemberRequest)(nil),    // 145: parley.control.v1.PromoteEtcdMemberRequest
-	(*RemoveEtcdMemberRequest)(nil),     // 146: parley.control.v1.RemoveEtcdMemberRequest
-	(*ClaimEtcdRequest)(nil),            // 147: parley.control.v1.ClaimEtcdRequest
-	(*RemoveLostCellRequest)(nil),       // 148: parley.control.v1.RemoveLostCellRequest
-	(*GetCellContentsRequest)(nil),      // 149: parley.control.v1.GetCellContentsRequest
-	(*GetCellUsageRequest)(nil),         // 150: parley.control.v1.GetCellUsageRequest
-	(*FailoverRequest)(nil),             // 151: parley.control.v1.FailoverRequest
-	(*ReplaceStandbyRequest)(nil),       // 152: parley.control.v1.ReplaceStandbyRequest
-	(*DiscardCopyRequest)(nil),          // 153: parley.control.v1.DiscardCopyRequest
-	(*ListCopiesRequest)(nil),           // 154: parley.control.v1.ListCopiesRequest
-	(*StartScrubRequest)(nil),           // 155: parley.control.v1.StartScrubRequest
-	(*GetScrubStatusRequest)(nil),       // 156: parley.control.v1.GetScrubStatusRequest
-	(*ExportLostChangesRequest)(nil),    // 157: parley.control.v1.ExportLostChangesRequest
-	(*BeginBackupRequest)(nil),          // 158: parley.control.v1.BeginBackupRequest
-	(*ReadBackupRequest)(nil),           // 159: parley.control.v1.ReadBackupRequest
-	(*GetBackupStatusRequest)(nil),      // 160: parley.control.v1.GetBackupStatusRequest
-	(*TakeOverStoresRequest)(nil),       // 161: parley.control.v1.TakeOverStoresRequest
-	(*ReconcileRequest)(nil),            // 162: parley.control.v1.ReconcileRequest
-	(*RecordDrillEventRequest)(nil),     // 163: parley.control.v1.RecordDrillEventRequest
-	(*GetHealthResponse)(nil),           // 164: parley.control.v1.GetHealthResponse
-	(*ListNodesResponse)(nil),           // 165: parley.control.v1.ListNodesResponse
-	(*GetNodeResponse)(nil),             // 166: parley.control.v1.GetNodeResponse
-	(*RemoveNodeResponse)(nil),          // 167: parley.control.v1.RemoveNodeResponse
-	(*CreateJoinTokenResponse)(nil),     // 168: parley.control.v1.CreateJoinTokenResponse
-	(*ListJoinTokensResponse)(nil),      // 169: parley.control.v1.ListJoinTokensResponse
-	(*RevokeJoinTokenResponse)(nil),     // 170: parley.control.v1.RevokeJoinTokenResponse
-	(*ListEtcdMembersResponse)(nil),     // 171: parley.control.v1.ListEtcdMembersResponse
-	(*AddEtcdMemberResponse)(nil),       // 172: parley.control.v1.AddEtcdMemberResponse
-	(*PromoteEtcdMemberResponse)(nil),   // 173: parley.control.v1.PromoteEtcdMemberResponse
-	(*RemoveEtcdMemberResponse)(nil),    // 174: parley.control.v1.RemoveEtcdMemberResponse
-	(*ClaimEtcdResponse)(nil),           // 175: parley.control.v1.ClaimEtcdResponse
-	(*RemoveLostCellResponse)(nil),      // 176: parley.control.v1.RemoveLostCellResponse
-	(*GetCellContentsResponse)(nil),     // 177: parley.control.v1.GetCellContentsResponse
-	(*GetCellUsageResponse)(nil),        // 178: parley.control.v1.GetCellUsageResponse
-	(*FailoverResponse)(nil),            // 179: parley.control.v1.FailoverResponse
-	(*ReplaceStandbyResponse)(nil),      // 180: parley.control.v1.ReplaceStandbyResponse
-	(*DiscardCopyResponse)(nil),         // 181: parley.control.v1.DiscardCopyResponse
-	(*ListCopiesResponse)(nil),          // 182: parley.control.v1.ListCopiesResponse
-	(*StartScrubResponse)(nil),          // 183: parley.control.v1.StartScrubResponse
-	(*GetScrubStatusResponse)(nil),      // 184: parley.control.v1.GetScrubStatusResponse
-	(*ExportLostChangesResponse)(nil),   // 185: parley.control.v1.ExportLostChangesResponse
-	(*BeginBackupResponse)(nil),         // 186: parley.control.v1.BeginBackupResponse
-	(*ReadBackupResponse)(nil),          // 187: parley.control.v1.ReadBackupResponse
-	(*GetBackupStatusResponse)(nil),     // 188: parley.control.v1.GetBackupStatusResponse
-	(*TakeOverStoresResponse)(nil),      // 189: parley.control.v1.TakeOverStoresResponse
-	(*ReconcileResponse)(nil),           // 190: parley.control.v1.ReconcileResponse
-	(*RecordDrillEventResponse)(nil),    // 191: parley.control.v1.RecordDrillEventResponse
+	(*ListEventsRequest)(nil),           // 137: parley.control.v1.ListEventsRequest
+	(*SetEvacuationPauseRequest)(nil),   // 138: parley.control.v1.SetEvacuationPauseRequest
+	(*ListNodesRequest)(nil),            // 139: parley.control.v1.ListNodesRequest
+	(*GetNodeRequest)(nil),              // 140: parley.control.v1.GetNodeRequest
+	(*RemoveNodeRequest)(nil),           // 141: parley.control.v1.RemoveNodeRequest
+	(*CreateJoinTokenRequest)(nil),      // 142: parley.control.v1.CreateJoinTokenRequest
+	(*ListJoinTokensRequest)(nil),       // 143: parley.control.v1.ListJoinTokensRequest
+	(*RevokeJoinTokenRequest)(nil),      // 144: parley.control.v1.RevokeJoinTokenRequest
+	(*ListEtcdMembersRequest)(nil),      // 145: parley.control.v1.ListEtcdMembersRequest
+	(*AddEtcdMemberRequest)(nil),        // 146: parley.control.v1.AddEtcdMemberRequest
+	(*PromoteEtcdMemberRequest)(nil),    // 147: parley.control.v1.PromoteEtcdMemberRequest
+	(*RemoveEtcdMemberRequest)(nil),     // 148: parley.control.v1.RemoveEtcdMemberRequest
+	(*ClaimEtcdRequest)(nil),            // 149: parley.control.v1.ClaimEtcdRequest
+	(*RemoveLostCellRequest)(nil),       // 150: parley.control.v1.RemoveLostCellRequest
+	(*GetCellContentsRequest)(nil),      // 151: parley.control.v1.GetCellContentsRequest
+	(*GetCellUsageRequest)(nil),         // 152: parley.control.v1.GetCellUsageRequest
+	(*FailoverRequest)(nil),             // 153: parley.control.v1.FailoverRequest
+	(*ReplaceStandbyRequest)(nil),       // 154: parley.control.v1.ReplaceStandbyRequest
+	(*DiscardCopyRequest)(nil),          // 155: parley.control.v1.DiscardCopyRequest
+	(*ListCopiesRequest)(nil),           // 156: parley.control.v1.ListCopiesRequest
+	(*StartScrubRequest)(nil),           // 157: parley.control.v1.StartScrubRequest
+	(*GetScrubStatusRequest)(nil),       // 158: parley.control.v1.GetScrubStatusRequest
+	(*ExportLostChangesRequest)(nil),    // 159: parley.control.v1.ExportLostChangesRequest
+	(*BeginBackupRequest)(nil),          // 160: parley.control.v1.BeginBackupRequest
+	(*ReadBackupRequest)(nil),           // 161: parley.control.v1.ReadBackupRequest
+	(*GetBackupStatusRequest)(nil),      // 162: parley.control.v1.GetBackupStatusRequest
+	(*TakeOverStoresRequest)(nil),       // 163: parley.control.v1.TakeOverStoresRequest
+	(*ReconcileRequest)(nil),            // 164: parley.control.v1.ReconcileRequest
+	(*RecordDrillEventRequest)(nil),     // 165: parley.control.v1.RecordDrillEventRequest
+	(*GetHealthResponse)(nil),           // 166: parley.control.v1.GetHealthResponse
+	(*ListEventsResponse)(nil),          // 167: parley.control.v1.ListEventsResponse
+	(*SetEvacuationPauseResponse)(nil),  // 168: parley.control.v1.SetEvacuationPauseResponse
+	(*ListNodesResponse)(nil),           // 169: parley.control.v1.ListNodesResponse
+	(*GetNodeResponse)(nil),             // 170: parley.control.v1.GetNodeResponse
+	(*RemoveNodeResponse)(nil),          // 171: parley.control.v1.RemoveNodeResponse
+	(*CreateJoinTokenResponse)(nil),     // 172: parley.control.v1.CreateJoinTokenResponse
+	(*ListJoinTokensResponse)(nil),      // 173: parley.control.v1.ListJoinTokensResponse
+	(*RevokeJoinTokenResponse)(nil),     // 174: parley.control.v1.RevokeJoinTokenResponse
+	(*ListEtcdMembersResponse)(nil),     // 175: parley.control.v1.ListEtcdMembersResponse
+	(*AddEtcdMemberResponse)(nil),       // 176: parley.control.v1.AddEtcdMemberResponse
+	(*PromoteEtcdMemberResponse)(nil),   // 177: parley.control.v1.PromoteEtcdMemberResponse
+	(*RemoveEtcdMemberResponse)(nil),    // 178: parley.control.v1.RemoveEtcdMemberResponse
+	(*ClaimEtcdResponse)(nil),           // 179: parley.control.v1.ClaimEtcdResponse
+	(*RemoveLostCellResponse)(nil),      // 180: parley.control.v1.RemoveLostCellResponse
+	(*GetCellContentsResponse)(nil),     // 181: parley.control.v1.GetCellContentsResponse
+	(*GetCellUsageResponse)(nil),        // 182: parley.control.v1.GetCellUsageResponse
+	(*FailoverResponse)(nil),            // 183: parley.control.v1.FailoverResponse
+	(*ReplaceStandbyResponse)(nil),      // 184: parley.control.v1.ReplaceStandbyResponse
+	(*DiscardCopyResponse)(nil),         // 185: parley.control.v1.DiscardCopyResponse
+	(*ListCopiesResponse)(nil),          // 186: parley.control.v1.ListCopiesResponse
+	(*StartScrubResponse)(nil),          // 187: parley.control.v1.StartScrubResponse
+	(*GetScrubStatusResponse)(nil),      // 188: parley.control.v1.GetScrubStatusResponse
+	(*ExportLostChangesResponse)(nil),   // 189: parley.control.v1.ExportLostChangesResponse
+	(*BeginBackupResponse)(nil),         // 190: parley.control.v1.BeginBackupResponse
+	(*ReadBackupResponse)(nil),          // 191: parley.control.v1.ReadBackupResponse
+	(*GetBackupStatusResponse)(nil),     // 192: parley.control.v1.GetBackupStatusResponse
+	(*TakeOverStoresResponse)(nil),      // 193: parley.control.v1.TakeOverStoresResponse
+	(*ReconcileResponse)(nil),           // 194: parley.control.v1.ReconcileResponse
+	(*RecordDrillEventResponse)(nil),    // 195: parley.control.v1.RecordDrillEventResponse
 }
 var file_parley_control_v1_control_proto_depIdxs = []int32{
-	2,   // 0: parley.control.v1.Cell.capacity:type_name -> parley.control.v1.Capacity
-	3,   // 1: parley.control.v1.Cell.load:type_name -> parley.control.v1.Load
-	125, // 2: parley.control.v1.Cell.labels:type_name -> parley.control.v1.Cell.LabelsEntry
-	3,   // 3: parley.control.v1.Cell.usual:type_name -> parley.control.v1.Load
-	3,   // 4: parley.control.v1.Cell.peak:type_name -> parley.control.v1.Load
-	130, // 5: parley.control.v1.Cell.partners:type_name -> parley.control.v1.Partner
-	126, // 6: parley.control.v1.CellStores.files:type_name -> parley.control.v1.CellStores.FilesEntry
-	127, // 7: parley.control.v1.Labels.all:type_name -> parley.control.v1.Labels.AllEntry
-	131, // 8: parley.control.v1.Workspace.standby:type_name -> parley.control.v1.Standby
-	132, // 9: parley.control.v1.Workspace.retained_copies:type_name -> parley.control.v1.RetainedCopy
-	12,  // 10: parley.control.v1.ListSigningKeysResponse.keys:type_name -> parley.control.v1.SigningKey
-	133, // 11: parley.control.v1.DropSigningKeyRequest.mutation:type_name -> parley.control.v1.Mutation
-	134, // 12: parley.control.v1.DropSigningKeyResponse.done:type_name -> parley.control.v1.Done
-	133, // 13: parley.control.v1.MoveWorkspaceRequest.mutation:type_name -> parley.control.v1.Mutation
-	19,  // 14: parley.control.v1.MoveWorkspaceResponse.migration:type_name -> parley.control.v1.Migration
-	134, // 15: parley.control.v1.MoveWorkspaceResponse.done:type_name -> parley.control.v1.Done
-	10,  // 16: parley.control.v1.MoveWorkspaceResponse.verdicts:type_name -> parley.control.v1.Verdict
-	22,  // 17: parley.control.v1.MoveWorkspaceResponse.forecast:type_name -> parley.control.v1.MoveForecast
-	26,  // 18: parley.control.v1.PlanRebalanceResponse.moves:type_name -> parley.control.v1.PlannedMove
-	27,  // 19: parley.control.v1.PlanRebalanceResponse.cells:type_name -> parley.control.v1.CellHeat
-	25,  // 20: parley.control.v1.PlanRebalanceResponse.skipped:type_name -> parley.control.v1.SkippedMove
-	22,  // 21: parley.control.v1.PlannedMove.forecast:type_name -> parley.control.v1.MoveForecast
-	28,  // 22: parley.control.v1.StartConvoyRequest.convoy:type_name -> parley.control.v1.Convoy
-	133, // 23: parley.control.v1.StartConvoyRequest.mutation:type_name -> parley.control.v1.Mutation
-	28,  // 24: parley.control.v1.StartConvoyResponse.convoy:type_name -> parley.control.v1.Convoy
-	19,  // 25: parley.control.v1.StartConvoyResponse.migrations:type_name -> parley.control.v1.Migration
-	28,  // 26: parley.control.v1.ListConvoysResponse.convoys:type_name -> parley.control.v1.Convoy
-	133, // 27: parley.control.v1.StopConvoyRequest.mutation:type_name -> parley.control.v1.Mutation
-	28,  // 28: parley.control.v1.StopConvoyResponse.convoy:type_name -> parley.control.v1.Convoy
-	133, // 29: parley.control.v1.UndrainRequest.mutation:type_name -> parley.control.v1.Mutation
-	19,  // 30: parley.control.v1.UndrainResponse.migrations:type_name -> parley.control.v1.Migration
-	37,  // 31: parley.control.v1.Sighting.edges:type_name -> parley.control.v1.Edge
-	38,  // 32: parley.control.v1.ListSightingsResponse.sightings:type_name -> parley.control.v1.Sighting
-	41,  // 33: parley.control.v1.ListTrendsResponse.trends:type_name -> parley.control.v1.Trend
-	134, // 34: parley.control.v1.CreateConsoleLinkResponse.done:type_name -> parley.control.v1.Done
-	0,   // 35: parley.control.v1.ListMigrationsRequest.page:type_name -> parley.control.v1.Page
-	19,  // 36: parley.control.v1.ListMigrationsResponse.migrations:type_name -> parley.control.v1.Migration
-	19,  // 37: parley.control.v1.GetMigrationResponse.migration:type_name -> parley.control.v1.Migration
-	133, // 38: parley.control.v1.CancelMigrationRequest.mutation:type_name -> parley.control.v1.Mutation
-	19,  // 39: parley.control.v1.CancelMigrationResponse.migration:type_name -> parley.control.v1.Migration
-	134, // 40: parley.control.v1.CancelMigrationResponse.done:type_name -> parley.control.v1.Done
-	133, // 41: parley.control.v1.TuneMigrationRequest.mutation:type_name -> parley.control.v1.Mutation
-	19,  // 42: parley.control.v1.TuneMigrationResponse.migration:type_name -> parley.control.v1.Migration
-	134, // 43: parley.control.v1.TuneMigrationResponse.done:type_name -> parley.control.v1.Done
-	133, // 44: parley.control.v1.FinalizeMigrationRequest.mutation:type_name -> parley.control.v1.Mutation
-	19,  // 45: parley.control.v1.FinalizeMigrationResponse.migration:type_name -> parley.control.v1.Migration
-	134, // 46: parley.control.v1.FinalizeMigrationResponse.done:type_name -> parley.control.v1.Done
-	128, // 47: parley.control.v1.GetStatusResponse.published:type_name -> parley.control.v1.GetStatusResponse.PublishedEntry
-	0,   // 48: parley.control.v1.ListRegionsRequest.page:type_name -> parley.control.v1.Page
-	1,   // 49: parley.control.v1.ListRegionsResponse.regions:type_name -> parley.control.v1.Region
-	1,   // 50: parley.control.v1.GetRegionResponse.region:type_name -> parley.control.v1.Region
-	1,   // 51: parley.control.v1.CreateRegionRequest.region:type_name -> parley.control.v1.Region
-	133, // 52: parley.control.v1.CreateRegionRequest.mutation:type_name -> parley.control.v1.Mutation
-	1,   // 53: parley.control.v1.CreateRegionResponse.region:type_name -> parley.control.v1.Region
-	134, // 54: parley.control.v1.CreateRegionResponse.done:type_name -> parley.control.v1.Done
-	133, // 55: parley.control.v1.UpdateRegionRequest.mutation:type_name -> parley.control.v1.Mutation
-	1,   // 56: parley.control.v1.UpdateRegionResponse.region:type_name -> parley.control.v1.Region
-	134, // 57: parley.control.v1.UpdateRegionResponse.done:type_name -> parley.control.v1.Done
-	133, // 58: parley.control.v1.DeleteRegionRequest.mutation:type_name -> parley.control.v1.Mutation
-	134, // 59: parley.control.v1.DeleteRegionResponse.done:type_name -> parley.control.v1.Done
-	0,   // 60: parley.control.v1.ListCellsRequest.page:type_name -> parley.control.v1.Page
-	4,   // 61: parley.control.v1.ListCellsResponse.cells:type_name -> parley.control.v1.Cell
-	4,   // 62: parley.control.v1.GetCellResponse.cell:type_name -> parley.control.v1.Cell
-	4,   // 63: parley.control.v1.CreateCellRequest.cell:type_name -> parley.control.v1.Cell
-	133, // 64: parley.control.v1.CreateCellRequest.mutation:type_name -> parley.control.v1.Mutation
-	5,   // 65: parley.control.v1.CreateCellRequest.stores:type_name -> parley.control.v1.CellStores
-	4,   // 66: parley.control.v1.CreateCellResponse.cell:type_name -> parley.control.v1.Cell
-	134, // 67: parley.control.v1.CreateCellResponse.done:type_name -> parley.control.v1.Done
-	133, // 68: parley.control.v1.SetCellStateRequest.mutation:type_name -> parley.control.v1.Mutation
-	4,   // 69: parley.control.v1.SetCellStateResponse.cell:type_name -> parley.control.v1.Cell
-	134, // 70: parley.control.v1.SetCellStateResponse.done:type_name -> parley.control.v1.Done
-	2,   // 71: parley.control.v1.UpdateCellRequest.capacity:type_name -> parley.control.v1.Capacity
-	6,   // 72: parley.control.v1.UpdateCellRequest.labels:type_name -> parley.control.v1.Labels
-	133, // 73: parley.control.v1.UpdateCellRequest.mutation:type_name -> parley.control.v1.Mutation
-	5,   // 74: parley.control.v1.UpdateCellRequest.stores:type_name -> parley.control.v1.CellStores
-	4,   // 75: parley.control.v1.UpdateCellResponse.cell:type_name -> parley.control.v1.Cell
-	134, // 76: parley.control.v1.UpdateCellResponse.done:type_name -> parley.control.v1.Done
-	133, // 77: parley.control.v1.DeleteCellRequest.mutation:type_name -> parley.control.v1.Mutation
-	134, // 78: parley.control.v1.DeleteCellResponse.done:type_name -> parley.control.v1.Done
-	0,   // 79: parley.control.v1.ListWorkspacesRequest.page:type_name -> parley.control.v1.Page
-	8,   // 80: parley.control.v1.ListWorkspacesResponse.workspaces:type_name -> parley.control.v1.Workspace
-	8,   // 81: parley.control.v1.GetWorkspaceResponse.workspace:type_name -> parley.control.v1.Workspace
-	8,   // 82: parley.control.v1.CreateWorkspaceRequest.workspace:type_name -> parley.control.v1.Workspace
-	133, // 83: parley.control.v1.CreateWorkspaceRequest.mutation:type_name -> parley.control.v1.Mutation
-	8,   // 84: parley.control.v1.CreateWorkspaceResponse.workspace:type_name -> parley.control.v1.Workspace
-	134, // 85: parley.control.v1.CreateWorkspaceResponse.done:type_name -> parley.control.v1.Done
-	10,  // 86: parley.control.v1.CreateWorkspaceResponse.verdicts:type_name -> parley.control.v1.Verdict
-	7,   // 87: parley.control.v1.UpdateWorkspaceRequest.residency:type_name -> parley.control.v1.Regions
-	133, // 88: parley.control.v1.UpdateWorkspaceRequest.mutation:type_name -> parley.control.v1.Mutation
-	8,   // 89: parley.control.v1.UpdateWorkspaceResponse.workspace:type_name -> parley.control.v1.Workspace
-	134, // 90: parley.control.v1.UpdateWorkspaceResponse.done:type_name -> parley.control.v1.Done
-	10,  // 91: parley.control.v1.UpdateWorkspaceResponse.standby_verdicts:type_name -> parley.control.v1.Verdict
-	133, // 92: parley.control.v1.DeleteWorkspaceRequest.mutation:type_name -> parley.control.v1.Mutation
-	8,   // 93: parley.control.v1.DeleteWorkspaceResponse.workspace:type_name -> parley.control.v1.Workspace
-	134, // 94: parley.control.v1.DeleteWorkspaceResponse.done:type_name -> parley.control.v1.Done
-	9,   // 95: parley.control.v1.GetPlacementPolicyResponse.policy:type_name -> parley.control.v1.PlacementPolicy
-	9,   // 96: parley.control.v1.SetPlacementPolicyRequest.policy:type_name -> parley.control.v1.PlacementPolicy
-	133, // 97: parley.control.v1.SetPlacementPolicyRequest.mutation:type_name -> parley.control.v1.Mutation
-	9,   // 98: parley.control.v1.SetPlacementPolicyResponse.policy:type_name -> parley.control.v1.PlacementPolicy
-	134, // 99: parley.control.v1.SetPlacementPolicyResponse.done:type_name -> parley.control.v1.Done
-	8,   // 100: parley.control.v1.ExplainPlacementResponse.workspace:type_name -> parley.control.v1.Workspace
-	10,  // 101: parley.control.v1.ExplainPlacementResponse.verdicts:type_name -> parley.control.v1.Verdict
-	10,  // 102: parley.control.v1.ExplainPlacementResponse.standby_verdicts:type_name -> parley.control.v1.Verdict
-	134, // 103: parley.control.v1.IssueTokenResponse.done:type_name -> parley.control.v1.Done
-	0,   // 104: parley.control.v1.ListOperatorTokensRequest.page:type_name -> parley.control.v1.Page
-	11,  // 105: parley.control.v1.ListOperatorTokensResponse.tokens:type_name -> parley.control.v1.OperatorToken
-	133, // 106: parley.control.v1.CreateOperatorTokenRequest.mutation:type_name -> parley.control.v1.Mutation
-	11,  // 107: parley.control.v1.CreateOperatorTokenResponse.operator_token:type_name -> parley.control.v1.OperatorToken
-	134, // 108: parley.control.v1.CreateOperatorTokenResponse.done:type_name -> parley.control.v1.Done
-	133, // 109: parley.control.v1.RevokeOperatorTokenRequest.mutation:type_name -> parley.control.v1.Mutation
-	134, // 110: parley.control.v1.RevokeOperatorTokenResponse.done:type_name -> parley.control.v1.Done
-	17,  // 111: parley.control.v1.ListPeersResponse.peers:type_name -> parley.control.v1.Peer
-	129, // 112: parley.control.v1.ListPeersResponse.published:type_name -> parley.control.v1.ListPeersResponse.PublishedEntry
-	133, // 113: parley.control.v1.AddPeerRequest.mutation:type_name -> parley.control.v1.Mutation
-	134, // 114: parley.control.v1.AddPeerResponse.done:type_name -> parley.control.v1.Done
-	133, // 115: parley.control.v1.RemovePeerRequest.mutation:type_name -> parley.control.v1.Mutation
-	134, // 116: parley.control.v1.RemovePeerResponse.done:type_name -> parley.control.v1.Done
-	133, // 117: parley.control.v1.RevokeCertificatesRequest.mutation:type_name -> parley.control.v1.Mutation
-	134, // 118: parley.control.v1.RevokeCertificatesResponse.done:type_name -> parley.control.v1.Done
-	134, // 119: parley.control.v1.RestoreSnapshotResponse.done:type_name -> parley.control.v1.Done
+	1,   // 0: parley.control.v1.Cell.capacity:type_name -> parley.control.v1.Capacity
+	2,   // 1: parley.control.v1.Cell.load:type_name -> parley.control.v1.Load
+	124, // 2: parley.control.v1.Cell.labels:type_name -> parley.control.v1.Cell.LabelsEntry
+	2,   // 3: parley.control.v1.Cell.usual:type_name -> parley.control.v1.Load
+	2,   // 4: parley.control.v1.Cell.peak:type_name -> parley.control.v1.Load
+	129, // 5: parley.control.v1.Cell.partners:type_name -> parley.control.v1.Partner
+	125, // 6: parley.control.v1.CellStores.files:type_name -> parley.control.v1.CellStores.FilesEntry
+	126, // 7: parley.control.v1.Labels.all:type_name -> parley.control.v1.Labels.AllEntry
+	130, // 8: parley.control.v1.Workspace.standby:type_name -> parley.control.v1.Standby
+	131, // 9: parley.control.v1.Workspace.retained_copies:type_name -> parley.control.v1.RetainedCopy
+	11,  // 10: parley.control.v1.ListSigningKeysResponse.keys:type_name -> parley.control.v1.SigningKey
+	132, // 11: parley.control.v1.DropSigningKeyRequest.mutation:type_name -> parley.control.v1.Mutation
+	133, // 12: parley.control.v1.DropSigningKeyResponse.done:type_name -> parley.control.v1.Done
+	132, // 13: parley.control.v1.MoveWorkspaceRequest.mutation:type_name -> parley.control.v1.Mutation
+	18,  // 14: parley.control.v1.MoveWorkspaceResponse.migration:type_name -> parley.control.v1.Migration
+	133, // 15: parley.control.v1.MoveWorkspaceResponse.done:type_name -> parley.control.v1.Done
+	9,   // 16: parley.control.v1.MoveWorkspaceResponse.verdicts:type_name -> parley.control.v1.Verdict
+	21,  // 17: parley.control.v1.MoveWorkspaceResponse.forecast:type_name -> parley.control.v1.MoveForecast
+	25,  // 18: parley.control.v1.PlanRebalanceResponse.moves:type_name -> parley.control.v1.PlannedMove
+	26,  // 19: parley.control.v1.PlanRebalanceResponse.cells:type_name -> parley.control.v1.CellHeat
+	24,  // 20: parley.control.v1.PlanRebalanceResponse.skipped:type_name -> parley.control.v1.SkippedMove
+	21,  // 21: parley.control.v1.PlannedMove.forecast:type_name -> parley.control.v1.MoveForecast
+	27,  // 22: parley.control.v1.StartConvoyRequest.convoy:type_name -> parley.control.v1.Convoy
+	132, // 23: parley.control.v1.StartConvoyRequest.mutation:type_name -> parley.control.v1.Mutation
+	27,  // 24: parley.control.v1.StartConvoyResponse.convoy:type_name -> parley.control.v1.Convoy
+	18,  // 25: parley.control.v1.StartConvoyResponse.migrations:type_name -> parley.control.v1.Migration
+	27,  // 26: parley.control.v1.ListConvoysResponse.convoys:type_name -> parley.control.v1.Convoy
+	132, // 27: parley.control.v1.StopConvoyRequest.mutation:type_name -> parley.control.v1.Mutation
+	27,  // 28: parley.control.v1.StopConvoyResponse.convoy:type_name -> parley.control.v1.Convoy
+	132, // 29: parley.control.v1.UndrainRequest.mutation:type_name -> parley.control.v1.Mutation
+	18,  // 30: parley.control.v1.UndrainResponse.migrations:type_name -> parley.control.v1.Migration
+	36,  // 31: parley.control.v1.Sighting.edges:type_name -> parley.control.v1.Edge
+	37,  // 32: parley.control.v1.ListSightingsResponse.sightings:type_name -> parley.control.v1.Sighting
+	40,  // 33: parley.control.v1.ListTrendsResponse.trends:type_name -> parley.control.v1.Trend
+	133, // 34: parley.control.v1.CreateConsoleLinkResponse.done:type_name -> parley.control.v1.Done
+	134, // 35: parley.control.v1.ListMigrationsRequest.page:type_name -> parley.control.v1.Page
+	18,  // 36: parley.control.v1.ListMigrationsResponse.migrations:type_name -> parley.control.v1.Migration
+	18,  // 37: parley.control.v1.GetMigrationResponse.migration:type_name -> parley.control.v1.Migration
+	132, // 38: parley.control.v1.CancelMigrationRequest.mutation:type_name -> parley.control.v1.Mutation
+	18,  // 39: parley.control.v1.CancelMigrationResponse.migration:type_name -> parley.control.v1.Migration
+	133, // 40: parley.control.v1.CancelMigrationResponse.done:type_name -> parley.control.v1.Done
+	132, // 41: parley.control.v1.TuneMigrationRequest.mutation:type_name -> parley.control.v1.Mutation
+	18,  // 42: parley.control.v1.TuneMigrationResponse.migration:type_name -> parley.control.v1.Migration
+	133, // 43: parley.control.v1.TuneMigrationResponse.done:type_name -> parley.control.v1.Done
+	132, // 44: parley.control.v1.FinalizeMigrationRequest.mutation:type_name -> parley.control.v1.Mutation
+	18,  // 45: parley.control.v1.FinalizeMigrationResponse.migration:type_name -> parley.control.v1.Migration
+	133, // 46: parley.control.v1.FinalizeMigrationResponse.done:type_name -> parley.control.v1.Done
+	127, // 47: parley.control.v1.GetStatusResponse.published:type_name -> parley.control.v1.GetStatusResponse.PublishedEntry
+	134, // 48: parley.control.v1.ListRegionsRequest.page:type_name -> parley.control.v1.Page
+	0,   // 49: parley.control.v1.ListRegionsResponse.regions:type_name -> parley.control.v1.Region
+	0,   // 50: parley.control.v1.GetRegionResponse.region:type_name -> parley.control.v1.Region
+	0,   // 51: parley.control.v1.CreateRegionRequest.region:type_name -> parley.control.v1.Region
+	132, // 52: parley.control.v1.CreateRegionRequest.mutation:type_name -> parley.control.v1.Mutation
+	0,   // 53: parley.control.v1.CreateRegionResponse.region:type_name -> parley.control.v1.Region
+	133, // 54: parley.control.v1.CreateRegionResponse.done:type_name -> parley.control.v1.Done
+	132, // 55: parley.control.v1.UpdateRegionRequest.mutation:type_name -> parley.control.v1.Mutation
+	0,   // 56: parley.control.v1.UpdateRegionResponse.region:type_name -> parley.control.v1.Region
+	133, // 57: parley.control.v1.UpdateRegionResponse.done:type_name -> parley.control.v1.Done
+	132, // 58: parley.control.v1.DeleteRegionRequest.mutation:type_name -> parley.control.v1.Mutation
+	133, // 59: parley.control.v1.DeleteRegionResponse.done:type_name -> parley.control.v1.Done
+	134, // 60: parley.control.v1.ListCellsRequest.page:type_name -> parley.control.v1.Page
+	3,   // 61: parley.control.v1.ListCellsResponse.cells:type_name -> parley.control.v1.Cell
+	3,   // 62: parley.control.v1.GetCellResponse.cell:type_name -> parley.control.v1.Cell
+	3,   // 63: parley.control.v1.CreateCellRequest.cell:type_name -> parley.control.v1.Cell
+	132, // 64: parley.control.v1.CreateCellRequest.mutation:type_name -> parley.control.v1.Mutation
+	4,   // 65: parley.control.v1.CreateCellRequest.stores:type_name -> parley.control.v1.CellStores
+	3,   // 66: parley.control.v1.CreateCellResponse.cell:type_name -> parley.control.v1.Cell
+	133, // 67: parley.control.v1.CreateCellResponse.done:type_name -> parley.control.v1.Done
+	132, // 68: parley.control.v1.SetCellStateRequest.mutation:type_name -> parley.control.v1.Mutation
+	3,   // 69: parley.control.v1.SetCellStateResponse.cell:type_name -> parley.control.v1.Cell
+	133, // 70: parley.control.v1.SetCellStateResponse.done:type_name -> parley.control.v1.Done
+	1,   // 71: parley.control.v1.UpdateCellRequest.capacity:type_name -> parley.control.v1.Capacity
+	5,   // 72: parley.control.v1.UpdateCellRequest.labels:type_name -> parley.control.v1.Labels
+	132, // 73: parley.control.v1.UpdateCellRequest.mutation:type_name -> parley.control.v1.Mutation
+	4,   // 74: parley.control.v1.UpdateCellRequest.stores:type_name -> parley.control.v1.CellStores
+	3,   // 75: parley.control.v1.UpdateCellResponse.cell:type_name -> parley.control.v1.Cell
+	133, // 76: parley.control.v1.UpdateCellResponse.done:type_name -> parley.control.v1.Done
+	132, // 77: parley.control.v1.DeleteCellRequest.mutation:type_name -> parley.control.v1.Mutation
+	133, // 78: parley.control.v1.DeleteCellResponse.done:type_name -> parley.control.v1.Done
+	134, // 79: parley.control.v1.ListWorkspacesRequest.page:type_name -> parley.control.v1.Page
+	7,   // 80: parley.control.v1.ListWorkspacesResponse.workspaces:type_name -> parley.control.v1.Workspace
+	7,   // 81: parley.control.v1.GetWorkspaceResponse.workspace:type_name -> parley.control.v1.Workspace
+	7,   // 82: parley.control.v1.CreateWorkspaceRequest.workspace:type_name -> parley.control.v1.Workspace
+	132, // 83: parley.control.v1.CreateWorkspaceRequest.mutation:type_name -> parley.control.v1.Mutation
+	7,   // 84: parley.control.v1.CreateWorkspaceResponse.workspace:type_name -> parley.control.v1.Workspace
+	133, // 85: parley.control.v1.CreateWorkspaceResponse.done:type_name -> parley.control.v1.Done
+	9,   // 86: parley.control.v1.CreateWorkspaceResponse.verdicts:type_name -> parley.control.v1.Verdict
+	6,   // 87: parley.control.v1.UpdateWorkspaceRequest.residency:type_name -> parley.control.v1.Regions
+	132, // 88: parley.control.v1.UpdateWorkspaceRequest.mutation:type_name -> parley.control.v1.Mutation
+	7,   // 89: parley.control.v1.UpdateWorkspaceResponse.workspace:type_name -> parley.control.v1.Workspace
+	133, // 90: parley.control.v1.UpdateWorkspaceResponse.done:type_name -> parley.control.v1.Done
+	9,   // 91: parley.control.v1.UpdateWorkspaceResponse.standby_verdicts:type_name -> parley.control.v1.Verdict
+	132, // 92: parley.control.v1.DeleteWorkspaceRequest.mutation:type_name -> parley.control.v1.Mutation
+	7,   // 93: parley.control.v1.DeleteWorkspaceResponse.workspace:type_name -> parley.control.v1.Workspace
+	133, // 94: parley.control.v1.DeleteWorkspaceResponse.done:type_name -> parley.control.v1.Done
+	8,   // 95: parley.control.v1.GetPlacementPolicyResponse.policy:type_name -> parley.control.v1.PlacementPolicy
+	8,   // 96: parley.control.v1.SetPlacementPolicyRequest.policy:type_name -> parley.control.v1.PlacementPolicy
+	132, // 97: parley.control.v1.SetPlacementPolicyRequest.mutation:type_name -> parley.control.v1.Mutation
+	8,   // 98: parley.control.v1.SetPlacementPolicyResponse.policy:type_name -> parley.control.v1.PlacementPolicy
+	133, // 99: parley.control.v1.SetPlacementPolicyResponse.done:type_name -> parley.control.v1.Done
+	7,   // 100: parley.control.v1.ExplainPlacementResponse.workspace:type_name -> parley.control.v1.Workspace
+	9,   // 101: parley.control.v1.ExplainPlacementResponse.verdicts:type_name -> parley.control.v1.Verdict
+	9,   // 102: parley.control.v1.ExplainPlacementResponse.standby_verdicts:type_name -> parley.control.v1.Verdict
+	133, // 103: parley.control.v1.IssueTokenResponse.done:type_name -> parley.control.v1.Done
+	134, // 104: parley.control.v1.ListOperatorTokensRequest.page:type_name -> parley.control.v1.Page
+	10,  // 105: parley.control.v1.ListOperatorTokensResponse.tokens:type_name -> parley.control.v1.OperatorToken
+	132, // 106: parley.control.v1.CreateOperatorTokenRequest.mutation:type_name -> parley.control.v1.Mutation
+	10,  // 107: parley.control.v1.CreateOperatorTokenResponse.operator_token:type_name -> parley.control.v1.OperatorToken
+	133, // 108: parley.control.v1.CreateOperatorTokenResponse.done:type_name -> parley.control.v1.Done
+	132, // 109: parley.control.v1.RevokeOperatorTokenRequest.mutation:type_name -> parley.control.v1.Mutation
+	133, // 110: parley.control.v1.RevokeOperatorTokenResponse.done:type_name -> parley.control.v1.Done
+	16,  // 111: parley.control.v1.ListPeersResponse.peers:type_name -> parley.control.v1.Peer
+	128, // 112: parley.control.v1.ListPeersResponse.published:type_name -> parley.control.v1.ListPeersResponse.PublishedEntry
+	132, // 113: parley.control.v1.AddPeerRequest.mutation:type_name -> parley.control.v1.Mutation
+	133, // 114: parley.control.v1.AddPeerResponse.done:type_name -> parley.control.v1.Done
+	132, // 115: parley.control.v1.RemovePeerRequest.mutation:type_name -> parley.control.v1.Mutation
+	133, // 116: parley.control.v1.RemovePeerResponse.done:type_name -> parley.control.v1.Done
+	132, // 117: parley.control.v1.RevokeCertificatesRequest.mutation:type_name -> parley.control.v1.Mutation
+	133, // 118: parley.control.v1.RevokeCertificatesResponse.done:type_name -> parley.control.v1.Done
+	133, // 119: parley.control.v1.RestoreSnapshotResponse.done:type_name -> parley.control.v1.Done
 	135, // 120: parley.control.v1.RestoreSnapshotResponse.report:type_name -> parley.control.v1.RestoreReport
-	120, // 121: parley.control.v1.CompareSnapshotResponse.differences:type_name -> parley.control.v1.SnapshotDifference
+	119, // 121: parley.control.v1.CompareSnapshotResponse.differences:type_name -> parley.control.v1.SnapshotDifference
 	135, // 122: parley.control.v1.CompareSnapshotResponse.report:type_name -> parley.control.v1.RestoreReport
-	0,   // 123: parley.control.v1.ListAuditRequest.page:type_name -> parley.control.v1.Page
-	18,  // 124: parley.control.v1.ListAuditResponse.entries:type_name -> parley.control.v1.AuditEntry
-	56,  // 125: parley.control.v1.ControlService.GetStatus:input_type -> parley.control.v1.GetStatusRequest
+	134, // 123: parley.control.v1.ListAuditRequest.page:type_name -> parley.control.v1.Page
+	17,  // 124: parley.control.v1.ListAuditResponse.entries:type_name -> parley.control.v1.AuditEntry
+	55,  // 125: parley.control.v1.ControlService.GetStatus:input_type -> parley.control.v1.GetStatusRequest
 	136, // 126: parley.control.v1.ControlService.GetHealth:input_type -> parley.control.v1.GetHealthRequest
-	137, // 127: parley.control.v1.ControlService.ListNodes:input_type -> parley.control.v1.ListNodesRequest
-	138, // 128: parley.control.v1.ControlService.GetNode:input_type -> parley.control.v1.GetNodeRequest
-	139, // 129: parley.control.v1.ControlService.RemoveNode:input_type -> parley.control.v1.RemoveNodeRequest
-	140, // 130: parley.control.v1.ControlService.CreateJoinToken:input_type -> parley.control.v1.CreateJoinTokenRequest
-	141, // 131: parley.control.v1.ControlService.ListJoinTokens:input_type -> parley.control.v1.ListJoinTokensRequest
-	142, // 132: parley.control.v1.ControlService.RevokeJoinToken:input_type -> parley.control.v1.RevokeJoinTokenRequest
-	58,  // 133: parley.control.v1.ControlService.ListRegions:input_type -> parley.control.v1.ListRegionsRequest
-	60,  // 134: parley.control.v1.ControlService.GetRegion:input_type -> parley.control.v1.GetRegionRequest
-	62,  // 135: parley.control.v1.ControlService.CreateRegion:input_type -> parley.control.v1.CreateRegionRequest
-	64,  // 136: parley.control.v1.ControlService.UpdateRegion:input_type -> parley.control.v1.UpdateRegionRequest
-	66,  // 137: parley.control.v1.ControlService.DeleteRegion:input_type -> parley.control.v1.DeleteRegionRequest
-	143, // 138: parley.control.v1.ControlService.ListEtcdMembers:input_type -> parley.control.v1.ListEtcdMembersRequest
-	144, // 139: parley.control.v1.ControlService.AddEtcdMember:input_type -> parley.control.v1.AddEtcdMemberRequest
-	145, // 140: parley.control.v1.ControlService.PromoteEtcdMember:input_type -> parley.control.v1.PromoteEtcdMemberRequest
-	146, // 141: parley.control.v1.ControlService.RemoveEtcdMember:input_type -> parley.control.v1.RemoveEtcdMemberRequest
-	147, // 142: parley.control.v1.ControlService.ClaimEtcd:input_type -> parley.control.v1.ClaimEtcdRequest
-	68,  // 143: parley.control.v1.ControlService.ListCells:input_type -> parley.control.v1.ListCellsRequest
-	70,  // 144: parley.control.v1.ControlService.GetCell:input_type -> parley.control.v1.GetCellRequest
-	72,  // 145: parley.control.v1.ControlService.CreateCell:input_type -> parley.control.v1.CreateCellRequest
-	74,  // 146: parley.control.v1.ControlService.SetCellState:input_type -> parley.control.v1.SetCellStateRequest
-	76,  // 147: parley.control.v1.ControlService.UpdateCell:input_type -> parley.control.v1.UpdateCellRequest
-	78,  // 148: parley.control.v1.ControlService.DeleteCell:input_type -> parley.control.v1.DeleteCellRequest
-	148, // 149: parley.control.v1.ControlService.RemoveLostCell:input_type -> parley.control.v1.RemoveLostCellRequest
-	149, // 150: parley.control.v1.ControlService.GetCellContents:input_type -> parley.control.v1.GetCellContentsRequest
-	150, // 151: parley.control.v1.ControlService.GetCellUsage:input_type -> parley.control.v1.GetCellUsageRequest
-	80,  // 152: parley.control.v1.ControlService.ListWorkspaces:input_type -> parley.control.v1.ListWorkspacesRequest
-	82,  // 153: parley.control.v1.ControlService.GetWorkspace:input_type -> parley.control.v1.GetWorkspaceRequest
-	84,  // 154: parley.control.v1.ControlService.CreateWorkspace:input_type -> parley.control.v1.CreateWorkspaceRequest
-	86,  // 155: parley.control.v1.ControlService.UpdateWorkspace:input_type -> parley.control.v1.UpdateWorkspaceRequest
-	88,  // 156: parley.control.v1.ControlService.DeleteWorkspace:input_type -> parley.control.v1.DeleteWorkspaceRequest
-	20,  // 157: parley.control.v1.ControlService.MoveWorkspace:input_type -> parley.control.v1.MoveWorkspaceRequest
-	151, // 158: parley.control.v1.ControlService.Failover:input_type -> parley.control.v1.FailoverRequest
-	152, // 159: parley.control.v1.ControlService.ReplaceStandby:input_type -> parley.control.v1.ReplaceStandbyRequest
-	153, // 160: parley.control.v1.ControlService.DiscardCopy:input_type -> parley.control.v1.DiscardCopyRequest
-	154, // 161: parley.control.v1.ControlService.ListCopies:input_type -> parley.control.v1.ListCopiesRequest
-	155, // 162: parley.control.v1.ControlService.StartScrub:input_type -> parley.control.v1.StartScrubRequest
-	156, // 163: parley.control.v1.ControlService.GetScrubStatus:input_type -> parley.control.v1.GetScrubStatusRequest
-	157, // 164: parley.control.v1.ControlService.ExportLostChanges:input_type -> parley.control.v1.ExportLostChangesRequest
-	23,  // 165: parley.control.v1.ControlService.PlanRebalance:input_type -> parley.control.v1.PlanRebalanceRequest
-	90,  // 166: parley.control.v1.ControlService.GetPlacementPolicy:input_type -> parley.control.v1.GetPlacementPolicyRequest
-	92,  // 167: parley.control.v1.ControlService.SetPlacementPolicy:input_type -> parley.control.v1.SetPlacementPolicyRequest
-	94,  // 168: parley.control.v1.ControlService.ExplainPlacement:input_type -> parley.control.v1.ExplainPlacementRequest
-	96,  // 169: parley.control.v1.ControlService.IssueToken:input_type -> parley.control.v1.IssueTokenRequest
-	46,  // 170: parley.control.v1.ControlService.ListMigrations:input_type -> parley.control.v1.ListMigrationsRequest
-	48,  // 171: parley.control.v1.ControlService.GetMigration:input_type -> parley.control.v1.GetMigrationRequest
-	50,  // 172: parley.control.v1.ControlService.CancelMigration:input_type -> parley.control.v1.CancelMigrationRequest
-	52,  // 173: parley.control.v1.ControlService.TuneMigration:input_type -> parley.control.v1.TuneMigrationRequest
-	54,  // 174: parley.control.v1.ControlService.FinalizeMigration:input_type -> parley.control.v1.FinalizeMigrationRequest
-	29,  // 175: parley.control.v1.ControlService.StartConvoy:input_type -> parley.control.v1.StartConvoyRequest
-	31,  // 176: parley.control.v1.ControlService.ListConvoys:input_type -> parley.control.v1.ListConvoysRequest
-	33,  // 177: parley.control.v1.ControlService.StopConvoy:input_type -> parley.control.v1.StopConvoyRequest
-	35,  // 178: parley.control.v1.ControlService.Undrain:input_type -> parley.control.v1.UndrainRequest
-	39,  // 179: parley.control.v1.ControlService.ListSightings:input_type -> parley.control.v1.ListSightingsRequest
-	42,  // 180: parley.control.v1.ControlService.ListTrends:input_type -> parley.control.v1.ListTrendsRequest
-	44,  // 181: parley.control.v1.ControlService.CreateConsoleLink:input_type -> parley.control.v1.CreateConsoleLinkRequest
-	98,  // 182: parley.control.v1.ControlService.ListOperatorTokens:input_type -> parley.control.v1.ListOperatorTokensRequest
-	100, // 183: parley.control.v1.ControlService.CreateOperatorToken:input_type -> parley.control.v1.CreateOperatorTokenRequest
-	102, // 184: parley.control.v1.ControlService.RevokeOperatorToken:input_type -> parley.control.v1.RevokeOperatorTokenRequest
-	13,  // 185: parley.control.v1.ControlService.ListSigningKeys:input_type -> parley.control.v1.ListSigningKeysRequest
-	15,  // 186: parley.control.v1.ControlService.DropSigningKey:input_type -> parley.control.v1.DropSigningKeyRequest
-	104, // 187: parley.control.v1.ControlService.ListPeers:input_type -> parley.control.v1.ListPeersRequest
-	106, // 188: parley.control.v1.ControlService.AddPeer:input_type -> parley.control.v1.AddPeerRequest
-	108, // 189: parley.control.v1.ControlService.RemovePeer:input_type -> parley.control.v1.RemovePeerRequest
-	110, // 190: parley.control.v1.ControlService.RevokeCertificates:input_type -> parley.control.v1.RevokeCertificatesRequest
-	112, // 191: parley.control.v1.ControlService.TransferLeader:input_type -> parley.control.v1.TransferLeaderRequest
-	158, // 192: parley.control.v1.ControlService.BeginBackup:input_type -> parley.control.v1.BeginBackupRequest
-	159, // 193: parley.control.v1.ControlService.ReadBackup:input_type -> parley.control.v1.ReadBackupRequest
-	160, // 194: parley.control.v1.ControlService.GetBackupStatus:input_type -> parley.control.v1.GetBackupStatusRequest
-	161, // 195: parley.control.v1.ControlService.TakeOverStores:input_type -> parley.control.v1.TakeOverStoresRequest
-	114, // 196: parley.control.v1.ControlService.SaveSnapshot:input_type -> parley.control.v1.SaveSnapshotRequest
-	116, // 197: parley.control.v1.ControlService.RestoreSnapshot:input_type -> parley.control.v1.RestoreSnapshotRequest
-	118, // 198: parley.control.v1.ControlService.CompareSnapshot:input_type -> parley.control.v1.CompareSnapshotRequest
-	162, // 199: parley.control.v1.ControlService.Reconcile:input_type -> parley.control.v1.ReconcileRequest
-	163, // 200: parley.control.v1.ControlService.RecordDrillEvent:input_type -> parley.control.v1.RecordDrillEventRequest
-	121, // 201: parley.control.v1.ControlService.ListAudit:input_type -> parley.control.v1.ListAuditRequest
-	123, // 202: parley.control.v1.ControlService.Watch:input_type -> parley.control.v1.WatchRequest
-	57,  // 203: parley.control.v1.ControlService.GetStatus:output_type -> parley.control.v1.GetStatusResponse
-	164, // 204: parley.control.v1.ControlService.GetHealth:output_type -> parley.control.v1.GetHealthResponse
-	165, // 205: parley.control.v1.ControlService.ListNodes:output_type -> parley.control.v1.ListNodesResponse
-	166, // 206: parley.control.v1.ControlService.GetNode:output_type -> parley.control.v1.GetNodeResponse
-	167, // 207: parley.control.v1.ControlService.RemoveNode:output_type -> parley.control.v1.RemoveNodeResponse
-	168, // 208: parley.control.v1.ControlService.CreateJoinToken:output_type -> parley.control.v1.CreateJoinTokenResponse
-	169, // 209: parley.control.v1.ControlService.ListJoinTokens:output_type -> parley.control.v1.ListJoinTokensResponse
-	170, // 210: parley.control.v1.ControlService.RevokeJoinToken:output_type -> parley.control.v1.RevokeJoinTokenResponse
-	59,  // 211: parley.control.v1.ControlService.ListRegions:output_type -> parley.control.v1.ListRegionsResponse
-	61,  // 212: parley.control.v1.ControlService.GetRegion:output_type -> parley.control.v1.GetRegionResponse
-	63,  // 213: parley.control.v1.ControlService.CreateRegion:output_type -> parley.control.v1.CreateRegionResponse
-	65,  // 214: parley.control.v1.ControlService.UpdateRegion:output_type -> parley.control.v1.UpdateRegionResponse
-	67,  // 215: parley.control.v1.ControlService.DeleteRegion:output_type -> parley.control.v1.DeleteRegionResponse
-	171, // 216: parley.control.v1.ControlService.ListEtcdMembers:output_type -> parley.control.v1.ListEtcdMembersResponse
-	172, // 217: parley.control.v1.ControlService.AddEtcdMember:output_type -> parley.control.v1.AddEtcdMemberResponse
-	173, // 218: parley.control.v1.ControlService.PromoteEtcdMember:output_type -> parley.control.v1.PromoteEtcdMemberResponse
-	174, // 219: parley.control.v1.ControlService.RemoveEtcdMember:output_type -> parley.control.v1.RemoveEtcdMemberResponse
-	175, // 220: parley.control.v1.ControlService.ClaimEtcd:output_type -> parley.control.v1.ClaimEtcdResponse
-	69,  // 221: parley.control.v1.ControlService.ListCells:output_type -> parley.control.v1.ListCellsResponse
-	71,  // 222: parley.control.v1.ControlService.GetCell:output_type -> parley.control.v1.GetCellResponse
-	73,  // 223: parley.control.v1.ControlService.CreateCell:output_type -> parley.control.v1.CreateCellResponse
-	75,  // 224: parley.control.v1.ControlService.SetCellState:output_type -> parley.control.v1.SetCellStateResponse
-	77,  // 225: parley.control.v1.ControlService.UpdateCell:output_type -> parley.control.v1.UpdateCellResponse
-	79,  // 226: parley.control.v1.ControlService.DeleteCell:output_type -> parley.control.v1.DeleteCellResponse
-	176, // 227: parley.control.v1.ControlService.RemoveLostCell:output_type -> parley.control.v1.RemoveLostCellResponse
-	177, // 228: parley.control.v1.ControlService.GetCellContents:output_type -> parley.control.v1.GetCellContentsResponse
-	178, // 229: parley.control.v1.ControlService.GetCellUsage:output_type -> parley.control.v1.GetCellUsageResponse
-	81,  // 230: parley.control.v1.ControlService.ListWorkspaces:output_type -> parley.control.v1.ListWorkspacesResponse
-	83,  // 231: parley.control.v1.ControlService.GetWorkspace:output_type -> parley.control.v1.GetWorkspaceResponse
-	85,  // 232: parley.control.v1.ControlService.CreateWorkspace:output_type -> parley.control.v1.CreateWorkspaceResponse
-	87,  // 233: parley.control.v1.ControlService.UpdateWorkspace:output_type -> parley.control.v1.UpdateWorkspaceResponse
-	89,  // 234: parley.control.v1.ControlService.DeleteWorkspace:output_type -> parley.control.v1.DeleteWorkspaceResponse
-	21,  // 235: parley.control.v1.ControlService.MoveWorkspace:output_type -> parley.control.v1.MoveWorkspaceResponse
-	179, // 236: parley.control.v1.ControlService.Failover:output_type -> parley.control.v1.FailoverResponse
-	180, // 237: parley.control.v1.ControlService.ReplaceStandby:output_type -> parley.control.v1.ReplaceStandbyResponse
-	181, // 238: parley.control.v1.ControlService.DiscardCopy:output_type -> parley.control.v1.DiscardCopyResponse
-	182, // 239: parley.control.v1.ControlService.ListCopies:output_type -> parley.control.v1.ListCopiesResponse
-	183, // 240: parley.control.v1.ControlService.StartScrub:output_type -> parley.control.v1.StartScrubResponse
-	184, // 241: parley.control.v1.ControlService.GetScrubStatus:output_type -> parley.control.v1.GetScrubStatusResponse
-	185, // 242: parley.control.v1.ControlService.ExportLostChanges:output_type -> parley.control.v1.ExportLostChangesResponse
-	24,  // 243: parley.control.v1.ControlService.PlanRebalance:output_type -> parley.control.v1.PlanRebalanceResponse
-	91,  // 244: parley.control.v1.ControlService.GetPlacementPolicy:output_type -> parley.control.v1.GetPlacementPolicyResponse
-	93,  // 245: parley.control.v1.ControlService.SetPlacementPolicy:output_type -> parley.control.v1.SetPlacementPolicyResponse
-	95,  // 246: parley.control.v1.ControlService.ExplainPlacement:output_type -> parley.control.v1.ExplainPlacementResponse
-	97,  // 247: parley.control.v1.ControlService.IssueToken:output_type -> parley.control.v1.IssueTokenResponse
-	47,  // 248: parley.control.v1.ControlService.ListMigrations:output_type -> parley.control.v1.ListMigrationsResponse
-	49,  // 249: parley.control.v1.ControlService.GetMigration:output_type -> parley.control.v1.GetMigrationResponse
-	51,  // 250: parley.control.v1.ControlService.CancelMigration:output_type -> parley.control.v1.CancelMigrationResponse
-	53,  // 251: parley.control.v1.ControlService.TuneMigration:output_type -> parley.control.v1.TuneMigrationResponse
-	55,  // 252: parley.control.v1.ControlService.FinalizeMigration:output_type -> parley.control.v1.FinalizeMigrationResponse
-	30,  // 253: parley.control.v1.ControlService.StartConvoy:output_type -> parley.control.v1.StartConvoyResponse
-	32,  // 254: parley.control.v1.ControlService.ListConvoys:output_type -> parley.control.v1.ListConvoysResponse
-	34,  // 255: parley.control.v1.ControlService.StopConvoy:output_type -> parley.control.v1.StopConvoyResponse
-	36,  // 256: parley.control.v1.ControlService.Undrain:output_type -> parley.control.v1.UndrainResponse
-	40,  // 257: parley.control.v1.ControlService.ListSightings:output_type -> parley.control.v1.ListSightingsResponse
-	43,  // 258: parley.control.v1.ControlService.ListTrends:output_type -> parley.control.v1.ListTrendsResponse
-	45,  // 259: parley.control.v1.ControlService.CreateConsoleLink:output_type -> parley.control.v1.CreateConsoleLinkResponse
-	99,  // 260: parley.control.v1.ControlService.ListOperatorTokens:output_type -> parley.control.v1.ListOperatorTokensResponse
-	101, // 261: parley.control.v1.ControlService.CreateOperatorToken:output_type -> parley.control.v1.CreateOperatorTokenResponse
-	103, // 262: parley.control.v1.ControlService.RevokeOperatorToken:output_type -> parley.control.v1.RevokeOperatorTokenResponse
-	14,  // 263: parley.control.v1.ControlService.ListSigningKeys:output_type -> parley.control.v1.ListSigningKeysResponse
-	16,  // 264: parley.control.v1.ControlService.DropSigningKey:output_type -> parley.control.v1.DropSigningKeyResponse
-	105, // 265: parley.control.v1.ControlService.ListPeers:output_type -> parley.control.v1.ListPeersResponse
-	107, // 266: parley.control.v1.ControlService.AddPeer:output_type -> parley.control.v1.AddPeerResponse
-	109, // 267: parley.control.v1.ControlService.RemovePeer:output_type -> parley.control.v1.RemovePeerResponse
-	111, // 268: parley.control.v1.ControlService.RevokeCertificates:output_type -> parley.control.v1.RevokeCertificatesResponse
-	113, // 269: parley.control.v1.ControlService.TransferLeader:output_type -> parley.control.v1.TransferLeaderResponse
-	186, // 270: parley.control.v1.ControlService.BeginBackup:output_type -> parley.control.v1.BeginBackupResponse
-	187, // 271: parley.control.v1.ControlService.ReadBackup:output_type -> parley.control.v1.ReadBackupResponse
-	188, // 272: parley.control.v1.ControlService.GetBackupStatus:output_type -> parley.control.v1.GetBackupStatusResponse
-	189, // 273: parley.control.v1.ControlService.TakeOverStores:output_type -> parley.control.v1.TakeOverStoresResponse
-	115, // 274: parley.control.v1.ControlService.SaveSnapshot:output_type -> parley.control.v1.SaveSnapshotResponse
-	117, // 275: parley.control.v1.ControlService.RestoreSnapshot:output_type -> parley.control.v1.RestoreSnapshotResponse
-	119, // 276: parley.control.v1.ControlService.CompareSnapshot:output_type -> parley.control.v1.CompareSnapshotResponse
-	190, // 277: parley.control.v1.ControlService.Reconcile:output_type -> parley.control.v1.ReconcileResponse
-	191, // 278: parley.control.v1.ControlService.RecordDrillEvent:output_type -> parley.control.v1.RecordDrillEventResponse
-	122, // 279: parley.control.v1.ControlService.ListAudit:output_type -> parley.control.v1.ListAuditResponse
-	124, // 280: parley.control.v1.ControlService.Watch:output_type -> parley.control.v1.WatchResponse
-	203, // [203:281] is the sub-list for method output_type
-	125, // [125:203] is the sub-list for method input_type
+	137, // 127: parley.control.v1.ControlService.ListEvents:input_type -> parley.control.v1.ListEventsRequest
+	138, // 128: parley.control.v1.ControlService.SetEvacuationPause:input_type -> parley.control.v1.SetEvacuationPauseRequest
+	139, // 129: parley.control.v1.ControlService.ListNodes:input_type -> parley.control.v1.ListNodesRequest
+	140, // 130: parley.control.v1.ControlService.GetNode:input_type -> parley.control.v1.GetNodeRequest
+	141, // 131: parley.control.v1.ControlService.RemoveNode:input_type -> parley.control.v1.RemoveNodeRequest
+	142, // 132: parley.control.v1.ControlService.CreateJoinToken:input_type -> parley.control.v1.CreateJoinTokenRequest
+	143, // 133: parley.control.v1.ControlService.ListJoinTokens:input_type -> parley.control.v1.ListJoinTokensRequest
+	144, // 134: parley.control.v1.ControlService.RevokeJoinToken:input_type -> parley.control.v1.RevokeJoinTokenRequest
+	57,  // 135: parley.control.v1.ControlService.ListRegions:input_type -> parley.control.v1.ListRegionsRequest
+	59,  // 136: parley.control.v1.ControlService.GetRegion:input_type -> parley.control.v1.GetRegionRequest
+	61,  // 137: parley.control.v1.ControlService.CreateRegion:input_type -> parley.control.v1.CreateRegionRequest
+	63,  // 138: parley.control.v1.ControlService.UpdateRegion:input_type -> parley.control.v1.UpdateRegionRequest
+	65,  // 139: parley.control.v1.ControlService.DeleteRegion:input_type -> parley.control.v1.DeleteRegionRequest
+	145, // 140: parley.control.v1.ControlService.ListEtcdMembers:input_type -> parley.control.v1.ListEtcdMembersRequest
+	146, // 141: parley.control.v1.ControlService.AddEtcdMember:input_type -> parley.control.v1.AddEtcdMemberRequest
+	147, // 142: parley.control.v1.ControlService.PromoteEtcdMember:input_type -> parley.control.v1.PromoteEtcdMemberRequest
+	148, // 143: parley.control.v1.ControlService.RemoveEtcdMember:input_type -> parley.control.v1.RemoveEtcdMemberRequest
+	149, // 144: parley.control.v1.ControlService.ClaimEtcd:input_type -> parley.control.v1.ClaimEtcdRequest
+	67,  // 145: parley.control.v1.ControlService.ListCells:input_type -> parley.control.v1.ListCellsRequest
+	69,  // 146: parley.control.v1.ControlService.GetCell:input_type -> parley.control.v1.GetCellRequest
+	71,  // 147: parley.control.v1.ControlService.CreateCell:input_type -> parley.control.v1.CreateCellRequest
+	73,  // 148: parley.control.v1.ControlService.SetCellState:input_type -> parley.control.v1.SetCellStateRequest
+	75,  // 149: parley.control.v1.ControlService.UpdateCell:input_type -> parley.control.v1.UpdateCellRequest
+	77,  // 150: parley.control.v1.ControlService.DeleteCell:input_type -> parley.control.v1.DeleteCellRequest
+	150, // 151: parley.control.v1.ControlService.RemoveLostCell:input_type -> parley.control.v1.RemoveLostCellRequest
+	151, // 152: parley.control.v1.ControlService.GetCellContents:input_type -> parley.control.v1.GetCellContentsRequest
+	152, // 153: parley.control.v1.ControlService.GetCellUsage:input_type -> parley.control.v1.GetCellUsageRequest
+	79,  // 154: parley.control.v1.ControlService.ListWorkspaces:input_type -> parley.control.v1.ListWorkspacesRequest
+	81,  // 155: parley.control.v1.ControlService.GetWorkspace:input_type -> parley.control.v1.GetWorkspaceRequest
+	83,  // 156: parley.control.v1.ControlService.CreateWorkspace:input_type -> parley.control.v1.CreateWorkspaceRequest
+	85,  // 157: parley.control.v1.ControlService.UpdateWorkspace:input_type -> parley.control.v1.UpdateWorkspaceRequest
+	87,  // 158: parley.control.v1.ControlService.DeleteWorkspace:input_type -> parley.control.v1.DeleteWorkspaceRequest
+	19,  // 159: parley.control.v1.ControlService.MoveWorkspace:input_type -> parley.control.v1.MoveWorkspaceRequest
+	153, // 160: parley.control.v1.ControlService.Failover:input_type -> parley.control.v1.FailoverRequest
+	154, // 161: parley.control.v1.ControlService.ReplaceStandby:input_type -> parley.control.v1.ReplaceStandbyRequest
+	155, // 162: parley.control.v1.ControlService.DiscardCopy:input_type -> parley.control.v1.DiscardCopyRequest
+	156, // 163: parley.control.v1.ControlService.ListCopies:input_type -> parley.control.v1.ListCopiesRequest
+	157, // 164: parley.control.v1.ControlService.StartScrub:input_type -> parley.control.v1.StartScrubRequest
+	158, // 165: parley.control.v1.ControlService.GetScrubStatus:input_type -> parley.control.v1.GetScrubStatusRequest
+	159, // 166: parley.control.v1.ControlService.ExportLostChanges:input_type -> parley.control.v1.ExportLostChangesRequest
+	22,  // 167: parley.control.v1.ControlService.PlanRebalance:input_type -> parley.control.v1.PlanRebalanceRequest
+	89,  // 168: parley.control.v1.ControlService.GetPlacementPolicy:input_type -> parley.control.v1.GetPlacementPolicyRequest
+	91,  // 169: parley.control.v1.ControlService.SetPlacementPolicy:input_type -> parley.control.v1.SetPlacementPolicyRequest
+	93,  // 170: parley.control.v1.ControlService.ExplainPlacement:input_type -> parley.control.v1.ExplainPlacementRequest
+	95,  // 171: parley.control.v1.ControlService.IssueToken:input_type -> parley.control.v1.IssueTokenRequest
+	45,  // 172: parley.control.v1.ControlService.ListMigrations:input_type -> parley.control.v1.ListMigrationsRequest
+	47,  // 173: parley.control.v1.ControlService.GetMigration:input_type -> parley.control.v1.GetMigrationRequest
+	49,  // 174: parley.control.v1.ControlService.CancelMigration:input_type -> parley.control.v1.CancelMigrationRequest
+	51,  // 175: parley.control.v1.ControlService.TuneMigration:input_type -> parley.control.v1.TuneMigrationRequest
+	53,  // 176: parley.control.v1.ControlService.FinalizeMigration:input_type -> parley.control.v1.FinalizeMigrationRequest
+	28,  // 177: parley.control.v1.ControlService.StartConvoy:input_type -> parley.control.v1.StartConvoyRequest
+	30,  // 178: parley.control.v1.ControlService.ListConvoys:input_type -> parley.control.v1.ListConvoysRequest
+	32,  // 179: parley.control.v1.ControlService.StopConvoy:input_type -> parley.control.v1.StopConvoyRequest
+	34,  // 180: parley.control.v1.ControlService.Undrain:input_type -> parley.control.v1.UndrainRequest
+	38,  // 181: parley.control.v1.ControlService.ListSightings:input_type -> parley.control.v1.ListSightingsRequest
+	41,  // 182: parley.control.v1.ControlService.ListTrends:input_type -> parley.control.v1.ListTrendsRequest
+	43,  // 183: parley.control.v1.ControlService.CreateConsoleLink:input_type -> parley.control.v1.CreateConsoleLinkRequest
+	97,  // 184: parley.control.v1.ControlService.ListOperatorTokens:input_type -> parley.control.v1.ListOperatorTokensRequest
+	99,  // 185: parley.control.v1.ControlService.CreateOperatorToken:input_type -> parley.control.v1.CreateOperatorTokenRequest
+	101, // 186: parley.control.v1.ControlService.RevokeOperatorToken:input_type -> parley.control.v1.RevokeOperatorTokenRequest
+	12,  // 187: parley.control.v1.ControlService.ListSigningKeys:input_type -> parley.control.v1.ListSigningKeysRequest
+	14,  // 188: parley.control.v1.ControlService.DropSigningKey:input_type -> parley.control.v1.DropSigningKeyRequest
+	103, // 189: parley.control.v1.ControlService.ListPeers:input_type -> parley.control.v1.ListPeersRequest
+	105, // 190: parley.control.v1.ControlService.AddPeer:input_type -> parley.control.v1.AddPeerRequest
+	107, // 191: parley.control.v1.ControlService.RemovePeer:input_type -> parley.control.v1.RemovePeerRequest
+	109, // 192: parley.control.v1.ControlService.RevokeCertificates:input_type -> parley.control.v1.RevokeCertificatesRequest
+	111, // 193: parley.control.v1.ControlService.TransferLeader:input_type -> parley.control.v1.TransferLeaderRequest
+	160, // 194: parley.control.v1.ControlService.BeginBackup:input_type -> parley.control.v1.BeginBackupRequest
+	161, // 195: parley.control.v1.ControlService.ReadBackup:input_type -> parley.control.v1.ReadBackupRequest
+	162, // 196: parley.control.v1.ControlService.GetBackupStatus:input_type -> parley.control.v1.GetBackupStatusRequest
+	163, // 197: parley.control.v1.ControlService.TakeOverStores:input_type -> parley.control.v1.TakeOverStoresRequest
+	113, // 198: parley.control.v1.ControlService.SaveSnapshot:input_type -> parley.control.v1.SaveSnapshotRequest
+	115, // 199: parley.control.v1.ControlService.RestoreSnapshot:input_type -> parley.control.v1.RestoreSnapshotRequest
+	117, // 200: parley.control.v1.ControlService.CompareSnapshot:input_type -> parley.control.v1.CompareSnapshotRequest
+	164, // 201: parley.control.v1.ControlService.Reconcile:input_type -> parley.control.v1.ReconcileRequest
+	165, // 202: parley.control.v1.ControlService.RecordDrillEvent:input_type -> parley.control.v1.RecordDrillEventRequest
+	120, // 203: parley.control.v1.ControlService.ListAudit:input_type -> parley.control.v1.ListAuditRequest
+	122, // 204: parley.control.v1.ControlService.Watch:input_type -> parley.control.v1.WatchRequest
+	56,  // 205: parley.control.v1.ControlService.GetStatus:output_type -> parley.control.v1.GetStatusResponse
+	166, // 206: parley.control.v1.ControlService.GetHealth:output_type -> parley.control.v1.GetHealthResponse
+	167, // 207: parley.control.v1.ControlService.ListEvents:output_type -> parley.control.v1.ListEventsResponse
+	168, // 208: parley.control.v1.ControlService.SetEvacuationPause:output_type -> parley.control.v1.SetEvacuationPauseResponse
+	169, // 209: parley.control.v1.ControlService.ListNodes:output_type -> parley.control.v1.ListNodesResponse
+	170, // 210: parley.control.v1.ControlService.GetNode:output_type -> parley.control.v1.GetNodeResponse
+	171, // 211: parley.control.v1.ControlService.RemoveNode:output_type -> parley.control.v1.RemoveNodeResponse
+	172, // 212: parley.control.v1.ControlService.CreateJoinToken:output_type -> parley.control.v1.CreateJoinTokenResponse
+	173, // 213: parley.control.v1.ControlService.ListJoinTokens:output_type -> parley.control.v1.ListJoinTokensResponse
+	174, // 214: parley.control.v1.ControlService.RevokeJoinToken:output_type -> parley.control.v1.RevokeJoinTokenResponse
+	58,  // 215: parley.control.v1.ControlService.ListRegions:output_type -> parley.control.v1.ListRegionsResponse
+	60,  // 216: parley.control.v1.ControlService.GetRegion:output_type -> parley.control.v1.GetRegionResponse
+	62,  // 217: parley.control.v1.ControlService.CreateRegion:output_type -> parley.control.v1.CreateRegionResponse
+	64,  // 218: parley.control.v1.ControlService.UpdateRegion:output_type -> parley.control.v1.UpdateRegionResponse
+	66,  // 219: parley.control.v1.ControlService.DeleteRegion:output_type -> parley.control.v1.DeleteRegionResponse
+	175, // 220: parley.control.v1.ControlService.ListEtcdMembers:output_type -> parley.control.v1.ListEtcdMembersResponse
+	176, // 221: parley.control.v1.ControlService.AddEtcdMember:output_type -> parley.control.v1.AddEtcdMemberResponse
+	177, // 222: parley.control.v1.ControlService.PromoteEtcdMember:output_type -> parley.control.v1.PromoteEtcdMemberResponse
+	178, // 223: parley.control.v1.ControlService.RemoveEtcdMember:output_type -> parley.control.v1.RemoveEtcdMemberResponse
+	179, // 224: parley.control.v1.ControlService.ClaimEtcd:output_type -> parley.control.v1.ClaimEtcdResponse
+	68,  // 225: parley.control.v1.ControlService.ListCells:output_type -> parley.control.v1.ListCellsResponse
+	70,  // 226: parley.control.v1.ControlService.GetCell:output_type -> parley.control.v1.GetCellResponse
+	72,  // 227: parley.control.v1.ControlService.CreateCell:output_type -> parley.control.v1.CreateCellResponse
+	74,  // 228: parley.control.v1.ControlService.SetCellState:output_type -> parley.control.v1.SetCellStateResponse
+	76,  // 229: parley.control.v1.ControlService.UpdateCell:output_type -> parley.control.v1.UpdateCellResponse
+	78,  // 230: parley.control.v1.ControlService.DeleteCell:output_type -> parley.control.v1.DeleteCellResponse
+	180, // 231: parley.control.v1.ControlService.RemoveLostCell:output_type -> parley.control.v1.RemoveLostCellResponse
+	181, // 232: parley.control.v1.ControlService.GetCellContents:output_type -> parley.control.v1.GetCellContentsResponse
+	182, // 233: parley.control.v1.ControlService.GetCellUsage:output_type -> parley.control.v1.GetCellUsageResponse
+	80,  // 234: parley.control.v1.ControlService.ListWorkspaces:output_type -> parley.control.v1.ListWorkspacesResponse
+	82,  // 235: parley.control.v1.ControlService.GetWorkspace:output_type -> parley.control.v1.GetWorkspaceResponse
+	84,  // 236: parley.control.v1.ControlService.CreateWorkspace:output_type -> parley.control.v1.CreateWorkspaceResponse
+	86,  // 237: parley.control.v1.ControlService.UpdateWorkspace:output_type -> parley.control.v1.UpdateWorkspaceResponse
+	88,  // 238: parley.control.v1.ControlService.DeleteWorkspace:output_type -> parley.control.v1.DeleteWorkspaceResponse
+	20,  // 239: parley.control.v1.ControlService.MoveWorkspace:output_type -> parley.control.v1.MoveWorkspaceResponse
+	183, // 240: parley.control.v1.ControlService.Failover:output_type -> parley.control.v1.FailoverResponse
+	184, // 241: parley.control.v1.ControlService.ReplaceStandby:output_type -> parley.control.v1.ReplaceStandbyResponse
+	185, // 242: parley.control.v1.ControlService.DiscardCopy:output_type -> parley.control.v1.DiscardCopyResponse
+	186, // 243: parley.control.v1.ControlService.ListCopies:output_type -> parley.control.v1.ListCopiesResponse
+	187, // 244: parley.control.v1.ControlService.StartScrub:output_type -> parley.control.v1.StartScrubResponse
+	188, // 245: parley.control.v1.ControlService.GetScrubStatus:output_type -> parley.control.v1.GetScrubStatusResponse
+	189, // 246: parley.control.v1.ControlService.ExportLostChanges:output_type -> parley.control.v1.ExportLostChangesResponse
+	23,  // 247: parley.control.v1.ControlService.PlanRebalance:output_type -> parley.control.v1.PlanRebalanceResponse
+	90,  // 248: parley.control.v1.ControlService.GetPlacementPolicy:output_type -> parley.control.v1.GetPlacementPolicyResponse
+	92,  // 249: parley.control.v1.ControlService.SetPlacementPolicy:output_type -> parley.control.v1.SetPlacementPolicyResponse
+	94,  // 250: parley.control.v1.ControlService.ExplainPlacement:output_type -> parley.control.v1.ExplainPlacementResponse
+	96,  // 251: parley.control.v1.ControlService.IssueToken:output_type -> parley.control.v1.IssueTokenResponse
+	46,  // 252: parley.control.v1.ControlService.ListMigrations:output_type -> parley.control.v1.ListMigrationsResponse
+	48,  // 253: parley.control.v1.ControlService.GetMigration:output_type -> parley.control.v1.GetMigrationResponse
+	50,  // 254: parley.control.v1.ControlService.CancelMigration:output_type -> parley.control.v1.CancelMigrationResponse
+	52,  // 255: parley.control.v1.ControlService.TuneMigration:output_type -> parley.control.v1.TuneMigrationResponse
+	54,  // 256: parley.control.v1.ControlService.FinalizeMigration:output_type -> parley.control.v1.FinalizeMigrationResponse
+	29,  // 257: parley.control.v1.ControlService.StartConvoy:output_type -> parley.control.v1.StartConvoyResponse
+	31,  // 258: parley.control.v1.ControlService.ListConvoys:output_type -> parley.control.v1.ListConvoysResponse
+	33,  // 259: parley.control.v1.ControlService.StopConvoy:output_type -> parley.control.v1.StopConvoyResponse
+	35,  // 260: parley.control.v1.ControlService.Undrain:output_type -> parley.control.v1.UndrainResponse
+	39,  // 261: parley.control.v1.ControlService.ListSightings:output_type -> parley.control.v1.ListSightingsResponse
+	42,  // 262: parley.control.v1.ControlService.ListTrends:output_type -> parley.control.v1.ListTrendsResponse
+	44,  // 263: parley.control.v1.ControlService.CreateConsoleLink:output_type -> parley.control.v1.CreateConsoleLinkResponse
+	98,  // 264: parley.control.v1.ControlService.ListOperatorTokens:output_type -> parley.control.v1.ListOperatorTokensResponse
+	100, // 265: parley.control.v1.ControlService.CreateOperatorToken:output_type -> parley.control.v1.CreateOperatorTokenResponse
+	102, // 266: parley.control.v1.ControlService.RevokeOperatorToken:output_type -> parley.control.v1.RevokeOperatorTokenResponse
+	13,  // 267: parley.control.v1.ControlService.ListSigningKeys:output_type -> parley.control.v1.ListSigningKeysResponse
+	15,  // 268: parley.control.v1.ControlService.DropSigningKey:output_type -> parley.control.v1.DropSigningKeyResponse
+	104, // 269: parley.control.v1.ControlService.ListPeers:output_type -> parley.control.v1.ListPeersResponse
+	106, // 270: parley.control.v1.ControlService.AddPeer:output_type -> parley.control.v1.AddPeerResponse
+	108, // 271: parley.control.v1.ControlService.RemovePeer:output_type -> parley.control.v1.RemovePeerResponse
+	110, // 272: parley.control.v1.ControlService.RevokeCertificates:output_type -> parley.control.v1.RevokeCertificatesResponse
+	112, // 273: parley.control.v1.ControlService.TransferLeader:output_type -> parley.control.v1.TransferLeaderResponse
+	190, // 274: parley.control.v1.ControlService.BeginBackup:output_type -> parley.control.v1.BeginBackupResponse
+	191, // 275: parley.control.v1.ControlService.ReadBackup:output_type -> parley.control.v1.ReadBackupResponse
+	192, // 276: parley.control.v1.ControlService.GetBackupStatus:output_type -> parley.control.v1.GetBackupStatusResponse
+	193, // 277: parley.control.v1.ControlService.TakeOverStores:output_type -> parley.control.v1.TakeOverStoresResponse
+	114, // 278: parley.control.v1.ControlService.SaveSnapshot:output_type -> parley.control.v1.SaveSnapshotResponse
+	116, // 279: parley.control.v1.ControlService.RestoreSnapshot:output_type -> parley.control.v1.RestoreSnapshotResponse
+	118, // 280: parley.control.v1.ControlService.CompareSnapshot:output_type -> parley.control.v1.CompareSnapshotResponse
+	194, // 281: parley.control.v1.ControlService.Reconcile:output_type -> parley.control.v1.ReconcileResponse
+	195, // 282: parley.control.v1.ControlService.RecordDrillEvent:output_type -> parley.control.v1.RecordDrillEventResponse
+	121, // 283: parley.control.v1.ControlService.ListAudit:output_type -> parley.control.v1.ListAuditResponse
+	123, // 284: parley.control.v1.ControlService.Watch:output_type -> parley.control.v1.WatchResponse
+	205, // [205:285] is the sub-list for method output_type
+	125, // [125:205] is the sub-list for method input_type
 	125, // [125:125] is the sub-list for extension type_name
 	125, // [125:125] is the sub-list for extension extendee
 	0,   // [0:125] is the sub-list for field type_name
@@ -9450,6 +9404,7 @@ func file_parley_control_v1_control_proto_init() {
 	file_parley_control_v1_common_proto_init()
 	file_parley_control_v1_drill_proto_init()
 	file_parley_control_v1_etcd_proto_init()
+	file_parley_control_v1_evacuation_proto_init()
 	file_parley_control_v1_health_proto_init()
 	file_parley_control_v1_integrity_proto_init()
 	file_parley_control_v1_lost_proto_init()
@@ -9458,17 +9413,17 @@ func file_parley_control_v1_control_proto_init() {
 	file_parley_control_v1_standby_proto_init()
 	file_parley_control_v1_stores_proto_init()
 	file_parley_control_v1_usage_proto_init()
-	file_parley_control_v1_control_proto_msgTypes[9].OneofWrappers = []any{}
-	file_parley_control_v1_control_proto_msgTypes[52].OneofWrappers = []any{}
-	file_parley_control_v1_control_proto_msgTypes[76].OneofWrappers = []any{}
-	file_parley_control_v1_control_proto_msgTypes[86].OneofWrappers = []any{}
+	file_parley_control_v1_control_proto_msgTypes[8].OneofWrappers = []any{}
+	file_parley_control_v1_control_proto_msgTypes[51].OneofWrappers = []any{}
+	file_parley_control_v1_control_proto_msgTypes[75].OneofWrappers = []any{}
+	file_parley_control_v1_control_proto_msgTypes[85].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_parley_control_v1_control_proto_rawDesc), len(file_parley_control_v1_control_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   130,
+			NumMessages:   129,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

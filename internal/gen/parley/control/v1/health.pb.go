@@ -73,7 +73,15 @@ type GetHealthResponse struct {
 	Warnings       []string        `protobuf:"bytes,8,rep,name=warnings,proto3" json:"warnings,omitempty"`
 	FaultTolerance *FaultTolerance `protobuf:"bytes,9,opt,name=fault_tolerance,json=faultTolerance,proto3" json:"fault_tolerance,omitempty"`
 	// The machines of a `parley serve` cluster.
-	Nodes         []*Node `protobuf:"bytes,10,rep,name=nodes,proto3" json:"nodes,omitempty"`
+	Nodes []*Node `protobuf:"bytes,10,rep,name=nodes,proto3" json:"nodes,omitempty"`
+	// One element per machine, and per process that belongs to none, sorted by name.
+	Verdicts []*HealthVerdict `protobuf:"bytes,11,rep,name=verdicts,proto3" json:"verdicts,omitempty"`
+	// Unset while degraded machines are evacuated automatically.
+	EvacuationPause *EvacuationPause `protobuf:"bytes,12,opt,name=evacuation_pause,json=evacuationPause,proto3" json:"evacuation_pause,omitempty"`
+	// The first 100 workspaces whose users keep waiting, those with the longest wait first.
+	Waiting []*WorkspaceWait `protobuf:"bytes,13,rep,name=waiting,proto3" json:"waiting,omitempty"`
+	// The IDs of the workspaces that are locked until an admin has reviewed them.
+	Locked        []string `protobuf:"bytes,14,rep,name=locked,proto3" json:"locked,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -174,6 +182,34 @@ func (x *GetHealthResponse) GetFaultTolerance() *FaultTolerance {
 func (x *GetHealthResponse) GetNodes() []*Node {
 	if x != nil {
 		return x.Nodes
+	}
+	return nil
+}
+
+func (x *GetHealthResponse) GetVerdicts() []*HealthVerdict {
+	if x != nil {
+		return x.Verdicts
+	}
+	return nil
+}
+
+func (x *GetHealthResponse) GetEvacuationPause() *EvacuationPause {
+	if x != nil {
+		return x.EvacuationPause
+	}
+	return nil
+}
+
+func (x *GetHealthResponse) GetWaiting() []*WorkspaceWait {
+	if x != nil {
+		return x.Waiting
+	}
+	return nil
+}
+
+func (x *GetHealthResponse) GetLocked() []string {
+	if x != nil {
+		return x.Locked
 	}
 	return nil
 }
@@ -287,8 +323,8 @@ type EdgeHealth struct {
 	Id     string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
 	Region string                 `protobuf:"bytes,2,opt,name=region,proto3" json:"region,omitempty"`
 	Url    string                 `protobuf:"bytes,3,opt,name=url,proto3" json:"url,omitempty"`
-	// healthy if the edge is registered, down if it was one of the last to be registered in its
-	// region, or unknown if the region's etcd is unavailable.
+	// healthy, degraded or down, as in its verdict. It is also down if it was one of the last to be
+	// registered in its region, and unknown if the region's etcd is unavailable.
 	Health        string `protobuf:"bytes,4,opt,name=health,proto3" json:"health,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -824,8 +860,8 @@ var File_parley_control_v1_health_proto protoreflect.FileDescriptor
 
 const file_parley_control_v1_health_proto_rawDesc = "" +
 	"\n" +
-	"\x1eparley/control/v1/health.proto\x12\x11parley.control.v1\x1a\x1eparley/control/v1/common.proto\x1a\x1cparley/control/v1/etcd.proto\x1a\x1cparley/control/v1/node.proto\x1a\x1fparley/control/v1/standby.proto\"\x12\n" +
-	"\x10GetHealthRequest\"\x8b\x04\n" +
+	"\x1eparley/control/v1/health.proto\x12\x11parley.control.v1\x1a\x1eparley/control/v1/common.proto\x1a\x1cparley/control/v1/etcd.proto\x1a\"parley/control/v1/evacuation.proto\x1a\x1cparley/control/v1/node.proto\x1a\x1fparley/control/v1/standby.proto\"\x12\n" +
+	"\x10GetHealthRequest\"\xec\x05\n" +
 	"\x11GetHealthResponse\x123\n" +
 	"\x05cells\x18\x01 \x03(\v2\x1d.parley.control.v1.CellHealthR\x05cells\x123\n" +
 	"\x05edges\x18\x02 \x03(\v2\x1d.parley.control.v1.EdgeHealthR\x05edges\x121\n" +
@@ -839,7 +875,11 @@ const file_parley_control_v1_health_proto_rawDesc = "" +
 	"\bwarnings\x18\b \x03(\tR\bwarnings\x12J\n" +
 	"\x0ffault_tolerance\x18\t \x01(\v2!.parley.control.v1.FaultToleranceR\x0efaultTolerance\x12-\n" +
 	"\x05nodes\x18\n" +
-	" \x03(\v2\x17.parley.control.v1.NodeR\x05nodes\"\xee\x01\n" +
+	" \x03(\v2\x17.parley.control.v1.NodeR\x05nodes\x12<\n" +
+	"\bverdicts\x18\v \x03(\v2 .parley.control.v1.HealthVerdictR\bverdicts\x12M\n" +
+	"\x10evacuation_pause\x18\f \x01(\v2\".parley.control.v1.EvacuationPauseR\x0fevacuationPause\x12:\n" +
+	"\awaiting\x18\r \x03(\v2 .parley.control.v1.WorkspaceWaitR\awaiting\x12\x16\n" +
+	"\x06locked\x18\x0e \x03(\tR\x06locked\"\xee\x01\n" +
 	"\n" +
 	"CellHealth\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x16\n" +
@@ -928,8 +968,11 @@ var file_parley_control_v1_health_proto_goTypes = []any{
 	(*Protection)(nil),             // 11: parley.control.v1.Protection
 	(*FaultTolerance)(nil),         // 12: parley.control.v1.FaultTolerance
 	(*Node)(nil),                   // 13: parley.control.v1.Node
-	(*Mutation)(nil),               // 14: parley.control.v1.Mutation
-	(*Done)(nil),                   // 15: parley.control.v1.Done
+	(*HealthVerdict)(nil),          // 14: parley.control.v1.HealthVerdict
+	(*EvacuationPause)(nil),        // 15: parley.control.v1.EvacuationPause
+	(*WorkspaceWait)(nil),          // 16: parley.control.v1.WorkspaceWait
+	(*Mutation)(nil),               // 17: parley.control.v1.Mutation
+	(*Done)(nil),                   // 18: parley.control.v1.Done
 }
 var file_parley_control_v1_health_proto_depIdxs = []int32{
 	2,  // 0: parley.control.v1.GetHealthResponse.cells:type_name -> parley.control.v1.CellHealth
@@ -939,16 +982,19 @@ var file_parley_control_v1_health_proto_depIdxs = []int32{
 	11, // 4: parley.control.v1.GetHealthResponse.protection:type_name -> parley.control.v1.Protection
 	12, // 5: parley.control.v1.GetHealthResponse.fault_tolerance:type_name -> parley.control.v1.FaultTolerance
 	13, // 6: parley.control.v1.GetHealthResponse.nodes:type_name -> parley.control.v1.Node
-	14, // 7: parley.control.v1.RemoveLostCellRequest.mutation:type_name -> parley.control.v1.Mutation
-	15, // 8: parley.control.v1.RemoveLostCellResponse.done:type_name -> parley.control.v1.Done
-	7,  // 9: parley.control.v1.RemoveLostCellResponse.workspaces:type_name -> parley.control.v1.LostWorkspace
-	8,  // 10: parley.control.v1.RemoveLostCellResponse.moves:type_name -> parley.control.v1.EndedMove
-	9,  // 11: parley.control.v1.RemoveLostCellResponse.copies:type_name -> parley.control.v1.SurvivingCopy
-	12, // [12:12] is the sub-list for method output_type
-	12, // [12:12] is the sub-list for method input_type
-	12, // [12:12] is the sub-list for extension type_name
-	12, // [12:12] is the sub-list for extension extendee
-	0,  // [0:12] is the sub-list for field type_name
+	14, // 7: parley.control.v1.GetHealthResponse.verdicts:type_name -> parley.control.v1.HealthVerdict
+	15, // 8: parley.control.v1.GetHealthResponse.evacuation_pause:type_name -> parley.control.v1.EvacuationPause
+	16, // 9: parley.control.v1.GetHealthResponse.waiting:type_name -> parley.control.v1.WorkspaceWait
+	17, // 10: parley.control.v1.RemoveLostCellRequest.mutation:type_name -> parley.control.v1.Mutation
+	18, // 11: parley.control.v1.RemoveLostCellResponse.done:type_name -> parley.control.v1.Done
+	7,  // 12: parley.control.v1.RemoveLostCellResponse.workspaces:type_name -> parley.control.v1.LostWorkspace
+	8,  // 13: parley.control.v1.RemoveLostCellResponse.moves:type_name -> parley.control.v1.EndedMove
+	9,  // 14: parley.control.v1.RemoveLostCellResponse.copies:type_name -> parley.control.v1.SurvivingCopy
+	15, // [15:15] is the sub-list for method output_type
+	15, // [15:15] is the sub-list for method input_type
+	15, // [15:15] is the sub-list for extension type_name
+	15, // [15:15] is the sub-list for extension extendee
+	0,  // [0:15] is the sub-list for field type_name
 }
 
 func init() { file_parley_control_v1_health_proto_init() }
@@ -958,6 +1004,7 @@ func file_parley_control_v1_health_proto_init() {
 	}
 	file_parley_control_v1_common_proto_init()
 	file_parley_control_v1_etcd_proto_init()
+	file_parley_control_v1_evacuation_proto_init()
 	file_parley_control_v1_node_proto_init()
 	file_parley_control_v1_standby_proto_init()
 	file_parley_control_v1_health_proto_msgTypes[2].OneofWrappers = []any{}

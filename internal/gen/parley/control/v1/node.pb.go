@@ -53,7 +53,11 @@ type Node struct {
 	// The cell of which the machine is a replica; empty if it has its own or none.
 	Cell string `protobuf:"bytes,18,opt,name=cell,proto3" json:"cell,omitempty"`
 	// The ID of the token with which it joined, if that admits several machines.
-	JoinTokenId   string `protobuf:"bytes,19,opt,name=join_token_id,json=joinTokenId,proto3" json:"join_token_id,omitempty"`
+	JoinTokenId string `protobuf:"bytes,19,opt,name=join_token_id,json=joinTokenId,proto3" json:"join_token_id,omitempty"`
+	// healthy, degraded or down; see HealthVerdict. Empty while it is joining.
+	Verdict       string `protobuf:"bytes,20,opt,name=verdict,proto3" json:"verdict,omitempty"`
+	Cause         string `protobuf:"bytes,21,opt,name=cause,proto3" json:"cause,omitempty"`
+	Evacuated     bool   `protobuf:"varint,22,opt,name=evacuated,proto3" json:"evacuated,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -219,6 +223,27 @@ func (x *Node) GetJoinTokenId() string {
 		return x.JoinTokenId
 	}
 	return ""
+}
+
+func (x *Node) GetVerdict() string {
+	if x != nil {
+		return x.Verdict
+	}
+	return ""
+}
+
+func (x *Node) GetCause() string {
+	if x != nil {
+		return x.Cause
+	}
+	return ""
+}
+
+func (x *Node) GetEvacuated() bool {
+	if x != nil {
+		return x.Evacuated
+	}
+	return false
 }
 
 // FaultTolerance says which single failure would cause an outage now.
@@ -1118,7 +1143,7 @@ var File_parley_control_v1_node_proto protoreflect.FileDescriptor
 
 const file_parley_control_v1_node_proto_rawDesc = "" +
 	"\n" +
-	"\x1cparley/control/v1/node.proto\x12\x11parley.control.v1\x1a\x1eparley/control/v1/common.proto\"\x81\x04\n" +
+	"\x1cparley/control/v1/node.proto\x12\x11parley.control.v1\x1a\x1eparley/control/v1/common.proto\"\xcf\x04\n" +
 	"\x04Node\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x16\n" +
 	"\x06region\x18\x02 \x01(\tR\x06region\x12\x18\n" +
@@ -1143,7 +1168,10 @@ const file_parley_control_v1_node_proto_rawDesc = "" +
 	"created_us\x18\x10 \x01(\x03R\tcreatedUs\x12\x14\n" +
 	"\x05roles\x18\x11 \x03(\tR\x05roles\x12\x12\n" +
 	"\x04cell\x18\x12 \x01(\tR\x04cell\x12\"\n" +
-	"\rjoin_token_id\x18\x13 \x01(\tR\vjoinTokenId\"\xa4\x01\n" +
+	"\rjoin_token_id\x18\x13 \x01(\tR\vjoinTokenId\x12\x18\n" +
+	"\averdict\x18\x14 \x01(\tR\averdict\x12\x14\n" +
+	"\x05cause\x18\x15 \x01(\tR\x05cause\x12\x1c\n" +
+	"\tevacuated\x18\x16 \x01(\bR\tevacuated\"\xa4\x01\n" +
 	"\x0eFaultTolerance\x12\x18\n" +
 	"\asummary\x18\x01 \x01(\tR\asummary\x12<\n" +
 	"\bmachines\x18\x02 \x03(\v2 .parley.control.v1.FailureDomainR\bmachines\x12:\n" +

@@ -1306,7 +1306,9 @@ type DescribeResponse struct {
 	// Changes when a name is revoked. It is empty if the node's version cannot revoke certificates.
 	RevocationsVersion string `protobuf:"bytes,11,opt,name=revocations_version,json=revocationsVersion,proto3" json:"revocations_version,omitempty"`
 	// The names in the certificates of all removed machines.
-	Revoked       []string `protobuf:"bytes,12,rep,name=revoked,proto3" json:"revoked,omitempty"`
+	Revoked []string `protobuf:"bytes,12,rep,name=revoked,proto3" json:"revoked,omitempty"`
+	// The machines with which the others exchange nothing over UDP. It is empty if that is most of them.
+	CutOff        []string `protobuf:"bytes,13,rep,name=cut_off,json=cutOff,proto3" json:"cut_off,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1421,6 +1423,13 @@ func (x *DescribeResponse) GetRevocationsVersion() string {
 func (x *DescribeResponse) GetRevoked() []string {
 	if x != nil {
 		return x.Revoked
+	}
+	return nil
+}
+
+func (x *DescribeResponse) GetCutOff() []string {
+	if x != nil {
+		return x.CutOff
 	}
 	return nil
 }
@@ -2336,7 +2345,7 @@ const file_parley_machine_v1_machine_proto_rawDesc = "" +
 	"\x0echeckpoint_run\x18\x02 \x01(\x05R\rcheckpointRun\x12%\n" +
 	"\x0echeckpoint_seq\x18\x03 \x01(\x03R\rcheckpointSeq\"B\n" +
 	"\x0fDescribeRequest\x12/\n" +
-	"\x13revocations_version\x18\x01 \x01(\tR\x12revocationsVersion\"\xba\x03\n" +
+	"\x13revocations_version\x18\x01 \x01(\tR\x12revocationsVersion\"\xd3\x03\n" +
 	"\x10DescribeResponse\x12\x1d\n" +
 	"\n" +
 	"control_id\x18\x01 \x01(\tR\tcontrolId\x126\n" +
@@ -2352,7 +2361,8 @@ const file_parley_machine_v1_machine_proto_rawDesc = "" +
 	"\x0estores_version\x18\n" +
 	" \x01(\x04R\rstoresVersion\x12/\n" +
 	"\x13revocations_version\x18\v \x01(\tR\x12revocationsVersion\x12\x18\n" +
-	"\arevoked\x18\f \x03(\tR\arevoked\"G\n" +
+	"\arevoked\x18\f \x03(\tR\arevoked\x12\x17\n" +
+	"\acut_off\x18\r \x03(\tR\x06cutOff\"G\n" +
 	"\x16RotateAuthorityRequest\x12\x14\n" +
 	"\x05start\x18\x01 \x01(\bR\x05start\x12\x17\n" +
 	"\adry_run\x18\x02 \x01(\bR\x06dryRun\"\x8a\x01\n" +

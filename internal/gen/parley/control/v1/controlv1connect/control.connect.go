@@ -46,6 +46,12 @@ const (
 	// ControlServiceGetHealthProcedure is the fully-qualified name of the ControlService's GetHealth
 	// RPC.
 	ControlServiceGetHealthProcedure = "/parley.control.v1.ControlService/GetHealth"
+	// ControlServiceListEventsProcedure is the fully-qualified name of the ControlService's ListEvents
+	// RPC.
+	ControlServiceListEventsProcedure = "/parley.control.v1.ControlService/ListEvents"
+	// ControlServiceSetEvacuationPauseProcedure is the fully-qualified name of the ControlService's
+	// SetEvacuationPause RPC.
+	ControlServiceSetEvacuationPauseProcedure = "/parley.control.v1.ControlService/SetEvacuationPause"
 	// ControlServiceListNodesProcedure is the fully-qualified name of the ControlService's ListNodes
 	// RPC.
 	ControlServiceListNodesProcedure = "/parley.control.v1.ControlService/ListNodes"
@@ -275,6 +281,9 @@ type ControlServiceClient interface {
 	GetStatus(context.Context, *v1.GetStatusRequest) (*v1.GetStatusResponse, error)
 	// GetHealth reports the health of cells, edges and etcd clusters, and the unserved workspaces.
 	GetHealth(context.Context, *v1.GetHealthRequest) (*v1.GetHealthResponse, error)
+	// ListEvents lists the changes of verdicts, the evacuations and the failovers.
+	ListEvents(context.Context, *v1.ListEventsRequest) (*v1.ListEventsResponse, error)
+	SetEvacuationPause(context.Context, *v1.SetEvacuationPauseRequest) (*v1.SetEvacuationPauseResponse, error)
 	// ListNodes lists the machines of a `parley serve` cluster, and says which of them can be lost.
 	ListNodes(context.Context, *v1.ListNodesRequest) (*v1.ListNodesResponse, error)
 	GetNode(context.Context, *v1.GetNodeRequest) (*v1.GetNodeResponse, error)
@@ -448,6 +457,18 @@ func NewControlServiceClient(httpClient connect.HTTPClient, baseURL string, opts
 			httpClient,
 			baseURL+ControlServiceGetHealthProcedure,
 			connect.WithSchema(controlServiceMethods.ByName("GetHealth")),
+			connect.WithClientOptions(opts...),
+		),
+		listEvents: connect.NewClient[v1.ListEventsRequest, v1.ListEventsResponse](
+			httpClient,
+			baseURL+ControlServiceListEventsProcedure,
+			connect.WithSchema(controlServiceMethods.ByName("ListEvents")),
+			connect.WithClientOptions(opts...),
+		),
+		setEvacuationPause: connect.NewClient[v1.SetEvacuationPauseRequest, v1.SetEvacuationPauseResponse](
+			httpClient,
+			baseURL+ControlServiceSetEvacuationPauseProcedure,
+			connect.WithSchema(controlServiceMethods.ByName("SetEvacuationPause")),
 			connect.WithClientOptions(opts...),
 		),
 		listNodes: connect.NewClient[v1.ListNodesRequest, v1.ListNodesResponse](
@@ -913,6 +934,8 @@ func NewControlServiceClient(httpClient connect.HTTPClient, baseURL string, opts
 type controlServiceClient struct {
 	getStatus           *connect.Client[v1.GetStatusRequest, v1.GetStatusResponse]
 	getHealth           *connect.Client[v1.GetHealthRequest, v1.GetHealthResponse]
+	listEvents          *connect.Client[v1.ListEventsRequest, v1.ListEventsResponse]
+	setEvacuationPause  *connect.Client[v1.SetEvacuationPauseRequest, v1.SetEvacuationPauseResponse]
 	listNodes           *connect.Client[v1.ListNodesRequest, v1.ListNodesResponse]
 	getNode             *connect.Client[v1.GetNodeRequest, v1.GetNodeResponse]
 	removeNode          *connect.Client[v1.RemoveNodeRequest, v1.RemoveNodeResponse]
@@ -1003,6 +1026,24 @@ func (c *controlServiceClient) GetStatus(ctx context.Context, req *v1.GetStatusR
 // GetHealth calls parley.control.v1.ControlService.GetHealth.
 func (c *controlServiceClient) GetHealth(ctx context.Context, req *v1.GetHealthRequest) (*v1.GetHealthResponse, error) {
 	response, err := c.getHealth.CallUnary(ctx, connect.NewRequest(req))
+	if response != nil {
+		return response.Msg, err
+	}
+	return nil, err
+}
+
+// ListEvents calls parley.control.v1.ControlService.ListEvents.
+func (c *controlServiceClient) ListEvents(ctx context.Context, req *v1.ListEventsRequest) (*v1.ListEventsResponse, error) {
+	response, err := c.listEvents.CallUnary(ctx, connect.NewRequest(req))
+	if response != nil {
+		return response.Msg, err
+	}
+	return nil, err
+}
+
+// SetEvacuationPause calls parley.control.v1.ControlService.SetEvacuationPause.
+func (c *controlServiceClient) SetEvacuationPause(ctx context.Context, req *v1.SetEvacuationPauseRequest) (*v1.SetEvacuationPauseResponse, error) {
+	response, err := c.setEvacuationPause.CallUnary(ctx, connect.NewRequest(req))
 	if response != nil {
 		return response.Msg, err
 	}
@@ -1674,6 +1715,9 @@ type ControlServiceHandler interface {
 	GetStatus(context.Context, *v1.GetStatusRequest) (*v1.GetStatusResponse, error)
 	// GetHealth reports the health of cells, edges and etcd clusters, and the unserved workspaces.
 	GetHealth(context.Context, *v1.GetHealthRequest) (*v1.GetHealthResponse, error)
+	// ListEvents lists the changes of verdicts, the evacuations and the failovers.
+	ListEvents(context.Context, *v1.ListEventsRequest) (*v1.ListEventsResponse, error)
+	SetEvacuationPause(context.Context, *v1.SetEvacuationPauseRequest) (*v1.SetEvacuationPauseResponse, error)
 	// ListNodes lists the machines of a `parley serve` cluster, and says which of them can be lost.
 	ListNodes(context.Context, *v1.ListNodesRequest) (*v1.ListNodesResponse, error)
 	GetNode(context.Context, *v1.GetNodeRequest) (*v1.GetNodeResponse, error)
@@ -1843,6 +1887,18 @@ func NewControlServiceHandler(svc ControlServiceHandler, opts ...connect.Handler
 		ControlServiceGetHealthProcedure,
 		svc.GetHealth,
 		connect.WithSchema(controlServiceMethods.ByName("GetHealth")),
+		connect.WithHandlerOptions(opts...),
+	)
+	controlServiceListEventsHandler := connect.NewUnaryHandlerSimple(
+		ControlServiceListEventsProcedure,
+		svc.ListEvents,
+		connect.WithSchema(controlServiceMethods.ByName("ListEvents")),
+		connect.WithHandlerOptions(opts...),
+	)
+	controlServiceSetEvacuationPauseHandler := connect.NewUnaryHandlerSimple(
+		ControlServiceSetEvacuationPauseProcedure,
+		svc.SetEvacuationPause,
+		connect.WithSchema(controlServiceMethods.ByName("SetEvacuationPause")),
 		connect.WithHandlerOptions(opts...),
 	)
 	controlServiceListNodesHandler := connect.NewUnaryHandlerSimple(
@@ -2307,6 +2363,10 @@ func NewControlServiceHandler(svc ControlServiceHandler, opts ...connect.Handler
 			controlServiceGetStatusHandler.ServeHTTP(w, r)
 		case ControlServiceGetHealthProcedure:
 			controlServiceGetHealthHandler.ServeHTTP(w, r)
+		case ControlServiceListEventsProcedure:
+			controlServiceListEventsHandler.ServeHTTP(w, r)
+		case ControlServiceSetEvacuationPauseProcedure:
+			controlServiceSetEvacuationPauseHandler.ServeHTTP(w, r)
 		case ControlServiceListNodesProcedure:
 			controlServiceListNodesHandler.ServeHTTP(w, r)
 		case ControlServiceGetNodeProcedure:
@@ -2474,6 +2534,14 @@ func (UnimplementedControlServiceHandler) GetStatus(context.Context, *v1.GetStat
 
 func (UnimplementedControlServiceHandler) GetHealth(context.Context, *v1.GetHealthRequest) (*v1.GetHealthResponse, error) {
 	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("parley.control.v1.ControlService.GetHealth is not implemented"))
+}
+
+func (UnimplementedControlServiceHandler) ListEvents(context.Context, *v1.ListEventsRequest) (*v1.ListEventsResponse, error) {
+	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("parley.control.v1.ControlService.ListEvents is not implemented"))
+}
+
+func (UnimplementedControlServiceHandler) SetEvacuationPause(context.Context, *v1.SetEvacuationPauseRequest) (*v1.SetEvacuationPauseResponse, error) {
+	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("parley.control.v1.ControlService.SetEvacuationPause is not implemented"))
 }
 
 func (UnimplementedControlServiceHandler) ListNodes(context.Context, *v1.ListNodesRequest) (*v1.ListNodesResponse, error) {

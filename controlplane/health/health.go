@@ -1,0 +1,105 @@
+// Package health decides whether each machine is healthy, degraded or down, from what its callers have observed, and
+// which one to evacuate. It performs no I/O and reads no clock. See docs/adr/0042-verdicts.md.
+package health
+
+import (
+	"time"
+
+	"parley/controlplane/state"
+	"parley/internal/wire/cellapi"
+)
+
+// Causes of a verdict.
+const (
+	Disk      = "disk"
+	CPU       = "cpu"
+	Network   = "network"
+	Engine    = "engine"
+	FileStore = "file_store"
+)
+
+// Node is a machine, or a process that belongs to none, with what is known about it apart from its paths.
+type Node struct {
+	Name, Region        string
+	Cell, Edge, Control string // the IDs of its roles
+	Leader              bool
+	Stopping            bool
+	// Returned means that it was down until a moment ago, so some reports may still show its outage. The Tracker sets it.
+	Returned bool
+
+	Report *cellapi.ProcessReport // the latest; nil if there is none
+	// Heard means that it has given a recent sign of life, other than over TCP.
+	Heard bool
+	// Silent is how long an edge without a gateway of its own has not reported, although it should.
+	Silent time.Duration
+	// Responding or Unresponsive is how long its control node or agent has responded over TCP, or has not.
+	Responding, Unresponsive time.Duration
+
+	Lost        string // why it refuses to serve from its store
+	EngineError string
+}
+
+// Path is what one node has observed of its calls to another, or to its own gateway.
+type Path struct {
+	From, To string
+	Slow     cellapi.Slowness
+	Failing  time.Duration
+	Loss     float64
+}
+
+// Observations is the input of a verdict.
+type Observations struct {
+	Nodes []Node // sorted by name
+	Paths []Path
+}
+
+// Verdict is the health of a node.
+type Verdict struct {
+	State, Cause string
+	Evidence     []string
+	// Slow means that it is degraded because its callers wait, and not because of errors.
+	Slow bool
+	// Overloaded means that its callers wait because of its own work, which would follow it to any other machine.
+	Overloaded bool
+	// Isolated means that it is the leader, and cannot collect the reports of the others.
+	Isolated bool
+	// Stalls means that its own report shows stalls, whether or not its callers have confirmed them.
+	Stalls bool
+}
+
+// CanTakeOver reports whether a node may receive the work of another.
+func (v Verdict) CanTakeOver() bool { return v.State == state.Healthy && !v.Overloaded }
+
+// A path or a node is slow once it has kept callers waiting for shortLimit of the short window, or longLimit of the long
+// one. It has recovered when it has not done so for recoveredAfter.
+const (
+	shortLimit, longLimit = 3 * time.Second, 9 * time.Second
+	recoveredAfter        = 15 * time.Second
+)
+
+// Thresholds of a score. A score between them neither accuses nor clears a node, so that reports of slightly different
+// ages do not single one out. A node that is slow stays so while its score reaches the lower one.
+const slowScore, clearScore = 1, 0.5
+
+// score returns waits as a multiple of their limit.
+func score(s cellapi.Slowness) float64 {
+	if s.Ago >= recoveredAfter {
+		return 0
+	}
+	return max(s.Short.Seconds()/shortLimit.Seconds(), s.Long.Seconds()/longLimit.Seconds())
+}
+
+// cutOffAfter is how long a path must have no response to count as slow, although that is only one stall.
+const cutOffAfter = 5 * time.Second
+
+func (p Path) score() float64 {
+	if p.Failing >= cutOffAfter {
+		return max(score(p.Slow), slowScore)
+	}
+	return score(p.Slow)
+}
+
+// UsersWait reports whether the waits of a workspace's users are lasting, and not those of a single failover.
+func UsersWait(s cellapi.Slowness) bool {
+	return s.Short >= cellapi.ShortWindow/2 && s.Ago < 2*time.Second
+}

@@ -1,0 +1,224 @@
+package health_test
+
+import (
+	"flag"
+	"fmt"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"parley/controlplane/health"
+	"parley/controlplane/state"
+)
+
+var seeds = flag.Int("seeds", 5, "number of seeds for each simulated fault")
+
+// simulate runs a scenario for each seed, on one machine per region name.
+func simulate(t *testing.T, regions string, scenario func(t *testing.T, c *cluster)) {
+	t.Helper()
+	for seed := range uint64(*seeds) {
+		t.Run(fmt.Sprint("seed=", seed), func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) { scenario(t, startCluster(t, seed, strings.Fields(regions)...)) })
+		})
+	}
+}
+
+// detectionLimit leaves the evacuation a few of the 15 s in which users must be served quickly again.
+const detectionLimit = 12 * time.Second
+
+func TestSimulation_TheSickMachineIsEvacuatedAndReturns(t *testing.T) {
+	kinds := map[string]func(rhythm) (faults, string){
+		"disk":     func(r rhythm) (faults, string) { return faults{disk: r}, health.Disk },
+		"cpu":      func(r rhythm) (faults, string) { return faults{cpu: r}, health.CPU },
+		"link":     func(r rhythm) (faults, string) { return faults{inbound: r, outbound: r}, health.Network },
+		"inbound":  func(r rhythm) (faults, string) { return faults{inbound: r}, health.Network },
+		"outbound": func(r rhythm) (faults, string) { return faults{outbound: r}, health.Network },
+	}
+	for kind, fault := range kinds {
+		for role, sick := range map[string]string{"leader": "m1", "observer": "m2"} {
+			t.Run(kind+"/"+role, func(t *testing.T) {
+				simulate(t, "eu eu eu", func(t *testing.T, c *cluster) {
+					f, cause := fault(c.stalls(time.Minute))
+					c.inject(sick, f)
+					c.run(detectionLimit)
+					c.expectEvacuations(sick + " " + cause)
+					c.run(2*time.Minute - detectionLimit)
+					if returns := c.events(state.EventReturn); len(returns) > 0 {
+						t.Fatalf("it returned within a minute of its last stall: %+v", returns)
+					}
+					c.run(20 * time.Second)
+					if len(c.events(state.EventReturn)) != 1 || len(c.events(state.EventVerdict)) != 2 {
+						t.Fatalf("want one return and two verdicts: %+v", c.events(state.EventVerdict))
+					}
+					c.expectEvacuations(sick + " " + cause)
+					c.expectBlamed(sick)
+				})
+			})
+		}
+	}
+}
+
+func TestSimulation_ABadPathBlamesNeitherEnd(t *testing.T) {
+	for name, fault := range map[string]func(*cluster) rhythm{
+		"stalls": func(c *cluster) rhythm { return c.stalls(time.Minute) },
+		"cut":    func(*cluster) rhythm { return outage(time.Minute) },
+	} {
+		t.Run(name, func(t *testing.T) {
+			simulate(t, "eu eu eu", func(t *testing.T, c *cluster) {
+				from := c.rng.IntN(3)
+				c.injectLink(c.machines[from].name, c.machines[(from+1)%3].name, fault(c))
+				c.run(50 * time.Second)
+				c.expectBlamed()
+				c.mu.Lock()
+				defer c.mu.Unlock()
+				if w := c.latest.Warnings; len(w) != 1 || !strings.Contains(w[0], "no single machine is the cause") {
+					t.Errorf("warnings: %q", w)
+				}
+			})
+		})
+	}
+}
+
+func TestSimulation_ADistantRegionIsNotBlamed(t *testing.T) {
+	simulate(t, "eu eu us", func(_ *testing.T, c *cluster) {
+		c.mu.Lock()
+		c.distance = 150*time.Millisecond + time.Duration(c.rng.IntN(200))*time.Millisecond
+		c.mu.Unlock()
+		c.run(time.Minute)
+		between := c.stalls(time.Minute)
+		c.injectLink("m1", "m3", between)
+		c.injectLink("m2", "m3", between)
+		c.run(90 * time.Second)
+		c.expectBlamed()
+		c.inject("m3", faults{disk: c.stalls(time.Minute)})
+		c.run(detectionLimit)
+		c.expectEvacuations("m3 disk")
+	})
+}
+
+func TestSimulation_OwnWorkIsNotEvacuated(t *testing.T) {
+	for name, fault := range map[string]func(rhythm) faults{
+		"cpu":  func(r rhythm) faults { return faults{cpu: r, busy: true} },
+		"disk": func(r rhythm) faults { return faults{disk: r, writing: true} },
+	} {
+		t.Run(name, func(t *testing.T) {
+			simulate(t, "eu eu eu", func(t *testing.T, c *cluster) {
+				c.inject("m2", fault(c.stalls(time.Minute)))
+				c.run(50 * time.Second)
+				if s := c.status("m2"); !s.Overloaded {
+					t.Errorf("it does not count as overloaded: %+v", s.Verdict)
+				}
+				c.run(10 * time.Second)
+				c.inject("m2", faults{})
+				c.run(time.Minute)
+				c.expectBlamed()
+			})
+		})
+	}
+}
+
+func TestSimulation_AStallOfAllMachinesMovesNothing(t *testing.T) {
+	for name, fault := range map[string]func(*cluster) faults{
+		"once": func(c *cluster) faults { return faults{cpu: outage(time.Duration(1+c.rng.IntN(20)) * time.Second)} },
+		"cpu":  func(c *cluster) faults { return faults{cpu: c.stalls(time.Minute)} },
+		"disk": func(c *cluster) faults { return faults{disk: c.stalls(time.Minute)} },
+		"link": func(c *cluster) faults { return faults{inbound: c.stalls(time.Minute)} },
+	} {
+		t.Run(name, func(t *testing.T) {
+			simulate(t, "eu eu eu", func(_ *testing.T, c *cluster) {
+				f := fault(c)
+				for _, m := range c.machines {
+					c.inject(m.name, f)
+				}
+				c.run(2 * time.Minute)
+				c.expectEvacuations()
+			})
+		})
+	}
+}
+
+func TestSimulation_OneOutageIsDownButNotSlow(t *testing.T) {
+	simulate(t, "eu eu eu", func(t *testing.T, c *cluster) {
+		c.inject("m3", faults{cpu: outage(time.Duration(6+c.rng.IntN(30)) * time.Second)})
+		c.run(5 * time.Second)
+		if s := c.status("m3"); s.State != state.Down {
+			t.Errorf("it is %s", s.State)
+		}
+		c.run(time.Minute)
+		if s := c.status("m3"); s.State != state.Healthy {
+			t.Errorf("after the outage it is %s", s.State)
+		}
+		c.expectEvacuations()
+		c.expectBlamed("m3")
+	})
+}
+
+func TestSimulation_TwoSickMachines(t *testing.T) {
+	t.Run("of three", func(t *testing.T) {
+		simulate(t, "eu eu eu", func(t *testing.T, c *cluster) {
+			r := c.stalls(time.Minute)
+			c.inject("m2", faults{disk: r})
+			c.inject("m3", faults{cpu: r})
+			c.run(30 * time.Second)
+			c.expectEvacuations()
+			c.expectBlamed("m2", "m3")
+			if s := c.status("m2"); !strings.Contains(s.NotEvacuated, "most machines look slow") {
+				t.Errorf("m2 is %s, and not evacuated because %q", s.State, s.NotEvacuated)
+			}
+		})
+	})
+	t.Run("of five", func(t *testing.T) {
+		simulate(t, "eu eu eu eu eu", func(t *testing.T, c *cluster) {
+			c.inject("m2", faults{inbound: c.stalls(time.Minute)})
+			c.run(detectionLimit)
+			c.inject("m4", faults{inbound: c.stalls(3 * time.Minute)})
+			c.run(45 * time.Second)
+			c.expectEvacuations("m2 network")
+			if s := c.status("m4"); !strings.Contains(s.NotEvacuated, "only one is evacuated at a time") {
+				t.Errorf("m4 is %s, and not evacuated because %q", s.State, s.NotEvacuated)
+			}
+			c.run(time.Minute)
+			c.expectEvacuations("m2 network", "m4 network")
+			c.expectBlamed("m2", "m4")
+		})
+	})
+}
+
+func TestSimulation_AFaultThatComesAndGoesDoublesTheHold(t *testing.T) {
+	simulate(t, "eu eu eu", func(t *testing.T, c *cluster) {
+		for range 6 {
+			c.inject("m2", faults{disk: c.stalls(20 * time.Second)})
+			c.run(3 * time.Minute)
+		}
+		// It returns after one and two minutes of health, and then needs four.
+		c.expectEvacuations("m2 disk", "m2 disk", "m2 disk")
+		if returns := c.events(state.EventReturn); len(returns) != 2 {
+			t.Errorf("returns: %+v", returns)
+		}
+		c.run(2 * time.Minute)
+		if returns := c.events(state.EventReturn); len(returns) != 3 {
+			t.Errorf("returns after the fault has ended: %+v", returns)
+		}
+	})
+}
+
+func TestSimulation_APauseEndsAndPreventsEvacuation(t *testing.T) {
+	simulate(t, "eu eu eu", func(t *testing.T, c *cluster) {
+		pause := func(paused bool) {
+			c.mu.Lock()
+			defer c.mu.Unlock()
+			c.apply(state.PauseEvacuation, state.PauseBody{Paused: paused, Actor: "ann"})
+		}
+		c.inject("m2", faults{cpu: c.stalls(time.Minute)})
+		c.run(detectionLimit)
+		pause(true)
+		c.run(20 * time.Second)
+		if s := c.status("m2"); s.NotEvacuated != "evacuation is paused" || len(c.events(state.EventReturn)) != 1 {
+			t.Errorf("m2 is %s, and not evacuated because %q", s.State, s.NotEvacuated)
+		}
+		pause(false)
+		c.run(time.Second)
+		c.expectEvacuations("m2 cpu", "m2 cpu")
+	})
+}

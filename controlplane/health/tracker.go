@@ -1,0 +1,219 @@
+package health
+
+import (
+	"cmp"
+	"maps"
+	"slices"
+	"time"
+
+	"parley/controlplane/state"
+)
+
+const (
+	// confirmAfter is how long a verdict must last before the node counts as down, or is evacuated. By then, the reports of
+	// a stall that has hit all nodes have arrived.
+	confirmAfter = 600 * time.Millisecond
+	// An evacuated node returns when it has been healthy for firstHold, which doubles with each recurrence up to maxHold.
+	firstHold, maxHold = time.Minute, time.Hour
+	// yieldAfter is how long an evacuated node must not have been slow before a slow one can take its place.
+	yieldAfter = 30 * time.Second
+)
+
+// Status is a node with its verdict.
+type Status struct {
+	Node
+	Verdict
+	Since time.Time // when it entered its state; zero if it has always been healthy
+	// NotEvacuated is why a degraded node is not evacuated.
+	NotEvacuated string
+	// Returns is when an evacuated node returns if it stays healthy; zero while it is not.
+	Returns time.Time
+}
+
+// Report is the result of one round.
+type Report struct {
+	Nodes    []Status // sorted by name
+	Warnings []string
+	// Changes makes the recorded state match the verdicts, and begins and ends evacuations.
+	Changes []state.HealthChange
+}
+
+// Tracker follows the verdicts during one leader's term.
+type Tracker struct {
+	began    time.Time
+	verdicts map[string]Verdict
+	since    map[string]time.Time
+	// These hold the last time at which a node was not healthy, slow and down.
+	unhealthy, slow, down map[string]time.Time
+	silent                map[string]time.Time // since when a node that does not count as down yet has been so
+}
+
+// NewTracker returns a Tracker that continues from the recorded verdicts.
+func NewTracker(recorded state.Health, now time.Time) *Tracker {
+	t := &Tracker{
+		began: now, verdicts: map[string]Verdict{}, since: map[string]time.Time{},
+		unhealthy: map[string]time.Time{}, slow: map[string]time.Time{}, down: map[string]time.Time{},
+	}
+	for name, v := range recorded.Verdicts {
+		t.verdicts[name] = Verdict{State: v.State, Cause: v.Cause, Slow: v.Slow, Evidence: []string{"the previous leader found it so"}}
+		t.since[name] = time.UnixMicro(v.Since)
+	}
+	return t
+}
+
+// Round judges the nodes and decides on evacuations.
+func (t *Tracker) Round(o Observations, recorded state.Health, now time.Time) Report {
+	o.Nodes = slices.Clone(o.Nodes)
+	for i, n := range o.Nodes {
+		o.Nodes[i].Returned = now.Sub(t.down[n.Name]) < cutOffAfter
+	}
+	verdicts, warnings := Judge(o, t.verdicts)
+	r, silent, since := Report{Warnings: warnings}, map[string]time.Time{}, map[string]time.Time{}
+	for _, n := range o.Nodes {
+		was, v := t.verdicts[n.Name], verdicts[n.Name]
+		was.State = cmp.Or(was.State, state.Healthy)
+		if v.State == state.Down && was.State != state.Down {
+			silent[n.Name] = cmp.Or(t.silent[n.Name], now)
+		}
+		if v.State == state.Down {
+			t.down[n.Name] = now
+		}
+		unconfirmed := !silent[n.Name].IsZero() && now.Sub(silent[n.Name]) < confirmAfter
+		if awaitsReports := was.State == state.Degraded && v.State == state.Healthy && t.isNew(now); unconfirmed || awaitsReports {
+			v = was
+		}
+		if verdicts[n.Name], since[n.Name] = v, t.since[n.Name]; v.State != was.State {
+			since[n.Name] = now
+		}
+		if v.State != state.Healthy {
+			t.unhealthy[n.Name] = now
+		}
+		if v.Slow {
+			t.slow[n.Name] = now
+		}
+		r.Nodes = append(r.Nodes, Status{Node: n, Verdict: v, Since: since[n.Name]})
+	}
+	if t.isNew(now) { // it may not know all nodes yet
+		t.keepMissing(verdicts, since)
+	}
+	t.verdicts, t.since, t.silent = verdicts, since, silent
+	for _, last := range []map[string]time.Time{t.unhealthy, t.slow, t.down} {
+		maps.DeleteFunc(last, func(_ string, at time.Time) bool { return now.Sub(at) > maxHold })
+	}
+	r.Changes = t.verdictChanges(r, recorded)
+	t.decide(&r, recorded, now)
+	return r
+}
+
+// isNew reports whether the leader may still lack reports.
+func (t *Tracker) isNew(now time.Time) bool { return now.Sub(t.began) < cutOffAfter }
+
+func (t *Tracker) keepMissing(verdicts map[string]Verdict, since map[string]time.Time) {
+	for name, v := range t.verdicts {
+		if _, ok := verdicts[name]; !ok {
+			verdicts[name], since[name] = v, t.since[name]
+		}
+	}
+}
+
+func (t *Tracker) verdictChanges(r Report, recorded state.Health) (changes []state.HealthChange) {
+	for _, n := range r.Nodes {
+		if was := recorded.Verdicts[n.Name]; cmp.Or(was.State, state.Healthy) == n.State && was.Cause == n.Cause && was.Slow == n.Slow {
+			continue
+		}
+		c := state.HealthChange{Kind: state.EventVerdict, Target: n.Name, State: n.State, Cause: n.Cause, Slow: n.Slow}
+		if n.State != state.Healthy {
+			c.Cell, c.Evidence = n.Cell, n.Evidence
+		}
+		changes = append(changes, c)
+	}
+	for _, name := range slices.Sorted(maps.Keys(recorded.Verdicts)) {
+		if _, exists := t.verdicts[name]; !exists {
+			changes = append(changes, state.HealthChange{Kind: state.EventVerdict, Target: name})
+		}
+	}
+	return changes
+}
+
+// decide ends the evacuation of a node that has recovered, and begins that of at most one slow node.
+func (t *Tracker) decide(r *Report, recorded state.Health, now time.Time) {
+	end := func(target, why string) {
+		r.Changes = append(r.Changes, state.HealthChange{Kind: state.EventReturn, Target: target, Evidence: []string{why}})
+	}
+	current := ""
+	for _, e := range recorded.Evacuating() {
+		hold := min(firstHold<<min(e.Recurrences, 10), maxHold)
+		returns := cmp.Or(t.unhealthy[e.Target], t.began).Add(hold)
+		if !now.Before(returns) {
+			end(e.Target, "it has been healthy for "+hold.String())
+			continue
+		}
+		current = e.Target
+		if i := slices.IndexFunc(r.Nodes, func(n Status) bool { return n.Name == e.Target }); i >= 0 && r.Nodes[i].State == state.Healthy {
+			r.Nodes[i].Returns = returns
+		}
+	}
+	yields := now.Sub(cmp.Or(t.slow[current], t.began)) >= yieldAfter
+	for i := range r.Nodes {
+		n := &r.Nodes[i]
+		if n.State != state.Degraded || recorded.IsEvacuated(n.Name) {
+			continue
+		}
+		switch n.NotEvacuated = r.obstacle(*n, recorded); {
+		case n.NotEvacuated != "":
+		case current != "" && !yields:
+			n.NotEvacuated = "only one is evacuated at a time, and that is " + current
+		case now.Sub(n.Since) >= confirmAfter:
+			if current != "" {
+				end(current, "it is no longer slow, and "+n.Name+" is")
+			}
+			c := state.HealthChange{Kind: state.EventEvacuation, Target: n.Name, Cell: r.cellToEmpty(*n), Cause: n.Cause, Evidence: n.Evidence}
+			r.Changes, current, yields = append(r.Changes, c), n.Name, false
+		}
+	}
+}
+
+// obstacle returns why the evacuation of a degraded node would not help, or "".
+func (r *Report) obstacle(n Status, recorded state.Health) string {
+	reporting, slow := 0, 0
+	for _, o := range r.Nodes {
+		if o.Report != nil && o.State != state.Down {
+			if reporting++; o.Slow || o.Overloaded || o.Stalls {
+				slow++
+			}
+		}
+	}
+	sharesRole := func(o Status) bool {
+		return n.Cell != "" && o.Cell != "" || n.Edge != "" && o.Edge != "" || n.Control != "" && o.Control != ""
+	}
+	switch {
+	case !n.Slow:
+		return "evacuation applies only to slowness"
+	case recorded.Pause != nil:
+		return "evacuation is paused"
+	case !slices.ContainsFunc(r.Nodes, func(o Status) bool { return o.Name != n.Name && sharesRole(o) }):
+		return "nothing else can do its work"
+	case 2*slow > reporting:
+		return "most machines look slow, so nothing is moved"
+	case n.Cause == Engine && !r.HasHealthy(func(o Status) bool { return o.Cell == n.Cell && !o.Stalls }):
+		return "the engine is slow for its whole cell"
+	case !r.HasHealthy(sharesRole):
+		return "nothing healthy can take over"
+	default:
+		return ""
+	}
+}
+
+// HasHealthy reports whether a matching node can take over work.
+func (r *Report) HasHealthy(match func(Status) bool) bool {
+	return slices.ContainsFunc(r.Nodes, func(o Status) bool { return o.CanTakeOver() && match(o) })
+}
+
+// cellToEmpty returns n's cell, unless that has other replicas or is the only healthy one.
+func (r *Report) cellToEmpty(n Status) string {
+	hasReplicas := slices.ContainsFunc(r.Nodes, func(o Status) bool { return o.Cell == n.Cell && o.Name != n.Name && o.State != state.Down })
+	if hasReplicas || !r.HasHealthy(func(o Status) bool { return o.Cell != "" }) {
+		return ""
+	}
+	return n.Cell
+}
