@@ -251,7 +251,7 @@ func (k *cluster) Choose(workspaces, avoid []string) map[string]string {
 	k.with(func() {
 		for _, id := range workspaces {
 			for _, c := range slices.Backward(cellIDs()) {
-				if !slices.Contains(avoid, c) && k.state.CheckStandbyCell(k.state.Workspaces[id], c) == nil {
+				if !slices.Contains(avoid, c) && !k.state.CellEvacuated(c) && k.state.CheckStandbyCell(k.state.Workspaces[id], c) == nil {
 					out[id] = c
 				}
 			}

@@ -192,6 +192,13 @@ groups:
         annotations:
           summary: "Machine {{ $labels.machine }} does not respond. Another failure may cause an outage."
           runbook_url: docs/runbooks/machine-down.md
+      - alert: ParleyMachineDegraded
+        expr: max by (name, cause) (parley_control_verdict{state="degraded"}) == 1
+        for: 5m
+        labels: {severity: ticket}
+        annotations:
+          summary: "{{ $labels.name }} is degraded ({{ $labels.cause }})."
+          runbook_url: docs/runbooks/machine-degraded.md
       - alert: ParleyStandbyNotReady
         expr: max(parley_control_standby_not_ready_seconds) > 900
         for: 1m

@@ -436,6 +436,22 @@ tests:
       - {eval_time: 11m, alertname: ParleyCannotConnect} # the users of region us connect to another machine
       - {eval_time: 16m, alertname: ParleyMachineDown}
 
+  - name: one machine is slow for a moment, and another stays so
+    interval: 1m
+    input_series:
+      - {series: 'parley_control_verdict{name="main-1", state="degraded", cause="cpu"}', values: '1 1 stale'}
+      - {series: 'parley_control_verdict{name="main-1", state="healthy"}', values: '_ _ 1x8'}
+      - {series: 'parley_control_verdict{name="main-2", state="degraded", cause="disk"}', values: '1x10'}
+    alert_rule_test:
+      - {eval_time: 3m, alertname: ParleyMachineDegraded}
+      - eval_time: 8m
+        alertname: ParleyMachineDegraded
+        exp_alerts:
+          - exp_labels: {severity: ticket, name: main-2, cause: disk}
+            exp_annotations:
+              summary: "main-2 is degraded (disk)."
+              runbook_url: docs/runbooks/machine-degraded.md
+
   - name: only the witness is running
     interval: 1m
     input_series:

@@ -20,11 +20,13 @@ var findings = map[string]string{
 	"ParleyClusterMismatch":    "etcd belongs to %s, so this control plane does not publish to it",
 	"ParleyEtcdSplit":          "the endpoints belong to %d different etcd clusters",
 	"ParleyRegistryFull":       "etcd is full and rejects writes",
+	"ParleyFileStorageFails":   "its file store fails",
 	"ParleyRolledBack":         "workspace %s is locked",
 	"ParleyEventLogFails":      "these engines fail their health check",
 
 	// These alerts do not page, but their findings must stay too.
 	"ParleyProcessDown":     "cell %s has %d of %d replicas ready",
+	"ParleyMachineDegraded": "it is not evacuated, because",
 	"ParleyEngineAway":      "these engines fail their health check",
 	"ParleyStandbyNotReady": "standbys of cell %s in cell %s are not ready",
 	"ParleyBackupStale":     "backups of cell %s are late",
@@ -36,7 +38,6 @@ var withoutFinding = map[string]string{
 	"ParleyRequestsFail":        "it is an error rate over minutes; status names the causes, such as an unreachable cell or engine",
 	"ParleyPostsSlow":           "it is a latency percentile over minutes, and only Prometheus keeps that history",
 	"ParleyNotificationBacklog": "it measures a backlog over minutes; a backlog behind a failing engine has the engine's finding",
-	"ParleyFileStorageFails":    "it counts failed requests, and cells do not probe their file storage after startup",
 	"ParleyStoreDataLost":       "it reports a past event that nothing repairs or acknowledges, so a finding would never end",
 	"ParleyMoveStuck":           "a cutover waits only for an unavailable cell or its Redis, which have findings",
 }
@@ -57,7 +58,7 @@ func TestFindings_CoverEveryCriticalAlert(t *testing.T) {
 			}
 		}
 	}
-	source := sourceOf(t, "controlplane/node", "controlplane/leader", "controlplane/api", "regions", "app/internal/status")
+	source := sourceOf(t, "controlplane/node", "controlplane/leader", "controlplane/health", "controlplane/api", "regions", "app/internal/status")
 	for alert, text := range findings {
 		if !strings.Contains(source, text) {
 			t.Errorf("%s: parley status has no finding with the text %q", alert, text)

@@ -145,6 +145,25 @@ func TestOwners_DrainHandsOver(t *testing.T) {
 	c.endLoad(l, heard)
 }
 
+func TestOwners_AnEvacuatedServerOwnsShardsOnlyIfItIsTheLast(t *testing.T) {
+	c := newCell(t)
+	a := c.start("cs-1")
+	refs := c.channels(24)
+	b := c.start("cs-2")
+	heard := c.follow(refs...)
+	l := c.load(refs, 8)
+	a.SetEvacuated(true)
+	testutil.Eventually(t, "the other server has all channels", func() bool { return owned(b, refs) == len(refs) })
+	a.SetEvacuated(false)
+	testutil.Eventually(t, "the servers share the channels", func() bool { return owned(a, refs) > 0 })
+	a.SetEvacuated(true)
+	l.More(100)
+	b.kill()
+	testutil.Eventually(t, "the evacuated server has all channels", func() bool { return owned(a, refs) == len(refs) })
+	l.More(100)
+	c.endLoad(l, heard)
+}
+
 // mindful is a directory whose cache reports every workspace as open.
 type mindful struct{ channel.Directory }
 

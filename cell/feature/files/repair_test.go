@@ -23,6 +23,7 @@ type failingDisk struct {
 	content     string
 	failedReads int
 	opensLeft   int
+	readOnly    bool
 }
 
 func (d *failingDisk) Get(context.Context, string, int64, int64) (io.ReadCloser, error) {
@@ -36,6 +37,9 @@ func (d *failingDisk) Get(context.Context, string, int64, int64) (io.ReadCloser,
 }
 
 func (d *failingDisk) Put(_ context.Context, _ string, r io.Reader, _ int64) error {
+	if d.readOnly {
+		return syscall.EROFS
+	}
 	data, err := io.ReadAll(r)
 	d.content, d.failedReads = string(data), 0
 	return err
@@ -54,17 +58,18 @@ func TestScrub_TellsABadSectorFromAnOutage(t *testing.T) {
 		return tx.AddChunk(t.Context(), chunk)
 	}))
 	for name, tc := range map[string]struct {
-		failedReads, opens int
-		otherCopy          string
-		repaired, lost     int
-		unavailable        bool
+		failedReads, opens    int
+		otherCopy             string
+		repaired, lost        int
+		readOnly, unavailable bool
 	}{
-		"bad sector":                  {failedReads: many, opens: many, otherCopy: content, repaired: 1},
-		"bad sector in the only copy": {failedReads: many, opens: many, lost: 1},
-		"one failed read":             {failedReads: 1, opens: many, unavailable: true},
-		"outage during the read":      {failedReads: many, opens: 1, unavailable: true},
+		"bad sector":                   {failedReads: many, opens: many, otherCopy: content, repaired: 1},
+		"bad sector in the only copy":  {failedReads: many, opens: many, lost: 1},
+		"repair that cannot be stored": {failedReads: many, opens: many, otherCopy: content, readOnly: true, unavailable: true},
+		"one failed read":              {failedReads: 1, opens: many, unavailable: true},
+		"outage during the read":       {failedReads: many, opens: 1, unavailable: true},
 	} {
-		disk := &failingDisk{content: content, failedReads: tc.failedReads, opensLeft: tc.opens}
+		disk := &failingDisk{content: content, failedReads: tc.failedReads, opensLeft: tc.opens, readOnly: tc.readOnly}
 		s := files.New(files.Config{}, files.Deps{Directory: c.Cache, Blobs: disk, Now: time.Now, Log: c.Log})
 		fetch := func(context.Context, topology.Place, files.Chunk) ([]byte, error) {
 			return []byte(tc.otherCopy), nil
