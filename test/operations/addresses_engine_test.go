@@ -50,6 +50,7 @@ func TestEngines_ChangeTheirAddresses(t *testing.T) {
 	} {
 		*addr = strings.Replace(*addr, oldIP, engines[i]+".test", 1)
 	}
+	stores.AllowPlaintext = true // a cell cannot tell that these names resolve to this host
 	cell := c.Node("eu-1")
 	cell.Config["stores"], cell.Config["files"] = stores, map[string]any{"dir": filepath.Join(c.Dir, "files")}
 	c.must(c.SecretsKey(cell))
