@@ -1,17 +1,19 @@
 package failover_test
 
 import (
+	"strings"
 	"testing"
 	"time"
 
 	"parley/controlplane/failover"
 	"parley/controlplane/health"
 	"parley/controlplane/state"
+	"parley/internal/wire/cellapi"
 	"parley/migration"
 )
 
-// evacuate evacuates a cell, and takes the steps that the leader would until the cell is empty.
-func (k *cluster) evacuate(cell string, manual bool, limit time.Duration) (empty bool) {
+// evacuate evacuates a cell, and takes the steps that the leader would until it has no primary.
+func (k *cluster) evacuate(cell string, manual bool, limit time.Duration) (done bool) {
 	k.t.Helper()
 	k.must(state.Note, state.NoteBody{Health: &state.HealthBody{Changes: []state.HealthChange{{Kind: state.EventEvacuation, Target: cell, Cell: cell}}}})
 	verdicts := &health.Report{}
@@ -25,7 +27,7 @@ func (k *cluster) evacuate(cell string, manual bool, limit time.Duration) (empty
 		k.with(func() {
 			p = health.PlanEvacuation(k.state, k.state.Health.Evacuations[cell], verdicts, manual, time.Now())
 		})
-		if p.Primaries+p.Standbys == 0 {
+		if p.Primaries == 0 {
 			return true
 		}
 		for _, swap := range p.Swaps {
@@ -44,18 +46,16 @@ func (k *cluster) holdSwap(id string) {
 	k.must(state.BeginMove, state.MoveBody{ID: id, To: "b", Actor: health.Actor, Pace: migration.Pace{NotBefore: time.Now().Add(time.Hour).UnixMicro()}})
 }
 
-func TestEvacuation_SwapsAndThenReplacesTheStandby(t *testing.T) {
+func TestEvacuation_SwapsPrimariesWithTheirStandbys(t *testing.T) {
 	scenario(t, 20, failover.Config{}, func(k *cluster, id string) {
 		k.protect(state.StandbyPolicy{Mode: state.StandbyAuto})
 		if !k.evacuate("a", false, 15*time.Second) {
-			k.t.Fatalf("the cell is not empty\n%s", k.describe())
+			k.t.Fatalf("primaries remain\n%s", k.describe())
+		}
+		if r := k.replication(id); r.Standby.Cell != "a" || !r.Standby.Ready() {
+			k.t.Errorf("the workspace has lost its protection\n%s", k.describe())
 		}
 		k.verify()
-		k.with(func() {
-			if lost := k.entries[state.Failover] + k.entries[state.StandbyDegraded]; lost != 0 || k.state.Workspaces[id].Cell != "b" {
-				k.t.Errorf("the workspaces lost their protection %d times", lost)
-			}
-		})
 	})
 }
 
@@ -67,7 +67,7 @@ func TestEvacuation_FailsOverWhenASwapTimesOut(t *testing.T) {
 			k.t.Fatal("it failed over although failover is manual")
 		}
 		if !k.evacuate("a", false, time.Second) {
-			k.t.Fatalf("the cell is not empty\n%s", k.describe())
+			k.t.Fatalf("primaries remain\n%s", k.describe())
 		}
 		k.verify()
 		if r := k.replication(id); r.Standby.Cell == "a" || !r.Standby.Ready() {
@@ -76,17 +76,43 @@ func TestEvacuation_FailsOverWhenASwapTimesOut(t *testing.T) {
 	})
 }
 
-func TestEvacuation_KeepsASlowStandbyIfNoOtherCellIsEligible(t *testing.T) {
-	scenario(t, 1, failover.Config{}, func(k *cluster, id string) {
-		k.protect(state.StandbyPolicy{Mode: state.StandbyAuto})
-		for _, cell := range []string{"c", "d"} {
-			k.must(state.SetCellState, state.CellStateBody{ID: cell, State: state.CellCordoned})
+// entriesFor returns the entries that Plan proposes for a workspace in cell b, while cell a is evacuated.
+func entriesFor(r state.Replication, k failover.Known) (entries []string) {
+	r.Version, r.Applied, r.Standby.Applied = 5, 5, 5
+	up := failover.CellView{Up: true, Repairs: true}
+	v := failover.View{
+		Replication: r, State: state.WorkspaceActive, CanAttach: true, PrimaryUp: true, Rewinds: []string{"a"},
+		Assignment: cellapi.Assignment{Primary: "b", Epoch: 2, Version: 5},
+		Cells:      map[string]failover.CellView{"a": {Up: true, Repairs: true, Evacuated: true}, "b": up, "c": up},
+	}
+	actions, _ := failover.Plan(v, k, time.Now())
+	for _, a := range actions {
+		if a.Entry != "" {
+			entries = append(entries, strings.TrimSpace(string(a.Entry)+" "+a.Step.Cell))
 		}
-		k.holdSwap(id)
-		k.evacuate("a", false, time.Minute)
-		k.verify()
-		if r := k.replication(id); r.Standby.Cell != "a" || !r.Standby.Ready() {
-			k.t.Errorf("the standby is %+v", r.Standby)
+	}
+	return entries
+}
+
+func TestPlan_AvoidsAnEvacuatedCellUnlessThatLeavesNoStandby(t *testing.T) {
+	t.Parallel()
+	auto, ready := state.StandbyPolicy{Mode: state.StandbyAuto}, state.Standby{ID: 1, Cell: "a", Status: cellapi.StandbyReady}
+	former := []state.FormerCopy{{Cell: "a", Version: 5, Epoch: 1, Generation: 1}}
+	kept := failover.Known{Retaining: map[string]bool{"a": true}, Rewindable: map[string]bool{"a": true}}
+	refused := kept
+	refused.Refused = "no cell is eligible"
+	for name, tc := range map[string]struct {
+		r    state.Replication
+		k    failover.Known
+		want string
+	}{
+		"a ready standby is replaced gradually": {r: state.Replication{Policy: auto, Standby: ready}, want: "standby.replace"},
+		"a named standby stays":                 {r: state.Replication{Policy: named("a"), Standby: ready}},
+		"the former primary is not reused":      {state.Replication{Policy: auto, Former: former}, kept, "standby.attach"},
+		"unless no other cell is eligible":      {state.Replication{Policy: auto, Former: former}, refused, "standby.rewind a"},
+	} {
+		if got := strings.Join(entriesFor(tc.r, tc.k), ", "); got != tc.want {
+			t.Errorf("%s: got %q, want %q", name, got, tc.want)
 		}
-	})
+	}
 }

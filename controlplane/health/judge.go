@@ -16,6 +16,8 @@ const (
 	downAfter = 2500 * time.Millisecond
 	// blockedAfter replaces downAfter for a node that is known to run, and so may be restarting a role or be flapping.
 	blockedAfter = 10 * time.Second
+	// acuteFor is how long after a wait a node may be evacuated. Of several that were slow, one is the last to recover.
+	acuteFor = 3 * time.Second
 	// startupGrace is how long a process may be slow after its start.
 	startupGrace = 10 * time.Second
 	// Packet loss of someLoss points to the network, and heavyLoss deserves a warning.
@@ -111,7 +113,7 @@ func (j *judge) withoutIsolatedLeader(o Observations) []Path {
 		return o.Paths
 	}
 	evidence := fmt.Sprintf("it reaches %s over TCP but not over UDP; %s", list(slices.Sorted(maps.Keys(running))), pathmtu.Advice)
-	j.verdicts[leader] = Verdict{State: state.Degraded, Cause: Network, Slow: true, Isolated: true, Evidence: []string{evidence}}
+	j.verdicts[leader] = Verdict{State: state.Degraded, Cause: Network, Slow: true, Acute: true, Isolated: true, Evidence: []string{evidence}}
 	return nil
 }
 
@@ -263,7 +265,8 @@ func (j *judge) slowVerdict(n Node, slow []Path) Verdict {
 	r, was := n.Report, j.previous[n.Name]
 	lossy := slices.ContainsFunc(slow, func(p Path) bool { return p.Loss >= someLoss })
 	slowStore := score(r.Store) >= clearScore
-	v := Verdict{State: state.Degraded, Slow: true}
+	acute := slices.ContainsFunc(slow, func(p Path) bool { return p.Slow.Ago < acuteFor })
+	v := Verdict{State: state.Degraded, Slow: true, Acute: acute}
 	switch {
 	case was.Slow: // the work that it catches up on between stalls does not change the cause
 		v.Cause = was.Cause

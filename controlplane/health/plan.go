@@ -14,11 +14,12 @@ import (
 const Actor = "evacuation"
 
 const (
-	// swapTimeout is how long a swap may take. It needs many steps on the slow machine, and a failover needs none.
-	swapTimeout = 2500 * time.Millisecond
+	// swapTimeout is how long a swap may take, of which it waits 3 s for the source's caches to expire. It needs many steps on
+	// the slow machine, and a failover needs none.
+	swapTimeout = 4 * time.Second
 	// swapRetryDelay separates two swaps of a workspace if failover is manual, because each one pauses its writes.
 	swapRetryDelay = time.Minute
-	maxSwaps       = 16
+	maxSwaps       = 64
 )
 
 // Plan holds the next steps that take the primaries out of an evacuated cell. Package failover replaces its standbys.

@@ -157,15 +157,17 @@ func TestSimulation_OneOutageIsDownButNotSlow(t *testing.T) {
 func TestSimulation_TwoSickMachines(t *testing.T) {
 	t.Run("of three", func(t *testing.T) {
 		simulate(t, "eu eu eu", func(t *testing.T, c *cluster) {
-			r := c.stalls(time.Minute)
-			c.inject("m2", faults{disk: r})
-			c.inject("m3", faults{cpu: r})
+			c.inject("m2", faults{disk: c.stalls(time.Minute)})
+			c.inject("m3", faults{cpu: c.stalls(time.Minute)})
 			c.run(30 * time.Second)
-			c.expectEvacuations()
-			c.expectBlamed("m2", "m3")
-			if s := c.status("m2"); !strings.Contains(s.NotEvacuated, "most machines look slow") {
-				t.Errorf("m2 is %s, and not evacuated because %q", s.State, s.NotEvacuated)
+			if why := c.status("m2").NotEvacuated + c.status("m3").NotEvacuated; !strings.Contains(why, "most machines look slow") {
+				t.Errorf("they are not evacuated because %q", why)
 			}
+			c.run(time.Minute)
+			if evacuations := c.events(state.EventEvacuation); len(evacuations) > 1 { // one may be found well before the other
+				t.Errorf("evacuations: %+v", evacuations)
+			}
+			c.expectBlamed("m2", "m3")
 		})
 	})
 	t.Run("of five", func(t *testing.T) {

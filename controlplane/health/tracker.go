@@ -163,6 +163,8 @@ func (t *Tracker) decide(r *Report, recorded state.Health, now time.Time) {
 		case n.NotEvacuated != "":
 		case current != "" && !yields:
 			n.NotEvacuated = "only one is evacuated at a time, and that is " + current
+		case !n.Acute:
+			n.NotEvacuated = "it has not stalled for a while"
 		case now.Sub(n.Since) >= confirmAfter:
 			if current != "" {
 				end(current, "it is no longer slow, and "+n.Name+" is")
