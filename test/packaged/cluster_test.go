@@ -97,7 +97,12 @@ func (c *cluster) startFirst(release string) {
 func (c *cluster) startUsers(workspace string) *workload.Users {
 	first := c.machines[0]
 	first.Parley("workspace", "create", "--slug", workspace, "--region", first.region)
-	seeded, err := first.Try(append(workload.SeedArgs(workspace), "-o", "json")...)
+	return c.addUsers(workspace, "seed")
+}
+
+// addUsers is like startUsers for an existing workspace. prefix starts the names of the new users and their channels.
+func (c *cluster) addUsers(workspace, prefix string) *workload.Users {
+	seeded, err := c.machines[0].Try(append(workload.SeedArgs(workspace), "--prefix", prefix, "-o", "json")...)
 	testutil.Must(c.t, err)
 	var edges []string
 	for _, m := range c.machines {

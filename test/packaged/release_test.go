@@ -44,6 +44,10 @@ func TestUpgradeFromThePreviousRelease(t *testing.T) {
 	third.Parley("status")
 	third.Parley("scrub", "start") // fails if the two copies differ
 
+	// The removal of a lost machine replaces the signing keys, which ends the tokens that the old release has issued.
+	c.users.Verify()
+	c.users = c.addUsers("acme", "upgraded")
+
 	t.Log("a user from SCIM survives a failover")
 	var scim struct{ Token string }
 	third.Decode(&scim, "scim", "create-token", "--workspace", "acme")
