@@ -40,7 +40,7 @@ func PlanEvacuation(s *state.State, e state.Evacuation, r *Report, manual bool, 
 	blocked := map[string][]string{} // slugs by reason
 	running, stuck := swapProgress(s, e, now)
 	failovers := map[string][]string{} // IDs by standby cell
-	for _, w := range state.Sorted(s.Workspaces, "", len(s.Workspaces)) {
+	for _, w := range s.WorkspacesIn(e.Cell) {
 		copies := s.Replication[w.ID]
 		if copies.HasStandbyIn(e.Cell) {
 			if p.Standbys++; copies.Policy.Cell == e.Cell {

@@ -13,7 +13,8 @@ import (
 // Each choice counts against the later ones. refused explains the workspaces without a cell.
 func (l *Leader) chooseStandbys(ids, avoid []string) (cells map[string]string, refused map[string]error) {
 	cells, refused = map[string]string{}, map[string]error{}
-	in := l.PlacementState(LoadOf)
+	in, protected := l.PlacementState(LoadOf), map[topology.WorkspaceID]bool{}
+	l.excludeSlow(in.Cells)
 	var requests []placement.StandbyRequest
 	slugs := map[topology.WorkspaceID]string{}
 	l.n.FSM.Read(func(s *state.State) {
@@ -21,7 +22,7 @@ func (l *Leader) chooseStandbys(ids, avoid []string) (cells map[string]string, r
 		for _, id := range ids {
 			if w, ok := s.Workspaces[id]; ok {
 				requests = append(requests, standbyRequest(w, s.Replication[id], loads, avoid))
-				slugs[topology.WorkspaceID(id)] = w.Slug
+				slugs[topology.WorkspaceID(id)], protected[topology.WorkspaceID(id)] = w.Slug, s.Replication[id].Standby.Ready()
 			}
 		}
 	})
@@ -31,8 +32,8 @@ func (l *Leader) chooseStandbys(ids, avoid []string) (cells map[string]string, r
 	}
 	for _, r := range requests {
 		d := placement.DecideStandby(in, r)
-		if d.Cell == "" && r.Standby == "" { // a slow standby is better than none
-			d = placement.DecideStandby(includingEvacuated(in), r)
+		if d.Cell == "" && !protected[r.Workspace] { // a slow standby is better than none
+			d = placement.DecideStandby(includingSlow(in), r)
 		}
 		if d.Cell == "" {
 			refused[string(r.Workspace)] = NoStandbyCellError(slugs[r.Workspace], d)
@@ -46,11 +47,24 @@ func (l *Leader) chooseStandbys(ids, avoid []string) (cells map[string]string, r
 	return cells, refused
 }
 
-// includingEvacuated returns a copy of in whose evacuated cells accept workspaces.
-func includingEvacuated(in placement.State) placement.State {
+// excludeSlow keeps placement from choosing the cells in which every process is slow or overloaded.
+func (l *Leader) excludeSlow(cells []placement.Cell) {
+	slow, quick := map[string]bool{}, map[string]bool{}
+	for _, n := range l.Verdicts().Nodes {
+		slow[n.Cell], quick[n.Cell] = slow[n.Cell] || n.Slow || n.Overloaded, quick[n.Cell] || n.CanTakeOver()
+	}
+	for i, c := range cells {
+		if c.State == placement.Active && slow[string(c.ID)] && !quick[string(c.ID)] {
+			cells[i].State = ConditionDegraded
+		}
+	}
+}
+
+// includingSlow returns a copy of in whose slow and evacuated cells accept workspaces.
+func includingSlow(in placement.State) placement.State {
 	in.Cells = slices.Clone(in.Cells)
 	for i := range in.Cells {
-		if in.Cells[i].State == conditionEvacuated {
+		if s := in.Cells[i].State; s == conditionEvacuated || s == ConditionDegraded {
 			in.Cells[i].State = placement.Active
 		}
 	}

@@ -108,19 +108,20 @@ func (s *State) recordHealth(b HealthBody, index uint64, at int64) {
 		}
 		if changed {
 			e := Event{Kind: c.Kind, Target: c.Target, State: c.State, Cause: c.Cause, Evidence: c.Evidence}
-			s.addEvent(e, s.workspacesIn(c.Cell), index, at)
+			s.addEvent(e, s.WorkspacesIn(c.Cell), index, at)
 		}
 	}
 	s.Health.addWaits(b.Waits)
 }
 
-// workspacesIn returns the workspaces with their primary or their standby in a cell.
-func (s *State) workspacesIn(cell string) (found []Workspace) {
+// WorkspacesIn returns the workspaces with their primary or their standby in a cell, sorted by ID.
+func (s *State) WorkspacesIn(cell string) (found []Workspace) {
 	for id, w := range s.Workspaces {
 		if cell != "" && (w.Cell == cell || s.Replication[id].HasStandbyIn(cell)) {
 			found = append(found, w)
 		}
 	}
+	slices.SortFunc(found, func(a, b Workspace) int { return cmp.Compare(a.ID, b.ID) })
 	return found
 }
 
@@ -134,9 +135,9 @@ func (h *Health) setVerdict(c HealthChange, at int64) (changed bool) {
 	return was.State != c.State || was.Cause != c.Cause
 }
 
-// beginEvacuation refuses to begin during a pause, which an operator may have ordered after the leader's decision.
+// beginEvacuation refuses to begin during a pause or another evacuation, which may have begun after the leader's decision.
 func (h *Health) beginEvacuation(c HealthChange, at int64) (changed bool) {
-	if h.Pause != nil || h.IsEvacuated(c.Target) {
+	if h.Pause != nil || len(h.Evacuating()) > 0 {
 		return false
 	}
 	recent := without(h.Evacuations, func(_ string, e Evacuation) bool { return e.Ended != 0 && at-e.Ended > recurrencePeriod.Microseconds() })

@@ -29,6 +29,7 @@ func TestHealth_RecordsEachChangeOnce(t *testing.T) {
 	for range 2 { // the leader repeats a round whose outcome it has not seen yet
 		p.do(state.Note, healthNote(slow, evacuate))
 	}
+	p.do(state.Note, healthNote(state.HealthChange{Kind: state.EventEvacuation, Target: "u", Cell: "u"}))
 	if !p.CellEvacuated("a") || p.CellEvacuated("u") {
 		t.Errorf("evacuations: %+v", p.Health.Evacuations)
 	}
