@@ -67,9 +67,9 @@ func TestUpgradeFromThePreviousRelease(t *testing.T) {
 func (c *cluster) growByEdgeAndCell() {
 	c.t.Log("the cluster grows by an edge and a cell")
 	first := c.machines[0]
+	first.Parley("workspace", "create", "--slug", "globex", "--region", "main") // later, placement might choose the new cell
 	edge, cell := c.joinWithRole("edge", "us"), c.joinWithRole("cell", "main")
 	first.Parley("node", "wait", "--timeout", "2m")
-	first.Parley("workspace", "create", "--slug", "globex", "--region", "main")
 	seeded := first.Eventually(append(workload.SeedArgs("globex"), "-o", "json")...).Stdout
 	remote := workload.StartFrom(c.t, c.addLink(), []byte(seeded), "http://"+edge.link.IP)
 	target := c.cellOf(cell)
