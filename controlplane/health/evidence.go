@@ -45,7 +45,7 @@ func ownEvidence(r *cellapi.ProcessReport, v Verdict) []string {
 		return []string{"it waited for Cassandra for " + describe(r.Store)}
 	case v.Overloaded && score(r.Busy) >= clearScore:
 		return []string{"its requests waited behind its own work for " + describe(r.Busy)}
-	case v.Overloaded:
+	case v.Overloaded && r.Writing:
 		return []string{"it writes heavily, and waited for its disk for " + describe(r.Store)}
 	default:
 		return nil

@@ -65,7 +65,7 @@ type Verdict struct {
 	Overloaded bool
 	// Isolated means that it is the leader, and cannot collect the reports of the others.
 	Isolated bool
-	// Stalls means that its own report shows stalls, whether or not its callers have confirmed them.
+	// Stalls means that it looks slow, whether or not the evidence suffices for a verdict.
 	Stalls bool
 }
 

@@ -38,16 +38,16 @@ func Judge(o Observations, previous map[string]Verdict) (verdicts map[string]Ver
 	j.forgetOutages()
 	j.each(o.Nodes, j.explained)
 	maps.Copy(j.verdicts, j.accused(o.Nodes))
-	warnings = j.pathWarnings(o.Nodes)
+	verdicts = make(map[string]Verdict, len(o.Nodes))
 	for _, n := range o.Nodes {
 		v := j.verdicts[n.Name]
 		if v.State = cmp.Or(v.State, state.Healthy); v.State == state.Healthy {
 			v = withErrors(n, v)
 		}
-		v.Stalls = n.Report != nil && max(score(n.Report.Starved), score(n.Report.Store)) >= clearScore
-		j.verdicts[n.Name] = v
+		v.Stalls = ownScore(n) >= clearScore || j.hasUnexplainedWaits(n)
+		verdicts[n.Name] = v
 	}
-	return j.verdicts, warnings
+	return verdicts, j.pathWarnings(o.Nodes)
 }
 
 type judge struct {
@@ -189,13 +189,26 @@ func (j *judge) slowPaths(name string) []Path {
 	return slices.DeleteFunc(j.open(name), func(p Path) bool { return p.score() < j.threshold(name) })
 }
 
-// explained returns the verdict on a node whose own report confirms a slow path.
+// explained returns the verdict on a node whose own stalls account for at least half of the waits on a slow path.
 func (j *judge) explained(n Node) (_ Verdict, ok bool) {
-	if n.Report == nil || max(score(n.Report.Starved), score(n.Report.Store)) < j.threshold(n.Name) {
+	if ownScore(n) < j.threshold(n.Name) {
 		return Verdict{}, false
 	}
 	slow := j.slowPaths(n.Name)
-	return j.slowVerdict(n, slow), len(slow) > 0
+	return j.slowVerdict(n, slow), slices.ContainsFunc(slow, func(p Path) bool { return 2*ownScore(n) >= score(p.Slow) })
+}
+
+// ownScore returns the score of the stalls that a node has measured itself.
+func ownScore(n Node) float64 {
+	if n.Report == nil {
+		return 0
+	}
+	return max(score(n.Report.Starved), score(n.Report.Store))
+}
+
+// hasUnexplainedWaits reports whether most of a node's paths are slow although their other ends have no verdict.
+func (j *judge) hasUnexplainedWaits(n Node) bool {
+	return 2*len(j.slowPaths(n.Name)) > len(j.open(n.Name))
 }
 
 // accused returns the verdicts on the nodes that only their peers find slow.
@@ -264,6 +277,7 @@ func (j *judge) independent(n Node, peers []string) bool {
 func (j *judge) slowVerdict(n Node, slow []Path) Verdict {
 	r, was := n.Report, j.previous[n.Name]
 	lossy := slices.ContainsFunc(slow, func(p Path) bool { return p.Loss >= someLoss })
+	slowInMemory := slices.ContainsFunc(j.paths[n.Name], func(p Path) bool { return p.From == p.To && p.score() >= clearScore })
 	slowStore := score(r.Store) >= clearScore
 	acute := slices.ContainsFunc(slow, func(p Path) bool { return p.Slow.Ago < acuteFor })
 	v := Verdict{State: state.Degraded, Slow: true, Acute: acute}
@@ -276,7 +290,7 @@ func (j *judge) slowVerdict(n Node, slow []Path) Verdict {
 		v.Cause = Disk
 	case slowStore && r.Store.Short >= r.Busy.Short && r.OnEngines && !lossy:
 		v.Cause = Engine
-	case slowStore && r.Writing, score(r.Busy) >= clearScore && (!lossy || r.Busy.Short >= 2*shortLimit):
+	case slowStore && r.Writing, slowInMemory, score(r.Busy) >= clearScore && (!lossy || r.Busy.Short >= 2*shortLimit):
 		v = Verdict{State: state.Healthy, Overloaded: true}
 	default:
 		v.Cause = Network

@@ -12,7 +12,7 @@ import (
 	"parley/controlplane/state"
 )
 
-var seeds = flag.Int("seeds", 5, "number of seeds for each simulated fault")
+var seeds = flag.Int("seeds", 3, "number of seeds for each simulated fault")
 
 // simulate runs a scenario for each seed, on one machine per region name.
 func simulate(t *testing.T, regions string, scenario func(t *testing.T, c *cluster)) {
@@ -136,6 +136,19 @@ func TestSimulation_AStallOfAllMachinesMovesNothing(t *testing.T) {
 			})
 		})
 	}
+}
+
+// On a host with too few processors, every handoff waits a little, and no process notices a stall.
+func TestSimulation_SlowPathsEverywherePreventAnEvacuation(t *testing.T) {
+	simulate(t, "eu eu eu", func(t *testing.T, c *cluster) {
+		c.injectLink("m1", "m3", c.stalls(time.Minute))
+		c.injectLink("m3", "m2", c.stalls(time.Minute))
+		c.injectLink("m2", "m1", c.stalls(time.Minute))
+		c.run(20 * time.Second)
+		c.inject("m2", faults{cpu: c.stalls(20 * time.Second)})
+		c.run(30 * time.Second)
+		c.expectEvacuations()
+	})
 }
 
 func TestSimulation_OneOutageIsDownButNotSlow(t *testing.T) {

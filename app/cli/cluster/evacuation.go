@@ -15,8 +15,8 @@ func evacuationCommand() *cobra.Command {
 		Use: "pause", Short: "Stop evacuating slow machines, and return an evacuated one to service", Args: cmdutil.ExactArgs(),
 		Long: "Turn automatic evacuation off until `parley evacuation resume`. Verdicts and failovers continue, and\n" +
 			"`parley status` warns of the pause. Workspaces that have left a machine stay where they are.",
-		Example: `  # Keep workspaces in place during a disk test
-  parley evacuation pause --reason "disk test"`,
+		Example: `  # Keep workspaces in place during maintenance
+  parley evacuation pause --reason maintenance`,
 	}
 	resume := &cobra.Command{
 		Use: "resume", Short: "Evacuate slow machines automatically again", Args: cmdutil.ExactArgs(),
