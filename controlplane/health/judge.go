@@ -9,6 +9,7 @@ import (
 
 	"parley/controlplane/state"
 	"parley/internal/transport/pathmtu"
+	"parley/internal/wire/cellapi"
 )
 
 const (
@@ -195,7 +196,10 @@ func (j *judge) explained(n Node) (_ Verdict, ok bool) {
 		return Verdict{}, false
 	}
 	slow := j.slowPaths(n.Name)
-	return j.slowVerdict(n, slow), slices.ContainsFunc(slow, func(p Path) bool { return 2*ownScore(n) >= score(p.Slow) })
+	if !slices.ContainsFunc(slow, func(p Path) bool { return 2*ownScore(n) >= score(p.Slow) }) {
+		return Verdict{}, false
+	}
+	return j.slowVerdict(n, slow)
 }
 
 // ownScore returns the score of the stalls that a node has measured itself.
@@ -229,7 +233,9 @@ func (j *judge) accused(nodes []Node) map[string]Verdict {
 			})
 		})
 		if n := j.nodes[name]; j.previous[name].Slow || j.independent(n, witnesses) {
-			found[name] = j.slowVerdict(n, j.slowPaths(name))
+			if v, ok := j.slowVerdict(n, j.slowPaths(name)); ok {
+				found[name] = v
+			}
 		}
 	}
 	return found
@@ -273,8 +279,8 @@ func (j *judge) independent(n Node, peers []string) bool {
 	return near+len(regions) >= 2
 }
 
-// slowVerdict finds the cause of a node's slow paths in its own report.
-func (j *judge) slowVerdict(n Node, slow []Path) Verdict {
+// slowVerdict finds the cause of a node's slow paths in its own report. ok is false if the evidence shows none.
+func (j *judge) slowVerdict(n Node, slow []Path) (_ Verdict, ok bool) {
 	r, was := n.Report, j.previous[n.Name]
 	lossy := slices.ContainsFunc(slow, func(p Path) bool { return p.Loss >= someLoss })
 	slowInMemory := slices.ContainsFunc(j.paths[n.Name], func(p Path) bool { return p.From == p.To && p.score() >= clearScore })
@@ -292,11 +298,20 @@ func (j *judge) slowVerdict(n Node, slow []Path) Verdict {
 		v.Cause = Engine
 	case slowStore && r.Writing, slowInMemory, score(r.Busy) >= clearScore && (!lossy || r.Busy.Short >= 2*shortLimit):
 		v = Verdict{State: state.Healthy, Overloaded: true}
-	default:
+	case lossy, slices.ContainsFunc(slow, func(p Path) bool { return p.Failing >= cutOffAfter || ranFreely(r, p) }):
 		v.Cause = Network
+	default:
+		return Verdict{}, false
 	}
 	v.Evidence = slices.Concat(ownEvidence(r, v), pathEvidence(slow))
-	return v
+	return v, true
+}
+
+// ranFreely reports whether a process has hardly waited for a processor, compared with a path's waits. On a host with too
+// few processors, a process notices only the longest of the delays that add up in a call.
+func ranFreely(r *cellapi.ProcessReport, p Path) bool {
+	const ratio = 20
+	return ratio*(r.Starved.Long+r.Busy.Long) < p.Slow.Long
 }
 
 // withErrors degrades a node whose stores fail.

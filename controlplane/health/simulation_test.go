@@ -10,6 +10,7 @@ import (
 
 	"parley/controlplane/health"
 	"parley/controlplane/state"
+	"parley/internal/wire/cellapi"
 )
 
 var seeds = flag.Int("seeds", 3, "number of seeds for each simulated fault")
@@ -236,4 +237,18 @@ func TestSimulation_APauseEndsAndPreventsEvacuation(t *testing.T) {
 		c.run(time.Second)
 		c.expectEvacuations("m2 cpu", "m2 cpu")
 	})
+}
+
+func TestJudge_BlamesTheNetworkOnABusyHostOnlyIfPacketsAreLost(t *testing.T) {
+	waits := cellapi.Slowness{Short: 4 * time.Second, Long: 10 * time.Second}
+	late := &cellapi.ProcessReport{Uptime: time.Hour, Starved: cellapi.Slowness{Short: time.Second, Long: time.Second}}
+	for loss, want := range map[float64]string{0: "", 0.2: health.Network} {
+		verdicts, _ := health.Judge(health.Observations{
+			Nodes: []health.Node{{Name: "cell", Report: late}, {Name: "edge", Report: late}, {Name: "leader", Report: late}},
+			Paths: []health.Path{{From: "edge", To: "cell", Slow: waits, Loss: loss}, {From: "leader", To: "cell", Slow: waits}},
+		}, nil)
+		if got := verdicts["cell"].Cause; got != want {
+			t.Errorf("with a loss of %v, the cause is %q, want %q", loss, got, want)
+		}
+	}
 }

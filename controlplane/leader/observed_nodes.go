@@ -69,7 +69,7 @@ func (l *Leader) observeNodes(o *observations, now time.Time) *nodeSet {
 		}
 		n := set.node(owner, "control", m.ID, sites[m.ID])
 		if n.Control, n.Leader = m.ID, m.ID == l.n.Config.ID; n.Leader {
-			set.addReport(n, new(l.n.Deps.Process.Report(now, l.started)), now)
+			set.addReport(n, l.ownReport(now), now)
 			set.reports = append(set.reports, nodePaths{node: n.Name, paths: o.paths.Reports(now)})
 		} else if since := unheard[m.ID]; owner == "" && since != 0 {
 			n.Unresponsive = l.n.Deps.Now().Sub(time.UnixMicro(since))
@@ -79,6 +79,13 @@ func (l *Leader) observeNodes(o *observations, now time.Time) *nodeSet {
 	}
 	o.forget(set.targets, listed, now)
 	return set
+}
+
+func (l *Leader) ownReport(now time.Time) *cellapi.ProcessReport {
+	if l.n.Deps.Process == nil {
+		return nil
+	}
+	return new(l.n.Deps.Process.Report(now, l.started))
 }
 
 // addMachines adds the machines. It returns the machine of each gateway address, edge and control node.

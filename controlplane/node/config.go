@@ -123,7 +123,7 @@ type Deps struct {
 	Free     func(dir string) (uint64, error) // returns the free disk space in bytes; default disk.Free
 	Console  http.Handler                     // serves the web console; nil disables it
 	Tracer   *tracing.Tracer                  // traces moves; nil disables tracing
-	Process  *observe.Process                 // explains the leader's own slowness; may be nil
+	Process  *observe.Process                 // nil exempts the leader from being found slow
 }
 
 const (

@@ -85,6 +85,14 @@ func (p *Path) CountPackets(now time.Time, sent, lost uint64) {
 	p.counted, p.hasSent, p.hasLost = now, sent, lost
 }
 
+// countUnanswered counts the packets of a failed probe as lost, because its connection and its totals are discarded.
+func (p *Path) countUnanswered() {
+	const transmissions = 5
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.sent, p.lost = p.sent+transmissions, p.lost+transmissions
+}
+
 // Report returns the observations at a time, including a call that is waiting.
 func (p *Path) Report(now time.Time, to cellapi.GatewayRef) cellapi.PathReport {
 	p.mu.Lock()

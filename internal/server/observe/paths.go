@@ -97,6 +97,7 @@ func (p *Path) Probe(ctx context.Context, via Transport, t Target, probe cellapi
 	}
 	res, err := via.RoundTrip(req)
 	if err != nil {
+		p.countUnanswered()
 		return nil, err
 	}
 	defer func() { _ = res.Body.Close() }() // it was only read

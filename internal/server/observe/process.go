@@ -29,7 +29,7 @@ type Sample struct {
 }
 
 // Process tells a process that is starved from one that is busy with its own work. Evacuation helps only the former.
-// The zero value is ready to use, and a nil Process reports nothing.
+// The zero value is ready to use.
 type Process struct {
 	starved, busy Meter
 
@@ -54,11 +54,9 @@ func (p *Process) Record(now time.Time, s Sample) {
 
 // Report returns the process's part of the report of a role that started at a time.
 func (p *Process) Report(now, started time.Time) cellapi.ProcessReport {
-	r := cellapi.ProcessReport{Uptime: now.Sub(started)}
-	if p != nil {
-		p.mu.Lock()
-		defer p.mu.Unlock()
-		r.Starved, r.Busy, r.Writing = p.starved.Read(now), p.busy.Read(now), p.writeRate >= heavyWrites
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return cellapi.ProcessReport{
+		Uptime: now.Sub(started), Starved: p.starved.Read(now), Busy: p.busy.Read(now), Writing: p.writeRate >= heavyWrites,
 	}
-	return r
 }
