@@ -117,7 +117,8 @@ func (o *observer) report() *cellapi.EdgeReport {
 	now := time.Now()
 	r := &cellapi.EdgeReport{ID: o.edge.cfg.ID, Report: o.process.Report(now, o.started)}
 	r.Report.Paths = o.paths.Reports(now)
-	if last, age := o.waitsSent.Load(), int64(now.Sub(o.started)); age-last >= int64(waitsInterval) && o.waitsSent.CompareAndSwap(last, age) {
+	last, age := o.waitsSent.Load(), int64(now.Sub(o.started))
+	if age-last >= int64(waitsInterval) && o.waitsSent.CompareAndSwap(last, age) {
 		r.Waits = o.edge.metrics.waits.read(now)
 	}
 	return r

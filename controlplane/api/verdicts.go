@@ -56,14 +56,15 @@ func (a *Server) addVerdicts(out *controlv1.GetHealthResponse, survey node.Machi
 	verdicts := a.verdictsOf(survey)
 	for _, n := range state.Sorted(verdicts, "", len(verdicts)) {
 		v := &controlv1.HealthVerdict{
-			Name: n.Name, Kind: cmp.Or(kinds[n.Name], kindOf(n.Node)), Region: n.Region, State: n.State, Cause: n.Cause, Evidence: n.Evidence,
-			SinceUs: unixMicro(n.Since), Cell: n.Cell, Edge: n.Edge, ControlId: n.Control, NotEvacuated: n.NotEvacuated,
+			Name: n.Name, Kind: cmp.Or(kinds[n.Name], kindOf(n.Node)), Region: n.Region, State: n.State, Cause: n.Cause,
+			Evidence: n.Evidence, SinceUs: unixMicro(n.Since), NotEvacuated: n.NotEvacuated,
+			Cell: n.Cell, Edge: n.Edge, ControlId: n.Control,
 		}
 		if e := recorded.Evacuations[n.Name]; recorded.IsEvacuated(n.Name) {
 			p := a.lead.PlanEvacuation(e)
 			v.Evacuation = &controlv1.Evacuation{
 				Cause: e.Cause, BeganUs: e.Began, ReturnsUs: unixMicro(n.Returns), Blockers: p.Blockers,
-				Recurrences: int32(e.Recurrences), Primaries: int32(p.Primaries), Standbys: int32(p.Standbys), //nolint:gosec // they are counts
+				Recurrences: int32(e.Recurrences), Primaries: int32(p.Primaries), Standbys: int32(p.Standbys), //nolint:gosec // counts
 			}
 		}
 		out.Verdicts = append(out.Verdicts, v)
@@ -113,7 +114,8 @@ func addVerdictFindings(out *controlv1.GetHealthResponse, v *controlv1.HealthVer
 		out.Problems = append(out.Problems, fmt.Sprintf("%s is down: %s", subject, evidence))
 	case n.State == state.Healthy && e != nil:
 		left := max(time.Until(n.Returns), 0).Round(time.Second)
-		out.Warnings = append(out.Warnings, fmt.Sprintf("%s has recovered, and stays evacuated for another %s; see: parley events", subject, left))
+		out.Warnings = append(out.Warnings,
+			fmt.Sprintf("%s has recovered, and stays evacuated for another %s; see: parley events", subject, left))
 	}
 }
 
@@ -188,7 +190,8 @@ func (a *Server) addWaiting(out *controlv1.GetHealthResponse) {
 	}
 	slugs := collect.Map(out.GetWaiting(), func(w *controlv1.WorkspaceWait) string { return cmp.Or(w.GetSlug(), w.GetId()) })
 	longest := (time.Duration(out.GetWaiting()[0].GetWaitUs()) * time.Microsecond).Round(100 * time.Millisecond)
-	out.Problems = append(out.Problems, fmt.Sprintf("users are waiting: for up to %s in %s; see: parley events", longest, nameWorkspaces(slugs)))
+	out.Problems = append(out.Problems,
+		fmt.Sprintf("users are waiting: for up to %s in %s; see: parley events", longest, nameWorkspaces(slugs)))
 	out.Waiting = out.GetWaiting()[:min(len(waits), waitingMax)]
 }
 

@@ -98,8 +98,8 @@ func (j *judge) pathWarnings(nodes []Node) (warnings []string) {
 			}
 		}
 		if len(senders) > 0 {
-			warnings = append(warnings, fmt.Sprintf("packets to %s are being lost: up to %.0f %% of those from %s; check the network between them",
-				n.Name, 100*worst, list(slices.Sorted(maps.Keys(senders)))))
+			warnings = append(warnings, fmt.Sprintf("packets to %s are being lost: up to %.0f %% of those from %s; "+
+				"check the network between them", n.Name, 100*worst, list(slices.Sorted(maps.Keys(senders)))))
 		}
 	}
 	if len(slow) > 0 {

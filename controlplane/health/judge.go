@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"parley/controlplane/state"
+	"parley/internal/collect"
 	"parley/internal/transport/pathmtu"
 	"parley/internal/wire/cellapi"
 )
@@ -114,7 +115,9 @@ func (j *judge) withoutIsolatedLeader(o Observations) []Path {
 		return o.Paths
 	}
 	evidence := fmt.Sprintf("it reaches %s over TCP but not over UDP; %s", list(slices.Sorted(maps.Keys(running))), pathmtu.Advice)
-	j.verdicts[leader] = Verdict{State: state.Degraded, Cause: Network, Slow: true, Acute: true, Isolated: true, Evidence: []string{evidence}}
+	j.verdicts[leader] = Verdict{
+		State: state.Degraded, Cause: Network, Slow: true, Acute: true, Isolated: true, Evidence: []string{evidence},
+	}
 	return nil
 }
 
@@ -190,16 +193,25 @@ func (j *judge) slowPaths(name string) []Path {
 	return slices.DeleteFunc(j.open(name), func(p Path) bool { return p.score() < j.threshold(name) })
 }
 
-// explained returns the verdict on a node whose own stalls account for at least half of the waits on a slow path.
+// explained returns the verdict on a node whose own stalls account for its slow paths.
 func (j *judge) explained(n Node) (_ Verdict, ok bool) {
-	if ownScore(n) < j.threshold(n.Name) {
-		return Verdict{}, false
-	}
-	slow := j.slowPaths(n.Name)
-	if !slices.ContainsFunc(slow, func(p Path) bool { return 2*ownScore(n) >= score(p.Slow) }) {
+	slow := slices.DeleteFunc(j.open(n.Name), func(p Path) bool { return score(p.Slow) < j.threshold(n.Name) })
+	if ownScore(n) < j.threshold(n.Name) || !accountsFor(n.Report.Starved, slow) && !accountsFor(n.Report.Store, slow) {
 		return Verdict{}, false
 	}
 	return j.slowVerdict(n, slow)
+}
+
+// accountsFor reports whether a node's stalls make up two thirds of the recent waits on its path to itself, which has no
+// network, or else on its median slow path. The waits of an overloaded process are mostly for its own queues, even if it also
+// competes for processors.
+func accountsFor(stalls cellapi.Slowness, slow []Path) bool {
+	if i := slices.IndexFunc(slow, func(p Path) bool { return p.From == p.To }); i >= 0 {
+		slow = slow[i : i+1]
+	}
+	waits := collect.Map(slow, func(p Path) time.Duration { return p.Slow.Short })
+	slices.Sort(waits)
+	return score(stalls) >= clearScore && len(waits) > 0 && 3*stalls.Short >= 2*waits[(len(waits)-1)/2]
 }
 
 // ownScore returns the score of the stalls that a node has measured itself.
@@ -279,32 +291,43 @@ func (j *judge) independent(n Node, peers []string) bool {
 	return near+len(regions) >= 2
 }
 
-// slowVerdict finds the cause of a node's slow paths in its own report. ok is false if the evidence shows none.
+// slowVerdict returns the verdict on a node with slow paths. ok is false if the evidence shows no cause.
 func (j *judge) slowVerdict(n Node, slow []Path) (_ Verdict, ok bool) {
-	r, was := n.Report, j.previous[n.Name]
-	lossy := slices.ContainsFunc(slow, func(p Path) bool { return p.Loss >= someLoss })
-	slowInMemory := slices.ContainsFunc(j.paths[n.Name], func(p Path) bool { return p.From == p.To && p.score() >= clearScore })
-	slowStore := score(r.Store) >= clearScore
-	acute := slices.ContainsFunc(slow, func(p Path) bool { return p.Slow.Ago < acuteFor })
-	v := Verdict{State: state.Degraded, Slow: true, Acute: acute}
-	switch {
-	case was.Slow: // the work that it catches up on between stalls does not change the cause
+	cause, overloaded := j.causeOf(n, slow)
+	v := Verdict{State: state.Degraded, Cause: cause, Slow: true}
+	v.Acute = cause != "" && slices.ContainsFunc(slow, func(p Path) bool { return p.Slow.Ago < acuteFor })
+	switch was := j.previous[n.Name]; {
+	case was.Slow: // the work that it catches up on between stalls does not change the verdict
 		v.Cause = was.Cause
-	case score(r.Starved) >= clearScore && r.Starved.Short >= r.Busy.Short:
-		v.Cause = CPU
-	case slowStore && r.Store.Short >= r.Busy.Short && !r.Writing && !r.OnEngines:
-		v.Cause = Disk
-	case slowStore && r.Store.Short >= r.Busy.Short && r.OnEngines && !lossy:
-		v.Cause = Engine
-	case slowStore && r.Writing, slowInMemory, score(r.Busy) >= clearScore && (!lossy || r.Busy.Short >= 2*shortLimit):
+	case overloaded:
 		v = Verdict{State: state.Healthy, Overloaded: true}
-	case lossy, slices.ContainsFunc(slow, func(p Path) bool { return p.Failing >= cutOffAfter || ranFreely(r, p) }):
-		v.Cause = Network
-	default:
+	case cause == "":
 		return Verdict{}, false
 	}
-	v.Evidence = slices.Concat(ownEvidence(r, v), pathEvidence(slow))
+	v.Evidence = slices.Concat(ownEvidence(n.Report, v), pathEvidence(slow))
 	return v, true
+}
+
+// causeOf finds the cause of a node's slow paths in its own report.
+func (j *judge) causeOf(n Node, slow []Path) (cause string, overloaded bool) {
+	r := n.Report
+	lossy := slices.ContainsFunc(slow, func(p Path) bool { return p.Loss >= someLoss })
+	slowInMemory := slices.ContainsFunc(j.paths[n.Name], func(p Path) bool { return p.From == p.To && score(p.Slow) >= clearScore })
+	slowStore := accountsFor(r.Store, slow) && r.Store.Short >= r.Busy.Short
+	switch {
+	case accountsFor(r.Starved, slow) && r.Starved.Short >= r.Busy.Short:
+		return CPU, false
+	case slowStore && !r.Writing && !r.OnEngines:
+		return Disk, false
+	case slowStore && r.OnEngines && !lossy:
+		return Engine, false
+	case slowStore && r.Writing, slowInMemory, score(r.Busy) >= clearScore && (!lossy || r.Busy.Short >= 2*shortLimit):
+		return "", true
+	case lossy, slices.ContainsFunc(slow, func(p Path) bool { return p.Failing >= cutOffAfter || ranFreely(r, p) }):
+		return Network, false
+	default:
+		return "", false
+	}
 }
 
 // ranFreely reports whether a process has hardly waited for a processor, compared with a path's waits. On a host with too

@@ -133,7 +133,9 @@ func TestSimulation_AStallOfAllMachinesMovesNothing(t *testing.T) {
 					c.inject(m.name, f)
 				}
 				c.run(2 * time.Minute)
-				c.expectEvacuations()
+				if c.expectEvacuations(); name == "once" {
+					c.expectBlamed()
+				}
 			})
 		})
 	}
@@ -249,6 +251,21 @@ func TestJudge_BlamesTheNetworkOnABusyHostOnlyIfPacketsAreLost(t *testing.T) {
 		}, nil)
 		if got := verdicts["cell"].Cause; got != want {
 			t.Errorf("with a loss of %v, the cause is %q, want %q", loss, got, want)
+		}
+	}
+}
+
+func TestJudge_AFloodedMachineOnASharedHostIsOverloaded(t *testing.T) {
+	waits := cellapi.Slowness{Short: 5500 * time.Millisecond}
+	idle := &cellapi.ProcessReport{Uptime: time.Hour}
+	for starved, want := range map[time.Duration]string{3 * time.Second: "", 5 * time.Second: health.CPU} {
+		flooded := &cellapi.ProcessReport{Uptime: time.Hour, Starved: cellapi.Slowness{Short: starved}}
+		verdicts, _ := health.Judge(health.Observations{
+			Nodes: []health.Node{{Name: "a", Report: flooded}, {Name: "b", Report: idle}, {Name: "c", Report: idle}},
+			Paths: []health.Path{{From: "a", To: "a", Slow: waits}, {From: "b", To: "a", Slow: waits}, {From: "c", To: "a", Slow: waits}},
+		}, nil)
+		if v := verdicts["a"]; v.Cause != want || v.Overloaded != (want == "") {
+			t.Errorf("starved for %s: %+v", starved, v)
 		}
 	}
 }

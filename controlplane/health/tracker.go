@@ -40,9 +40,9 @@ type Report struct {
 
 // Tracker follows the verdicts during one leader's term.
 type Tracker struct {
-	began    time.Time
-	verdicts map[string]Verdict
-	since    map[string]time.Time
+	began, judged time.Time
+	verdicts      map[string]Verdict
+	since         map[string]time.Time
 	// These hold the last time at which a node was not healthy, slow and down.
 	unhealthy, slow, down map[string]time.Time
 	silent                map[string]time.Time // since when a node that does not count as down yet has been so
@@ -51,7 +51,7 @@ type Tracker struct {
 // NewTracker returns a Tracker that continues from the recorded verdicts.
 func NewTracker(recorded state.Health, now time.Time) *Tracker {
 	t := &Tracker{
-		began: now, verdicts: map[string]Verdict{}, since: map[string]time.Time{},
+		began: now, judged: now, verdicts: map[string]Verdict{}, since: map[string]time.Time{},
 		unhealthy: map[string]time.Time{}, slow: map[string]time.Time{}, down: map[string]time.Time{},
 	}
 	for name, v := range recorded.Verdicts {
@@ -64,7 +64,12 @@ func NewTracker(recorded state.Health, now time.Time) *Tracker {
 // Round judges the nodes and decides on evacuations.
 func (t *Tracker) Round(o Observations, recorded state.Health, now time.Time) Report {
 	o.Nodes = slices.Clone(o.Nodes)
+	stalled := now.Sub(t.judged) >= downAfter // so that its calls look like an outage of all others
+	t.judged = now
 	for i, n := range o.Nodes {
+		if stalled {
+			t.down[n.Name] = now
+		}
 		o.Nodes[i].Returned = now.Sub(t.down[n.Name]) < cutOffAfter
 	}
 	verdicts, warnings := Judge(o, t.verdicts)
@@ -164,12 +169,13 @@ func (t *Tracker) decide(r *Report, recorded state.Health, now time.Time) {
 		case current != "" && !yields:
 			n.NotEvacuated = "only one is evacuated at a time, and that is " + current
 		case !n.Acute:
-			n.NotEvacuated = "it has not stalled for a while"
+			n.NotEvacuated = "it shows no fault at the moment"
 		case now.Sub(n.Since) >= confirmAfter:
 			if current != "" {
 				end(current, "it is no longer slow, and "+n.Name+" is")
 			}
-			c := state.HealthChange{Kind: state.EventEvacuation, Target: n.Name, Cell: r.cellToEmpty(*n), Cause: n.Cause, Evidence: n.Evidence}
+			c := state.HealthChange{Kind: state.EventEvacuation, Target: n.Name, Cause: n.Cause, Evidence: n.Evidence}
+			c.Cell = r.cellToEmpty(*n)
 			r.Changes, current, yields = append(r.Changes, c), n.Name, false
 		}
 	}
@@ -213,8 +219,8 @@ func (r *Report) HasHealthy(match func(Status) bool) bool {
 
 // cellToEmpty returns n's cell, unless that has other replicas or is the only healthy one.
 func (r *Report) cellToEmpty(n Status) string {
-	hasReplicas := slices.ContainsFunc(r.Nodes, func(o Status) bool { return o.Cell == n.Cell && o.Name != n.Name && o.State != state.Down })
-	if hasReplicas || !r.HasHealthy(func(o Status) bool { return o.Cell != "" }) {
+	isReplica := func(o Status) bool { return o.Cell == n.Cell && o.Name != n.Name && o.State != state.Down }
+	if slices.ContainsFunc(r.Nodes, isReplica) || !r.HasHealthy(func(o Status) bool { return o.Cell != "" }) {
 		return ""
 	}
 	return n.Cell

@@ -84,8 +84,8 @@ type regionStatus struct {
 // New returns the leader tasks of a node. It performs no I/O.
 func New(n *node.Node) *Leader {
 	const cachedCells = 1024
-	l := &Leader{n: n, started: time.Now(), statusChanged: make(chan struct{}), connectivity: cache.New[string, connectivityResult](cachedCells)}
-	l.rotationChanged = make(chan struct{}, 1)
+	l := &Leader{n: n, statusChanged: make(chan struct{}), connectivity: cache.New[string, connectivityResult](cachedCells)}
+	l.started, l.rotationChanged = time.Now(), make(chan struct{}, 1)
 	l.reset()
 	return l
 }

@@ -73,7 +73,8 @@ func (o *observations) probe(ctx context.Context, t observe.Target, p *observe.P
 	now := time.Now()
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	o.gateways[t.GatewayRef] = gatewayContact{at: now, process: cmp.Or(result.Process, o.gateways[t.GatewayRef].process), report: result.Report}
+	process := cmp.Or(result.Process, o.gateways[t.GatewayRef].process)
+	o.gateways[t.GatewayRef] = gatewayContact{at: now, process: process, report: result.Report}
 	for _, r := range result.Edges {
 		e, at := o.edges[r.ID], now.Add(-r.Age)
 		if at.After(e.at) {

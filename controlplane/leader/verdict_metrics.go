@@ -18,8 +18,9 @@ func newVerdictCollector(l *Leader) *verdictCollector {
 		lead: l,
 		verdict: prometheus.NewDesc("parley_control_verdict", "1 for the current state and cause of a machine or process."+byLeader,
 			[]string{"name", "state", "cause"}, nil),
-		evacuated: prometheus.NewDesc("parley_control_evacuated", "1 while the machine or process is evacuated."+byLeader, []string{"name"}, nil),
-		paused:    prometheus.NewDesc("parley_control_evacuation_paused", "1 while an operator has paused evacuation."+byLeader, nil, nil),
+		evacuated: prometheus.NewDesc("parley_control_evacuated", "1 while the machine or process is evacuated."+byLeader,
+			[]string{"name"}, nil),
+		paused: prometheus.NewDesc("parley_control_evacuation_paused", "1 while an operator has paused evacuation."+byLeader, nil, nil),
 	}
 }
 

@@ -79,7 +79,8 @@ func (f *FSM) Apply(l *raft.Log) any {
 			f.recordChange(Change{Index: l.Index, Kind: KindCluster, Action: "assign", ID: id})
 		}
 		var b state.NoteBody
-		if json.Unmarshal(e.Body, &b) == nil && b.Integrity != nil && len(b.Integrity.Damage)+len(b.Integrity.Reports) > 0 {
+		_ = json.Unmarshal(e.Body, &b) // the state has decoded it
+		if b.Health != nil || b.Integrity != nil && len(b.Integrity.Damage)+len(b.Integrity.Reports) > 0 {
 			f.recordChange() // the failover driver depends on these
 		}
 		return applyResult{} // audit-only entries are not sent to watchers

@@ -140,7 +140,7 @@ func (h *Health) beginEvacuation(c HealthChange, at int64) (changed bool) {
 	if h.Pause != nil || len(h.Evacuating()) > 0 {
 		return false
 	}
-	recent := without(h.Evacuations, func(_ string, e Evacuation) bool { return e.Ended != 0 && at-e.Ended > recurrencePeriod.Microseconds() })
+	recent := without(h.Evacuations, func(_ string, e Evacuation) bool { return at-e.Ended > recurrencePeriod.Microseconds() })
 	next := Evacuation{Target: c.Target, Cell: c.Cell, Cause: c.Cause, Began: at}
 	if was, ok := recent[c.Target]; ok {
 		next.Recurrences = was.Recurrences + 1

@@ -78,6 +78,16 @@ func TestEvacuation_AStarvedPrimaryIsEmptiedUnlessAnOperatorHasPaused(t *testing
 	w.verify(w.primary)
 }
 
+func TestEvacuation_AStarvedStandbyIsReplaced(t *testing.T) {
+	t.Parallel()
+	w := newTrio(t)
+	w.third.becomeLeader()
+	stop := w.standby.starve()
+	w.third.awaitOutput("main-2 is evacuated (cpu)", "events")
+	w.third.awaitProtected("main-2")
+	stop()
+}
+
 func TestEvacuation_AMachineWithoutUDPFailsItsReadiness(t *testing.T) {
 	t.Parallel()
 	network, a, b, c := newNetworkTrio(t)

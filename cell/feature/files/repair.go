@@ -110,7 +110,8 @@ func (s *Service) repair(ctx context.Context, p topology.Place, c Chunk, fetch *
 	}
 	if err := s.WriteChunk(ctx, p, c, data); err != nil { // the next read tries again
 		s.log.Error("failed to replace a damaged blob", "workspace", p.Workspace, "key", blobKey(p, c), "err", err)
-		return data, problem.Wrap(errors.Join(errNotReplaced, err), problem.Unavailable, "cannot repair file %s: %s", c.File, problem.Show(err))
+		cause := errors.Join(errNotReplaced, err)
+		return data, problem.Wrap(cause, problem.Unavailable, "cannot repair file %s: %s", c.File, problem.Show(err))
 	}
 	s.metrics.damaged.WithLabelValues("repaired").Inc()
 	s.log.Warn("repaired a damaged blob from another copy; check this disk", "workspace", p.Workspace, "key", blobKey(p, c))

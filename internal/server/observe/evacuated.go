@@ -43,8 +43,8 @@ func (e *Evacuated) Get() *cellapi.Evacuated {
 
 // HasGateway reports whether a gateway is evacuated.
 func (e *Evacuated) HasGateway(cell topology.CellID, id topology.GatewayID) bool {
-	latest := e.latest.Load()
-	return latest != nil && slices.Contains(latest.Gateways, cellapi.GatewayRef{Cell: cell, ID: id}) && time.Since(latest.sent) <= evacuatedTTL
+	latest, gateway := e.latest.Load(), cellapi.GatewayRef{Cell: cell, ID: id}
+	return latest != nil && slices.Contains(latest.Gateways, gateway) && time.Since(latest.sent) <= evacuatedTTL
 }
 
 // HasEdge reports whether an edge is evacuated.

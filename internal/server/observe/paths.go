@@ -91,7 +91,8 @@ func (p *Path) Probe(ctx context.Context, via Transport, t Target, probe cellapi
 	if err != nil {
 		return nil, err
 	}
-	req, err := http.NewRequestWithContext(pathmtu.WithPadding(ctx), http.MethodPost, "https://"+t.Addr+cellapi.PathProbe, bytes.NewReader(body))
+	url := "https://" + t.Addr + cellapi.PathProbe
+	req, err := http.NewRequestWithContext(pathmtu.WithPadding(ctx), http.MethodPost, url, bytes.NewReader(body))
 	if err != nil {
 		return nil, err
 	}
