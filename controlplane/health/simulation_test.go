@@ -144,9 +144,10 @@ func TestSimulation_AStallOfAllMachinesMovesNothing(t *testing.T) {
 // On a host with too few processors, every handoff waits a little, and no process notices a stall.
 func TestSimulation_SlowPathsEverywherePreventAnEvacuation(t *testing.T) {
 	simulate(t, "eu eu eu", func(t *testing.T, c *cluster) {
-		c.injectLink("m1", "m3", c.stalls(time.Minute))
-		c.injectLink("m3", "m2", c.stalls(time.Minute))
-		c.injectLink("m2", "m1", c.stalls(time.Minute))
+		everywhere := c.stalls(time.Minute)
+		c.injectLink("m1", "m3", everywhere)
+		c.injectLink("m3", "m2", everywhere)
+		c.injectLink("m2", "m1", everywhere)
 		c.run(20 * time.Second)
 		c.inject("m2", faults{cpu: c.stalls(20 * time.Second)})
 		c.run(30 * time.Second)

@@ -3,7 +3,6 @@ package observe
 import (
 	"context"
 	"math"
-	"math/rand/v2"
 	"sync"
 	"time"
 
@@ -109,12 +108,13 @@ func (p *Path) Report(now time.Time, to cellapi.GatewayRef) cellapi.PathReport {
 
 // Run calls probe repeatedly until ctx is done. probe returns an error only if it gets no response.
 func (p *Path) Run(ctx context.Context, probe func(context.Context) (write time.Duration, _ error)) {
-	for due := time.Now(); sleep.For(ctx, time.Until(due)) == nil; {
+	for due, n := time.Now(), 0.0; sleep.For(ctx, time.Until(due)) == nil; n++ {
 		p.Begin(due)
 		limited, cancel := context.WithTimeout(ctx, ProbeTimeout)
 		write, err := probe(limited)
 		cancel()
-		now, interval := time.Now(), minProbeInterval+rand.N(2*(ProbeInterval-minProbeInterval))
+		_, jitter := math.Modf(n * math.Phi) // spreads evenly between 0 and 1
+		now, interval := time.Now(), minProbeInterval+time.Duration(jitter*float64(2*(ProbeInterval-minProbeInterval)))
 		if err == nil {
 			if p.Responded(now, write); p.wasSlowSince(now.Add(-closeFor)) {
 				interval = closeInterval
