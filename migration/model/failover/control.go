@@ -68,8 +68,9 @@ func (m *model) addEntriesFor(c uint8) {
 		return ok
 	})
 	m.entry(moves, "move to "+name(c)+" is switching", func(_ *state, r *record) bool {
-		ok := r.Move == 0 && c != r.Primary && !r.retains(c)
+		ok := r.Move == 0 && c != r.Primary && !r.retains(c) && m.mayMove(r, c)
 		r.From, r.To, r.Move = r.Primary, c, r.Version
+		r.endReplacement()
 		return ok
 	})
 	m.entry(forces, name(c)+"'s retained copy is discarded", func(s *state, r *record) bool {

@@ -36,6 +36,7 @@ const (
 	tears
 	corrupts
 	leases
+	evacuates // restricts moves to swaps
 )
 
 type scenario struct {
@@ -116,11 +117,12 @@ func main() {
 		reused    = scenario{"former standby catches up", 5, attaches | rewinds | compares}
 		refused   = scenario{"leases", 4, rewinds | leases}
 		refusedIn = scenario{"leases during moves", 3, moves | leases}
+		evacuated = scenario{"evacuation", 8, evacuates | moves | rewinds | replaces}
 	)
 	ok := true
 	for _, sc := range []scenario{
 		rejoin, directory, replace, clients, moving, movingDir, failback, reverted, idle, cursors, quorum, returns, returnDir, anyCopy, gradual,
-		torn, lateBoot, badFile, reused, refused, refusedIn,
+		torn, lateBoot, badFile, reused, refused, refusedIn, evacuated,
 	} {
 		if !selected(sc) {
 			continue
@@ -128,6 +130,11 @@ func main() {
 		r := search(sc, "")
 		bfs.Print(sc.name, "holds", r)
 		ok = ok && r.Bad == "" && !r.Cut
+	}
+	if selected(evacuated) {
+		r := newModel(evacuated, "").run((*model).findEvacuation)
+		bfs.Print("no evacuation finishes", "broken", r)
+		ok = ok && r.Bad != ""
 	}
 	for _, v := range []struct {
 		flaw flaw
@@ -174,6 +181,11 @@ func main() {
 		{comparesClone, badFile},
 		{anyResponse, refused},
 		{deposesSource, refusedIn},
+		{noDrain, evacuated},
+		{swapWipes, evacuated},
+		{keepsTail, evacuated},
+		{skipReplacement, evacuated},
+		{skipReplaced, evacuated},
 	} {
 		if !selected(v.in) {
 			continue
@@ -219,7 +231,9 @@ func (m *model) intern(r record) uint32 {
 	return id
 }
 
-func search(sc scenario, f flaw) bfs.Result {
+func search(sc scenario, f flaw) bfs.Result { return newModel(sc, f).run((*model).invariant) }
+
+func newModel(sc scenario, f flaw) *model {
 	m := &model{scenario: sc, flaw: f, records: []*record{nil}, ids: map[record]uint32{}}
 	m.addControlPlane()
 	m.addRollback()
@@ -234,6 +248,11 @@ func search(sc scenario, f flaw) bfs.Result {
 		m.addGate(i)
 		m.addLease(i)
 	}
+	return m
+}
+
+// run searches for a state that check objects to.
+func (m *model) run(check func(*model, state) string) bfs.Result {
 	id := m.intern(record{Primary: 0, Standby: 1, StandbyID: 1, Status: ready, From: nobody, To: nobody, Next: nobody})
 	start := state{Raft: id, Cell: [cells]cell{{Role: primary, Record: id}, {Role: standby, StandbyID: 1, Record: id, Seeded: true}, {Record: id}}}
 	n := new(state)
@@ -246,5 +265,5 @@ func search(sc scenario, f flaw) bfs.Result {
 			}
 		}
 		return out
-	}, m.invariant, stateLimit)
+	}, func(s state) string { return check(m, s) }, stateLimit)
 }

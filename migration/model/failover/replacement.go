@@ -25,7 +25,7 @@ func (m *model) unconfirmed(r *record, b *batch) (c, id uint8) {
 
 func (m *model) addReplacement() {
 	m.entry(replaces, "the third cell is the replacement", func(_ *state, r *record) bool {
-		ok := r.Status == ready && r.NextID == 0
+		ok := r.Status == ready && r.NextID == 0 && r.Move == 0
 		r.Next, r.NextID = cells-r.Primary-r.Standby, r.Version+1
 		return ok
 	})
