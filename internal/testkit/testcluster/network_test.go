@@ -48,8 +48,11 @@ const (
 )
 
 // TestMain acts as a receiver if its first argument says so. The receiver prints <> when it listens,
-// and then the text of each datagram in angle brackets.
+// and then the text of each datagram in angle brackets. It can also run holdFrozenDisk.
 func TestMain(m *testing.M) {
+	if len(os.Args) == 3 && os.Args[1] == "frozen-disk" {
+		panic(holdFrozenDisk(os.Args[2]))
+	}
 	if len(os.Args) < 3 || os.Args[1] != "receiver" {
 		os.Exit(m.Run())
 	}
@@ -133,6 +136,23 @@ func TestNetwork_LatencyAndLoss(t *testing.T) {
 	deliver(t, a, receiver, "last", 100)
 	if n := strings.Count(receiver.Output(), "<lossy>"); n == 0 || n > sent*3/4 {
 		t.Errorf("%d of %d packets arrived at a loss of 50 %%", n, sent)
+	}
+}
+
+func TestNetwork_LossAtOneMachineSparesOtherSenders(t *testing.T) {
+	const sent = 100
+	network, addMachine := newNetwork(t)
+	lossy, spared, receiver := addMachine(1500), addMachine(1500), startReceiver(t, addMachine(1500))
+	deliver(t, lossy, receiver, "first", 100)
+	deliver(t, spared, receiver, "second", 100)
+	testutil.Must(t, network.SetLossAt(t.Context(), receiver.Machine, []*testcluster.Machine{lossy}, 90))
+	for range sent {
+		send(t, lossy, receiver, "lossy", 100)
+		send(t, spared, receiver, "spared", 100)
+	}
+	deliver(t, spared, receiver, "last", 100)
+	if a, b := strings.Count(receiver.Output(), "<lossy>"), strings.Count(receiver.Output(), "<spared>"); a > sent/2 || b != sent {
+		t.Errorf("of %d packets each, %d arrived at a loss of 90 %%, and %d from the other sender", sent, a, b)
 	}
 }
 
