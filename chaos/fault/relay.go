@@ -1,6 +1,6 @@
 // Package fault injects network faults between processes on one machine. A Relay proxies UDP
 // between edges and a gateway, and a Wire proxies TCP between a cell and a database server. They
-// can delay, drop, reset or block traffic.
+// can delay, drop, reset or block traffic. Stalls gives a rhythm to the faults that make a machine slow.
 package fault
 
 import (
