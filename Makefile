@@ -256,17 +256,22 @@ drills-random: drill-binaries ## Inject random faults into three joined machines
 drills-saturation: drill-binaries ## Saturate three joined machines and update docs/drills.md (FOR=30m)
 	bin/parley-drill chaos run machines-saturation --for $(or $(FOR),30m) $(drill-table)
 
+.PHONY: drills-mixed-load
+drills-mixed-load: drill-binaries ## Check that load and host stalls cause no evacuation, and update docs/drills.md (FOR=1h)
+	bin/parley-drill chaos run machines-mixed-load --for $(or $(FOR),1h) $(drill-table)
+
 # The runner records a result for each of these drills. A test in chaos/drill fails if a list is incomplete.
 SHORT_DRILLS := gateway-crash gateway-drain server-crash server-handover server-pause server-pause-clock lost-publish lost-notice \
 	removal deactivation cell-kill edge-kill edge-drain raft-leader-kill raft-disk-stall control-gone etcd-gone all-gone wan \
 	one-way-cut reconnect-storm slow-readers noisy-workspace clock-steps move drain notify-files disk-full move-faults \
 	primary-wipe primary-pause primary-partition primary-rollback standby-loss region-loss move-cell-loss edge-relay \
 	failover-1000 overload backup-restore machines-grow machine-loss machines-replace machines-replace-local \
-	machines-replace-remote machines-restart machines-saturation
+	machines-replace-remote machines-restart machines-saturation machines-mixed-load slow-disk-primary starved-cpu-standby \
+	lossy-link-leader flapping-link-edge
 ENGINE_DRILLS := server-crash cell-kill move notify-files redis-kill postgres-kill elasticsearch-kill primary-wipe backup-restore
 
 .PHONY: drills-short
-drills-short: drill-binaries ## Run every drill with short waits, checking invariants but not latency budgets (DRILLS="names"; MAILPIT=program)
+drills-short: drill-binaries ## Run nearly every drill with short waits, checking invariants but not latency budgets (DRILLS="names"; MAILPIT=program)
 	bin/parley-drill chaos run --short $(if $(MAILPIT),--mailpit "$(MAILPIT)") $(DRILLS)
 
 # One drill per kind of fault: process crash, hang, lost event, control plane outage, network

@@ -61,9 +61,9 @@ type listedDrill struct {
 
 func listed(d drill.Drill) listedDrill {
 	out := listedDrill{Name: d.Name, Description: d.Title, Needs: []string{}, HasFile: d.File != nil}
-	for i, needed := range []bool{d.Failpoints, d.Engines, d.Name == drill.UpgradeDrill} {
+	for i, needed := range []bool{d.Failpoints, d.Engines, d.Name == drill.UpgradeDrill, d.NeedsRoot()} {
 		if needed {
-			out.Needs = append(out.Needs, []string{"failpoints", "--engines", "--old-binary"}[i])
+			out.Needs = append(out.Needs, []string{"failpoints", "--engines", "--old-binary", "root"}[i])
 		}
 	}
 	return out

@@ -56,8 +56,8 @@ func (s *savedResults) key(name string) results.Key {
 	key := results.Key{Drill: name, Engines: f.Engines != "", Machines: f.Machines}
 	if f.random {
 		key.Length = f.length
-	} else if name == drill.SaturationDrill {
-		key.Length = f.Saturation
+	} else if drill.HasLength(name) {
+		key.Length = f.Length
 	}
 	return key
 }

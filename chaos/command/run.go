@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"math/rand/v2"
 	"os"
 	"path/filepath"
 	"slices"
@@ -62,8 +63,9 @@ func chaosRun() *cobra.Command {
 	f.BoolVar(&r.throwaway, "throwaway", false, "run a drill file on a throwaway cluster with the regions eu, us and ap")
 	f.BoolVar(&r.Machines, "machines", false, "with --throwaway or --random, use three machines that run parley serve instead of separate roles")
 	f.BoolVar(&r.random, "random", false, "generate a drill from --seed")
-	f.Uint64Var(&r.seed, "seed", 1, "seed of a random drill")
-	f.DurationVar(&r.length, "for", 5*time.Minute, "length of a random drill, or of the drill "+drill.SaturationDrill+" (default there: 1m)")
+	f.Uint64Var(&r.seed, "seed", 1, "seed of a random drill, or of the stalls in built-in drills (default there: a random one)")
+	f.DurationVar(&r.length, "for", 5*time.Minute, "length of a random drill, or of "+drill.SaturationDrill+" (default there: 1m) or "+
+		drill.MixedLoadDrill+" (2m)")
 	f.BoolVar(&r.Short, "short", false, "shorten the waits of built-in drills and skip their latency budgets; with --engines, run only those that affect storage")
 	f.StringVar(&r.Etcd, "etcd", "", "path to an etcd binary for the throwaway cluster (default: the etcd in this program)")
 	f.StringVar(&r.OldBinary, "old-binary", "", "path to the parley binary of an earlier release, for the upgrade drill")
@@ -100,11 +102,14 @@ func (f *runFlags) run(cmd *cobra.Command, args []string) (err error) {
 		}
 		return f.runRandom(cmd)
 	case !hasFile:
-		if err := reject(cmd, "built-in drills, which run on a throwaway cluster", "dry-run", "seed", "machines"); err != nil {
+		if err := reject(cmd, "built-in drills, which run on a throwaway cluster", "dry-run", "machines"); err != nil {
 			return err
 		}
-		if err := f.setSaturation(cmd, args); err != nil {
+		if err := f.setLength(cmd, args); err != nil {
 			return err
+		}
+		if f.Seed = f.seed; !cmd.Flags().Changed("seed") {
+			f.Seed = rand.Uint64N(maxDefaultSeed)
 		}
 		return f.runBuiltin(cmd, args)
 	default:
@@ -115,16 +120,19 @@ func (f *runFlags) run(cmd *cobra.Command, args []string) (err error) {
 	}
 }
 
-// setSaturation applies --for to the one built-in drill that has a length.
-func (f *runFlags) setSaturation(cmd *cobra.Command, names []string) error {
+// maxDefaultSeed keeps a seed short enough to type.
+const maxDefaultSeed = 1_000_000
+
+// setLength applies --for to the built-in drills that have a length.
+func (f *runFlags) setLength(cmd *cobra.Command, names []string) error {
 	switch {
 	case !cmd.Flags().Changed("for"):
-	case !slices.Contains(names, drill.SaturationDrill):
-		return reject(cmd, "built-in drills other than "+drill.SaturationDrill, "for")
+	case !slices.ContainsFunc(names, drill.HasLength):
+		return reject(cmd, "built-in drills other than "+drill.SaturationDrill+" and "+drill.MixedLoadDrill, "for")
 	case f.length < time.Second || f.length > scenario.MaxRandom:
 		return problem.Field("--for", "must be between 1s and %s", scenario.MaxRandom)
 	default:
-		f.Saturation = f.length
+		f.Length = f.length
 	}
 	return nil
 }

@@ -40,12 +40,17 @@ const (
 
 // eventually calls try until it succeeds. After pollTimeout it returns the last error.
 func eventually(ctx context.Context, what string, try func() error) error {
+	return poll(ctx, what, pollInterval, pollTimeout, try)
+}
+
+// poll is like eventually, with another interval and timeout.
+func poll(ctx context.Context, what string, interval, timeout time.Duration, try func() error) error {
 	for began := time.Now(); ; {
 		err := try()
 		if err == nil {
 			return nil
 		}
-		if time.Since(began) > pollTimeout || sleep.For(ctx, pollInterval) != nil {
+		if time.Since(began) > timeout || sleep.For(ctx, interval) != nil {
 			return fmt.Errorf("%s: gave up after %s: %w", what, report.Duration(time.Since(began)), err)
 		}
 	}

@@ -45,11 +45,21 @@ type Drill struct {
 	lenient bool
 	// saturates means that the drill uses all processors, so no other may run beside it.
 	saturates bool
+	// longOnly means that short mode runs the drill only if it is named.
+	longOnly bool
 	// clustered names the engine of which the drill needs three nodes. All others have one.
 	clustered string
 	// sites, if set, gives the drill a cluster of its own with three sites.
 	sites *siteOptions
 }
+
+// NeedsRoot reports whether the drill's faults need the privileges of root.
+func (d Drill) NeedsRoot() bool {
+	return d.sites != nil && d.sites.machines != nil && d.sites.machines.needsRoot()
+}
+
+// HasLength reports whether Config.Length applies to the drill with a name.
+func HasLength(name string) bool { return name == SaturationDrill || name == MixedLoadDrill }
 
 // Components that faults are injected into. The control group uses the other region.
 const (
@@ -65,7 +75,7 @@ func Drills() []Drill {
 	for i := range engines {
 		engines[i].Engines = true
 	}
-	return slices.Concat(coreDrills(), engines, siteDrills(), machineDrills())
+	return slices.Concat(coreDrills(), engines, siteDrills(), machineDrills(), grayDrills())
 }
 
 func coreDrills() []Drill { //nolint:funlen // table of drills

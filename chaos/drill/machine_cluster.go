@@ -36,6 +36,12 @@ type machineOptions struct {
 	floods bool
 	// ownDisks gives each machine a file system that a fault can fill.
 	ownDisks bool
+	// freezableDisks gives each machine a file system that a fault can stall.
+	freezableDisks bool
+	// needsNetwork means that the drill cannot run on loopback addresses, or without its round-trip time.
+	needsNetwork bool
+	// edgeOnly is the number of machines, at the end of regions, that have no other role.
+	edgeOnly int
 }
 
 const (
@@ -55,6 +61,7 @@ type machine struct {
 	id        string // its name in the cluster, and its cell
 	appendLog string
 	destroyed bool
+	disk      *testcluster.Disk // nil without freezableDisks
 }
 
 // machineCluster holds the machines of a cluster, and their network.
@@ -66,6 +73,9 @@ type machineCluster struct {
 	users   *testcluster.Machine // runs the swarm and the drill's requests
 	all     []*machine           // in the order in which they joined
 	disks   []string             // mount points
+
+	freezable []*testcluster.Disk // see freezableDisks
+	lastStart time.Time           // when the newest machine became ready
 }
 
 // bootMachines starts a cluster of machines, and waits until it has settled.
@@ -83,6 +93,24 @@ func (w *cluster) bootMachines(ctx context.Context, o machineOptions) error {
 		return err
 	}
 	return w.waitForMachines(ctx)
+}
+
+// needsRoot reports whether a drill cannot run without the privileges of root.
+func (o machineOptions) needsRoot() bool { return o.freezableDisks || o.needsNetwork }
+
+// checkHost returns an error if this host lacks the privileges or the programs for a drill's faults.
+func (o machineOptions) checkHost(ctx context.Context) error {
+	if o.needsNetwork {
+		network, err := testcluster.NewNetwork(ctx)
+		if err != nil {
+			return err
+		}
+		return network.Close()
+	}
+	if o.freezableDisks {
+		return testcluster.CheckDisks()
+	}
+	return nil
 }
 
 // createHosts gives each machine a network namespace or, if that is impossible, a loopback address.
@@ -117,7 +145,7 @@ func (c *machineCluster) separateRegions(ctx context.Context) error {
 			if c.roundTrip == 0 || c.regions[i] == c.regions[j] {
 				continue
 			}
-			if err := c.network.AddLatency(ctx, a, b, c.roundTrip); problem.Is(err, problem.Unsupported) {
+			if err := c.network.AddLatency(ctx, a, b, c.roundTrip); problem.Is(err, problem.Unsupported) && !c.needsNetwork {
 				c.roundTrip = 0
 			} else if err != nil {
 				return err
@@ -177,10 +205,11 @@ func (c *machineCluster) edges(i int) (urls []string) {
 func (w *cluster) addMachine(ctx context.Context, host *testcluster.Machine, region string) (err error) {
 	c := w.machines
 	m := &machine{Node: w.AddServe(fmt.Sprint("machine-", len(c.all)+1), host, region)}
-	if c.ownDisks {
-		if err := c.mountDisk(m); err != nil {
-			return err
-		}
+	if err := c.mountDisk(ctx, m); err != nil {
+		return err
+	}
+	if slices.Index(c.hosts, host) >= len(c.hosts)-c.edgeOnly {
+		m.Config["roles"] = []string{"edge"}
 	}
 	if len(c.all) == 0 {
 		m.Config["url"] = m.URL()
@@ -191,6 +220,7 @@ func (w *cluster) addMachine(ctx context.Context, host *testcluster.Machine, reg
 	if err != nil {
 		return err
 	}
+	c.lastStart = time.Now()
 	m.id, err = m.MachineName()
 	m.appendLog, c.all = filepath.Join(m.DataDir, m.id, appendLogName), append(c.all, m)
 	return err
@@ -243,7 +273,7 @@ func (w *cluster) connectMachineAPI(ctx context.Context) error {
 	}
 	cfg := operator.Config{Token: token.Secret, TLS: &tls.Config{RootCAs: x509.NewCertPool(), MinVersion: tls.VersionTLS13}}
 	cfg.TLS.RootCAs.AppendCertsFromPEM(ca)
-	for _, host := range c.hosts {
+	for _, host := range c.hosts[:len(c.hosts)-c.edgeOnly] {
 		cfg.URLs = append(cfg.URLs, "https://"+net.JoinHostPort(host.IP, machineAPIPort))
 	}
 	var options []connect.ClientOption
@@ -282,7 +312,8 @@ func (w *cluster) waitUntilProtected(ctx context.Context) error {
 			return err
 		}
 		t := res.GetFaultTolerance()
-		if len(t.GetMachines()) != len(w.machines.hosts) || slices.ContainsFunc(t.GetMachines(), func(d *controlv1.FailureDomain) bool { return !d.GetCanBeLost() }) {
+		needed := func(d *controlv1.FailureDomain) bool { return !d.GetCanBeLost() }
+		if len(t.GetMachines()) < len(w.machines.hosts)-w.machines.edgeOnly || slices.ContainsFunc(t.GetMachines(), needed) {
 			inject.DiscardReportedCopies(ctx, w.api, nil)
 			return fmt.Errorf("the control plane reports {%v}", t)
 		}

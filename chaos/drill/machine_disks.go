@@ -1,6 +1,7 @@
 package drill
 
 import (
+	"context"
 	"errors"
 	"os"
 	"path/filepath"
@@ -8,6 +9,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"parley/internal/problem"
+	"parley/internal/testkit/testcluster"
 )
 
 // diskOptions leaves room for the copy of a rollback. A disk takes that much memory only while it is full.
@@ -24,8 +26,20 @@ func canMount() bool {
 	return mountTmpfs(dir) == nil && unix.Unmount(dir, 0) == nil
 }
 
-// mountDisk moves the data directory of a new machine to a file system of its own. Its log stays outside.
-func (c *machineCluster) mountDisk(m *machine) error {
+// mountDisk gives the data directory of a new machine a file system of its own, if the drill needs that. Its log stays outside.
+func (c *machineCluster) mountDisk(ctx context.Context, m *machine) (err error) {
+	switch {
+	case c.ownDisks:
+		return c.mountSmallDisk(m)
+	case c.freezableDisks:
+		if m.disk, err = testcluster.MountDisk(ctx, m.DataDir); err == nil {
+			c.freezable = append(c.freezable, m.disk)
+		}
+	}
+	return err
+}
+
+func (c *machineCluster) mountSmallDisk(m *machine) error {
 	dir := m.Path("disk")
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return err
@@ -42,6 +56,9 @@ func (c *machineCluster) unmountDisks() (errs error) {
 	for _, dir := range c.disks {
 		errs = errors.Join(errs, unix.Unmount(dir, unix.MNT_DETACH))
 	}
-	c.disks = nil
+	for _, disk := range c.freezable {
+		errs = errors.Join(errs, disk.Close())
+	}
+	c.disks, c.freezable = nil, nil
 	return errs
 }

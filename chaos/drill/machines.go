@@ -35,7 +35,7 @@ const regionRoundTrip = 80 * time.Millisecond
 // machineDrills returns the drills that run on machines that have joined a `parley serve`.
 func machineDrills() []Drill {
 	on := func(o machineOptions, regions ...string) *siteOptions {
-		o.regions, o.roundTrip = regions, regionRoundTrip
+		o.regions, o.roundTrip = regions, cmp.Or(o.roundTrip, regionRoundTrip)
 		return &siteOptions{machines: &o}
 	}
 	twoRegions := on(machineOptions{}, "main", "main", "us")
@@ -61,6 +61,10 @@ func machineDrills() []Drill {
 		}, {
 			Name: SaturationDrill, Title: "three machines are saturated and lose 1 % of all packets; nothing may fail over",
 			Max: hangThreshold, Speed: 0.2, Do: saturateMachines, sites: on(machineOptions{floods: true}, "main", "main", "main"), saturates: true,
+		}, {
+			Name: MixedLoadDrill, Title: "load, imports, backups and host stalls in two regions; nothing may be evacuated",
+			Max: hangThreshold, Speed: 0.2, Do: mixLoad, saturates: true,
+			sites: on(machineOptions{floods: true, needsNetwork: true, roundTrip: distantRoundTrip}, "main", "main", "us"),
 		},
 	}
 	for i := range all {
@@ -104,11 +108,12 @@ func (w *cluster) newMachineWorkload(ctx context.Context, d Drill, name string) 
 	if err = cmp.Or(err, w.waitForMachines(ctx)); err != nil {
 		return err
 	}
+	timer := &postTimer{}
 	load, err := canary.NewLoad(filepath.Join(w.cfg.Dir, name+".jsonl"), swarm.Config{
 		People: in.People(history.RoleSwarm, w.machines.edges), Script: w.cfg.Script, Speed: w.cfg.Speed * cmp.Or(d.Speed, 1),
-		OpMax: opTimeout, Mix: canary.ActivityMix, Dial: w.machines.users.Dial,
+		OpMax: opTimeout, Mix: canary.ActivityMix, Dial: w.machines.users.Dial, OnDue: timer.begin,
 	})
-	w.swarm = &workload{Load: load}
+	w.swarm = &workload{Load: load, timer: timer}
 	return err
 }
 

@@ -47,14 +47,15 @@ type Config struct {
 	// Machines gives File three machines that run `parley serve` instead, one per site.
 	Machines bool
 	// Watchdog, if set, guards the journal in a directory while a drill file with commands runs.
-	Watchdog   func(dir string) (dismiss func(), err error)
-	Progress   func(text string) // of a drill file; optional
-	Script     swarm.Script
-	Speed      float64
-	Away       time.Duration // duration of engine outages; 0 = each drill's default
-	Saturation time.Duration // length of SaturationDrill; 0 = 1 min
-	Out        io.Writer     // human-readable progress output
-	Log        *slog.Logger
+	Watchdog func(dir string) (dismiss func(), err error)
+	Progress func(text string) // of a drill file; optional
+	Script   swarm.Script
+	Speed    float64
+	Away     time.Duration // duration of engine outages; 0 = each drill's default
+	Length   time.Duration // see HasLength; 0 = each drill's default
+	Seed     uint64        // of the lengths and times of gray failures, and of MixedLoadDrill
+	Out      io.Writer     // human-readable progress output
+	Log      *slog.Logger
 	// Skip, if set, omits drills from the selection.
 	Skip func(Drill) bool
 	// Finished, if set, receives the result of each built-in drill, and on engines that of ConsistencyCheck. An error
@@ -133,9 +134,9 @@ func (c Config) applicable() (out []Drill) {
 	return out
 }
 
-// inShortMode reports whether short mode includes d. It includes all drills on embedded stores, and
+// inShortMode reports whether short mode includes d. It includes nearly all drills on embedded stores, and
 // on engines those that exercise the stores.
-func (c Config) inShortMode(d Drill) bool { return d.Short || c.Engines == "" }
+func (c Config) inShortMode(d Drill) bool { return d.Short || c.Engines == "" && !d.longOnly }
 
 // drills returns the drills that the configuration names, or by default all that apply.
 func (c Config) drills() ([]Drill, error) {
@@ -169,6 +170,25 @@ func (c Config) drills() ([]Drill, error) {
 	for _, name := range c.Only {
 		if !slices.ContainsFunc(out, func(d Drill) bool { return d.Name == name }) {
 			return nil, fmt.Errorf("no drill %q for the configured stores; run `parley chaos list` to see the drills", name)
+		}
+	}
+	return out, nil
+}
+
+// supported omits the drills that this host cannot run, and says why. It returns an error if such a drill was named.
+func (c Config) supported(ctx context.Context, drills []Drill) (out []Drill, _ error) {
+	for _, d := range drills {
+		var err error
+		if d.NeedsRoot() {
+			err = d.sites.machines.checkHost(ctx)
+		}
+		switch {
+		case err == nil:
+			out = append(out, d)
+		case len(c.Only) > 0 || !problem.Is(err, problem.Unsupported):
+			return nil, problem.Wrap(err, problem.KindOf(err), "cannot run the drill %s: %s", d.Name, problem.Show(err))
+		default:
+			fmt.Fprintf(c.Out, "skipping %s: %s\n", d.Name, problem.Show(err))
 		}
 	}
 	return out, nil

@@ -21,7 +21,7 @@ import (
 	"parley/internal/wire/chat"
 )
 
-// SaturationDrill is the drill whose length Config.Saturation sets.
+// SaturationDrill is the drill that overloads all machines. Config.Length sets its length.
 const SaturationDrill = "machines-saturation"
 
 const (
@@ -38,7 +38,7 @@ func saturateMachines(ctx context.Context, w *cluster) error {
 	if err != nil {
 		return err
 	}
-	length, began, elections := cmp.Or(w.cfg.Saturation, w.scaled(defaultSaturation)), time.Now(), w.countElections()
+	length, began, elections := cmp.Or(w.cfg.Length, w.scaled(defaultSaturation)), time.Now(), w.countElections()
 	if elections == 0 {
 		return errors.New("cannot count elections, because no machine has logged the first one")
 	}
@@ -86,25 +86,32 @@ func (w *cluster) floodMachines(ctx context.Context, people []swarm.Person, leng
 		defer func() { err = errors.Join(err, n.SetLoss(context.WithoutCancel(ctx), 0)) }()
 		loss = fmt.Sprintf("%d %% packet loss", lossPercent)
 	}
+	idle := process.MeasureIdle()
+	acked, err := w.flood(ctx, people, length)
+	if err != nil {
+		return err
+	}
+	w.reportNote("%s at %.0f posts per second, with the processors %.0f %% busy and %s", report.Duration(length),
+		float64(acked)/length.Seconds(), 100-idle(), loss)
+	if acked == 0 {
+		return errors.New("no post of the flood was acknowledged")
+	}
+	return nil
+}
+
+// flood posts in closed loops for a period, and returns the number of acknowledged posts.
+func (w *cluster) flood(ctx context.Context, people []swarm.Person, length time.Duration) (acked int64, _ error) {
 	flooding, stop := context.WithCancel(ctx)
 	f := closedLoop{}
 	defer f.tasks.Wait()
 	defer stop()
 	for _, p := range people {
 		if err := f.add(flooding, p, client.Config{Token: p.Token, Dial: w.machines.users.Dial}); err != nil {
-			return err
+			return 0, err
 		}
 	}
-	idle := process.MeasureIdle()
-	if err := sleep.For(ctx, length); err != nil {
-		return err
-	}
-	w.reportNote("%s at %.0f posts per second, with the processors %.0f %% busy and %s", report.Duration(length),
-		float64(f.acked.Load())/length.Seconds(), 100-idle(), loss)
-	if f.acked.Load() == 0 {
-		return errors.New("no post of the flood was acknowledged")
-	}
-	return nil
+	err := sleep.For(ctx, length)
+	return f.acked.Load(), err
 }
 
 // closedLoop sends each post as soon as an earlier one is acknowledged. It records no history.

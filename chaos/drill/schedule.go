@@ -31,6 +31,9 @@ func Run(ctx context.Context, cfg Config) ([]Result, error) {
 	if cfg.Skip != nil {
 		drills = slices.DeleteFunc(drills, cfg.Skip)
 	}
+	if drills, err = cfg.supported(ctx, drills); err != nil {
+		return nil, err
+	}
 	if cfg.File != nil && len(drills) > 0 { // it is not retried, and has a report even if it is interrupted
 		r, err := runOnOwnCluster(ctx, cfg, drills[0], drills[0].Name)
 		if r.Err == nil && r.Outcome == nil {

@@ -49,7 +49,7 @@ func TestSchedule_OverlapsOnlyShortDrillsThatLeaveProcessorsIdle(t *testing.T) {
 		concurrent, sequential := cfg.schedule(drills)
 		alone, want := drillNames(slices.Concat(sequential...)), drillNames(drills)
 		if cfg.Short && cfg.Engines == "" && cfg.Only == nil {
-			want = []string{"failover-1000", "overload", SaturationDrill}
+			want = []string{"failover-1000", "overload", SaturationDrill, MixedLoadDrill}
 		}
 		if !slices.Equal(alone, want) || len(slices.Concat(concurrent...))+len(alone) != len(drills) {
 			t.Errorf("with %+v, these drills run alone: %v; want %v, and all others concurrently", cfg, alone, want)

@@ -38,6 +38,8 @@ const (
 type workload struct {
 	*canary.Load
 
+	timer *postTimer // nil unless the cluster has machines
+
 	mu     sync.Mutex
 	posted int // calls of postMessages
 }

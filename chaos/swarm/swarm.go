@@ -56,6 +56,8 @@ type Config struct {
 	Mix float64
 	// Checked holds each channel's last message that an earlier run has checked. Conclude reads only later ones.
 	Checked map[topology.ChannelID]chat.Message
+	// OnDue, if set, is called when a line is due. The function that it returns is called if the line's post is acknowledged.
+	OnDue func() (acked func())
 }
 
 // Swarm is a group of simulated users. Create it with New and call Run once.
@@ -158,6 +160,9 @@ func (s *Swarm) playScript(ctx context.Context) {
 // dispatch queues a line for a user. If the queue is full, it skips the line, or blocks if
 // Config.FlatOut is set.
 func (s *Swarm) dispatch(ctx context.Context, p *simUser, t task) {
+	if s.cfg.OnDue != nil {
+		t.acked = s.cfg.OnDue()
+	}
 	select {
 	case p.queue <- t:
 		s.count(1, 0)
@@ -251,6 +256,16 @@ func (s *Swarm) Knows(name string, ch topology.ChannelID) bool {
 		}
 	}
 	return false
+}
+
+// UsersAt returns the number of users whose latest socket was opened at an edge.
+func (s *Swarm) UsersAt(url string) (n int) {
+	for _, p := range s.users {
+		if p.Edges[p.edges.lastOpened()] == url {
+			n++
+		}
+	}
+	return n
 }
 
 // Progress is a snapshot of a swarm's counters and post latencies.

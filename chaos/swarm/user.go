@@ -37,6 +37,7 @@ type simUser struct {
 type task struct {
 	line int
 	Line
+	acked func() // nil without Config.OnDue
 }
 
 // maxQueuedPosts limits a user's queue. Further lines are skipped unless Config.FlatOut is set.
@@ -111,6 +112,9 @@ func (p *simUser) postLine(ctx context.Context, t task) {
 	m, err := p.post(ctx, history.DoPost, ch, req)
 	if p.s.observePost(p.Role, time.Since(began), err); err != nil {
 		return
+	}
+	if t.acked != nil {
+		t.acked()
 	}
 	if req.ThreadRoot == nil {
 		p.s.addThreadRoot(t.line, m)
