@@ -5,6 +5,7 @@ import (
 	"context"
 	"crypto/tls"
 	"crypto/x509"
+	"math/rand/v2"
 	"os"
 	"slices"
 	"strings"
@@ -25,6 +26,9 @@ const (
 	quickDuration   = 30 * time.Second
 )
 
+// maxDefaultSeed keeps a seed short enough to type.
+const maxDefaultSeed = 1_000_000
+
 func workdayCommand(e *workload.Env) *cobra.Command {
 	w, quick, workspace := workload.WorkdaySize(), false, ""
 	var cmd *cobra.Command
@@ -36,6 +40,7 @@ func workdayCommand(e *workload.Env) *cobra.Command {
 		setUnlessGiven(cmd, &e.Runs, runs, "runs")
 		setUnlessGiven(cmd, &e.Warm, workdayWarmup, "warmup")
 		setUnlessGiven(cmd, &e.For, duration, "duration")
+		setUnlessGiven(cmd, &w.Seed, rand.Uint64N(maxDefaultSeed), "seed")
 		if workspace != "" {
 			if w.Cluster, err = runningCluster(cmd, workspace); err != nil {
 				return nil, err
@@ -49,11 +54,14 @@ func workdayCommand(e *workload.Env) *cobra.Command {
 		"deliveries, read marks and history pages have a p99 below 200 ms, and nothing is refused or lost.\n\n" +
 		"The defaults are 3 runs of 1m, after a warm-up of 15s. The first call takes minutes to create the data.\n" +
 		"It stays in --dir, or else in parley/ in the user's cache directory, until you delete it.\n\n" +
+		"The events slow-disk, which needs root, and starved-cpu stall a machine again and again for --duration. They\n" +
+		"measure the time until 95 % of the posts in every 5s take under 200 ms.\n\n" +
 		"With --workspace, the load goes to your own cluster instead. The benchmark adds its users, channels and\n" +
 		"messages to that workspace and leaves them there, so create one for the purpose."
 	cmd.Example = "  parley bench workday --quick --compare-with ./parley-previous\n" +
 		"  parley bench workday --search\n" +
 		"  parley bench workday --machines 3 --event machine-loss\n" +
+		"  parley bench workday --machines 3 --event slow-disk --target standby --workspaces 20 --sockets 1000\n" +
 		"  parley bench workday --event seeding --load 0.02\n" +
 		"  parley bench workday --workspace load-test --edge https://chat.example.com --load 2"
 	f := cmd.Flags()
@@ -61,7 +69,10 @@ func workdayCommand(e *workload.Env) *cobra.Command {
 	f.Float64Var(&w.Load, "load", w.Load, "multiple of the working day's rates, except for heartbeats")
 	f.BoolVar(&w.Search, "search", false, "find the highest multiple that passes, starting at --load")
 	f.IntVar(&w.Machines, "machines", w.Machines, "number of servers, 1 or 3; with 3, the workspace has a standby")
-	f.StringVar(&w.Event, "event", "", "disrupt the machine that serves the workspace, and measure until --duration later: machine-loss, hang, move, restart or reboot; or seeding or scrub, which measure until a standby is ready or all cells are scrubbed")
+	f.StringVar(&w.Event, "event", "", "disrupt the machine that serves the workspace, and measure until --duration later: machine-loss, hang, move, restart or reboot; or seeding or scrub, which measure until a standby is ready or all cells are scrubbed; or slow-disk or starved-cpu")
+	f.StringVar(&w.Target, "target", "", "machine that slow-disk or starved-cpu hits: primary (default) or standby")
+	f.Uint64Var(&w.Seed, "seed", 0, "seed of the first run's stalls (default: a random one)")
+	f.IntVar(&w.Workspaces, "workspaces", 1, "number of workspaces that share the users, sockets and messages")
 	f.IntVar(&w.Sockets, "sockets", w.Sockets, "number of connected users; the rates are proportional to it")
 	f.IntVar(&w.Users, "users", w.Users, "number of users")
 	f.IntVar(&w.Messages, "messages", w.Messages, "number of earlier messages")

@@ -29,7 +29,11 @@ type Workday struct {
 	Machines                 int     // 1 or 3
 	Load                     float64 // multiple of the day's rates; heartbeats do not change with it
 	Search                   bool    // find the highest multiple that passes, starting at Load
-	Event                    string  // machine-loss, hang, move, restart, reboot, scrub or seeding; "" = none
+	Event                    string  // one of workday.Events; "" = none
+	Workspaces               int     // that share the users; 0 = 1
+	// Target and Seed apply to a gray failure. Each further run adds 1 to Seed.
+	Target string // primary or standby; "" = primary
+	Seed   uint64
 	// Cluster, if not nil, receives the load instead of servers that the workload starts.
 	Cluster *RunningCluster
 	// BeforeEvent, if not 0, is how long a run measures before its event. The first row then has a timeline.
@@ -60,10 +64,14 @@ const (
 )
 
 func (w Workday) population() workday.Population {
-	return workday.Population{Users: w.Users, Sockets: w.Sockets, Messages: w.Messages}
+	return workday.Population{Users: w.Users, Sockets: w.Sockets, Messages: w.Messages, Workspaces: w.Workspaces}
 }
 
 func (w Workday) seeds() bool { return workday.Event(w.Event) == workday.Seeding }
+
+func (w Workday) stalls() bool { return workday.Event(w.Event).IsGray() }
+
+func (w Workday) target() workday.Target { return cmp.Or(workday.Target(w.Target), workday.Primary) }
 
 func (w Workday) validate(e *Env) error {
 	switch {
@@ -71,8 +79,8 @@ func (w Workday) validate(e *Env) error {
 		return problem.Field("machines", "must be 1 or 3")
 	case !(w.Load >= minWorkdayLoad && w.Load <= maxWorkdayLoad):
 		return problem.Field("load", "must be 0.02 to 1,000")
-	case !slices.Contains([]workday.Event{"", workday.MachineLoss, workday.Hang, workday.Move, workday.Restart, workday.Reboot, workday.Scrub, workday.Seeding}, workday.Event(w.Event)):
-		return problem.Field("event", "must be machine-loss, hang, move, restart, reboot, scrub or seeding")
+	case w.Event != "" && !slices.Contains(workday.Events(), workday.Event(w.Event)):
+		return problem.Field("event", "must be machine-loss, hang, move, restart, reboot, scrub, seeding, slow-disk or starved-cpu")
 	case w.seeds() && (w.Machines != 1 || w.Search || w.Cluster != nil):
 		return problem.Field("event", "seeding adds machines to one, so it excludes --machines, --search and --workspace")
 	case w.Event != "" && !w.seeds() && (w.Machines != 3 || w.Search):
@@ -82,7 +90,27 @@ func (w Workday) validate(e *Env) error {
 	case w.Cluster != nil && len(w.Cluster.Edges) == 0:
 		return problem.Field("edge", "is required with --workspace; give the URL of each edge that should get sockets")
 	}
-	return w.population().Validate()
+	return cmp.Or(w.population().Validate(), w.validateStalls(e))
+}
+
+// minStallPeriod leaves time to see that posts stay fast after a recovery within its target.
+const minStallPeriod = 25 * time.Second
+
+// validateStalls checks the options of gray failures, and that this host can cause the event.
+func (w Workday) validateStalls(e *Env) error {
+	switch {
+	case w.Workspaces > 1 && (w.Cluster != nil || w.Event != "" && !w.stalls()):
+		return problem.Field("workspaces", "excludes --workspace, and all events but slow-disk and starved-cpu")
+	case !w.stalls() && w.Target != "":
+		return problem.Field("target", "needs --event slow-disk or starved-cpu")
+	case w.target() != workday.Primary && w.target() != workday.Standby:
+		return problem.Field("target", "must be primary or standby")
+	case w.stalls() && e.For < minStallPeriod:
+		return problem.Field("duration", "must be at least %s, because the fault lasts that long", minStallPeriod)
+	case workday.Event(w.Event) == workday.SlowDisk:
+		return testcluster.CheckDisks()
+	}
+	return nil
 }
 
 // workdayRun holds the measurements of one run.
@@ -97,6 +125,7 @@ type workdayRun struct {
 	recovery                    time.Duration // of a reboot, or the length of a scrub
 	plainDelivery               time.Duration // p99 without a scrub
 	eventBegan, eventEnded      time.Time
+	stalled                     workday.Stalled
 	engines                     engineUsage
 }
 
@@ -108,6 +137,7 @@ type workdayRunner struct {
 	company  workday.Company
 	prepared *workday.Prepared // nil for an operator's cluster
 	texts    []string
+	seed     uint64 // of the current round
 }
 
 // Run measures this build and, in alternating runs, Env.Before.
@@ -139,6 +169,7 @@ func (r *workdayRunner) alternate(ctx context.Context) (trials [2][][]workdayRun
 		binaries = append(binaries, r.env.Before)
 	}
 	for n := range r.env.Runs {
+		r.seed = r.Seed + uint64(n) //nolint:gosec // not negative
 		for i, binary := range binaries {
 			switch runs, err := r.round(ctx, binary); {
 			case err == nil:
@@ -176,7 +207,10 @@ func (r *workdayRunner) prepare(ctx context.Context) (err error) {
 		}
 		dir = filepath.Join(dir, "parley")
 	}
-	r.prepared, err = workday.Prepare(ctx, workday.PrepareConfig{Population: r.population(), Binary: cmp.Or(e.Before, e.Parley), Dir: dir, Machines: r.Machines, Say: e.Say})
+	r.prepared, err = workday.Prepare(ctx, workday.PrepareConfig{
+		Population: r.population(), Binary: cmp.Or(e.Before, e.Parley), Dir: dir, Machines: r.Machines, Say: e.Say,
+		FreezableDisks: workday.Event(r.Event) == workday.SlowDisk,
+	})
 	if err == nil {
 		r.company = r.prepared.Company
 	}
@@ -258,7 +292,7 @@ func (r *workdayRunner) trial(ctx context.Context, binary string, multiple float
 	say := func(progress string) {
 		r.env.Say(fmt.Sprintf("%s at %.3g ×: %s", filepath.Base(binary), multiple, progress))
 	}
-	cfg := workday.Config{Company: r.company, Texts: r.texts, Say: say, Active: workday.Event(r.Event).IsFault()}
+	cfg := workday.Config{Company: r.company, Texts: r.texts, Say: say, Active: workday.Event(r.Event).IsFault() || r.stalls()}
 	var site *workday.Site
 	if r.Cluster != nil {
 		cfg.Edges, cfg.TLS = r.Cluster.Edges, r.Cluster.TLS
@@ -304,6 +338,9 @@ func (r *workdayRunner) observe(ctx context.Context, site *workday.Site, g *work
 		return err
 	case workday.Scrub:
 		run.recovery, err = site.Scrub(ctx)
+		return err
+	case workday.SlowDisk, workday.StarvedCPU:
+		run.stalled, err = site.Stall(ctx, event, r.target(), r.seed, r.env.For, g)
 		return err
 	case workday.Reboot:
 		run.recovery, err = site.Reboot(ctx, g, r.env.Say)

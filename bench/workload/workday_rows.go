@@ -8,6 +8,7 @@ import (
 
 	"parley/bench/internal/workday"
 	"parley/bench/load"
+	"parley/chaos/check"
 )
 
 // workdayTable builds result rows from the trials of this build and of the earlier one, by round.
@@ -48,13 +49,16 @@ func (r *workdayRunner) rows(trials [2][][]workdayRun) []Row {
 	case workday.Event(r.Event) == workday.Scrub:
 		t.name += ", " + r.Event
 		t.addScrub()
+	case r.stalls():
+		t.name += fmt.Sprintf(", %s on the %s", r.Event, r.target())
+		t.addRecovery()
 	case r.Event != "":
 		t.name += ", " + r.Event
 		t.addEvent(workday.Event(r.Event))
 	default:
 		t.addActions()
 	}
-	if r.Cluster == nil && !r.Search && !r.seeds() && workday.Event(r.Event) != workday.Scrub {
+	if r.Cluster == nil && !r.Search && !r.seeds() && !r.stalls() && workday.Event(r.Event) != workday.Scrub {
 		cpu := t.addRun("server CPU, cores", nil, func(run workdayRun) float64 { return run.serverCores })
 		if cpu.Against = earlierBuild; r.Event == "" && r.Machines == 1 && r.Load == 1 {
 			cpu.Targets = atMost(0.4, 0.25)
@@ -111,6 +115,23 @@ func (t *workdayTable) addScrub() {
 	t.addRun("delivery p99 during the scrub, ms", atMost(inMilliseconds(workday.P99Limit)), func(run workdayRun) float64 { return inMilliseconds(run.Steady[workday.Delivery].P99) })
 	t.addRun("the same without a scrub, ms", nil, func(run workdayRun) float64 { return inMilliseconds(run.plainDelivery) })
 	t.addRun("duration of the scrub, s", nil, func(run workdayRun) float64 { return run.recovery.Seconds() })
+}
+
+// duringStalls measures the posts of all users during a gray failure.
+func (run workdayRun) duringStalls() check.Recovery {
+	return check.MeasureRecovery(run.Posts, run.stalled.Began, run.stalled.Ended)
+}
+
+func (t *workdayTable) addRecovery() {
+	t.addRun("until 95 % of posts take under 200 ms again, s", atMost(15, 5), func(run workdayRun) float64 {
+		return run.duringStalls().After.Seconds()
+	})
+	t.addRun("longest wait, s", nil, func(run workdayRun) float64 {
+		return max(run.Steady.LongestWait(), run.Displaced.LongestWait()).Seconds()
+	})
+	t.addRun("failed posts", atMost(0), func(run workdayRun) float64 {
+		return float64(run.Steady[workday.Post].Failed() + run.Displaced[workday.Post].Failed())
+	})
 }
 
 func (t *workdayTable) addEvent(e workday.Event) {
@@ -173,6 +194,13 @@ func (r *workdayRunner) describe(build string, run workdayRun) []string {
 	}
 	notes := []string{fmt.Sprintf("%s at %.3g × %s; per second, %.0f posts, %.0f deliveries and %.0f read marks",
 		build, run.load, verdict, perS(workday.Post), perS(workday.Delivery), perS(workday.ReadMark))}
+	if r.stalls() { // the limits of a day without faults do not apply
+		posts, outcome := run.duringStalls(), "recovered"
+		if !posts.Recovered {
+			outcome = "did not recover before the fault ended"
+		}
+		notes[0] = fmt.Sprintf("%s %s, with %d of %d posts slow; %s", build, outcome, posts.Slow, posts.Posts, run.stalled.Description)
+	}
 	for _, a := range workday.Actions() {
 		if o := run.Steady[a]; o.Failed() > 0 && !r.Search {
 			notes = append(notes, fmt.Sprintf("%s: %s", build, o.Describe(a)))

@@ -28,6 +28,8 @@ type Population struct {
 	Users    int
 	Sockets  int // users who are online, each with one socket
 	Messages int // earlier messages
+	// Workspaces share the users, sockets and messages evenly; 0 = 1.
+	Workspaces int
 }
 
 // The shape of a company. The number of channels follows from it.
@@ -47,13 +49,19 @@ func (p Population) Validate() error {
 		return problem.Field("users", "must be at least --sockets and at most 500,000")
 	case p.Messages < 0 || p.Messages > 100_000_000:
 		return problem.Field("messages", "must be 0 to 100,000,000")
+	case p.Workspaces < 0 || p.perWorkspace().Sockets < 20 || p.Sockets%max(p.Workspaces, 1) != 0:
+		return problem.Field("workspaces", "must divide --sockets into equal parts of at least 20")
 	}
 	return nil
 }
 
 // name identifies the population in the names of users, channels and directories.
 func (p Population) name() string {
-	return fmt.Sprintf("workday-%d-%d-%d", p.Users, p.Sockets, p.Messages)
+	name := fmt.Sprintf("workday-%d-%d-%d", p.Users, p.Sockets, p.Messages)
+	if p.Workspaces > 1 {
+		name += fmt.Sprint("-in-", p.Workspaces)
+	}
+	return name
 }
 
 // members returns the members of each channel in ascending order, as indexes of users. The first p.Sockets
@@ -81,7 +89,7 @@ func (p Population) members() [][]int {
 	return channels
 }
 
-// Company describes the data in a workspace.
+// Company describes the data in a workspace, or in several.
 type Company struct {
 	Users    []User    `json:"users"`    // the online ones first
 	Channels []Channel `json:"channels"` // without the large quiet one

@@ -13,7 +13,6 @@ import (
 	"golang.org/x/sys/unix"
 
 	"parley/bench/internal/launch"
-	"parley/client"
 	"parley/internal/problem"
 	"parley/internal/testkit/testcluster"
 )
@@ -23,10 +22,12 @@ import (
 type Prepared struct {
 	manifest
 
-	dir      string
-	machines int
-	lock     *os.File
-	say      func(string)
+	dir            string
+	slugs          []string
+	machines       int
+	freezableDisks bool
+	lock           *os.File
+	say            func(string)
 }
 
 // manifest is written when the data of the first machine is complete.
@@ -44,11 +45,13 @@ type PrepareConfig struct {
 	Dir      string // the data is in a subdirectory that is named after the population
 	Machines int    // 1 or 3
 	Say      func(progress string)
+	// FreezableDisks puts the machines of each run on disks that Site.Stall can freeze. It needs root.
+	FreezableDisks bool
 }
 
 // Prepare returns a company's data, and first creates what does not exist. The caller must call Close.
 func Prepare(ctx context.Context, cfg PrepareConfig) (_ *Prepared, err error) {
-	p := &Prepared{dir: filepath.Join(cfg.Dir, cfg.name()), machines: cfg.Machines, say: cfg.Say}
+	p := &Prepared{dir: filepath.Join(cfg.Dir, cfg.name()), slugs: cfg.slugs(), machines: cfg.Machines, say: cfg.Say}
 	if p.dir, err = filepath.Abs(p.dir); err == nil {
 		err = os.MkdirAll(p.dir, 0o700)
 	}
@@ -71,6 +74,7 @@ func Prepare(ctx context.Context, cfg PrepareConfig) (_ *Prepared, err error) {
 	if err != nil {
 		return nil, errors.Join(err, p.lock.Close()) // the logs stay in the working copy
 	}
+	p.freezableDisks = cfg.FreezableDisks // not before, because a snapshot must contain the data itself
 	return p, nil
 }
 
@@ -105,7 +109,7 @@ func (p *Prepared) create(ctx context.Context, cfg PrepareConfig) (err error) {
 	if p.Subnet, err = testcluster.LoopbackSubnet(ctx); err != nil {
 		return err
 	}
-	s, err := newSite(cfg.Binary, p.workingCopy(), p.Subnet, 1)
+	s, err := newSite(cfg.Binary, p.workingCopy(), p.Subnet, 1, p.slugs)
 	if err != nil {
 		return err
 	}
@@ -113,16 +117,15 @@ func (p *Prepared) create(ctx context.Context, cfg PrepareConfig) (err error) {
 	if err := s.nodes[0].Start(ctx); err != nil {
 		return launch.Unavailable(err)
 	}
-	cli := s.nodes[0].LocalCLI()
-	if _, err = cli.Run(ctx, "workspace", "create", "--slug", workspace, "--name", "Workday", "--region", "main"); err == nil {
-		_, err = cli.Retry(ctx, "user", "list", "--workspace", workspace)
+	var parts []Company
+	for _, slug := range p.slugs {
+		part, err := s.addWorkspace(ctx, slug, cfg.perWorkspace(), p.say)
+		if err != nil {
+			return err
+		}
+		parts = append(parts, part)
 	}
-	if err != nil {
-		return launch.Unavailable(err)
-	}
-	if p.Company, err = Populate(ctx, cli, client.Config{URL: s.Edges()[0], TLS: s.TLS}, workspace, cfg.Population, p.say); err != nil {
-		return err
-	}
+	p.Company = merge(parts, cfg.perWorkspace().Sockets)
 	if err := s.settle(ctx, p.say); err != nil {
 		return err
 	}
@@ -163,15 +166,20 @@ func (p *Prepared) start(ctx context.Context, binary string, machines int) (*Sit
 	if out, err := exec.CommandContext(ctx, "cp", "-a", p.snapshot(machines), p.workingCopy()).CombinedOutput(); err != nil { //nolint:gosec // both paths are absolute
 		return nil, problem.Wrap(err, problem.Unavailable, "cannot copy the prepared data: %s", out)
 	}
-	// The copy's writeback would otherwise delay the server's syncs.
-	if err := unix.Syncfs(int(p.lock.Fd())); err != nil {
-		return nil, launch.Unavailable(err)
-	}
-	s, err := newSite(binary, p.workingCopy(), p.Subnet, machines)
+	s, err := newSite(binary, p.workingCopy(), p.Subnet, machines, p.slugs)
 	if err != nil {
 		return nil, err
 	}
-	if err := s.start(ctx, p.say); err != nil {
+	if p.freezableDisks {
+		err = s.mountDisks(ctx)
+	}
+	if err == nil { // the copy's writeback would otherwise delay the server's syncs
+		err = launch.Unavailable(unix.Syncfs(int(p.lock.Fd())))
+	}
+	if err == nil {
+		err = s.start(ctx, p.say)
+	}
+	if err != nil {
 		s.Close()
 		return nil, err
 	}

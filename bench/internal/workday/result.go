@@ -11,6 +11,7 @@ import (
 	"github.com/HdrHistogram/hdrhistogram-go"
 
 	"parley/bench/load"
+	"parley/chaos/check"
 )
 
 // Action is a kind of action whose latency is measured.
@@ -77,8 +78,9 @@ type Result struct {
 	// The connection attempts of each kind of user in the measured period, with those of the scheduled reconnects.
 	SteadyAttempts, DisplacedAttempts int64
 
-	Samples     []Sample  // by time
-	EdgeStopped time.Time // zero if no edge was stopped
+	Samples     []Sample          // by time
+	Posts       []check.TimedPost // of all users
+	EdgeStopped time.Time         // zero if no edge was stopped
 }
 
 // Sample is the slowest ack or delivery of the posts that were scheduled in one sampleInterval.
@@ -174,6 +176,9 @@ func (r *recorder) record(a Action, displaced bool, scheduled time.Time, end end
 	defer r.mu.Unlock()
 	if r.from.IsZero() || scheduled.Before(r.from) || !r.until.IsZero() && scheduled.After(r.until) {
 		return
+	}
+	if a == Post {
+		r.result.Posts = append(r.result.Posts, check.TimedPost{Due: scheduled, Fast: end == ending{} && latency < check.SlowPost})
 	}
 	key := sampleKey{int64(scheduled.Sub(r.from) / sampleInterval), displaced}
 	if (a == Post || a == Delivery) && latency > r.samples[key].Latency {

@@ -11,13 +11,14 @@ import (
 
 	"parley/bench/backlog"
 	"parley/bench/internal/launch"
+	"parley/client"
 	"parley/internal/problem"
 	"parley/internal/sleep"
 	"parley/internal/testkit/process"
 	"parley/internal/testkit/testcluster"
 )
 
-// workspace is the slug of the company's workspace on a Site.
+// workspace is the slug of the company's first workspace on a Site.
 const workspace = "workday"
 
 const (
@@ -31,17 +32,32 @@ type Site struct {
 	*launch.Machines
 
 	nodes []*testcluster.Node
+	disks []*testcluster.Disk // of each node, or none
+	slugs []string
 	// operator is the index of the machine that runs commands.
 	operator int
 }
 
 // newSite returns a site of machines that are not running. Their data is in dir, or will be created there.
-func newSite(binary, dir, subnet string, machines int) (*Site, error) {
+func newSite(binary, dir, subnet string, machines int, slugs []string) (*Site, error) {
 	m, err := launch.NewMachines(binary, dir, subnet, machines)
 	if err != nil {
 		return nil, err
 	}
-	return &Site{Machines: m, nodes: m.Nodes()}, nil
+	return &Site{Machines: m, nodes: m.Nodes(), slugs: slugs}, nil
+}
+
+// addWorkspace creates a workspace with a company on the first machine.
+func (s *Site) addWorkspace(ctx context.Context, slug string, p Population, say func(string)) (Company, error) {
+	cli := s.nodes[0].LocalCLI()
+	_, err := cli.Run(ctx, "workspace", "create", "--slug", slug, "--name", "Workday", "--region", "main")
+	if err == nil {
+		_, err = cli.Retry(ctx, "user", "list", "--workspace", slug)
+	}
+	if err != nil {
+		return Company{}, launch.Unavailable(err)
+	}
+	return Populate(ctx, cli, client.Config{URL: s.Edges()[0], TLS: s.TLS}, slug, p, say)
 }
 
 func (s *Site) operatorOn(machine int) launch.Operator {
@@ -68,10 +84,11 @@ func (s *Site) settle(ctx context.Context, say func(string)) error {
 func (s *Site) awaitStandby(ctx context.Context, say func(string)) error {
 	ctx, cancel := context.WithTimeout(ctx, copyTimeout)
 	defer cancel()
-	for len(s.nodes) > 1 {
-		p, err := s.placement(ctx)
+	for left := s.slugs; len(s.nodes) > 1 && len(left) > 0; {
+		p, err := s.operatorOn(s.operator).Placement(ctx, statusTimeout, left[0])
 		if err == nil && p.Standby.Status == "ready" {
-			break
+			left = left[1:]
+			continue
 		}
 		say(fmt.Sprintf("waiting for the standby (%s)", p.Standby.Status))
 		if sleep.For(ctx, time.Second) != nil {
@@ -158,7 +175,17 @@ const (
 	Seeding     Event = "seeding"      // see SeedStandby
 	Reboot      Event = "reboot"       // see Site.Reboot
 	Scrub       Event = "scrub"        // see Site.Scrub
+	SlowDisk    Event = "slow-disk"    // its file system is frozen again and again; see Site.Stall
+	StarvedCPU  Event = "starved-cpu"  // its process is stopped again and again
 )
+
+// Events returns all events.
+func Events() []Event {
+	return []Event{MachineLoss, Hang, Move, Restart, Reboot, Scrub, Seeding, SlowDisk, StarvedCPU}
+}
+
+// IsGray reports whether the event makes a machine slow, and lasts.
+func (e Event) IsGray() bool { return e == SlowDisk || e == StarvedCPU }
 
 // IsFault reports whether the event takes a machine away without warning.
 func (e Event) IsFault() bool { return e == MachineLoss || e == Hang || e == Reboot }
@@ -210,7 +237,7 @@ func (s *Site) Disrupt(ctx context.Context, e Event, g *Generator) error {
 		if err = n.Stop(); err == nil {
 			err = n.Start(ctx)
 		}
-	case Seeding, Reboot, Scrub:
+	case Seeding, Reboot, Scrub, SlowDisk, StarvedCPU:
 		err = fmt.Errorf("the event %s has a method of its own", e)
 	case Move:
 		var to string
@@ -222,4 +249,10 @@ func (s *Site) Disrupt(ctx context.Context, e Event, g *Generator) error {
 }
 
 // Close kills the machines. Their data is a disposable copy.
-func (s *Site) Close() { launch.ProcessesOf(s.Cluster).Kill() }
+func (s *Site) Close() {
+	launch.ProcessesOf(s.Cluster).Kill()
+	for _, disk := range s.disks {
+		_ = disk.Close() // if it stays mounted, the deletion of the copy fails and names it
+	}
+	s.disks = nil
+}

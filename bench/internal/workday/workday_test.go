@@ -100,3 +100,41 @@ func TestSocket_CountsRefusalsAndTimeouts(t *testing.T) {
 		}
 	})
 }
+
+func TestMerge_KeepsMembersAndPutsOnlineUsersFirst(t *testing.T) {
+	all := merge([]Company{
+		{Users: []User{{"A0", "token"}, {"A1", ""}, {"A2", ""}}, Channels: []Channel{{"CA", []int{0, 2}}}},
+		{Users: []User{{"B0", "token"}, {"B1", ""}, {"B2", ""}}, Channels: []Channel{{"CB", []int{0, 1}}}},
+	}, 1)
+	var got []string
+	for _, c := range all.Channels {
+		for _, user := range c.Members {
+			got = append(got, string(c.ID)+":"+string(all.Users[user].ID))
+		}
+	}
+	if want := []string{"CA:A0", "CA:A2", "CB:B0", "CB:B1"}; !slices.Equal(got, want) || all.Users[1].ID != "B0" || len(all.Users) != 6 {
+		t.Errorf("got the members %v and the users %v", got, all.Users)
+	}
+}
+
+func TestSocket_TimesEachPost(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		g := offline()
+		s := g.sockets[0]
+		for range 4 {
+			s.request(Post, time.Now(), chat.ClientFrame{Type: chat.TypePost, ChannelID: "C1"})
+		}
+		s.handle(t.Context(), chat.Encode(chat.AckEvent{Type: chat.TypeAck, ID: "1"}))
+		s.handle(t.Context(), chat.Encode(chat.ErrorEvent{Type: chat.TypeError, ID: "2", Kind: "exhausted"}))
+		<-time.After(P99Limit)
+		s.handle(t.Context(), chat.Encode(chat.AckEvent{Type: chat.TypeAck, ID: "3"}))
+		s.expire()
+		var fast []bool
+		for _, p := range g.recorder.summarize().Posts {
+			fast = append(fast, p.Fast)
+		}
+		if want := []bool{true, false, false, false}; !slices.Equal(fast, want) {
+			t.Errorf("an acknowledged, a refused, a late and a lost post are fast: %v", fast)
+		}
+	})
+}
