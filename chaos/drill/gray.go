@@ -237,6 +237,10 @@ func (g *grayRun) expectNoHarm(ctx context.Context) error {
 // watchLoss watches one level of packet loss, which must cause an evacuation if users feel it, and otherwise a warning.
 func (g *grayRun) watchLoss(ctx context.Context, percent int) (evacuated bool, _ error) {
 	warned, aboutLoss := false, func(warning string) bool { return strings.Contains(warning, "packets") }
+	exposed := users // the primary and the standby handle every post, and another machine only those of its own users
+	if g.role == onLeader || g.role == onEdge {
+		exposed = g.swarm.UsersAt(g.target.URL())
+	}
 	for g.began = time.Now(); !evacuated && time.Since(g.began) < detectionTime; {
 		if err := sleep.For(ctx, healthInterval); err != nil {
 			return false, err
@@ -247,7 +251,10 @@ func (g *grayRun) watchLoss(ctx context.Context, percent int) (evacuated bool, _
 	}
 	r := g.recovery()
 	g.reportNote("at %d %% loss, %d of %d posts were slow", percent, r.Slow, r.Posts)
+	r.Posts = r.Posts * exposed / users
 	switch {
+	case evacuated && !r.Felt() && r.After == 0:
+		g.reportViolation("evacuation", false, "users did not feel %d %% packet loss, but %s was evacuated", percent, g.target.id)
 	case evacuated:
 	case r.Felt():
 		g.reportViolation("recovery", true, "users felt %d %% packet loss for %s, and there was no evacuation", percent, detectionTime)

@@ -117,11 +117,5 @@ func (g *grayRun) losePackets(ctx context.Context) (err error) {
 			break
 		}
 	}
-	if err := g.expectEvacuation(ctx); err != nil {
-		return err
-	}
-	if r := g.recovery(); r.After == 0 {
-		g.reportViolation("evacuation", false, "%s was evacuated, although only %d of %d posts were slow", g.target.id, r.Slow, r.Posts)
-	}
-	return nil
+	return g.expectEvacuation(ctx)
 }
