@@ -43,6 +43,7 @@ export class Client {
   #nodeIndex = 0
   #key = ''
   #keyIssuedAt = 0
+  #probing = false
 
   /** The URL of the node in use after a failover. Empty while the client uses the node that served the page. */
   get failoverNode(): string {
@@ -75,6 +76,23 @@ export class Client {
       if (!isRead) throw new ApiError(String(lastError), 'unknown')
     }
     throw new ApiError(String(lastError), 'unreachable')
+  }
+
+  /**
+   * Returns to the node that served the page if it serves reads again. Unless `stale` is set, that node must also reach
+   * the leader, so that the client does not return to one that is partitioned.
+   */
+  async failBack(stale: boolean) {
+    if (!this.failoverNode || this.#probing) return
+    this.#probing = true
+    try {
+      await this.#request('', 'GetPlacementPolicy', {}, stale)
+      this.#nodeIndex = 0
+    } catch {
+      // The node is still unavailable, and the next call probes it again.
+    } finally {
+      this.#probing = false
+    }
   }
 
   async #request<C extends Call>(node: string, name: C, request: Calls[C][0], stale = false): Promise<Calls[C][1]> {

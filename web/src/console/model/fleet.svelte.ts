@@ -44,7 +44,8 @@ export const fleet = new Poller<Fleet>(async (rpc) => {
     rpc('ListPeers', {}),
   ])
   // The page may have come from another address of its node, such as a loopback port.
-  if (!client.failoverNode) ownNode = status.node
+  ownNode ??= status.node
+  void client.failBack(!status.leader)
   const others = (peers.peers ?? []).filter((p) => p.id !== ownNode)
   client.setNodes(others.map((p) => p.apiUrl ?? '').filter(Boolean))
   return {

@@ -7,6 +7,7 @@
   import { i18n } from '../strings/i18n.svelte'
   import Badge from '../parts/Badge.svelte'
   import ActionButton from '../parts/ActionButton.svelte'
+  import PollError from '../parts/PollError.svelte'
   import Scroll from '../parts/Scroll.svelte'
 
   /** The control plane page: nodes, operator tokens and signing keys. */
@@ -35,6 +36,7 @@
 {#if !v}
   {#if poller.error}<Notice kind="bad">{poller.error.message}</Notice>{:else}<Progress label={t.loading} />{/if}
 {:else}
+  <PollError {poller} />
   <section class="card" aria-labelledby="peers">
     <h2 id="peers">{t.control.peers}</h2>
     <Scroll label={t.control.peers}>

@@ -15,6 +15,7 @@
   import Badge from '../parts/Badge.svelte'
   import Actions from '../parts/Actions.svelte'
   import Move from '../parts/Move.svelte'
+  import PollError from '../parts/PollError.svelte'
   import Standby from '../parts/Standby.svelte'
   import Verdicts from '../parts/Verdicts.svelte'
 
@@ -38,7 +39,10 @@
   const cells = $derived(all.cells.map((c) => ({ region: c.region ?? '', cell: c.id ?? '' })))
 </script>
 
-{#if poller.error && !w}
+{#if w && poller.error?.kind === 'not_found'}
+  <h1 tabindex="-1">{w.name || w.slug}</h1>
+  <Notice kind="warn">{t.workspace.deleted} <a href="/workspaces">{t.workspace.viewAll}</a></Notice>
+{:else if poller.error && !w}
   <h1 tabindex="-1">{t.workspace.title}</h1>
   <Notice kind="bad">{poller.error.message}</Notice>
 {:else if !w || !poller.value}
@@ -70,6 +74,8 @@
       />
     </div>
   </header>
+
+  <PollError {poller} />
 
   <section class="card">
     <dl class="facts">

@@ -1,16 +1,11 @@
 <script lang="ts">
   import { Building } from 'lucide'
-  import Button from '../../ui/Button.svelte'
   import Empty from '../../ui/Empty.svelte'
   import Field from '../../ui/Field.svelte'
-  import Notice from '../../ui/Notice.svelte'
-  import Progress from '../../ui/Progress.svelte'
-  import { toastOnError } from '../../ui/toasts.svelte'
   import { createWorkspace } from '../actions/workspaces'
-  import { call } from '../api/client'
   import type { Workspace } from '../api/types'
   import { type Fleet } from '../model/fleet.svelte'
-  import { Poller } from '../model/poller.svelte'
+  import { PagedList } from '../model/paged.svelte'
   import { workspaceBackups } from '../model/protection.svelte'
   import { route } from '../model/route.svelte'
   import { formatLag, hasDefaultStandby, standbyBadge, standbyStatus } from '../model/standby'
@@ -19,51 +14,28 @@
   import Badge from '../parts/Badge.svelte'
   import Choice from '../parts/Choice.svelte'
   import ActionButton from '../parts/ActionButton.svelte'
+  import Paged from '../parts/Paged.svelte'
   import Scroll from '../parts/Scroll.svelte'
 
-  /** The paginated workspace list. Only the first page is polled; later pages are loaded once. */
+  /** The paginated workspace list. */
   let { f: all }: { f: Fleet } = $props()
   const { t, f } = $derived(i18n)
   const pageSize = 50
-  const pollIntervalMs = 5000
   const debounceMs = 250
 
   const search = $derived(route.query.get('search') ?? '')
   const cell = $derived(route.query.get('cell') ?? '')
   const homeRegion = $derived(route.query.get('region') ?? '')
 
-  const firstPage = $derived.by(() => {
+  const list = $derived.by(() => {
     const filter = { search, cell, homeRegion }
-    return new Poller((rpc) => rpc('ListWorkspaces', { ...filter, page: { size: pageSize } }), pollIntervalMs)
+    return new PagedList(async (rpc, page) => {
+      const r = await rpc('ListWorkspaces', { ...filter, page })
+      return [r.workspaces, r.nextPageToken]
+    }, pageSize)
   })
-  let laterPages = $state.raw<Workspace[]>([])
-  let next = $state<string>()
-  let loading = $state(false)
-
-  $effect(() => firstPage.watch())
-  $effect(workspaceBackups.watch)
-  $effect(() => {
-    void firstPage
-    laterPages = []
-    next = undefined
-  })
-
-  const rows = $derived([...(firstPage.value?.workspaces ?? []), ...laterPages])
-  const token = $derived(next ?? firstPage.value?.nextPageToken ?? '')
   const filtered = $derived(!!(search || cell || homeRegion))
-
-  async function loadMore() {
-    loading = true
-    const of = firstPage
-    try {
-      const r = await call('ListWorkspaces', { search, cell, homeRegion, page: { size: pageSize, token } })
-      if (of !== firstPage) return
-      laterPages = [...laterPages, ...(r.workspaces ?? [])]
-      next = r.nextPageToken ?? ''
-    } finally {
-      loading = false
-    }
-  }
+  $effect(workspaceBackups.watch)
 
   let timer: ReturnType<typeof setTimeout>
   function onFilterInput(text: string) {
@@ -82,7 +54,7 @@
     {#if all.regions.length}<ActionButton
         main
         action={createWorkspace(all.regions.map((r) => r.id ?? ''))}
-        done={firstPage.refresh}
+        done={list.poller.refresh}
       />{/if}
   </div>
 </header>
@@ -109,61 +81,57 @@
   />
 </div>
 
-{#if firstPage.error && !firstPage.value}
-  <Notice kind="bad">{firstPage.error.message}</Notice>
-{:else if !firstPage.value}
-  <Progress label={t.loading} />
-{:else if !rows.length}
-  <Empty icon={Building} title={filtered ? t.workspace.noHit : t.workspace.none} />
-{:else}
-  <Scroll label={t.nav.workspaces} class="card">
-    <table>
-      <thead>
-        <tr>
-          <th scope="col">{t.workspace.name}</th>
-          <th scope="col">{t.workspace.slug}</th>
-          <th scope="col">{t.workspace.cell}</th>
-          <th scope="col">{t.workspace.region}</th>
-          <th scope="col">{t.workspace.state}</th>
-          <th scope="col">{t.standby.title}</th>
-          <th scope="col">{t.backup.title}</th>
-          <th scope="col" class="number">{t.workspace.online}</th>
-          <th scope="col">{t.workspace.created}</th>
-        </tr>
-      </thead>
-      <tbody>
-        {#each rows as w (w.id)}
-          {const badge = $derived(stateOf(w))}
+<Paged {list}>
+  {#snippet empty()}<Empty icon={Building} title={filtered ? t.workspace.noHit : t.workspace.none} />{/snippet}
+  {#snippet children(rows)}
+    <Scroll label={t.nav.workspaces} class="card">
+      <table>
+        <thead>
           <tr>
-            <th scope="row" class="long"><a href="/workspaces/{w.id}">{w.name || w.slug}</a></th>
-            <td>{w.slug}</td>
-            <td><a href="/cells/{w.cell}">{w.cell}</a></td>
-            <td>{w.homeRegion}</td>
-            <td><Badge text={badge.text} tone={badge.tone} /></td>
-            <td>
-              <Badge {...standbyBadge(standbyStatus(w), t)} />
-              {#if w.standby}
-                <a href="/cells/{w.standby.cell}">{w.standby.cell}</a>
-                {#if Number(w.standby.lagUs ?? 0)}<span class="quiet" title={t.standby.lag}>
-                    {formatLag(w.standby.lagUs, t, f)}
-                  </span>{/if}
-              {/if}
-              {#if hasDefaultStandby(w)}<div class="quiet">{t.standby.byDefault}</div>{/if}
-              {#if Number(w.timeline ?? 0)}<div class="quiet">{t.standby.timeline} {f.count(w.timeline)}</div>{/if}
-              {#if w.retainedCopies?.length}
-                <div class="quiet">{t.standby.retainedIn(w.retainedCopies.map((c) => c.cell).join(', '))}</div>
-              {/if}
-            </td>
-            <td><Backup backup={workspaceBackups.error ? undefined : workspaceBackups.value?.[w.id ?? '']} /></td>
-            <td class="number">{f.count(w.connections)}</td>
-            <td>{f.when(w.createdUs)}</td>
+            <th scope="col">{t.workspace.name}</th>
+            <th scope="col">{t.workspace.slug}</th>
+            <th scope="col">{t.workspace.cell}</th>
+            <th scope="col">{t.workspace.region}</th>
+            <th scope="col">{t.workspace.state}</th>
+            <th scope="col">{t.standby.title}</th>
+            <th scope="col">{t.backup.title}</th>
+            <th scope="col" class="number">{t.workspace.online}</th>
+            <th scope="col">{t.workspace.created}</th>
           </tr>
-        {/each}
-      </tbody>
-    </table>
-  </Scroll>
-  {#if token}<div><Button busy={loading} onclick={() => toastOnError(loadMore())}>{t.more}</Button></div>{/if}
-{/if}
+        </thead>
+        <tbody>
+          {#each rows as w (w.id)}
+            {const badge = $derived(stateOf(w))}
+            <tr>
+              <th scope="row" class="long"><a href="/workspaces/{w.id}">{w.name || w.slug}</a></th>
+              <td>{w.slug}</td>
+              <td><a href="/cells/{w.cell}">{w.cell}</a></td>
+              <td>{w.homeRegion}</td>
+              <td><Badge text={badge.text} tone={badge.tone} /></td>
+              <td>
+                <Badge {...standbyBadge(standbyStatus(w), t)} />
+                {#if w.standby}
+                  <a href="/cells/{w.standby.cell}">{w.standby.cell}</a>
+                  {#if Number(w.standby.lagUs ?? 0)}<span class="quiet" title={t.standby.lag}>
+                      {formatLag(w.standby.lagUs, t, f)}
+                    </span>{/if}
+                {/if}
+                {#if hasDefaultStandby(w)}<div class="quiet">{t.standby.byDefault}</div>{/if}
+                {#if Number(w.timeline ?? 0)}<div class="quiet">{t.standby.timeline} {f.count(w.timeline)}</div>{/if}
+                {#if w.retainedCopies?.length}
+                  <div class="quiet">{t.standby.retainedIn(w.retainedCopies.map((c) => c.cell).join(', '))}</div>
+                {/if}
+              </td>
+              <td><Backup backup={workspaceBackups.error ? undefined : workspaceBackups.value?.[w.id ?? '']} /></td>
+              <td class="number">{f.count(w.connections)}</td>
+              <td>{f.when(w.createdUs)}</td>
+            </tr>
+          {/each}
+        </tbody>
+      </table>
+    </Scroll>
+  {/snippet}
+</Paged>
 
 <style>
   /* Narrower than in other tables, so that all columns fit on a laptop. */

@@ -55,6 +55,8 @@ export const de: Strings = {
       `Der Knoten, der diese Seite ausgeliefert hat, antwortet nicht. Die Konsole verwendet jetzt ${node}.`,
     lost: 'Kein Control-Plane-Knoten ist erreichbar. Die Daten sind veraltet; die Konsole versucht, sich neu zu verbinden. Der Chat funktioniert auch ohne die Control Plane.',
     asOf: (when) => `Stand ${when}`,
+    notRefreshed: (when, why) =>
+      `Angezeigt wird der Stand von ${when}, weil die Aktualisierung fehlgeschlagen ist: ${why}`,
     unreachableRegion: (region) =>
       `Region ${region} ist nicht erreichbar: Ihr etcd-Cluster antwortet nicht. Die Daten ihrer Zellen und Edges können veraltet sein.`,
     lostCell: (cell, n) => `Zelle ${cell} läuft ohne ihre Daten (nicht verfügbare Workspaces: ${n}).`,
@@ -163,6 +165,8 @@ export const de: Strings = {
     group: 'Anti-Affinitätsgruppe',
     weight: 'Gewicht',
     none: 'Noch keine Workspaces.',
+    deleted: 'Dieser Workspace wurde gelöscht.',
+    viewAll: 'Alle Workspaces anzeigen',
     noHit: 'Keine Workspaces entsprechen den Filtern.',
     why: 'Details zur Platzierung',
     here: 'aktuelle Zelle',

@@ -54,6 +54,7 @@ export const en = {
     failover: (node: string) => `The control node that served this page is not responding. Failed over to ${node}.`,
     lost: 'Cannot reach any control node. Showing stale data while retrying. Chat keeps working without the control plane.',
     asOf: (when: string) => `Last updated ${when}`,
+    notRefreshed: (when: string, why: string) => `Showing data from ${when}, because the refresh failed: ${why}`,
     unreachableRegion: (region: string) =>
       `Region ${region} is unreachable: its etcd cluster is not responding. Data for its cells and edges may be stale.`,
     lostCell: (cell: string, n: number) => `Cell ${cell} is running without its data (unavailable workspaces: ${n}).`,
@@ -155,6 +156,8 @@ export const en = {
     group: 'Anti-affinity group',
     weight: 'Weight',
     none: 'No workspaces yet.',
+    deleted: 'This workspace has been deleted.',
+    viewAll: 'View all workspaces',
     noHit: 'No workspaces match your filters.',
     why: 'Placement details',
     here: 'current cell',
