@@ -111,7 +111,7 @@ describe('a drain', () => {
     }
     expect(await cellOf('acme')).not.toBe(cell)
     await to(page, 'Overview')
-    await page.getByRole('row', { name: new RegExp(`^${cell} cordoned \\D*0`) }).waitFor()
+    await page.getByRole('row', { name: new RegExp(`^${cell} healthy cordoned \\D*0`) }).waitFor()
   })
 })
 
@@ -218,7 +218,7 @@ describe('a standby', () => {
 })
 
 describe('every screen', () => {
-  const screens = ['/', '/cells/eu-1', '/workspaces', '/workspaces/acme', '/moves', '/control', '/audit']
+  const screens = ['/', '/cells/eu-1', '/workspaces', '/workspaces/acme', '/moves', '/events', '/control', '/audit']
 
   it.each(['light', 'dark'] as const)('passes axe, in the %s theme', async (colorScheme) => {
     const page = await enter(await link())

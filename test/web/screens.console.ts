@@ -37,7 +37,7 @@ export const consoleScreens: readonly Screen[] = [
     path: '/',
     control: { machines: 'one' },
     steps: async (p) => {
-      await p.locator('header:has(h1) + [role=status]', { hasText: 'No backups are made.' }).waitFor()
+      await p.locator('main > [role=status]', { hasText: 'No backups are made.' }).waitFor()
       await p.locator('code', { hasText: 'parley node token' }).waitFor()
     },
   },
@@ -59,6 +59,64 @@ export const consoleScreens: readonly Screen[] = [
   { name: 'console-overview-empty', path: '/', control: { empty: true } },
   { name: 'console-overview-gone', path: '/', control: { outage: true } },
   { name: 'console-no-leader', path: '/', control: { leaderless: true } },
+  {
+    name: 'console-no-leader-workspaces',
+    path: '/workspaces',
+    control: { leaderless: true, machines: 'mixed' },
+    steps: async (p) => {
+      await p.getByText(/^Cell eu-3 does not respond/).waitFor()
+      await p.getByRole('row', { name: /^Initech .* unreachable/ }).waitFor()
+      await p.getByRole('row', { name: /^Acme .* unknown/ }).waitFor()
+    },
+  },
+  { name: 'console-incident', path: '/', control: { incident: true }, steps: heading('Machine eu-2') },
+  {
+    name: 'console-incident-german',
+    path: '/',
+    control: { incident: true, long: true },
+    german: true,
+    steps: heading('Maschine eu-2'),
+  },
+  { name: 'console-incident-cell', path: '/cells/eu-2', control: { incident: true }, steps: heading('Machine eu-2') },
+  {
+    name: 'console-incident-workspaces',
+    path: '/workspaces',
+    control: { incident: true },
+    steps: async (p) => {
+      for (const name of [/^Acme .* locked/, /^Globex .* users waiting/, /^Initech .* unserved/])
+        await p.getByRole('row', { name }).waitFor()
+    },
+  },
+  {
+    name: 'console-incident-workspace',
+    path: acme,
+    control: { incident: true },
+    steps: async (p) => {
+      await p.locator('code', { hasText: 'parley workspace unlock team-1' }).waitFor()
+      await heading('Failover: eu-3 → eu-1')(p)
+    },
+  },
+  { name: 'console-pause-evacuation', path: '/', control: { incident: true }, steps: preview('Pause evacuation') },
+  {
+    name: 'console-evacuation-paused',
+    path: '/',
+    control: { paused: true },
+    steps: (p) => p.getByText('replacing a switch').waitFor(),
+  },
+  { name: 'console-events', path: '/events', control: { workspaces: 30 }, steps: press('Show all 20') },
+  {
+    name: 'console-events-german',
+    path: '/events',
+    control: { long: true },
+    german: true,
+    steps: heading(/^Failover/),
+  },
+  {
+    name: 'console-events-none',
+    path: '/events?kind=resume',
+    control: {},
+    steps: (p) => p.getByText('No events match your filters.').waitFor(),
+  },
   {
     name: 'console-lost',
     path: '/',

@@ -11,6 +11,7 @@ import type {
   Workspace,
   WorkspaceBackup,
 } from '../../web/src/console/api/types'
+import { clusterEvents, healthyReport, incidentReport } from './screens.health'
 import { machineLists } from './screens.machines'
 
 /** The scenario for the mock control plane. */
@@ -21,6 +22,10 @@ export interface Control {
   readonly empty?: boolean
   /** Region us and one control node are unreachable. */
   readonly outage?: boolean
+  /** Machines are degraded or down, and workspaces are unserved, locked or slow. */
+  readonly incident?: boolean
+  /** An operator has paused evacuation. */
+  readonly paused?: boolean
   /** There is no leader, so nodes serve only stale reads. */
   readonly leaderless?: boolean
   /** After the first poll, the node that served the page stops responding, or all nodes do. */
@@ -223,6 +228,8 @@ type Body = {
   homeRegion?: string
   workspace?: string
   force?: boolean
+  target?: string
+  kind?: string
 }
 
 /** Returns the mock response to an RPC. */
@@ -337,6 +344,11 @@ function respond(scenario: Control, nodes: readonly string[], call: string, body
       if (scenario.empty) return {}
       return {
         ...machineLists[scenario.machines ?? 'none'],
+        ...healthyReport(all.cells),
+        ...(scenario.incident && incidentReport(healthyReport(all.cells), all.workspaces, all.ago)),
+        evacuationPause: scenario.paused
+          ? { actor: 'ann', reason: 'replacing a switch', sinceUs: all.ago(1) }
+          : undefined,
         protection: {
           ready: 4210,
           notReady: 3,
@@ -349,10 +361,26 @@ function respond(scenario: Control, nodes: readonly string[], call: string, body
         },
         warnings: ['losing region eu would lose the quorum of the control plane (2 of 3 voters)'],
       }
+    case 'ListEvents': {
+      const found = some(clusterEvents(all.workspaces, all.ago)).filter(
+        (e) =>
+          (!body.kind || e.kind === body.kind) &&
+          (!body.target || e.target === body.target) &&
+          (!body.workspace || e.workspaces?.some((w) => w.id === body.workspace || w.slug === body.workspace)),
+      )
+      const size = body.page?.size ?? 100
+      return { events: found.slice(0, size), nextPageToken: size < found.length ? String(size) : '' }
+    }
+    case 'SetEvacuationPause':
+      return { returned: scenario.incident ? ['eu-2'] : [] }
     case 'GetBackupStatus':
       if (scenario.machines === 'one') return { cells: all.cells.map((c) => ({ cell: c.id, state: 'off' })) }
       return {
-        cells: some(all.cells).map((c, n) => ({ ...all.backups[n], cell: c.id, destination: 's3://backups/parley' })),
+        cells: some(all.cells).map((c, n) => ({
+          ...all.backups[scenario.incident ? n : 0],
+          cell: c.id,
+          destination: 's3://backups/parley',
+        })),
         workspaces: some(all.workspaces)
           .map((w, n) => ({ ...all.backups[n % all.backups.length], workspace: w.id }))
           .filter((b) => !body.workspace || b.workspace === body.workspace),
@@ -433,7 +461,8 @@ export async function mockControlPlane(page: Page, scenario: Control, own: strin
     if (call === 'ListRegions') polls++
     if (scenario.lost && polls > 1 && (isOwn || scenario.lost === 'all')) return route.abort()
     if (scenario.signedOut && call === 'GetSession') return refuse(401, 'unauthentic', 'not signed in')
-    if (scenario.leaderless && !request.headers()['parley-consistency'] && !['GetStatus', 'ListPeers'].includes(call))
+    const isStaleRead = !!request.headers()['parley-consistency'] && call !== 'GetHealth'
+    if (scenario.leaderless && !isStaleRead && !['GetStatus', 'ListPeers'].includes(call))
       return refuse(503, 'unavailable', 'the control plane has no leader; try again')
     const body = (request.postDataJSON() ?? {}) as Body
     const json = call === 'GetStatus' && !isOwn ? { node: 'control-2' } : respond(scenario, [own, other], call, body)

@@ -43,8 +43,8 @@ export const machineLists = {
   },
   mixed: {
     nodes: [
-      machine('eu-1', 1, { voter: true, workspaces: 3, standbys: 1 }),
-      machine('eu-2', 2, { voter: true, leader: true, workspaces: 1, standbys: 3 }),
+      machine('eu-1', 1, { voter: true, workspaces: 3, standbys: 1, verdict: 'healthy' }),
+      machine('eu-2', 2, { voter: true, leader: true, workspaces: 1, standbys: 3, verdict: 'healthy' }),
       machine('eu-3', 3, { health: 'down', drained: true }),
       machine('us-1', 4, { settingsError: 'backup_to: cannot write /backups' }),
       machine('us-2', 5, { voter: true, witness: true }),

@@ -57,8 +57,11 @@ test('the chat and the console work at every node, and fail over to the others',
   await other.page.getByRole('row', { name: /acme.*ready.*by default/ }).waitFor()
   await other.page.close()
   const { page, card, violations } = await openConsole(spare)
-  expect(await page.getByRole('heading', { level: 2 }).first().innerText()).toBe('Fault tolerance')
-  expect(await card.getByRole('row', { name: /^main-\d up yes main (leader|voter)/ }).count()).toBe(3)
+  expect((await page.getByRole('heading', { level: 2 }).allInnerTexts()).slice(0, 2)).toEqual([
+    'Health',
+    'Fault tolerance',
+  ])
+  expect(await card.getByRole('row', { name: /^main-\d healthy yes main (leader|voter)/ }).count()).toBe(3)
 
   await spare.stop('SIGKILL')
   await ann.post('after the crash')

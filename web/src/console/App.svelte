@@ -1,34 +1,36 @@
 <script lang="ts">
-  import Notice from '../ui/Notice.svelte'
   import Progress from '../ui/Progress.svelte'
   import Toasts from '../ui/Toasts.svelte'
   import { change } from './model/change.svelte'
-  import { alertsOf, fleet, type Alert } from './model/fleet.svelte'
+  import { fleet } from './model/fleet.svelte'
+  import { cluster } from './model/health.svelte'
   import { route } from './model/route.svelte'
   import { session } from './model/session.svelte'
   import Audit from './pages/Audit.svelte'
   import Cell from './pages/Cell.svelte'
   import Control from './pages/Control.svelte'
+  import Events from './pages/Events.svelte'
   import Moves from './pages/Moves.svelte'
   import Overview from './pages/Overview.svelte'
   import SignIn from './pages/SignIn.svelte'
   import Workspace from './pages/Workspace.svelte'
   import Workspaces from './pages/Workspaces.svelte'
   import Change from './parts/Change.svelte'
+  import Notices from './parts/Notices.svelte'
   import Settings from './parts/Settings.svelte'
   import { i18n } from './strings/i18n.svelte'
 
-  const { t, f } = $derived(i18n)
+  const { t } = $derived(i18n)
   const nav = $derived([
     { to: '/', name: t.nav.overview, of: ['', 'cells'] },
     { to: '/workspaces', name: t.nav.workspaces, of: ['workspaces'] },
     { to: '/moves', name: t.nav.moves, of: ['moves'] },
+    { to: '/events', name: t.nav.events, of: ['events'] },
     { to: '/control', name: t.nav.control, of: ['control'] },
     { to: '/audit', name: t.nav.audit, of: ['audit'] },
   ])
   const [page = '', id = ''] = $derived(route.parts)
   const all = $derived(fleet.value)
-  const alerts = $derived(all && !fleet.stale && !fleet.error ? alertsOf(all) : [])
   const keyCheckIntervalMs = 60_000
 
   void session.start()
@@ -36,6 +38,7 @@
   $effect(() => {
     if (session.state !== 'in') return
     const stop = fleet.watch()
+    cluster.watch()
     void session.renewKey()
     const keyTimer = setInterval(() => {
       if (!document.hidden) void session.renewKey()
@@ -56,17 +59,6 @@
     void page
     navElement?.querySelector('[aria-current]')?.scrollIntoView({ block: 'nearest', inline: 'nearest' })
   })
-
-  const alertText = (a: Alert) =>
-    ({
-      unseen: () => t.state.unreachableRegion(a.subject),
-      node: () => t.state.node(a.subject),
-      silent: () => t.state.silent(a.subject),
-      trouble: () => t.state.error(a.count),
-      halted: () => t.state.halted(a.subject),
-      lostCell: () => t.state.lostCell(a.subject, a.count),
-      drained: () => t.state.drained(a.subject, a.count),
-    })[a.kind]()
 </script>
 
 <svelte:head><title>{nav.find((n) => n.of.includes(page))?.name ?? t.nav.overview} · {t.product}</title></svelte:head>
@@ -90,28 +82,7 @@
     <Settings />
   </header>
   <main id="main" class="page" tabindex="-1">
-    {#if fleet.error || fleet.stale || all?.failedOver || alerts.length}
-      <div class="notices">
-        {#if fleet.error?.kind === 'unreachable'}
-          <Notice kind="bad">
-            {t.state.lost}
-            {fleet.updatedAt ? t.state.asOf(f.exact(fleet.updatedAt * 1000)) : ''}
-          </Notice>
-        {:else if fleet.error}
-          <Notice kind="bad">{fleet.error.message}</Notice>
-        {:else if fleet.stale}
-          <Notice kind="bad">{t.state.noLeader(all?.node ?? '')}</Notice>
-        {:else if all?.failedOver}
-          <Notice kind="warn">{t.state.failover(all?.node ?? '')}</Notice>
-        {/if}
-        {#each alerts as a (a.kind + a.subject)}
-          <Notice kind={a.kind === 'drained' ? 'info' : a.kind === 'lostCell' ? 'bad' : 'warn'}>
-            {alertText(a)}
-            {#if a.to && a.to !== route.path}<a href={a.to}>{t.state.viewDetails}</a>{/if}
-          </Notice>
-        {/each}
-      </div>
-    {/if}
+    <Notices />
     {#if !all}
       {#if !fleet.error}<Progress label={t.loading} />{/if}
     {:else if page === ''}
@@ -124,6 +95,8 @@
       <Workspaces f={all} />
     {:else if page === 'moves'}
       <Moves f={all} />
+    {:else if page === 'events'}
+      <Events f={all} />
     {:else if page === 'control'}
       <Control />
     {:else if page === 'audit'}
@@ -184,11 +157,6 @@
     width: min(76rem, 100%);
     margin: 0 auto;
     padding: var(--s6) var(--s4) var(--s8);
-  }
-
-  .notices {
-    display: grid;
-    gap: var(--s2);
   }
 
   .skip {

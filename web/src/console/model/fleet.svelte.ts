@@ -73,9 +73,9 @@ const unreachableAfterMs = 10_000
 export const isReachable = (s: Sighting | undefined, now = Date.now()) =>
   now - Number(s?.seenUs ?? 0) / 1000 < unreachableAfterMs
 
-/** A condition that needs an operator's attention, with a link to the relevant page. */
+/** A condition that the health report does not cover, with a link to the relevant page. */
 export interface Alert {
-  kind: 'lostCell' | 'unseen' | 'node' | 'silent' | 'trouble' | 'halted' | 'drained'
+  kind: 'unseen' | 'trouble' | 'halted' | 'drained'
   subject: string
   count: number
   to: string
@@ -83,17 +83,8 @@ export interface Alert {
 
 export function alertsOf(f: Fleet, now = Date.now()): Alert[] {
   const out: Alert[] = []
-  for (const c of f.cells)
-    if (c.storeFault)
-      out.push({ kind: 'lostCell', subject: c.id ?? '', count: Number(c.workspaces ?? 0), to: `/cells/${c.id}` })
   const unreachable = f.regionStatuses.filter((s) => !isReachable(s, now)).map((s) => s.region ?? '')
   for (const region of unreachable) out.push({ kind: 'unseen', subject: region, count: 1, to: '' })
-  const unhealthy = f.peers.filter(isUnhealthy).map((p) => p.machine || (p.id ?? ''))
-  if (unhealthy.length)
-    out.push({ kind: 'node', subject: unhealthy.join(', '), count: unhealthy.length, to: '/control' })
-  const silent = f.cells.filter((c) => !c.load && !unreachable.includes(c.region ?? '')).map((c) => c.id ?? '')
-  if (silent.length)
-    out.push({ kind: 'silent', subject: silent.join(', '), count: silent.length, to: `/cells/${silent[0]}` })
   const stuck = f.moves.filter((m) => !hasEnded(m) && m.trouble && !m.paused)
   if (stuck.length) out.push({ kind: 'trouble', subject: '', count: stuck.length, to: '/moves' })
   if (f.policy.halted) out.push({ kind: 'halted', subject: f.policy.halted, count: 1, to: '/moves' })

@@ -22,5 +22,6 @@ test('numbers and times are formatted for the locale', () => {
   expect([en.count('12345'), de.count('12345')]).toEqual(['12,345', '12.345'])
   expect([en.bytes(1500), en.bytes('1500000')]).toEqual(['1.5 kB', '1.5 MB'])
   expect([en.time(0.4), en.time(1500), en.time(120_000), en.time(7.2e6)]).toEqual(['1 ms', '2 s', '2 min', '2 h'])
+  expect([en.wait(420), de.wait(2440), en.wait(31_400)]).toEqual(['420 ms', '2,4 s', '31 s'])
   expect([en.when(0), en.when(undefined, 'never')]).toEqual(['–', 'never'])
 })

@@ -8,6 +8,13 @@ export function formats(language: string) {
   const clock = new Intl.DateTimeFormat(language, { hour: '2-digit', minute: '2-digit' })
   const day = new Intl.DateTimeFormat(language, { dateStyle: 'medium', timeStyle: 'short' })
   const exact = new Intl.DateTimeFormat(language, { dateStyle: 'medium', timeStyle: 'long' })
+  /** Formats a duration, rounded to a suitable unit. */
+  const time = (ms: number) => {
+    if (ms < 1000) return `${whole.format(Math.max(1, ms))} ms`
+    if (ms < 90_000) return `${whole.format(ms / 1000)} s`
+    if (ms < 90 * 60_000) return `${whole.format(ms / 60_000)} min`
+    return `${one.format(ms / 3_600_000)} h`
+  }
   return {
     clock: (ms: number) => clock.format(new Date(ms)),
     count: (n: number | Digits | undefined) => whole.format(Number(n ?? 0)),
@@ -21,13 +28,9 @@ export function formats(language: string) {
       return at.toDateString() === new Date().toDateString() ? clock.format(at) : day.format(at)
     },
     exact: (us: Digits | number | undefined) => (Number(us ?? 0) ? exact.format(new Date(Number(us) / 1000)) : '–'),
-    /** Formats a duration, rounded to a suitable unit. */
-    time: (ms: number) => {
-      if (ms < 1000) return `${whole.format(Math.max(1, ms))} ms`
-      if (ms < 90_000) return `${whole.format(ms / 1000)} s`
-      if (ms < 90 * 60_000) return `${whole.format(ms / 60_000)} min`
-      return `${one.format(ms / 3_600_000)} h`
-    },
+    time,
+    /** Formats how long users waited, to a tenth of a second if that is short. */
+    wait: (ms: number) => (ms >= 1000 && ms < 10_000 ? `${one.format(ms / 1000)} s` : time(ms)),
     bytes: (n: number | Digits | undefined) => {
       let size = Number(n ?? 0)
       for (const unit of ['B', 'kB', 'MB', 'GB']) {

@@ -9,6 +9,7 @@
   import { Poller } from '../model/poller.svelte'
   import { i18n } from '../strings/i18n.svelte'
   import Badge from '../parts/Badge.svelte'
+  import CellHealth from '../parts/CellHealth.svelte'
   import Chart from '../parts/Chart.svelte'
   import Batch from '../parts/Batch.svelte'
   import Actions from '../parts/Actions.svelte'
@@ -16,7 +17,7 @@
   import Scroll from '../parts/Scroll.svelte'
   import Usage from '../parts/Usage.svelte'
 
-  /** The cell details page: utilization, load history and busiest workspaces. */
+  /** The cell details page: health, utilization, load history and busiest workspaces. */
   let { f: all, id }: { f: Fleet; id: string } = $props()
   const { t, f } = $derived(i18n)
   const cell = $derived(all.cells.find((c) => c.id === id))
@@ -117,18 +118,15 @@
   <header class="head">
     <h1 tabindex="-1">{t.cell.title} {cell.id}</h1>
     <span class="quiet">{t.cell.of(cell.region ?? '')}</span>
-    {#if !cell.load}<Badge text={t.cell.silent} tone="bad" />{/if}
-    {#if cell.storeFault}
-      <Badge text={t.cell.lost} tone="bad" />
-    {:else}
-      <Badge
-        text={drain ? t.cell.draining : cell.state === 'cordoned' ? t.cell.cordoned : t.cell.active}
-        tone={drain ? 'busy' : cell.state === 'cordoned' ? 'warn' : 'good'}
-      />
-    {/if}
+    <Badge
+      text={drain ? t.cell.draining : cell.state === 'cordoned' ? t.cell.cordoned : t.cell.active}
+      tone={drain ? 'busy' : cell.state === 'cordoned' ? 'warn' : 'plain'}
+    />
     {#if cell.protected}<Badge text={t.cell.protected} />{/if}
     <div class="actions"><Actions main of={id} {actions} /></div>
   </header>
+
+  <CellHealth {cell} />
 
   {#if cell.storeFault}
     <section class="card" aria-labelledby="lost">

@@ -3,7 +3,9 @@
   import Progress from '../../ui/Progress.svelte'
   import { dropKey, revokeToken, transferLeader } from '../actions/control'
   import { isUnhealthy } from '../model/fleet.svelte'
+  import { cluster } from '../model/health.svelte'
   import { Poller } from '../model/poller.svelte'
+  import { healthBadge } from '../model/verdicts'
   import { i18n } from '../strings/i18n.svelte'
   import Badge from '../parts/Badge.svelte'
   import ActionButton from '../parts/ActionButton.svelte'
@@ -52,6 +54,7 @@
         </thead>
         <tbody>
           {#each v.peers as p (p.id)}
+            {const verdict = $derived(cluster.report.health?.verdicts?.find((o) => o.controlId === p.id))}
             <tr>
               <th scope="row">
                 {p.id}{#if p.machine}&nbsp;<span class="quiet">{p.machine}</span>{/if}
@@ -68,7 +71,9 @@
                 {#if p.id === v.status.node}<span class="quiet">{t.control.serving}</span>{/if}
               </td>
               <td>
-                {#if p.health}
+                {#if verdict?.state === 'degraded' && !isUnhealthy(p)}
+                  <Badge {...healthBadge(verdict.state, verdict.cause, t)} />
+                {:else if p.health}
                   <Badge
                     text={t.control.healths[p.health as keyof typeof t.control.healths] ?? p.health}
                     tone={isUnhealthy(p) ? 'bad' : 'plain'}

@@ -3,26 +3,30 @@
   import Empty from '../../ui/Empty.svelte'
   import { failover } from '../actions/standby'
   import { createCell, createRegion, deleteRegion, drainRegion, undrain, updateRegion } from '../actions/topology'
-  import type { Cell, Region } from '../api/types'
-  import { drainOf, isReachable, trends, type Fleet } from '../model/fleet.svelte'
+  import type { Cell, EdgeHealth, Region } from '../api/types'
+  import { drainOf, fleet, isReachable, trends, type Fleet } from '../model/fleet.svelte'
+  import { cluster } from '../model/health.svelte'
   import { cellBackups } from '../model/protection.svelte'
+  import { cellBadge, cellVerdicts, evacuationBadge } from '../model/verdicts'
   import { i18n } from '../strings/i18n.svelte'
   import Backup from '../parts/Backup.svelte'
   import Badge from '../parts/Badge.svelte'
   import Chart from '../parts/Chart.svelte'
   import Actions from '../parts/Actions.svelte'
   import FaultTolerance from '../parts/FaultTolerance.svelte'
+  import Health from '../parts/Health.svelte'
   import Meter from '../parts/Meter.svelte'
   import MissingBackups from '../parts/MissingBackups.svelte'
   import Protection from '../parts/Protection.svelte'
+  import RegionServices from '../parts/RegionServices.svelte'
   import Scroll from '../parts/Scroll.svelte'
 
-  /** The overview page: all regions with their cells and edges. */
+  /** The overview page: the cluster's health, and all regions with their cells and edges. */
   let { f: all }: { f: Fleet } = $props()
   const { t, f } = $derived(i18n)
   const regions = $derived(all.regions.map((r) => r.id ?? ''))
   $effect(trends.watch)
-  $effect(cellBackups.watch)
+  const { report } = $derived(cluster)
 
   const cellsOf = (r: Region) => all.cells.filter((c) => c.region === r.id)
   const others = (r: Region) => regions.filter((id) => id !== r.id)
@@ -35,11 +39,13 @@
   ]
   const isDrained = (r: Region) => cellsOf(r).length > 0 && cellsOf(r).every((c) => c.state === 'cordoned')
 
-  function stateOf(c: Cell): { text: string; tone: 'good' | 'warn' | 'busy' | 'bad' } {
-    if (c.storeFault) return { text: t.cell.lost, tone: 'bad' }
-    if (!c.load) return { text: t.cell.silent, tone: 'bad' }
+  /** Prefers the health report, which still lists an edge after it has failed. */
+  const edgesOf = (r: Region, registered: EdgeHealth[] = []) =>
+    report.health ? (report.health.edges ?? []).filter((e) => e.region === r.id) : registered
+
+  function stateOf(c: Cell): { text: string; tone: 'plain' | 'warn' | 'busy' } {
     if (drainOf(all, c)) return { text: t.cell.draining, tone: 'busy' }
-    return c.state === 'cordoned' ? { text: t.cell.cordoned, tone: 'warn' } : { text: t.cell.active, tone: 'good' }
+    return c.state === 'cordoned' ? { text: t.cell.cordoned, tone: 'warn' } : { text: t.cell.active, tone: 'plain' }
   }
 </script>
 
@@ -56,19 +62,24 @@
 
 {#if !regions.length}<Empty icon={Globe} title={t.region.none} />{/if}
 
+<Health />
+
 <MissingBackups f={all} />
 
-<FaultTolerance f={all} />
+<FaultTolerance />
 
 <Protection />
 
 {#each all.regions as r (r.id)}
   {const regionStatus = $derived(all.regionStatuses.find((s) => s.region === r.id))}
   {const cells = $derived(cellsOf(r))}
+  {const edges = $derived(edgesOf(r, regionStatus?.edges))}
   <section class="card" aria-labelledby="region-{r.id}">
     <header class="head">
       <h2 id="region-{r.id}">{r.id}</h2>
-      {#if isReachable(regionStatus)}
+      {#if fleet.stale || fleet.error}
+        <Badge text={t.health.states.unknown} />
+      {:else if isReachable(regionStatus)}
         <Badge text={t.region.reachable} tone="good" />
       {:else}
         <Badge
@@ -78,7 +89,7 @@
           tone="bad"
         />
       {/if}
-      <span class="quiet">{t.region.cells(cells.length)}, {t.region.edges(regionStatus?.edges?.length ?? 0)}</span>
+      <span class="quiet">{t.region.cells(cells.length)}, {t.region.edges(edges.length)}</span>
       <div class="actions"><Actions shown={0} of={r.id ?? ''} actions={actionsOf(r)} /></div>
     </header>
     {#if cells.length}
@@ -87,12 +98,14 @@
           <thead>
             <tr>
               <th scope="col">{t.cell.title}</th>
+              <th scope="col">{t.health.title}</th>
               <th scope="col">{t.cell.state}</th>
               <th scope="col">{t.backup.title}</th>
               <th scope="col" class="number">{t.cell.workspaces}</th>
               <th scope="col" class="number">{t.standby.count}</th>
               <th scope="col" class="number">{t.cell.connections}</th>
               <th scope="col" class="number">{t.cell.posts}</th>
+              <th scope="col" class="number">{t.health.freeSpace}</th>
               <th scope="col" class="hour">{t.cell.lastHour}</th>
             </tr>
           </thead>
@@ -100,8 +113,14 @@
             {#each cells as c (c.id)}
               {const badge = $derived(stateOf(c))}
               {const hour = $derived(trends.value?.[c.id ?? ''])}
+              {const evacuation = $derived(cellVerdicts(report, c.id).find((v) => v.evacuation)?.evacuation)}
+              {const free = $derived(report.health?.cells?.find((h) => h.id === c.id)?.freeBytes)}
               <tr>
                 <th scope="row"><a href="/cells/{c.id}">{c.id}</a></th>
+                <td>
+                  <Badge {...cellBadge(c, report, t)} />
+                  {#if evacuation}<Badge {...evacuationBadge(evacuation, t)} />{/if}
+                </td>
                 <td><Badge text={badge.text} tone={badge.tone} /></td>
                 <td><Backup backup={cellBackups.error ? undefined : cellBackups.value?.[c.id ?? '']} /></td>
                 <td class="number">
@@ -129,6 +148,7 @@
                     label="{c.id}: {t.cell.posts}"
                   />
                 </td>
+                <td class="number">{free === undefined ? t.none : f.bytes(free)}</td>
                 <td class="hour">
                   {#if hour?.atUs?.length}
                     <Chart
@@ -145,22 +165,7 @@
     {:else}
       <p class="quiet">{t.region.noCells}</p>
     {/if}
-    <dl>
-      <div>
-        <dt class="quiet">{t.region.etcd}</dt>
-        <dd>
-          {#each r.etcdEndpoints ?? [] as e (e)}<span>{e}</span>{/each}
-        </dd>
-      </div>
-      {#if regionStatus?.edges?.length}
-        <div>
-          <dt class="quiet">{t.region.edges(regionStatus.edges.length)}</dt>
-          <dd>
-            {#each regionStatus.edges as e (e.id)}<a href={e.url} title={e.url}>{e.id}</a>{/each}
-          </dd>
-        </div>
-      {/if}
-    </dl>
+    <RegionServices region={r} {edges} />
   </section>
 {/each}
 
@@ -168,18 +173,5 @@
   .hour {
     width: 14rem;
     min-width: 8rem;
-  }
-
-  dl,
-  dd {
-    display: flex;
-    flex-wrap: wrap;
-    gap: var(--s1) var(--s3);
-    margin: 0;
-    overflow-wrap: anywhere;
-  }
-
-  dl {
-    gap: var(--s3) var(--s8);
   }
 </style>

@@ -14,15 +14,19 @@
   import { i18n } from '../strings/i18n.svelte'
   import Badge from '../parts/Badge.svelte'
   import Actions from '../parts/Actions.svelte'
+  import EventList from '../parts/EventList.svelte'
+  import Impairments from '../parts/Impairments.svelte'
   import Move from '../parts/Move.svelte'
   import PollError from '../parts/PollError.svelte'
   import Standby from '../parts/Standby.svelte'
   import Verdicts from '../parts/Verdicts.svelte'
+  import WorkspaceState from '../parts/WorkspaceState.svelte'
 
-  /** The workspace details page: settings, standby, placement and move history. */
+  /** The workspace details page: settings, standby, placement, events and move history. */
   let { f: all, id }: { f: Fleet; id: string } = $props()
   const { t, f } = $derived(i18n)
   const pollIntervalMs = 3000
+  const eventsShown = 5
 
   const poller = $derived.by(() => {
     const workspace = id
@@ -50,14 +54,7 @@
 {:else}
   <header class="head">
     <h1 tabindex="-1">{w.name || w.slug}</h1>
-    <Badge
-      text={w.state === 'active'
-        ? t.workspace.active
-        : w.state === 'deleting'
-          ? t.workspace.deleting
-          : t.workspace.creating}
-      tone={w.state === 'active' ? 'good' : 'busy'}
-    />
+    <WorkspaceState {w} />
     {#if w.protected}<Badge text={t.cell.protected} />{/if}
     <div class="actions">
       <Actions
@@ -76,6 +73,7 @@
   </header>
 
   <PollError {poller} />
+  <Impairments {w} />
 
   <section class="card">
     <dl class="facts">
@@ -135,6 +133,13 @@
   <section class="card" aria-labelledby="why">
     <h2 id="why">{t.workspace.why}</h2>
     <Verdicts verdicts={poller.value.verdicts} currentCell={w.cell} />
+  </section>
+
+  <section aria-labelledby="events">
+    <h2 id="events">{t.nav.events}</h2>
+    <EventList workspace={id} pageSize={eventsShown}>
+      {#snippet empty()}<p class="quiet">{t.workspace.noEvents}</p>{/snippet}
+    </EventList>
   </section>
 
   <section aria-labelledby="moves">

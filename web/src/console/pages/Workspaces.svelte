@@ -3,7 +3,6 @@
   import Empty from '../../ui/Empty.svelte'
   import Field from '../../ui/Field.svelte'
   import { createWorkspace } from '../actions/workspaces'
-  import type { Workspace } from '../api/types'
   import { type Fleet } from '../model/fleet.svelte'
   import { PagedList } from '../model/paged.svelte'
   import { workspaceBackups } from '../model/protection.svelte'
@@ -16,6 +15,7 @@
   import ActionButton from '../parts/ActionButton.svelte'
   import Paged from '../parts/Paged.svelte'
   import Scroll from '../parts/Scroll.svelte'
+  import WorkspaceState from '../parts/WorkspaceState.svelte'
 
   /** The paginated workspace list. */
   let { f: all }: { f: Fleet } = $props()
@@ -42,10 +42,6 @@
     clearTimeout(timer)
     timer = setTimeout(() => route.setQuery({ search: text }), debounceMs)
   }
-  const stateOf = (w: Workspace) =>
-    w.state === 'active'
-      ? { text: t.workspace.active, tone: 'good' as const }
-      : { text: w.state === 'deleting' ? t.workspace.deleting : t.workspace.creating, tone: 'busy' as const }
 </script>
 
 <header class="head">
@@ -101,13 +97,12 @@
         </thead>
         <tbody>
           {#each rows as w (w.id)}
-            {const badge = $derived(stateOf(w))}
             <tr>
               <th scope="row" class="long"><a href="/workspaces/{w.id}">{w.name || w.slug}</a></th>
               <td>{w.slug}</td>
               <td><a href="/cells/{w.cell}">{w.cell}</a></td>
               <td>{w.homeRegion}</td>
-              <td><Badge text={badge.text} tone={badge.tone} /></td>
+              <td><WorkspaceState {w} /></td>
               <td>
                 <Badge {...standbyBadge(standbyStatus(w), t)} />
                 {#if w.standby}

@@ -1,24 +1,22 @@
 <script lang="ts">
   import type { FailureDomain, Node } from '../api/types'
-  import type { Fleet } from '../model/fleet.svelte'
-  import { health, machines } from '../model/protection.svelte'
+  import { cluster, health, machines } from '../model/health.svelte'
+  import { evacuationBadge, machineBadge } from '../model/verdicts'
   import { i18n } from '../strings/i18n.svelte'
   import Badge from './Badge.svelte'
   import InlineCode from './InlineCode.svelte'
   import Scroll from './Scroll.svelte'
 
   /** Says which single machine or region can be lost, and lists the machines. */
-  let { f: all }: { f: Fleet } = $props()
   const { t, f } = $derived(i18n)
-  const hasMachines = $derived(all.peers.some((p) => p.machine))
-  $effect(health.watch)
+  const { hasMachines } = $derived(cluster)
   $effect(() => (hasMachines ? machines.watch() : undefined))
 
   // The health report has verified the cells, but it is older. If the list of machines is worse, that list counts.
   const losable = (r?: { machines?: FailureDomain[] }) => r?.machines?.filter((d) => d.canBeLost).length ?? 0
   const source = $derived.by(() => {
     if (!hasMachines || !machines.value) return health
-    const verified = health.error ? undefined : health.value
+    const verified = cluster.report.health
     const differs = verified?.nodes?.map((n) => n.health).join() !== machines.value.nodes?.map((n) => n.health).join()
     return differs || losable(machines.value.faultTolerance) < losable(verified?.faultTolerance) ? machines : health
   })
@@ -30,8 +28,6 @@
     ...regions.filter((d) => !d.canBeLost).map((d) => ({ ...d, title: t.machine.regionLost(d.name ?? '') })),
   ])
 
-  const tones: Record<string, 'good' | 'bad'> = { up: 'good', down: 'bad' }
-  const healthOf = (n: Node) => t.machine.healths[n.health as keyof typeof t.machine.healths] ?? n.health
   const roleOf = (n: Node) => (n.leader ? t.control.leader : n.voter ? t.machine.voter : t.control.noVote)
 </script>
 
@@ -39,7 +35,10 @@
   <section class="card" aria-labelledby="fault-tolerance">
     <header class="head">
       <h2 id="fault-tolerance">{t.machine.faultTolerance}</h2>
-      {#if source.error}<Badge text={t.state.asOf(f.clock(source.updatedAt))} tone="warn" />{/if}
+      {#if source.error || (source === health && cluster.report.missing)}<Badge
+          text={t.state.asOf(f.clock(source.updatedAt))}
+          tone="warn"
+        />{/if}
     </header>
     <p class="long" lang="en"><InlineCode text={report.summary} /></p>
     {#if critical.length}
@@ -76,7 +75,10 @@
                   {#if n.witness}{n.name}{:else}<a href="/cells/{n.name}">{n.name}</a>{/if}
                 </th>
                 <td>
-                  <Badge text={healthOf(n)} tone={tones[n.health ?? ''] ?? 'busy'} />
+                  <Badge {...machineBadge(n, cluster.report, t)} />
+                  {#if n.evacuated}<Badge
+                      {...evacuationBadge({ primaries: n.workspaces, standbys: n.standbys }, t)}
+                    />{/if}
                   {#if n.drained}<Badge text={t.machine.drained} tone="warn" />{/if}
                 </td>
                 <td>

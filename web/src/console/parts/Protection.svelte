@@ -1,31 +1,26 @@
 <script lang="ts">
-  import Notice from '../../ui/Notice.svelte'
-  import { health } from '../model/protection.svelte'
+  import { cluster, health } from '../model/health.svelte'
   import { standbyBadge } from '../model/standby'
   import { i18n } from '../strings/i18n.svelte'
   import Badge from './Badge.svelte'
-  import InlineCode from './InlineCode.svelte'
 
-  /** Shows which workspaces would not survive the loss of their cell, and the control plane's warnings. */
+  /** Shows which workspaces would not survive the loss of their cell. */
   const { t, f } = $derived(i18n)
   const listed = 5
-  $effect(health.watch)
   const protection = $derived(health.value?.protection ?? {})
   const unprotectedCount = $derived((protection.notReady ?? 0) + (protection.withoutStandby ?? 0))
   const unprotected = $derived((protection.unprotected ?? []).slice(0, listed))
-  const warnings = $derived(health.value?.warnings ?? [])
 </script>
 
-{#if protection.ready || unprotectedCount || warnings.length}
+{#if protection.ready || unprotectedCount}
   <section class="card" aria-labelledby="protection">
     <header class="head">
       <h2 id="protection">{t.standby.protection}</h2>
       <span class="quiet">
         {t.standby.summary(f.count(protection.ready), f.count(protection.notReady), f.count(protection.withoutStandby))}
       </span>
-      {#if health.error}<Badge text={t.state.asOf(f.clock(health.updatedAt))} tone="warn" />{/if}
+      {#if cluster.report.missing}<Badge text={t.state.asOf(f.clock(health.updatedAt))} tone="warn" />{/if}
     </header>
-    {#each warnings as warning (warning)}<Notice kind="warn"><InlineCode text={warning} /></Notice>{/each}
     {#if unprotected.length}
       <h3 id="unprotected">{t.standby.unprotected}</h3>
       <ul aria-labelledby="unprotected">

@@ -9,6 +9,7 @@ export const de: Strings = {
   noPage: 'Seite nicht gefunden',
   cancel: 'Abbrechen',
   more: 'Mehr zeigen',
+  showAll: (n) => `Alle ${n} zeigen`,
   yes: 'ja',
   no: 'nein',
   noLimit: 'unbegrenzt',
@@ -20,6 +21,7 @@ export const de: Strings = {
     overview: 'Übersicht',
     workspaces: 'Workspaces',
     moves: 'Migrationen',
+    events: 'Ereignisse',
     control: 'Control Plane',
     audit: 'Audit-Log',
   },
@@ -50,23 +52,120 @@ export const de: Strings = {
 
   state: {
     noLeader: (node) =>
-      `Die Control Plane hat keinen Leader, daher sind keine Änderungen möglich. Angezeigt wird der letzte Stand von ${node || 'einem erreichbaren Knoten'}. Der Chat ist nicht betroffen.`,
+      `Die Control Plane hat keinen Leader, daher sind weder Änderungen noch Failover möglich, und Workspaces können ausgefallen sein. Angezeigt wird der letzte Stand von ${node || 'einem erreichbaren Knoten'}.`,
     failover: (node) =>
       `Der Knoten, der diese Seite ausgeliefert hat, antwortet nicht. Die Konsole verwendet jetzt ${node}.`,
-    lost: 'Kein Control-Plane-Knoten ist erreichbar. Die Daten sind veraltet; die Konsole versucht, sich neu zu verbinden. Der Chat funktioniert auch ohne die Control Plane.',
+    lost: 'Kein Control-Plane-Knoten ist erreichbar, daher ist der Zustand des Clusters unbekannt. Die Daten sind veraltet; die Konsole versucht, sich neu zu verbinden.',
     asOf: (when) => `Stand ${when}`,
     notRefreshed: (when, why) =>
       `Angezeigt wird der Stand von ${when}, weil die Aktualisierung fehlgeschlagen ist: ${why}`,
     unreachableRegion: (region) =>
       `Region ${region} ist nicht erreichbar: Ihr etcd-Cluster antwortet nicht. Die Daten ihrer Zellen und Edges können veraltet sein.`,
-    lostCell: (cell, n) => `Zelle ${cell} läuft ohne ihre Daten (nicht verfügbare Workspaces: ${n}).`,
-    silent: (cells) => `Diese Zellen haben seit 30 Sekunden keine Last gemeldet: ${cells}.`,
     error: (n) => (n === 1 ? '1 Migration meldet Fehler.' : `${n} Migrationen melden Fehler.`),
-    node: (nodes) => `Fehlerhafte Control-Plane-Knoten: ${nodes}.`,
+    problems: (n) =>
+      `Der Cluster ist gestört: ${n === 1 ? '1 Problem erfordert' : `${n} Probleme erfordern`} Aufmerksamkeit.`,
     halted: (why) => `Der automatische Lastausgleich wurde gestoppt: ${why}`,
     drained: (cell, n) =>
       `Zelle ${cell} ist gesperrt, aber nicht leer (verbleibende Workspaces: ${n}). Falls ein Drain unterbrochen wurde, starte ihn erneut, um den Rest zu migrieren.`,
     viewDetails: 'Details anzeigen',
+  },
+
+  health: {
+    title: 'Zustand',
+    unhealthy: 'gestört',
+    evidence: 'Beobachtungen',
+    unserved: 'Nicht bediente Workspaces',
+    freeSpace: 'Freier Speicher',
+    states: {
+      healthy: 'fehlerfrei',
+      degraded: 'beeinträchtigt',
+      down: 'ausgefallen',
+      up: 'läuft',
+      stopping: 'wird beendet',
+      stopped: 'gestoppt',
+      joining: 'tritt bei',
+      lost: 'Datenverlust',
+      unreachable: 'nicht erreichbar',
+      unavailable: 'nicht verfügbar',
+      unknown: 'unbekannt',
+    },
+    causes: { disk: 'Datenträger', cpu: 'CPU', network: 'Netzwerk', engine: 'Engine', file_store: 'Dateispeicher' },
+    kinds: { machine: 'Maschine', replica: 'Replikat', cell: 'Zelle', edge: 'Edge', control: 'Control-Plane-Knoten' },
+  },
+
+  findings: {
+    problems: 'Probleme',
+    warnings: 'Warnungen',
+    noLeader:
+      'Die Control Plane hat keinen Leader, daher lassen sich Zellen, Edges und etcd nicht prüfen. Starte oder verbinde die Mehrheit ihrer Knoten.',
+    notChecked: (why) => `Zellen, Edges und etcd lassen sich nicht prüfen: ${why}`,
+    controlNodes: (nodes) => `Gestörte Control-Plane-Knoten: ${nodes}. Siehe \`parley raft list-peers\`.`,
+    backupFailing: (cell, why) =>
+      `Die Backups von Zelle ${cell} schlagen fehl: ${why}. Siehe \`parley backup status\`.`,
+    backupLate: (cell, lag) =>
+      `Die Backups von Zelle ${cell} sind ${lag} im Rückstand. Siehe \`parley backup status\`.`,
+    backupOff: (cell, other) =>
+      `Backups sind in Zelle ${cell} ausgeschaltet, in Zelle ${other} aber eingeschaltet. Setze \`backup.to\` für Zelle ${cell} oder migriere ihre Workspaces.`,
+  },
+
+  outage: {
+    title: 'Störung',
+    unserved: (n) => (n === 1 ? '1 Workspace wird nicht bedient:' : `${n} Workspaces werden nicht bedient:`),
+    cellDown: (cell, n) =>
+      `Zelle ${cell} antwortet nicht, und für ${n === 1 ? 'ihren Workspace' : `ihre ${n} Workspaces`} gab es keinen Failover.`,
+    viewWorkspaces: 'Workspaces anzeigen',
+    waiting: (n, orMore, wait) =>
+      `Benutzer warten bis zu ${wait} in ${n === 1 ? '1 Workspace' : `${orMore ? 'mindestens ' : ''}${n} Workspaces`}:`,
+    locked: (n) =>
+      n === 1
+        ? '1 Workspace ist gesperrt, und seine Benutzer können sich nicht anmelden.'
+        : `${n} Workspaces sind gesperrt, und ihre Benutzer können sich nicht anmelden.`,
+  },
+
+  availability: {
+    marks: { unserved: 'nicht bedient', cellDown: 'nicht erreichbar', locked: 'gesperrt', waiting: 'Benutzer warten' },
+    unserved: 'Dieser Workspace wird nicht bedient:',
+    cellDown: (cell) => `Dieser Workspace liegt in Zelle ${cell}, die nicht antwortet.`,
+    locked: (slug) =>
+      `Dieser Workspace ist gesperrt, weil er Änderungen verloren haben kann. Seine Benutzer können sich nicht anmelden. Führe \`parley workspace review ${slug}\` und dann \`parley workspace unlock ${slug}\` aus.`,
+    waiting: (wait) => `Die Benutzer dieses Workspace warten bis zu ${wait}.`,
+  },
+
+  evacuation: {
+    evacuating: 'wird evakuiert',
+    evacuated: 'evakuiert',
+    notEvacuated: 'Nicht evakuiert:',
+    began: (when, cause) => `Beginn der Evakuierung: ${when}${cause && ` (${cause})`}.`,
+    remaining: (primaries, standbys) => `Verbleibende Primärkopien: ${primaries}. Verbleibende Standbys: ${standbys}.`,
+    returnsAt: (when) => `Rückkehr in den Betrieb: ${when}, sofern kein Fehler mehr auftritt.`,
+    returnsLater: 'Die Rückkehr in den Betrieb folgt, wenn der Fehler behoben ist.',
+    recurrences: (n) => `Vorherige Evakuierungen in letzter Zeit: ${n}.`,
+    blockers: 'Was die Evakuierung blockiert',
+    paused: (actor, when) =>
+      `Die Evakuierung ist pausiert, daher bleiben beeinträchtigte Maschinen in Betrieb. Pausiert von ${actor} seit ${when}.`,
+    reason: 'Grund:',
+  },
+
+  events: {
+    title: 'Ereignisverlauf',
+    view: 'Ereignisse anzeigen',
+    workspace: 'Workspace (Slug oder ID)',
+    target: 'Maschine, Zelle oder Prozess',
+    kind: 'Art',
+    kinds: {
+      verdict: 'Zustandswechsel',
+      evacuation: 'Evakuierung',
+      return: 'Rückkehr in den Betrieb',
+      failover: 'Failover',
+      pause: 'Evakuierung pausiert',
+      resume: 'Evakuierung fortgesetzt',
+    },
+    affected: (n) => (n === 1 ? '1 Workspace.' : `${n} Workspaces.`),
+    longestWait: (wait) => `Längste Wartezeit: ${wait}.`,
+    noWait: 'Keine Wartezeit ab 200 ms verzeichnet.',
+    deleted: (id) => `${id} (gelöscht)`,
+    none: 'Es sind keine Zustandswechsel, Evakuierungen oder Failover verzeichnet.',
+    noHit: 'Keine Ereignisse entsprechen den Filtern.',
   },
 
   region: {
@@ -89,8 +188,6 @@ export const de: Strings = {
     active: 'aktiv',
     cordoned: 'gesperrt',
     draining: 'Drain läuft',
-    silent: 'keine Daten',
-    lost: 'Datenverlust',
     lostTitle: 'Datenverlust',
     lostReason: (reason) => `Die Zelle bedient keine Anfragen. Sie meldet: ${reason}.`,
     lostRemedy:
@@ -177,7 +274,8 @@ export const de: Strings = {
     score: 'Punkte',
     reasons: 'Gründe',
     moves: 'Migrationsverlauf',
-    noMoves: 'Dieser Workspace wurde noch nie migriert.',
+    noMoves: 'Für diesen Workspace sind keine Migrationen verzeichnet.',
+    noEvents: 'Für diesen Workspace sind keine Ereignisse verzeichnet.',
   },
 
   standby: {
@@ -325,7 +423,6 @@ export const de: Strings = {
     voter: 'mit Stimmrecht',
     witness: 'Witness',
     drained: 'geleert',
-    healths: { up: 'läuft', down: 'ausgefallen', stopping: 'wird beendet', joining: 'tritt bei' },
     lost: (name) => `Wenn Maschine ${name} ausfällt:`,
     regionLost: (name) => `Wenn Region ${name} ausfällt:`,
     settingsError: (name) => `Maschine ${name} kann die Einstellungen des Clusters nicht verwenden:`,
@@ -430,6 +527,8 @@ export const de: Strings = {
     windowsHint: 'Beispiel: 22:00-06:00; Sat,Sun 00:00-24:00. Leer lassen für jederzeit.',
     to: 'Neuer Leader',
     any: 'Knoten mit dem neuesten Stand',
+    reason: 'Grund',
+    reasonHint: 'Andere Operatoren sehen ihn hier und in parley status.',
   },
 
   actions: {
@@ -468,6 +567,8 @@ export const de: Strings = {
     rebalance: 'Last jetzt ausgleichen',
     policy: 'Richtlinie bearbeiten',
     transfer: 'Leader wechseln',
+    pauseEvacuation: 'Evakuierung pausieren',
+    resumeEvacuation: 'Evakuierung fortsetzen',
     revoke: 'Widerrufen',
     dropKey: 'Löschen',
   },
@@ -511,6 +612,10 @@ export const de: Strings = {
       `${node} wird Leader. Änderungen verzögern sich um etwa eine Sekunde. Der Chat ist nicht betroffen.`,
     anotherLeads:
       'Ein anderer Knoten wird Leader. Änderungen verzögern sich um etwa eine Sekunde. Der Chat ist nicht betroffen.',
+    evacuationPaused:
+      'Beeinträchtigte Maschinen behalten ihre Workspaces und Benutzer, bis du die Evakuierung fortsetzt. Bei einem Ausfall findet weiterhin ein Failover statt.',
+    evacuationEnds: (names) => `Die laufende Evakuierung endet. Wieder in Betrieb: ${names}.`,
+    evacuationResumed: 'Beeinträchtigte Maschinen werden wieder automatisch evakuiert.',
     revoked: (name) => `Token ${name} wird ungültig, samt seinen Konsolensitzungen und den damit erstellten Tokens.`,
     keyDropped:
       'Alle mit diesem Schlüssel signierten Benutzer-Tokens und Konsolensitzungen werden in wenigen Sekunden ungültig. Betroffene Benutzer benötigen neue Tokens.',

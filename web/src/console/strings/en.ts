@@ -8,6 +8,7 @@ export const en = {
   noPage: 'Page not found',
   cancel: 'Cancel',
   more: 'Show more',
+  showAll: (n: string) => `Show all ${n}`,
   yes: 'yes',
   no: 'no',
   noLimit: 'no limit',
@@ -19,6 +20,7 @@ export const en = {
     overview: 'Overview',
     workspaces: 'Workspaces',
     moves: 'Moves',
+    events: 'Events',
     control: 'Control plane',
     audit: 'Audit log',
   },
@@ -50,21 +52,119 @@ export const en = {
 
   state: {
     noLeader: (node: string) =>
-      `The control plane has no leader, so changes are unavailable. Showing the last known state from ${node || 'the responding node'}. Chat is not affected.`,
+      `The control plane has no leader, so changes and failovers are unavailable, and workspaces may be too. Showing the last known state from ${node || 'the responding node'}.`,
     failover: (node: string) => `The control node that served this page is not responding. Failed over to ${node}.`,
-    lost: 'Cannot reach any control node. Showing stale data while retrying. Chat keeps working without the control plane.',
+    lost: 'Cannot reach any control node, so the health of the cluster is unknown. Showing stale data while retrying.',
     asOf: (when: string) => `Last updated ${when}`,
     notRefreshed: (when: string, why: string) => `Showing data from ${when}, because the refresh failed: ${why}`,
     unreachableRegion: (region: string) =>
       `Region ${region} is unreachable: its etcd cluster is not responding. Data for its cells and edges may be stale.`,
-    lostCell: (cell: string, n: number) => `Cell ${cell} is running without its data (unavailable workspaces: ${n}).`,
-    silent: (cells: string) => `These cells have not reported their load for 30 seconds: ${cells}.`,
     error: (n: number) => (n === 1 ? '1 move is reporting errors.' : `${n} moves are reporting errors.`),
-    node: (nodes: string) => `Unhealthy control nodes: ${nodes}.`,
+    problems: (n: number) =>
+      `The cluster is unhealthy: ${n === 1 ? '1 problem needs' : `${n} problems need`} attention.`,
     halted: (why: string) => `Automatic rebalancing has stopped: ${why}`,
     drained: (cell: string, n: number) =>
       `Cell ${cell} is cordoned but not empty (workspaces remaining: ${n}). If a drain was interrupted, start it again to move the rest.`,
     viewDetails: 'View details',
+  },
+
+  health: {
+    title: 'Health',
+    unhealthy: 'unhealthy',
+    evidence: 'Evidence',
+    unserved: 'Unserved workspaces',
+    freeSpace: 'Free disk space',
+    states: {
+      healthy: 'healthy',
+      degraded: 'degraded',
+      down: 'down',
+      up: 'up',
+      stopping: 'stopping',
+      stopped: 'stopped',
+      joining: 'joining',
+      lost: 'data lost',
+      unreachable: 'unreachable',
+      unavailable: 'unavailable',
+      unknown: 'unknown',
+    },
+    causes: { disk: 'disk', cpu: 'CPU', network: 'network', engine: 'engine', file_store: 'file store' },
+    kinds: { machine: 'Machine', replica: 'Replica', cell: 'Cell', edge: 'Edge', control: 'Control node' },
+  },
+
+  findings: {
+    problems: 'Problems',
+    warnings: 'Warnings',
+    noLeader:
+      'The control plane has no leader, so cells, edges and etcd cannot be checked. Start or reconnect a majority of the control nodes.',
+    notChecked: (why: string) => `Cannot check cells, edges and etcd: ${why}`,
+    controlNodes: (nodes: string) => `Unhealthy control nodes: ${nodes}. See \`parley raft list-peers\`.`,
+    backupFailing: (cell: string, why: string) =>
+      `Backups of cell ${cell} are failing: ${why}. See \`parley backup status\`.`,
+    backupLate: (cell: string, lag: string) =>
+      `Backups of cell ${cell} are ${lag} behind. See \`parley backup status\`.`,
+    backupOff: (cell: string, other: string) =>
+      `Backups are off in cell ${cell}, but on in cell ${other}. Set \`backup.to\` for cell ${cell}, or move its workspaces.`,
+  },
+
+  outage: {
+    title: 'Outage',
+    unserved: (n: number) => (n === 1 ? '1 workspace is unserved:' : `${n} workspaces are unserved:`),
+    cellDown: (cell: string, n: number) =>
+      `Cell ${cell} does not respond, and ${n === 1 ? 'its workspace has' : `its ${n} workspaces have`} not failed over.`,
+    viewWorkspaces: 'View workspaces',
+    waiting: (n: number, orMore: boolean, wait: string) =>
+      `Users wait up to ${wait} in ${n === 1 ? '1 workspace' : `${n}${orMore ? ' or more' : ''} workspaces`}:`,
+    locked: (n: number) =>
+      n === 1
+        ? '1 workspace is locked, and its users cannot sign in.'
+        : `${n} workspaces are locked, and their users cannot sign in.`,
+  },
+
+  availability: {
+    marks: { unserved: 'unserved', cellDown: 'unreachable', locked: 'locked', waiting: 'users waiting' },
+    unserved: 'This workspace is unserved:',
+    cellDown: (cell: string) => `This workspace is in cell ${cell}, which does not respond.`,
+    locked: (slug: string) =>
+      `This workspace is locked because it may have lost changes, and its users cannot sign in. Run \`parley workspace review ${slug}\`, and then \`parley workspace unlock ${slug}\`.`,
+    waiting: (wait: string) => `Users of this workspace wait up to ${wait}.`,
+  },
+
+  evacuation: {
+    evacuating: 'evacuating',
+    evacuated: 'evacuated',
+    notEvacuated: 'Not evacuated:',
+    began: (when: string, cause: string) => `The evacuation began at ${when}${cause && ` (${cause})`}.`,
+    remaining: (primaries: string, standbys: string) =>
+      `Primaries remaining: ${primaries}. Standbys remaining: ${standbys}.`,
+    returnsAt: (when: string) => `It returns to service at ${when} if it stays healthy.`,
+    returnsLater: 'It returns to service after it has recovered.',
+    recurrences: (n: string) => `Recent earlier evacuations: ${n}.`,
+    blockers: 'What blocks the evacuation',
+    paused: (actor: string, when: string) =>
+      `Evacuation is paused, so degraded machines stay in service. Paused by ${actor} at ${when}.`,
+    reason: 'Reason:',
+  },
+
+  events: {
+    title: 'Event timeline',
+    view: 'View events',
+    workspace: 'Workspace (slug or ID)',
+    target: 'Machine, cell or process',
+    kind: 'Kind',
+    kinds: {
+      verdict: 'Verdict',
+      evacuation: 'Evacuation',
+      return: 'Return to service',
+      failover: 'Failover',
+      pause: 'Evacuation paused',
+      resume: 'Evacuation resumed',
+    },
+    affected: (n: number) => (n === 1 ? '1 workspace.' : `${n} workspaces.`),
+    longestWait: (wait: string) => `Longest wait: ${wait}.`,
+    noWait: 'No wait of 200 ms or more is recorded.',
+    deleted: (id: string) => `${id} (deleted)`,
+    none: 'No verdicts, evacuations or failovers are recorded.',
+    noHit: 'No events match your filters.',
   },
 
   region: {
@@ -87,8 +187,6 @@ export const en = {
     active: 'active',
     cordoned: 'cordoned',
     draining: 'draining',
-    silent: 'not reporting',
-    lost: 'data lost',
     lostTitle: 'Lost data',
     lostReason: (reason: string) => `The cell does not serve because ${reason}.`,
     lostRemedy: 'Stop the cell, put its data back and start it. If the data is gone for good, remove the cell:',
@@ -168,7 +266,8 @@ export const en = {
     score: 'Score',
     reasons: 'Reasons',
     moves: 'Move history',
-    noMoves: 'This workspace has never been moved.',
+    noMoves: 'No moves are recorded for this workspace.',
+    noEvents: 'No events are recorded for this workspace.',
   },
 
   standby: {
@@ -317,7 +416,6 @@ export const en = {
     voter: 'voter',
     witness: 'witness',
     drained: 'drained',
-    healths: { up: 'up', down: 'down', stopping: 'stopping', joining: 'joining' },
     lost: (name: string) => `If machine ${name} is lost:`,
     regionLost: (name: string) => `If region ${name} is lost:`,
     settingsError: (name: string) => `Machine ${name} cannot use the cluster’s settings:`,
@@ -421,6 +519,8 @@ export const en = {
     windowsHint: 'Example: 22:00-06:00; Sat,Sun 00:00-24:00. Leave empty for any time.',
     to: 'New leader',
     any: 'Most up-to-date node',
+    reason: 'Reason',
+    reasonHint: 'Other operators see it here and in parley status.',
   },
 
   actions: {
@@ -459,6 +559,8 @@ export const en = {
     rebalance: 'Rebalance now',
     policy: 'Edit policy',
     transfer: 'Transfer leadership',
+    pauseEvacuation: 'Pause evacuation',
+    resumeEvacuation: 'Resume evacuation',
     revoke: 'Revoke',
     dropKey: 'Delete',
   },
@@ -501,6 +603,10 @@ export const en = {
       `${node} will become the leader. Control plane changes pause for about a second. Chat is not affected.`,
     anotherLeads:
       'Another node will become the leader. Control plane changes pause for about a second. Chat is not affected.',
+    evacuationPaused:
+      'Degraded machines will keep their workspaces and users until you resume evacuation. A machine that is down still fails over.',
+    evacuationEnds: (names: string) => `The evacuation in progress will end. Returning to service: ${names}.`,
+    evacuationResumed: 'Degraded machines will be evacuated automatically again.',
     revoked: (name: string) => `Token ${name} will stop working, with its console sessions and the tokens it issued.`,
     keyDropped:
       'All user tokens and console sessions signed with this key will be invalid within seconds. Affected users will need new tokens.',
