@@ -528,7 +528,7 @@ export const de: Strings = {
     to: 'Neuer Leader',
     any: 'Knoten mit dem neuesten Stand',
     reason: 'Grund',
-    reasonHint: 'Andere Operatoren sehen ihn hier und in parley status.',
+    reasonHint: 'Bis zu 80 Zeichen. Andere Operatoren sehen ihn hier und in parley status.',
   },
 
   actions: {

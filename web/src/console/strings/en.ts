@@ -520,7 +520,7 @@ export const en = {
     to: 'New leader',
     any: 'Most up-to-date node',
     reason: 'Reason',
-    reasonHint: 'Other operators see it here and in parley status.',
+    reasonHint: 'Up to 80 characters. Other operators see it here and in parley status.',
   },
 
   actions: {
