@@ -90,7 +90,7 @@ test('a healthy cluster shows its free disk space, and an open workspace that is
   await healthCard(page).getByText('healthy', { exact: true }).waitFor()
   await row(page, '^main-1 healthy active .* [GT]B').waitFor()
   await go(page, 'Workspaces')
-  await row(page, '^initech .* active').getByRole('link', { name: 'initech' }).click()
+  await row(page, '^initech active').getByRole('link', { name: 'initech' }).click()
   await page.getByText('No events are recorded for this workspace.').waitFor()
   await m.run('workspace', 'delete', 'initech', '--yes')
   await page.getByText('This workspace has been deleted.').waitFor()
@@ -192,27 +192,27 @@ test('crashes appear on every page without a reload', async () => {
 
   await go(page, 'Workspaces')
   await page.getByRole('button', { name: 'Show more', exact: true }).click()
-  await row(page, '^zenith .* active').waitFor()
+  await row(page, '^zenith active').waitFor()
   await until(
     'the standby of zenith is behind',
     timeoutMs,
     async () => (await workspace(survivor, 'zenith')).standby?.status === 'degraded',
   )
   await second.stop('SIGKILL')
-  await row(page, '^zenith .* unreachable').waitFor()
-  await row(page, '^acme .* unknown').waitFor()
+  await row(page, '^zenith unreachable').waitFor()
+  await row(page, '^acme unknown').waitFor()
   await page.getByText(`Cell ${nameOf(second)} does not respond`).waitFor()
   await page.getByText(/^The control plane has no leader/).waitFor()
   expect(await page.locator('main').innerText()).not.toContain('not affected')
   await inspect(page, 'no-leader')
 
   await first.start()
-  await row(page, '^zenith .* unserved').waitFor()
+  await row(page, '^zenith unserved').waitFor()
   await page.getByText('1 workspace is unserved: zenith').waitFor()
   await failedOver.waitFor({ state: 'hidden' })
 
   await survivor.run('workspace', 'failover', 'zenith', '--force', '--yes')
-  await row(page, '^zenith .* locked').waitFor()
+  await row(page, '^zenith locked').waitFor()
   await go(page, 'Overview')
   await healthCard(page).getByText('parley workspace unlock zenith').waitFor()
   await inspect(page, 'locked')

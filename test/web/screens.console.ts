@@ -65,8 +65,8 @@ export const consoleScreens: readonly Screen[] = [
     control: { leaderless: true, machines: 'mixed' },
     steps: async (p) => {
       await p.getByText(/^Cell eu-3 does not respond/).waitFor()
-      await p.getByRole('row', { name: /^Initech .* unreachable/ }).waitFor()
-      await p.getByRole('row', { name: /^Acme .* unknown/ }).waitFor()
+      await p.getByRole('row', { name: /^Initech unreachable/ }).waitFor()
+      await p.getByRole('row', { name: /^Acme unknown/ }).waitFor()
     },
   },
   { name: 'console-incident', path: '/', control: { incident: true }, steps: heading('Machine eu-2') },
@@ -83,7 +83,7 @@ export const consoleScreens: readonly Screen[] = [
     path: '/workspaces',
     control: { incident: true },
     steps: async (p) => {
-      for (const name of [/^Acme .* locked/, /^Globex .* users waiting/, /^Initech .* unserved/])
+      for (const name of [/^Acme locked/, /^Globex users waiting/, /^Initech unserved/])
         await p.getByRole('row', { name }).waitFor()
     },
   },

@@ -85,10 +85,10 @@
         <thead>
           <tr>
             <th scope="col">{t.workspace.name}</th>
+            <th scope="col">{t.workspace.state}</th>
             <th scope="col">{t.workspace.slug}</th>
             <th scope="col">{t.workspace.cell}</th>
             <th scope="col">{t.workspace.region}</th>
-            <th scope="col">{t.workspace.state}</th>
             <th scope="col">{t.standby.title}</th>
             <th scope="col">{t.backup.title}</th>
             <th scope="col" class="number">{t.workspace.online}</th>
@@ -99,10 +99,10 @@
           {#each rows as w (w.id)}
             <tr>
               <th scope="row" class="long"><a href="/workspaces/{w.id}">{w.name || w.slug}</a></th>
+              <td><WorkspaceState {w} /></td>
               <td>{w.slug}</td>
               <td><a href="/cells/{w.cell}">{w.cell}</a></td>
               <td>{w.homeRegion}</td>
-              <td><WorkspaceState {w} /></td>
               <td>
                 <Badge {...standbyBadge(standbyStatus(w), t)} />
                 {#if w.standby}
