@@ -497,7 +497,7 @@ test-web-unit: web/node_modules/.stamp
 	cd web && npm run --silent test
 
 BROWSER_FILES      = $(patsubst test/web/%,%,$(shell find test/web -name node_modules -prune -o -name '*.test.ts' -print | sort))
-SLOW_BROWSER_FILES := balancer.test.ts company.test.ts machine-urls.test.ts screens.test.ts screens.scroll.test.ts
+SLOW_BROWSER_FILES := balancer.test.ts company.test.ts console-health.test.ts machine-urls.test.ts screens.test.ts screens.scroll.test.ts
 
 .PHONY: test-browser
 test-browser: build browser ## Run the browser tests on a local cluster (ONLY=chat; SHORT=1 skips the slow files, and SLOW=1 the others)

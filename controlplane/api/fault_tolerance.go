@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"parley/controlplane/health"
 	"parley/controlplane/leader"
 	"parley/controlplane/node"
 	"parley/controlplane/state"
@@ -19,7 +20,7 @@ import (
 // so is the region of a voter without a site.
 type component struct {
 	machine, region string
-	up              bool
+	up, slow        bool
 }
 
 // layout is the input for the report on fault tolerance.
@@ -66,6 +67,7 @@ func (a *Server) faultTolerance(survey node.MachineSurvey, health *controlv1.Get
 	switch {
 	case len(survey) > 0:
 		l.addMachines(survey)
+		l.discountSlow(a.lead.Verdicts())
 		_, gateways, _, _ := a.lead.LiveEndpoints()
 		l.addSeparateCells(survey, gateways, health)
 	case a.n.Config.Machine != nil:
@@ -80,7 +82,7 @@ func (a *Server) faultTolerance(survey node.MachineSurvey, health *controlv1.Get
 
 func (l *layout) addMachines(survey node.MachineSurvey) {
 	for _, m := range survey {
-		c := component{m.Name, m.Region, m.Health() == node.MachineUp}
+		c := component{machine: m.Name, region: m.Region, up: m.Health() == node.MachineUp}
 		switch {
 		case m.Joining():
 			continue
@@ -105,6 +107,13 @@ func (l *layout) addMachines(survey node.MachineSurvey) {
 			c.up = c.up && l.cells[m.Name].up
 			l.cells[m.Name] = c
 		}
+	}
+}
+
+// discountSlow keeps a slow machine from counting as the voter that survives a loss. It does not count as lost already.
+func (l *layout) discountSlow(verdicts *health.Report) {
+	for i, voter := range l.voters {
+		l.voters[i].slow = slices.ContainsFunc(verdicts.Nodes, func(n health.Status) bool { return n.Name == voter.machine && n.Slow })
 	}
 }
 
@@ -169,7 +178,7 @@ func (l *layout) hasQuorum(lost func(component) bool) bool {
 // losing returns the effect of losing the components for which lost is true.
 func (l *layout) losing(name string, lost func(component) bool) *controlv1.FailureDomain {
 	survives := func(c component) bool { return c.up && !lost(c) }
-	quorum := l.hasQuorum(lost)
+	quorum := l.hasQuorum(func(c component) bool { return lost(c) || c.slow })
 	var unprotected, notPromoted, stalled []string
 	for _, w := range l.workspaces {
 		switch primaryLost := lost(l.cells[w.primary]); {

@@ -67,12 +67,16 @@ func pathEvidence(paths []Path) (evidence []string) {
 }
 
 func (p Path) describe() string {
-	text := fmt.Sprintf("%s waited for %s for %s", p.From, p.To, describe(p.Slow))
+	calls := "calls from " + p.From + " to " + p.To
+	if p.From == p.To {
+		calls = "calls within " + p.From
+	}
+	text := calls + " waited for " + describe(p.Slow)
 	if p.Failing >= cutOffAfter {
-		text = fmt.Sprintf("%s has had no response from %s for %s", p.From, p.To, p.Failing.Round(time.Second))
+		text = fmt.Sprintf("%s have had no response for %s", calls, p.Failing.Round(time.Second))
 	}
 	if p.Loss >= someLoss {
-		text += fmt.Sprintf(", and lost %.0f %% of its packets", 100*p.Loss)
+		text += fmt.Sprintf(", and lost %.0f %% of their packets", 100*p.Loss)
 	}
 	return text
 }
@@ -127,7 +131,7 @@ func Summarize(e state.Event) string {
 	case state.EventReturn:
 		return e.Target + " has returned to service"
 	case state.EventFailover:
-		return "workspaces failed over from " + e.Target + " to " + e.To
+		return fmt.Sprintf("%d workspace(s) failed over from %s to %s", e.Count, e.Target, e.To)
 	case state.EventPause:
 		return "evacuation was paused"
 	default:
