@@ -171,7 +171,11 @@ func (a *Server) placeNew(ctx context.Context, w state.Workspace, policy state.S
 			c.State = "to hold the standby" // placement accepts only active cells
 		}
 	}
-	if d = placement.Decide(in, leader.PlacementRequest(w, state.Replication{})); d.Cell == "" {
+	request := leader.PlacementRequest(w, state.Replication{})
+	if d = placement.Decide(in, request); d.Cell == "" { // a slow cell is better than none
+		d = placement.Decide(leader.IncludingSlow(in), request)
+	}
+	if d.Cell == "" {
 		return d, p, problem.New(problem.Conflict, "no cell can accept the workspace:\n%s", d.Why())
 	}
 	if w.Cell = string(d.Cell); policy.Mode != state.StandbyNone {

@@ -24,13 +24,15 @@ type rhythm struct {
 	stall, period time.Duration
 }
 
-// wait blocks while the fault stalls.
-func (r rhythm) wait(ctx context.Context) error {
-	if now := time.Now(); r.period > 0 && !now.Before(r.from) && now.Before(r.until) {
-		return sleep.For(ctx, min(r.stall-now.Sub(r.from)%r.period, r.until.Sub(now)))
+// remaining returns how long the current stall lasts, or 0 if there is none.
+func (r rhythm) remaining() time.Duration {
+	if now := time.Now(); r.period > 0 && !now.Before(r.from) {
+		return max(min(r.stall-now.Sub(r.from)%r.period, r.until.Sub(now)), 0)
 	}
-	return ctx.Err()
+	return 0
 }
+
+func (r rhythm) wait(ctx context.Context) error { return sleep.For(ctx, r.remaining()) }
 
 // faults are those of one machine.
 type faults struct {
@@ -53,6 +55,8 @@ type machine struct {
 	reported time.Time
 }
 
+type packets struct{ sent, lost uint64 }
+
 // cluster is a set of machines that probe each other. The first is the leader.
 type cluster struct {
 	t        *testing.T
@@ -62,7 +66,8 @@ type cluster struct {
 
 	mu       sync.Mutex
 	links    map[[2]string]rhythm // faults of one direction of one path
-	distance time.Duration        // the round trip between regions
+	packets  map[*observe.Path]packets
+	distance time.Duration // the round trip between regions
 	state    *state.State
 	latest   health.Report
 }
@@ -71,6 +76,7 @@ type cluster struct {
 func startCluster(t *testing.T, seed uint64, regions ...string) *cluster {
 	t.Helper()
 	c := &cluster{t: t, rng: rand.New(rand.NewPCG(seed, 0)), links: map[[2]string]rhythm{}, state: state.New()}
+	c.packets = map[*observe.Path]packets{}
 	ctx, cancel := context.WithCancel(t.Context())
 	t.Cleanup(func() {
 		cancel()
@@ -84,8 +90,8 @@ func startCluster(t *testing.T, seed uint64, regions ...string) *cluster {
 	}
 	for _, m := range c.machines {
 		c.run(time.Duration(c.rng.Int64N(int64(observe.ProbeInterval))))
-		m.paths.Set(ctx, targets, func(ctx context.Context, to observe.Target, _ *observe.Path) (time.Duration, error) {
-			return c.probe(ctx, m, c.machine(string(to.Cell)))
+		m.paths.Set(ctx, targets, func(ctx context.Context, to observe.Target, p *observe.Path) (time.Duration, error) {
+			return c.probe(ctx, m, c.machine(string(to.Cell)), p)
 		})
 		c.tasks.Go(m.paths.Wait)
 		c.tasks.Go(func() { m.store.Run(ctx) })
@@ -150,7 +156,22 @@ func (c *cluster) send(ctx context.Context, from, to *machine) error {
 	return sleep.For(ctx, delay)
 }
 
-func (c *cluster) probe(ctx context.Context, from, to *machine) (write time.Duration, _ error) {
+// countPackets gives a path the totals of its connection. As in QUIC, the caller notices only the loss of its own packets.
+func (c *cluster) countPackets(from, to *machine, p *observe.Path) {
+	const perProbe = 4
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	n := c.packets[p]
+	n.sent += perProbe
+	if from != to && (from.outbound.remaining()+c.links[[2]string{from.name, to.name}].remaining()+to.inbound.remaining()) > 0 {
+		n.sent, n.lost = n.sent+perProbe, n.lost+perProbe
+	}
+	c.packets[p] = n
+	p.CountPackets(time.Now(), n.sent, n.lost)
+}
+
+func (c *cluster) probe(ctx context.Context, from, to *machine, p *observe.Path) (write time.Duration, _ error) {
+	c.countPackets(from, to, p)
 	if err := c.send(ctx, from, to); err != nil {
 		return 0, err
 	}
@@ -215,7 +236,7 @@ func (c *cluster) observations() (o health.Observations) {
 			paths = m.report.Paths
 		}
 		for _, p := range paths {
-			o.Paths = append(o.Paths, health.Path{From: m.name, To: string(p.To.Cell), Slow: p.Slow, Failing: p.Failing})
+			o.Paths = append(o.Paths, health.Path{From: m.name, To: string(p.To.Cell), Slow: p.Slow, Failing: p.Failing, Loss: p.Loss})
 		}
 	}
 	return o

@@ -323,18 +323,11 @@ func (j *judge) causeOf(n Node, slow []Path) (cause string, overloaded bool) {
 		return Engine, false
 	case slowStore && r.Writing, slowInMemory, score(r.Busy) >= clearScore && (!lossy || r.Busy.Short >= 2*shortLimit):
 		return "", true
-	case lossy, slices.ContainsFunc(slow, func(p Path) bool { return p.Failing >= cutOffAfter || ranFreely(r, p) }):
+	case lossy, slices.ContainsFunc(slow, func(p Path) bool { return p.Failing >= cutOffAfter }):
 		return Network, false
-	default:
+	default: // on a host with too few processors, a call waits in many small steps that no process notices
 		return "", false
 	}
-}
-
-// ranFreely reports whether a process has hardly waited for a processor, compared with a path's waits. On a host with too
-// few processors, a process notices only the longest of the delays that add up in a call.
-func ranFreely(r *cellapi.ProcessReport, p Path) bool {
-	const ratio = 20
-	return ratio*(r.Starved.Long+r.Busy.Long) < p.Slow.Long
 }
 
 // withErrors degrades a node whose stores fail.

@@ -242,7 +242,7 @@ func TestSimulation_APauseEndsAndPreventsEvacuation(t *testing.T) {
 	})
 }
 
-func TestJudge_BlamesTheNetworkOnABusyHostOnlyIfPacketsAreLost(t *testing.T) {
+func TestJudge_BlamesTheNetworkOnlyIfPacketsAreLost(t *testing.T) {
 	waits := cellapi.Slowness{Short: 4 * time.Second, Long: 10 * time.Second}
 	late := &cellapi.ProcessReport{Uptime: time.Hour, Starved: cellapi.Slowness{Short: time.Second, Long: time.Second}}
 	for loss, want := range map[float64]string{0: "", 0.2: health.Network} {

@@ -33,7 +33,7 @@ func (l *Leader) chooseStandbys(ids, avoid []string) (cells map[string]string, r
 	for _, r := range requests {
 		d := placement.DecideStandby(in, r)
 		if d.Cell == "" && !protected[r.Workspace] { // a slow standby is better than none
-			d = placement.DecideStandby(includingSlow(in), r)
+			d = placement.DecideStandby(IncludingSlow(in), r)
 		}
 		if d.Cell == "" {
 			refused[string(r.Workspace)] = NoStandbyCellError(slugs[r.Workspace], d)
@@ -60,8 +60,8 @@ func (l *Leader) excludeSlow(cells []placement.Cell) {
 	}
 }
 
-// includingSlow returns a copy of in whose slow and evacuated cells accept workspaces.
-func includingSlow(in placement.State) placement.State {
+// IncludingSlow returns a copy of in whose slow and evacuated cells accept workspaces.
+func IncludingSlow(in placement.State) placement.State {
 	in.Cells = slices.Clone(in.Cells)
 	for i := range in.Cells {
 		if s := in.Cells[i].State; s == conditionEvacuated || s == ConditionDegraded {
@@ -75,7 +75,11 @@ func includingSlow(in placement.State) placement.State {
 func (l *Leader) DecideStandby(w state.Workspace, r state.Replication, avoid []string) placement.Decision {
 	var req placement.StandbyRequest
 	l.n.FSM.Read(func(s *state.State) { req = standbyRequest(w, r, l.newLoadEstimates(s), avoid) })
-	return placement.DecideStandby(l.PlacementState(LoadOf), req)
+	in := l.PlacementState(LoadOf)
+	if d := placement.DecideStandby(in, req); d.Cell != "" || r.Standby.Ready() {
+		return d
+	}
+	return placement.DecideStandby(IncludingSlow(in), req)
 }
 
 // NoStandbyCellError explains why placement found no cell for a workspace's standby.

@@ -86,6 +86,7 @@ func TestEvacuation_AStarvedStandbyIsReplaced(t *testing.T) {
 	w.third.awaitOutput("main-2 is evacuated (cpu)", "events")
 	w.third.awaitProtected("main-2")
 	stop()
+	w.third.Eventually("workspace", "create", "--slug", "pinned", "--region", "main", "--pin", "main-2")
 }
 
 func TestEvacuation_AMachineWithoutUDPFailsItsReadiness(t *testing.T) {
