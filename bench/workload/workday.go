@@ -169,7 +169,7 @@ func (r *workdayRunner) alternate(ctx context.Context) (trials [2][][]workdayRun
 		binaries = append(binaries, r.env.Before)
 	}
 	for n := range r.env.Runs {
-		r.seed = r.Seed + uint64(n) //nolint:gosec // not negative
+		r.seed = r.Seed + uint64(n)
 		for i, binary := range binaries {
 			switch runs, err := r.round(ctx, binary); {
 			case err == nil:

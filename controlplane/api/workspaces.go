@@ -171,11 +171,7 @@ func (a *Server) placeNew(ctx context.Context, w state.Workspace, policy state.S
 			c.State = "to hold the standby" // placement accepts only active cells
 		}
 	}
-	request := leader.PlacementRequest(w, state.Replication{})
-	if d = placement.Decide(in, request); d.Cell == "" { // a slow cell is better than none
-		d = placement.Decide(leader.IncludingSlow(in), request)
-	}
-	if d.Cell == "" {
+	if d = preferHealthy(in, leader.PlacementRequest(w, state.Replication{})); d.Cell == "" {
 		return d, p, problem.New(problem.Conflict, "no cell can accept the workspace:\n%s", d.Why())
 	}
 	if w.Cell = string(d.Cell); policy.Mode != state.StandbyNone {
@@ -196,7 +192,15 @@ func (a *Server) decide(w state.Workspace, expected placement.Load) placement.De
 	}
 	req := leader.PlacementRequest(w, a.replication(w.ID))
 	req.Expected = expected
-	return placement.Decide(in, req)
+	return preferHealthy(in, req)
+}
+
+// preferHealthy chooses an evacuated cell only if no other is eligible, as when an operator has named it.
+func preferHealthy(in placement.State, req placement.Request) placement.Decision {
+	if d := placement.Decide(in, req); d.Cell != "" {
+		return d
+	}
+	return placement.Decide(leader.IncludingSlow(in), req)
 }
 
 func without(groups []string, group string) []string {

@@ -9,7 +9,6 @@ import (
 	"parley/controlplane/health"
 	"parley/controlplane/state"
 	"parley/internal/wire/cellapi"
-	"parley/migration"
 )
 
 // evacuate evacuates a cell, and takes the steps that the leader would until it has no primary.
@@ -43,7 +42,7 @@ func (k *cluster) evacuate(cell string, manual bool, limit time.Duration) (done 
 // holdSwap begins a swap of an evacuation of cell a that never reaches its cutover.
 func (k *cluster) holdSwap(id string) {
 	k.must(state.Note, state.NoteBody{Health: &state.HealthBody{Changes: []state.HealthChange{{Kind: state.EventEvacuation, Target: "a", Cell: "a"}}}})
-	k.must(state.BeginMove, state.MoveBody{ID: id, To: "b", Actor: health.Actor, Pace: migration.Pace{NotBefore: time.Now().Add(time.Hour).UnixMicro()}})
+	k.must(state.BeginMove, state.MoveBody{ID: id, To: "b", Actor: health.Actor, NotBefore: time.Now().Add(time.Hour).UnixMicro()})
 }
 
 func TestEvacuation_SwapsPrimariesWithTheirStandbys(t *testing.T) {

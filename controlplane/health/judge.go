@@ -209,9 +209,15 @@ func accountsFor(stalls cellapi.Slowness, slow []Path) bool {
 	if i := slices.IndexFunc(slow, func(p Path) bool { return p.From == p.To }); i >= 0 {
 		slow = slow[i : i+1]
 	}
-	waits := collect.Map(slow, func(p Path) time.Duration { return p.Slow.Short })
+	waited := func(s cellapi.Slowness) time.Duration {
+		if 2*stalls.Short < shortLimit { // too little to tell from chance
+			return s.Long
+		}
+		return s.Short
+	}
+	waits := collect.Map(slow, func(p Path) time.Duration { return waited(p.Slow) })
 	slices.Sort(waits)
-	return score(stalls) >= clearScore && len(waits) > 0 && 3*stalls.Short >= 2*waits[(len(waits)-1)/2]
+	return score(stalls) >= clearScore && len(waits) > 0 && 3*waited(stalls) >= 2*waits[(len(waits)-1)/2]
 }
 
 // ownScore returns the score of the stalls that a node has measured itself.

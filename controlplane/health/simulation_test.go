@@ -3,6 +3,7 @@ package health_test
 import (
 	"flag"
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -16,14 +17,16 @@ import (
 var seeds = flag.Int("seeds", 3, "number of seeds for each simulated fault")
 
 // simulate runs a scenario for each seed, on one machine per region name.
-func simulate(t *testing.T, regions string, scenario func(t *testing.T, c *cluster)) {
+func simulate(t *testing.T, regions []string, scenario func(c *cluster)) {
 	t.Helper()
 	for seed := range uint64(*seeds) {
 		t.Run(fmt.Sprint("seed=", seed), func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) { scenario(t, startCluster(t, seed, strings.Fields(regions)...)) })
+			synctest.Test(t, func(t *testing.T) { scenario(startCluster(t, seed, regions...)) })
 		})
 	}
 }
+
+func three() []string { return []string{"eu", "eu", "eu"} }
 
 // detectionLimit leaves the evacuation a few of the 15 s in which users must be served quickly again.
 const detectionLimit = 12 * time.Second
@@ -39,18 +42,18 @@ func TestSimulation_TheSickMachineIsEvacuatedAndReturns(t *testing.T) {
 	for kind, fault := range kinds {
 		for role, sick := range map[string]string{"leader": "m1", "observer": "m2"} {
 			t.Run(kind+"/"+role, func(t *testing.T) {
-				simulate(t, "eu eu eu", func(t *testing.T, c *cluster) {
+				simulate(t, three(), func(c *cluster) {
 					f, cause := fault(c.stalls(time.Minute))
 					c.inject(sick, f)
 					c.run(detectionLimit)
 					c.expectEvacuations(sick + " " + cause)
 					c.run(2*time.Minute - detectionLimit)
 					if returns := c.events(state.EventReturn); len(returns) > 0 {
-						t.Fatalf("it returned within a minute of its last stall: %+v", returns)
+						c.t.Fatalf("it returned within a minute of its last stall: %+v", returns)
 					}
 					c.run(20 * time.Second)
 					if len(c.events(state.EventReturn)) != 1 || len(c.events(state.EventVerdict)) != 2 {
-						t.Fatalf("want one return and two verdicts: %+v", c.events(state.EventVerdict))
+						c.t.Fatalf("want one return and two verdicts: %+v", c.events(state.EventVerdict))
 					}
 					c.expectEvacuations(sick + " " + cause)
 					c.expectBlamed(sick)
@@ -66,7 +69,7 @@ func TestSimulation_ABadPathBlamesNeitherEnd(t *testing.T) {
 		"cut":    func(*cluster) rhythm { return outage(time.Minute) },
 	} {
 		t.Run(name, func(t *testing.T) {
-			simulate(t, "eu eu eu", func(t *testing.T, c *cluster) {
+			simulate(t, three(), func(c *cluster) {
 				from := c.rng.IntN(3)
 				c.injectLink(c.machines[from].name, c.machines[(from+1)%3].name, fault(c))
 				c.run(50 * time.Second)
@@ -74,7 +77,7 @@ func TestSimulation_ABadPathBlamesNeitherEnd(t *testing.T) {
 				c.mu.Lock()
 				defer c.mu.Unlock()
 				if w := c.latest.Warnings; len(w) != 1 || !strings.Contains(w[0], "no single machine is the cause") {
-					t.Errorf("warnings: %q", w)
+					c.t.Errorf("warnings: %q", w)
 				}
 			})
 		})
@@ -82,7 +85,7 @@ func TestSimulation_ABadPathBlamesNeitherEnd(t *testing.T) {
 }
 
 func TestSimulation_ADistantRegionIsNotBlamed(t *testing.T) {
-	simulate(t, "eu eu us", func(_ *testing.T, c *cluster) {
+	simulate(t, []string{"eu", "eu", "us"}, func(c *cluster) {
 		c.mu.Lock()
 		c.distance = 150*time.Millisecond + time.Duration(c.rng.IntN(200))*time.Millisecond
 		c.mu.Unlock()
@@ -104,11 +107,11 @@ func TestSimulation_OwnWorkIsNotEvacuated(t *testing.T) {
 		"disk": func(r rhythm) faults { return faults{disk: r, writing: true} },
 	} {
 		t.Run(name, func(t *testing.T) {
-			simulate(t, "eu eu eu", func(t *testing.T, c *cluster) {
+			simulate(t, three(), func(c *cluster) {
 				c.inject("m2", fault(c.stalls(time.Minute)))
 				c.run(50 * time.Second)
 				if s := c.status("m2"); !s.Overloaded {
-					t.Errorf("it does not count as overloaded: %+v", s.Verdict)
+					c.t.Errorf("it does not count as overloaded: %+v", s.Verdict)
 				}
 				c.run(10 * time.Second)
 				c.inject("m2", faults{})
@@ -127,7 +130,7 @@ func TestSimulation_AStallOfAllMachinesMovesNothing(t *testing.T) {
 		"link": func(c *cluster) faults { return faults{inbound: c.stalls(time.Minute)} },
 	} {
 		t.Run(name, func(t *testing.T) {
-			simulate(t, "eu eu eu", func(_ *testing.T, c *cluster) {
+			simulate(t, three(), func(c *cluster) {
 				f := fault(c)
 				for _, m := range c.machines {
 					c.inject(m.name, f)
@@ -143,7 +146,7 @@ func TestSimulation_AStallOfAllMachinesMovesNothing(t *testing.T) {
 
 // On a host with too few processors, every handoff waits a little, and no process notices a stall.
 func TestSimulation_SlowPathsEverywherePreventAnEvacuation(t *testing.T) {
-	simulate(t, "eu eu eu", func(t *testing.T, c *cluster) {
+	simulate(t, three(), func(c *cluster) {
 		everywhere := c.stalls(time.Minute)
 		c.injectLink("m1", "m3", everywhere)
 		c.injectLink("m3", "m2", everywhere)
@@ -155,16 +158,28 @@ func TestSimulation_SlowPathsEverywherePreventAnEvacuation(t *testing.T) {
 	})
 }
 
+func TestSimulation_AVerdictEndsWithItsCause(t *testing.T) {
+	simulate(t, three(), func(c *cluster) {
+		c.inject("m2", faults{cpu: c.stalls(time.Minute)})
+		c.run(detectionLimit)
+		c.inject("m2", faults{cpu: c.stalls(time.Minute), busy: true})
+		c.run(40 * time.Second)
+		if s := c.status("m2"); s.State != state.Healthy || !s.Overloaded {
+			c.t.Errorf("m2 is %+v", s.Verdict)
+		}
+	})
+}
+
 func TestSimulation_OneOutageIsDownButNotSlow(t *testing.T) {
-	simulate(t, "eu eu eu", func(t *testing.T, c *cluster) {
+	simulate(t, three(), func(c *cluster) {
 		c.inject("m3", faults{cpu: outage(time.Duration(6+c.rng.IntN(30)) * time.Second)})
 		c.run(5 * time.Second)
 		if s := c.status("m3"); s.State != state.Down {
-			t.Errorf("it is %s", s.State)
+			c.t.Errorf("it is %s", s.State)
 		}
 		c.run(time.Minute)
 		if s := c.status("m3"); s.State != state.Healthy {
-			t.Errorf("after the outage it is %s", s.State)
+			c.t.Errorf("after the outage it is %s", s.State)
 		}
 		c.expectEvacuations()
 		c.expectBlamed("m3")
@@ -173,29 +188,29 @@ func TestSimulation_OneOutageIsDownButNotSlow(t *testing.T) {
 
 func TestSimulation_TwoSickMachines(t *testing.T) {
 	t.Run("of three", func(t *testing.T) {
-		simulate(t, "eu eu eu", func(t *testing.T, c *cluster) {
+		simulate(t, three(), func(c *cluster) {
 			c.inject("m2", faults{disk: c.stalls(time.Minute)})
 			c.inject("m3", faults{cpu: c.stalls(time.Minute)})
 			c.run(30 * time.Second)
 			if why := c.status("m2").NotEvacuated + c.status("m3").NotEvacuated; !strings.Contains(why, "most machines look slow") {
-				t.Errorf("they are not evacuated because %q", why)
+				c.t.Errorf("they are not evacuated because %q", why)
 			}
 			c.run(time.Minute)
 			if evacuations := c.events(state.EventEvacuation); len(evacuations) > 1 { // one may be found well before the other
-				t.Errorf("evacuations: %+v", evacuations)
+				c.t.Errorf("evacuations: %+v", evacuations)
 			}
 			c.expectBlamed("m2", "m3")
 		})
 	})
 	t.Run("of five", func(t *testing.T) {
-		simulate(t, "eu eu eu eu eu", func(t *testing.T, c *cluster) {
+		simulate(t, slices.Repeat([]string{"eu"}, 5), func(c *cluster) {
 			c.inject("m2", faults{inbound: c.stalls(time.Minute)})
 			c.run(detectionLimit)
 			c.inject("m4", faults{inbound: c.stalls(3 * time.Minute)})
 			c.run(45 * time.Second)
 			c.expectEvacuations("m2 network")
 			if s := c.status("m4"); !strings.Contains(s.NotEvacuated, "only one is evacuated at a time") {
-				t.Errorf("m4 is %s, and not evacuated because %q", s.State, s.NotEvacuated)
+				c.t.Errorf("m4 is %s, and not evacuated because %q", s.State, s.NotEvacuated)
 			}
 			c.run(time.Minute)
 			c.expectEvacuations("m2 network", "m4 network")
@@ -205,7 +220,7 @@ func TestSimulation_TwoSickMachines(t *testing.T) {
 }
 
 func TestSimulation_AFaultThatComesAndGoesDoublesTheHold(t *testing.T) {
-	simulate(t, "eu eu eu", func(t *testing.T, c *cluster) {
+	simulate(t, three(), func(c *cluster) {
 		for range 6 {
 			c.inject("m2", faults{disk: c.stalls(20 * time.Second)})
 			c.run(3 * time.Minute)
@@ -213,17 +228,17 @@ func TestSimulation_AFaultThatComesAndGoesDoublesTheHold(t *testing.T) {
 		// It returns after one and two minutes of health, and then needs four.
 		c.expectEvacuations("m2 disk", "m2 disk", "m2 disk")
 		if returns := c.events(state.EventReturn); len(returns) != 2 {
-			t.Errorf("returns: %+v", returns)
+			c.t.Errorf("returns: %+v", returns)
 		}
 		c.run(2 * time.Minute)
 		if returns := c.events(state.EventReturn); len(returns) != 3 {
-			t.Errorf("returns after the fault has ended: %+v", returns)
+			c.t.Errorf("returns after the fault has ended: %+v", returns)
 		}
 	})
 }
 
 func TestSimulation_APauseEndsAndPreventsEvacuation(t *testing.T) {
-	simulate(t, "eu eu eu", func(t *testing.T, c *cluster) {
+	simulate(t, three(), func(c *cluster) {
 		pause := func(paused bool) {
 			c.mu.Lock()
 			defer c.mu.Unlock()
@@ -234,7 +249,7 @@ func TestSimulation_APauseEndsAndPreventsEvacuation(t *testing.T) {
 		pause(true)
 		c.run(20 * time.Second)
 		if s := c.status("m2"); s.NotEvacuated != "evacuation is paused" || len(c.events(state.EventReturn)) != 1 {
-			t.Errorf("m2 is %s, and not evacuated because %q", s.State, s.NotEvacuated)
+			c.t.Errorf("m2 is %s, and not evacuated because %q", s.State, s.NotEvacuated)
 		}
 		pause(false)
 		c.run(time.Second)

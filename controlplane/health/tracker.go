@@ -43,16 +43,17 @@ type Tracker struct {
 	began, judged time.Time
 	verdicts      map[string]Verdict
 	since         map[string]time.Time
-	// These hold the last time at which a node was not healthy, slow and down.
-	unhealthy, slow, down map[string]time.Time
-	silent                map[string]time.Time // since when a node that does not count as down yet has been so
+	// These hold the last time at which a node was not healthy, slow, acute and down.
+	unhealthy, slow, acute, down map[string]time.Time
+	silent                       map[string]time.Time // since when a node has been down, confirmed or not
 }
 
 // NewTracker returns a Tracker that continues from the recorded verdicts.
 func NewTracker(recorded state.Health, now time.Time) *Tracker {
 	t := &Tracker{
 		began: now, judged: now, verdicts: map[string]Verdict{}, since: map[string]time.Time{},
-		unhealthy: map[string]time.Time{}, slow: map[string]time.Time{}, down: map[string]time.Time{},
+		unhealthy: map[string]time.Time{}, slow: map[string]time.Time{}, acute: map[string]time.Time{},
+		down: map[string]time.Time{}, silent: map[string]time.Time{},
 	}
 	for name, v := range recorded.Verdicts {
 		t.verdicts[name] = Verdict{State: v.State, Cause: v.Cause, Slow: v.Slow, Evidence: []string{"the previous leader found it so"}}
@@ -63,51 +64,73 @@ func NewTracker(recorded state.Health, now time.Time) *Tracker {
 
 // Round judges the nodes and decides on evacuations.
 func (t *Tracker) Round(o Observations, recorded state.Health, now time.Time) Report {
-	o.Nodes = slices.Clone(o.Nodes)
-	stalled := now.Sub(t.judged) >= downAfter // so that its calls look like an outage of all others
-	t.judged = now
-	for i, n := range o.Nodes {
-		if stalled {
-			t.down[n.Name] = now
-		}
-		o.Nodes[i].Returned = now.Sub(t.down[n.Name]) < cutOffAfter
-	}
-	verdicts, warnings := Judge(o, t.verdicts)
-	r, silent, since := Report{Warnings: warnings}, map[string]time.Time{}, map[string]time.Time{}
+	o.Nodes = t.markReturned(o.Nodes, now)
+	verdicts, warnings := Judge(o, t.stillSupported(now))
+	r, since := Report{Warnings: warnings}, map[string]time.Time{}
 	for _, n := range o.Nodes {
-		was, v := t.verdicts[n.Name], verdicts[n.Name]
+		was := t.verdicts[n.Name]
 		was.State = cmp.Or(was.State, state.Healthy)
-		if v.State == state.Down && was.State != state.Down {
-			silent[n.Name] = cmp.Or(t.silent[n.Name], now)
-		}
-		if v.State == state.Down {
-			t.down[n.Name] = now
-		}
-		unconfirmed := !silent[n.Name].IsZero() && now.Sub(silent[n.Name]) < confirmAfter
-		if awaitsReports := was.State == state.Degraded && v.State == state.Healthy && t.isNew(now); unconfirmed || awaitsReports {
-			v = was
-		}
+		v := t.confirm(n.Name, was, verdicts[n.Name], now)
 		if verdicts[n.Name], since[n.Name] = v, t.since[n.Name]; v.State != was.State {
 			since[n.Name] = now
-		}
-		if v.State != state.Healthy {
-			t.unhealthy[n.Name] = now
-		}
-		if v.Slow {
-			t.slow[n.Name] = now
 		}
 		r.Nodes = append(r.Nodes, Status{Node: n, Verdict: v, Since: since[n.Name]})
 	}
 	if t.isNew(now) { // it may not know all nodes yet
 		t.keepMissing(verdicts, since)
 	}
-	t.verdicts, t.since, t.silent = verdicts, since, silent
-	for _, last := range []map[string]time.Time{t.unhealthy, t.slow, t.down} {
+	t.verdicts, t.since = verdicts, since
+	for _, last := range []map[string]time.Time{t.unhealthy, t.slow, t.acute, t.down, t.silent} {
 		maps.DeleteFunc(last, func(_ string, at time.Time) bool { return now.Sub(at) > maxHold })
 	}
 	r.Changes = t.verdictChanges(r, recorded)
 	t.decide(&r, recorded, now)
 	return r
+}
+
+// markReturned returns a copy of nodes with Returned set.
+func (t *Tracker) markReturned(nodes []Node, now time.Time) []Node {
+	stalled := now.Sub(t.judged) >= downAfter // so that the leader's calls look like an outage of all others
+	t.judged, nodes = now, slices.Clone(nodes)
+	for i, n := range nodes {
+		if stalled {
+			t.down[n.Name] = now
+		}
+		nodes[i].Returned = now.Sub(t.down[n.Name]) < cutOffAfter
+	}
+	return nodes
+}
+
+// stillSupported returns the last verdicts, without those of slowness whose cause has not shown for recoveredAfter.
+func (t *Tracker) stillSupported(now time.Time) map[string]Verdict {
+	supported := maps.Clone(t.verdicts)
+	maps.DeleteFunc(supported, func(name string, v Verdict) bool {
+		return v.Slow && now.Sub(cmp.Or(t.acute[name], t.began)) >= recoveredAfter
+	})
+	return supported
+}
+
+// confirm returns the verdict that applies to a node now, which is the last one while a change is unconfirmed.
+func (t *Tracker) confirm(name string, was, v Verdict, now time.Time) Verdict {
+	if v.State == state.Down {
+		t.down[name], t.silent[name] = now, cmp.Or(t.silent[name], now)
+	} else {
+		delete(t.silent, name)
+	}
+	unconfirmed := v.State == state.Down && was.State != state.Down && now.Sub(t.silent[name]) < confirmAfter
+	if awaitsReports := was.State == state.Degraded && v.State == state.Healthy && t.isNew(now); unconfirmed || awaitsReports {
+		v = was
+	}
+	if v.State != state.Healthy {
+		t.unhealthy[name] = now
+	}
+	if v.Slow {
+		t.slow[name] = now
+	}
+	if v.Acute {
+		t.acute[name] = now
+	}
+	return v
 }
 
 // isNew reports whether the leader may still lack reports.

@@ -83,16 +83,7 @@ func (l *Leader) PlacementState(cellLoad func(regions.Load) placement.Load) (in 
 			started[s.Cells[string(id)].Region] = true
 		}
 		for _, c := range state.Sorted(s.Cells, "", len(s.Cells)) {
-			switch { // placement accepts only active cells
-			case lost[c.ID] != "":
-				c.State = ConditionLost
-			case s.ScrubOf(c.ID).Damage != "":
-				c.State = conditionDamaged
-			case s.CellStopping(c.ID):
-				c.State = node.MachineStopping
-			case c.State == state.CellActive && s.CellEvacuated(c.ID):
-				c.State = conditionEvacuated
-			}
+			c.State = conditionOf(s, c, lost[c.ID] != "")
 			p := PlacementCell(c)
 			load, reported := loads[p.ID]
 			partial[p.Region] = partial[p.Region] || reported && !load.Whole
@@ -109,6 +100,22 @@ func (l *Leader) PlacementState(cellLoad func(regions.Load) placement.Load) (in 
 		}
 	})
 	return in
+}
+
+// conditionOf returns the state of a cell for placement, which accepts only active ones.
+func conditionOf(s *state.State, c state.Cell, lost bool) string {
+	switch {
+	case lost:
+		return ConditionLost
+	case s.ScrubOf(c.ID).Damage != "":
+		return conditionDamaged
+	case s.CellStopping(c.ID):
+		return node.MachineStopping
+	case c.State == state.CellActive && s.CellEvacuated(c.ID):
+		return conditionEvacuated
+	default:
+		return c.State
+	}
 }
 
 // PlacementCell returns the fields of c that an operator sets.

@@ -21,7 +21,7 @@ const (
 
 // Health holds the verdicts, the evacuations and their history. Its maps and slices are replaced, never modified in
 // place. Release 0.3.0 ignores it, so no entry's result may depend on it.
-type Health struct {
+type Health struct { //nolint:recvcheck // it is passed by value, and only the methods that change it take a pointer
 	Verdicts    map[string]Verdict    `json:"verdicts,omitempty"`    // by target; only those that are not healthy
 	Evacuations map[string]Evacuation `json:"evacuations,omitempty"` // by target; the latest of each
 	Pause       *EvacuationPause      `json:"pause,omitempty"`
