@@ -8,7 +8,6 @@ import (
 	"os"
 	"path/filepath"
 	"strconv"
-	"strings"
 	"sync"
 	"time"
 
@@ -26,7 +25,7 @@ type Config struct {
 	Dir    string // data directory
 	Edges  int    // 0 = 1
 	TLS    bool   // the edges serve clients over TLS
-	// QUIC connects edges and cells as if they were separate processes. Builds without `--quic` always do.
+	// QUIC connects edges and cells as if they were separate processes.
 	QUIC bool
 }
 
@@ -49,14 +48,11 @@ const callTimeout = 10 * time.Second
 
 // Start starts the cluster and waits until it is ready.
 func Start(ctx context.Context, cfg Config) (*Cluster, error) {
-	flags, err := cfg.flags(ctx)
-	if err != nil {
-		return nil, err
-	}
 	if err := os.MkdirAll(filepath.Dir(cfg.Dir), 0o750); err != nil {
 		return nil, problem.Wrap(err, problem.Unavailable, "cannot create the directory for the cluster's log")
 	}
-	dev, err := testcluster.StartDev(ctx, testcluster.DevConfig{Binary: cfg.Binary, Dir: cfg.Dir, LogFile: cfg.Dir + ".log", Flags: flags})
+	devConfig := testcluster.DevConfig{Binary: cfg.Binary, Dir: cfg.Dir, LogFile: cfg.Dir + ".log", Flags: cfg.flags()}
+	dev, err := testcluster.StartDev(ctx, devConfig)
 	if err != nil {
 		return nil, err
 	}
@@ -84,27 +80,16 @@ func (c *Cluster) CPU() (time.Duration, error) { return c.processes.CPU() }
 // Alive returns an error if one of the cluster's processes has exited.
 func (c *Cluster) Alive() error { return c.processes.Alive() }
 
-// flags returns the flags for `parley dev`. The binary may be an older build with different
-// flags.
-func (cfg Config) flags(ctx context.Context) ([]string, error) {
-	args := []string{"--log", "error", "--regions", "eu", "--cells", "1", "--edges", strconv.Itoa(max(cfg.Edges, 1))}
+// flags returns the flags for `parley dev`, which the previous release must know too.
+func (cfg Config) flags() []string {
+	args := []string{"--log", "error", "--admin", "--regions", "eu", "--cells", "1", "--edges", strconv.Itoa(max(cfg.Edges, 1))}
 	if cfg.TLS {
 		args = append(args, "--tls")
 	}
-	// Only profiles and metrics need the admin listener.
-	help, err := testcluster.CLI{Binary: cfg.Binary}.Run(ctx, "dev", "--help")
-	switch {
-	case err != nil:
-		return nil, problem.Wrap(err, problem.Unavailable, "cannot run `%s dev --help`: %s; run `make build` to build parley", cfg.Binary, help.Output())
-	case strings.Contains(help.Output(), "--admin-base"):
-		args = append(args, "--admin-base", "0")
-	case strings.Contains(help.Output(), "--admin "):
-		args = append(args, "--admin")
-	}
-	if cfg.QUIC && strings.Contains(help.Output(), "--quic ") {
+	if cfg.QUIC {
 		args = append(args, "--quic")
 	}
-	return args, nil
+	return args
 }
 
 // Edges returns the host:port of each edge.
