@@ -10,11 +10,7 @@ import (
 
 // Behind returns the backlog of background work in the first workspace's cell and in its standby's.
 func (c *Cluster) Behind(ctx context.Context) (w backlog.Waiting, err error) {
-	admins := c.admins(c.info.Workspaces[0].Cell, c.standby)
-	if admins == nil {
-		return w, problem.New(problem.Unsupported, "cannot read the backlog: this parley build has no admin listener for the cell")
-	}
-	page, err := launch.Metrics(ctx, admins...)
+	page, err := launch.Metrics(ctx, c.admins(c.info.Workspaces[0].Cell, c.standby)...)
 	if err != nil {
 		return w, err
 	}

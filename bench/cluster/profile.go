@@ -22,20 +22,13 @@ func (c *Cluster) admins(cells ...topology.CellID) (urls []string) {
 	return urls
 }
 
-// Profile records a CPU profile for d and writes it to file. It returns false if this build has no
-// admin listener.
-func (c *Cluster) Profile(ctx context.Context, d time.Duration, file string) (bool, error) {
-	if c.admins() == nil {
-		return false, nil
-	}
-	return true, c.record(ctx, "profile", d, file)
+// Profile records a CPU profile for d and writes it to file.
+func (c *Cluster) Profile(ctx context.Context, d time.Duration, file string) error {
+	return c.record(ctx, "profile", d, file)
 }
 
 // Trace records an execution trace for d and writes it to file.
 func (c *Cluster) Trace(ctx context.Context, d time.Duration, file string) error {
-	if c.admins() == nil {
-		return problem.New(problem.Unsupported, "cannot record a trace: this parley build has no admin listener")
-	}
 	return c.record(ctx, "trace", d, file)
 }
 
@@ -50,13 +43,10 @@ func (c *Cluster) record(ctx context.Context, kind string, d time.Duration, file
 	return nil
 }
 
-// Collect triggers two garbage collections if the cluster has an admin listener. The second frees
+// Collect triggers two garbage collections. The second frees
 // memory that was held for finalizers.
 func (c *Cluster) Collect(ctx context.Context) error {
 	for range 2 {
-		if c.admins() == nil {
-			return nil
-		}
 		if _, err := launch.Get(ctx, callTimeout, c.admins()[0]+"/debug/pprof/heap?gc=1"); err != nil {
 			return err
 		}

@@ -26,12 +26,7 @@ func (e *Env) profile(ctx context.Context, s *subject, p load.Plan, file string)
 		file = filepath.Join(e.Profiles, filepath.Base(file))
 	}
 	e.Say("parley: profiling")
-	var ok bool
-	err := s.recordUnderLoad(ctx, p, func() (err error) {
-		ok, err = s.parley.Profile(ctx, e.Profile, file)
-		return err
-	})
-	if err != nil || !ok {
+	if err := s.recordUnderLoad(ctx, p, func() error { return s.parley.Profile(ctx, e.Profile, file) }); err != nil {
 		return nil, err
 	}
 	return profileShares(ctx, file)
