@@ -59,7 +59,7 @@ type Verdict struct {
 	Evidence     []string
 	// Slow means that it is degraded because its callers wait, and not because of errors.
 	Slow bool
-	// Acute means that they have waited just now, and not because of its own work. A verdict outlasts its fault.
+	// Acute means that they have waited just now, and that the evidence reaches the higher threshold. A verdict outlasts that.
 	Acute bool
 	// Overloaded means that its callers wait because of its own work, which would follow it to any other machine.
 	Overloaded bool

@@ -301,7 +301,8 @@ func (j *judge) independent(n Node, peers []string) bool {
 func (j *judge) slowVerdict(n Node, slow []Path) (_ Verdict, ok bool) {
 	cause, overloaded := j.causeOf(n, slow)
 	v := Verdict{State: state.Degraded, Cause: cause, Slow: true}
-	v.Acute = cause != "" && slices.ContainsFunc(slow, func(p Path) bool { return p.Slow.Ago < acuteFor })
+	current := func(p Path) bool { return p.Slow.Ago < acuteFor && p.score() >= slowScore }
+	v.Acute = (cause == Network || cause != "" && ownScore(n) >= slowScore) && slices.ContainsFunc(slow, current)
 	switch was := j.previous[n.Name]; {
 	case was.Slow: // the work that it catches up on between stalls does not change the verdict
 		v.Cause = was.Cause

@@ -285,3 +285,15 @@ func TestJudge_AFloodedMachineOnASharedHostIsOverloaded(t *testing.T) {
 		}
 	}
 }
+
+func TestJudge_WeakEvidenceKeepsAVerdictButCausesNoEvacuation(t *testing.T) {
+	waits := func(ms int) cellapi.Slowness { return cellapi.Slowness{Short: time.Duration(ms) * time.Millisecond} }
+	idle := &cellapi.ProcessReport{Uptime: time.Hour}
+	verdicts, _ := health.Judge(health.Observations{
+		Nodes: []health.Node{{Name: "a", Report: &cellapi.ProcessReport{Uptime: time.Hour, Starved: waits(1600)}}, {Name: "b", Report: idle}},
+		Paths: []health.Path{{From: "a", To: "b", Slow: waits(5400)}, {From: "b", To: "a", Slow: waits(2000)}},
+	}, map[string]health.Verdict{"a": {State: state.Degraded, Cause: health.CPU, Slow: true}})
+	if v := verdicts["a"]; !v.Slow || v.Acute {
+		t.Errorf("%+v", v)
+	}
+}
