@@ -167,8 +167,10 @@ func (j *judge) silence(n Node) (_ time.Duration, callers string) {
 		return 0, ""
 	case n.Silent >= blockedAfter:
 		return n.Silent, "any cell"
-	default:
+	case n.Unresponsive >= blockedAfter: // the only observer may be the one with the fault
 		return n.Unresponsive, "the leader"
+	default:
+		return 0, ""
 	}
 }
 
@@ -320,7 +322,8 @@ func (j *judge) causeOf(n Node, slow []Path) (cause string, overloaded bool) {
 	r := n.Report
 	lossy := slices.ContainsFunc(slow, func(p Path) bool { return p.Loss >= someLoss })
 	slowInMemory := slices.ContainsFunc(j.paths[n.Name], func(p Path) bool { return p.From == p.To && score(p.Slow) >= clearScore })
-	slowStore := accountsFor(r.Store, slow) && r.Store.Short >= r.Busy.Short
+	// A write also waits while its process cannot run.
+	slowStore := accountsFor(r.Store, slow) && r.Store.Short >= r.Busy.Short && 3*r.Store.Short >= 4*r.Starved.Short
 	switch {
 	case accountsFor(r.Starved, slow) && r.Starved.Short >= r.Busy.Short:
 		return CPU, false

@@ -297,3 +297,25 @@ func TestJudge_WeakEvidenceKeepsAVerdictButCausesNoEvacuation(t *testing.T) {
 		t.Errorf("%+v", v)
 	}
 }
+
+func TestJudge_AWriteDuringAStallDoesNotAccuseTheDisk(t *testing.T) {
+	waits := cellapi.Slowness{Short: 3 * time.Second}
+	idle, stalled := &cellapi.ProcessReport{Uptime: time.Hour}, &cellapi.ProcessReport{Uptime: time.Hour}
+	stalled.Starved.Short, stalled.Store.Short = 1900*time.Millisecond, 2*time.Second
+	verdicts, _ := health.Judge(health.Observations{
+		Nodes: []health.Node{{Name: "a", Report: stalled}, {Name: "b", Report: idle}, {Name: "c", Report: idle}},
+		Paths: []health.Path{{From: "b", To: "a", Slow: waits}, {From: "c", To: "a", Slow: waits}},
+	}, nil)
+	if v := verdicts["a"]; v.Cause == health.Disk {
+		t.Errorf("%+v", v)
+	}
+}
+
+func TestJudge_TheLeaderAloneNeedsLongerToFindANodeDown(t *testing.T) {
+	for unresponsive, want := range map[time.Duration]string{4 * time.Second: state.Healthy, 11 * time.Second: state.Down} {
+		verdicts, _ := health.Judge(health.Observations{Nodes: []health.Node{{Name: "edge", Unresponsive: unresponsive}}}, nil)
+		if got := verdicts["edge"].State; got != want {
+			t.Errorf("after %s it is %s, want %s", unresponsive, got, want)
+		}
+	}
+}
