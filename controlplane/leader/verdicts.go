@@ -13,6 +13,7 @@ import (
 	"parley/controlplane/node"
 	"parley/controlplane/state"
 	"parley/internal/auth/pki"
+	"parley/internal/problem"
 	"parley/internal/sleep"
 	"parley/internal/transport/link"
 	"parley/internal/wire/cellapi"
@@ -96,17 +97,26 @@ func (l *Leader) act(ctx context.Context, r *health.Report) {
 		p := l.PlanEvacuation(e)
 		var steps sync.WaitGroup // Raft commits concurrent entries together
 		for _, swap := range p.Swaps {
-			steps.Go(func() { _, _, _ = l.n.Propose(state.BeginMove, node.CallerInfo{Actor: health.Actor}, swap) })
+			steps.Go(func() { l.proposeStep(state.BeginMove, swap) })
 		}
 		for _, f := range p.Failovers {
 			steps.Go(func() {
-				if _, _, err := l.n.Propose(state.Failover, node.CallerInfo{Actor: health.Actor}, f); err == nil {
+				if l.proposeStep(state.Failover, f) {
 					l.n.CountFailovers(node.FailoverAutomatic, len(f.Workspaces))
 				}
 			})
 		}
 		steps.Wait()
 	}
+}
+
+// proposeStep appends a step of an evacuation, and reports whether it applied. The next round plans it again otherwise.
+func (l *Leader) proposeStep(t state.Type, body any) bool {
+	_, _, err := l.n.Propose(t, node.CallerInfo{Actor: health.Actor}, body)
+	if err != nil && !problem.Is(err, problem.Conflict) && !problem.Is(err, problem.Precond) { // those are lost races
+		l.n.Log.Warn("failed to append an entry for an evacuation; retrying", "entry", string(t), "err", err)
+	}
+	return err == nil
 }
 
 // PlanEvacuation returns the next steps of an evacuation, and what remains.
