@@ -1,6 +1,8 @@
 package gateway
 
 import (
+	"context"
+
 	"parley/cell/directory"
 	"parley/internal/problem"
 	"parley/internal/topology"
@@ -85,6 +87,31 @@ func (s *session) sendListChange(urev topology.URev, payload []byte) {
 	}
 	s.urev = urev
 	s.send(frame.SessionFrame{Channel: chat.UserCursor, From: topology.Rev(urev), To: topology.Rev(urev), Payload: payload})
+}
+
+// skipToCursor handles a "@user" cursor that is newer than the hello, because the client's previous socket has delivered a
+// change meanwhile. It advances the session to the cursor, and returns the followers of the channels that the user has gained
+// in between. It does nothing if the list has not reached the cursor.
+func (s *session) skipToCursor(cursor topology.URev) ([]*follower, error) {
+	if cursor <= s.currentURev() {
+		return nil, nil
+	}
+	ctx, cancel := context.WithTimeout(s.ctx, requestTimeout)
+	defer cancel()
+	changes, err := s.deps.dir.UserChanges(ctx, s.place, s.open.User, s.currentURev(), changesMax)
+	if err != nil || len(changes) == 0 || changes[len(changes)-1].URev < cursor {
+		return nil, err
+	}
+	var gained []topology.ChannelRef
+	for _, c := range changes {
+		if c.URev <= cursor && c.Kind == directory.Gained && !c.Direct {
+			gained = append(gained, topology.ChannelRef{Place: s.place, Channel: c.Channel})
+		}
+	}
+	s.mu.Lock()
+	s.urev = cursor
+	s.mu.Unlock()
+	return s.deps.followers.follow(ctx, gained)
 }
 
 // catchUpList sends the channel list changes after the session's "@user" cursor. It returns the

@@ -120,13 +120,17 @@ func (r *followerSet) follow(ctx context.Context, refs []topology.ChannelRef) ([
 		select {
 		case <-f.ready:
 		case <-ctx.Done():
-			for _, f := range out {
-				f.release()
-			}
+			releaseAll(out)
 			return nil, problem.Wrap(ctx.Err(), problem.Unavailable, "channel %d of %d is temporarily unavailable", i+1, len(out))
 		}
 	}
 	return out, nil
+}
+
+func releaseAll(fs []*follower) {
+	for _, f := range fs {
+		f.release()
+	}
 }
 
 // dropIdle evicts followers that have been unreferenced for followerIdleTTL.

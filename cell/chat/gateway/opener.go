@@ -133,7 +133,5 @@ func (r *followerSet) warm(ctx context.Context, refs []topology.ChannelRef) {
 	ctx, cancel := context.WithTimeout(ctx, followTimeout)
 	defer cancel()
 	fs, _ := r.follow(ctx, refs) // nil after an error
-	for _, f := range fs {
-		f.release() // it stays for followerIdleTTL
-	}
+	releaseAll(fs) // they stay for followerIdleTTL
 }

@@ -68,6 +68,38 @@ func TestGateway_G1_ChannelWithoutCursorStartsAtTheHello(t *testing.T) {
 	s.exactly("C2", 1, c.head(joined))
 }
 
+// A client that changes edges opens its new socket first, so the old one can deliver changes after the new hello.
+func TestGateway_G1_CursorNewerThanTheHello(t *testing.T) {
+	c := newCell(t)
+	us := c.people(2)
+	c.channel("C1", false, us...)
+	e := c.edge(c.gateway("gw"), 1)
+	s := e.openAs(us[1], nil, frame.Open{Workspace: place.Workspace, Epoch: 1, ResumeExpected: true})
+	s.see("the session is open", func() bool { return s.opened })
+	seen, unseen := c.channel("C2", false, us...), c.channel("C3", true, us...)
+	cursors := []frame.Cursor{
+		{Channel: chat.UserCursor, Rev: topology.Rev(c.urev(us[1]))}, {Channel: "C2", Rev: c.say(seen, us[0], "on the old socket").Rev},
+	}
+	c.say(seen, us[0], "missed")
+	c.say(unseen, us[0], "missed")
+	e.send(frame.Control, frame.Resume{Session: s.id, Cursors: cursors, Last: true})
+	s.live("C2")
+	s.exactly("C2", 3, c.head(seen))
+	s.live("C3")
+	s.exactly("C3", 1, c.head(unseen))
+	s.see("both cursors are resumed", func() bool {
+		return len(slices.DeleteFunc(slices.Clone(s.events), func(ev event) bool { return ev.Type != chat.TypeResumed })) == 2
+	})
+	if resets, repeated := s.got(chat.TypeReset), s.list(); len(resets)+len(repeated) > 0 {
+		t.Fatalf("received %d resets, and these changes of the list again: %v", len(resets), repeated)
+	}
+
+	future := e.open(us[1], map[topology.ChannelID]topology.Rev{chat.UserCursor: cursors[0].Rev + 1})
+	future.see("a cursor that the list has not reached is reset", func() bool {
+		return slices.ContainsFunc(future.events, func(ev event) bool { return ev.Type == chat.TypeReset && ev.Rev == cursors[0].Rev })
+	})
+}
+
 func TestGateway_RehomedSessionReceivesNoResumedFrame(t *testing.T) {
 	c := newCell(t)
 	us := c.people(2)

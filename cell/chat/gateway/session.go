@@ -224,9 +224,17 @@ func (s *session) catchUp(state helloState) error {
 	if s.deps.prefetch {
 		s.deps.followers.deps.pages.prefetch(state.fs, cursors)
 	}
+	late, err := s.skipToCursor(topology.URev(cursors[chat.UserCursor]))
+	if err != nil {
+		return err
+	}
+	defer releaseAll(late)
 	gained, err := s.catchUpList(cursors)
 	if err != nil {
 		return err
+	}
+	for _, f := range late {
+		state.fs, state.revs, gained[f.ref.Channel] = append(state.fs, f), append(state.revs, f.currentRev()), true
 	}
 	checked := make([]topology.Rev, len(state.fs))
 	for i, f := range state.fs {

@@ -72,9 +72,7 @@ func (l *sessionLifecycle) run(r openRequest) {
 		}
 	}
 	defer func() {
-		for _, f := range state.fs {
-			f.release()
-		}
+		releaseAll(state.fs)
 		s.peer.flush()
 	}()
 	if err == nil && state.unconfirmed {
@@ -151,9 +149,7 @@ func (l *sessionLifecycle) handshake(r openRequest) (helloState, error) {
 		state.revs[i] = f.currentRev()
 	}
 	if w, err = s.servedWorkspace(ctx, l.dir.Serving); err != nil { // if the workspace has moved, the hello could be stale
-		for _, f := range state.fs {
-			f.release()
-		}
+		releaseAll(state.fs)
 		return helloState{}, err
 	}
 	if state.unconfirmed = w.Waits(); !state.unconfirmed {
