@@ -106,6 +106,9 @@ func (r runner) runTier(ctx context.Context, tier string) ([]result, error) {
 	if err != nil {
 		return nil, err
 	}
+	if r.dryRun = os.Getenv("DRY_RUN") != ""; r.dryRun && tier != "changed" {
+		return nil, errors.New("DRY_RUN applies only to make test-changed; unset it")
+	}
 	switch tier {
 	case "all":
 		suites, err := selectSuites(allSuites(lists), strings.Fields(os.Getenv("SUITES")))
@@ -123,6 +126,5 @@ func (r runner) runTier(ctx context.Context, tier string) ([]result, error) {
 		return nil, fmt.Errorf("BUDGET=%s is not a duration of more than a minute; give one such as 10m or 3h", os.Getenv("BUDGET"))
 	}
 	end := start.Add(available - cleanupTime)
-	r.dryRun = os.Getenv("DRY_RUN") != ""
 	return r.runChangedSince(ctx, otherSuites(lists), os.Getenv("BASE"), budget{end: end, deadline: end, partial: true})
 }
