@@ -8,23 +8,16 @@ import (
 
 	"parley/controlplane/state"
 	controlv1 "parley/internal/gen/parley/control/v1"
-	"parley/internal/problem"
 )
 
 // ListAudit implements ControlService.
 func (a *Server) ListAudit(ctx context.Context, r *controlv1.ListAuditRequest) (*controlv1.ListAuditResponse, error) {
-	after, size, err := parsePage(r.GetPage())
+	before, size, err := parseBackwardPage(r.GetPage())
 	if err == nil {
 		err = a.readBarrier(ctx)
 	}
 	if err != nil {
 		return nil, err
-	}
-	before := ^uint64(0)
-	if after != "" {
-		if before, err = strconv.ParseUint(after, 10, 64); err != nil {
-			return nil, problem.Field("page.token", "must be a token returned with a previous page")
-		}
 	}
 	out := &controlv1.ListAuditResponse{}
 	a.n.FSM.Read(func(s *state.State) {

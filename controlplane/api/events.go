@@ -14,15 +14,9 @@ import (
 
 // ListEvents implements ControlService.
 func (a *Server) ListEvents(ctx context.Context, r *controlv1.ListEventsRequest) (*controlv1.ListEventsResponse, error) {
-	token, size, err := parsePage(r.GetPage())
+	before, size, err := parseBackwardPage(r.GetPage())
 	if err != nil {
 		return nil, err
-	}
-	before := ^uint64(0)
-	if token != "" {
-		if before, err = strconv.ParseUint(token, 10, 64); err != nil {
-			return nil, problem.Field("page.token", "must be a token returned with a previous page")
-		}
 	}
 	matches, all, err := a.eventFilter(ctx, r)
 	if err != nil {

@@ -9,9 +9,11 @@ import (
 	"errors"
 	"log/slog"
 	"maps"
+	"math"
 	"net"
 	"net/http"
 	"path"
+	"strconv"
 	"strings"
 	"time"
 
@@ -310,6 +312,18 @@ func parsePage(p *controlv1.Page) (after string, size int, err error) {
 		size = int(n)
 	}
 	return p.GetToken(), size, nil
+}
+
+// parseBackwardPage is like parsePage, for a list that descends by a number. The page has the items below before.
+func parseBackwardPage(p *controlv1.Page) (before uint64, size int, err error) {
+	token, size, err := parsePage(p)
+	if err != nil || token == "" {
+		return math.MaxUint64, size, err
+	}
+	if before, err = strconv.ParseUint(token, 10, 64); err != nil {
+		return 0, 0, problem.Field("page.token", "must be a token returned with a previous page")
+	}
+	return before, size, nil
 }
 
 // trimPage truncates all to size items and returns the token of the next page, if any.

@@ -1,9 +1,6 @@
 package cluster
 
 import (
-	"fmt"
-	"time"
-
 	"github.com/spf13/cobra"
 
 	"parley/app/cli/cmdutil"
@@ -25,22 +22,14 @@ func auditCommand() *cobra.Command {
   # Look up a request ID from an error message or a node's log
   parley audit --id REQUEST_ID`,
 	}
-	f := cmd.Flags()
-	q := &controlv1.ListAuditRequest{Page: &controlv1.Page{}}
-	f.Int32Var(&q.Page.Size, "limit", 50, "maximum number of entries, 1 to 1,000")
-	f.StringVar(&q.Page.Token, "cursor", "", "pagination cursor printed with the previous page")
+	f, log := cmd.Flags(), addLogFlags(cmd, "entries")
+	q := &controlv1.ListAuditRequest{Page: &log.page}
 	f.StringVar(&q.Actor, "actor", "", "filter by operator token name")
 	f.StringVar(&q.Action, "action", "", "filter by action or action prefix, e.g. workspace")
 	f.StringVar(&q.Object, "object", "", "filter by region, cell or workspace (ID or slug), or by any part of the object name")
 	f.StringVar(&q.Id, "id", "", "filter by audit ID or request ID")
-	since := f.String("since", "", "start of the time range, e.g. 24h ago, 2026-12-24, 2026-12-24 03:30 or 2026-12-24T03:30:00Z")
-	until := f.String("until", "", "end of the time range (exclusive), in the same formats as --since")
 	cmd.RunE = cmdutil.WithControl(func(cmd *cobra.Command, c controlv1connect.ControlServiceClient, _ []string) (err error) {
-		now := time.Now()
-		if q.FromUs, err = cmdutil.ParsePastTime("since", *since, now); err != nil {
-			return err
-		}
-		if q.UntilUs, err = cmdutil.ParsePastTime("until", *until, now); err != nil {
+		if q.FromUs, q.UntilUs, err = log.timeRange(); err != nil {
 			return err
 		}
 		r, err := c.ListAudit(cmd.Context(), q)
@@ -51,9 +40,7 @@ func auditCommand() *cobra.Command {
 		for _, e := range r.GetEntries() {
 			t.Add(cmdutil.FormatTime(e.GetAtUs()), e.GetActor(), e.GetFrom(), e.GetAction(), e.GetObject(), e.GetId())
 		}
-		if next := r.GetNextPageToken(); next != "" {
-			fmt.Fprintln(cmd.ErrOrStderr(), "more results available: --cursor", next)
-		}
+		printNextCursor(cmd, r.GetNextPageToken())
 		return cmdutil.Show(cmd, r, t)
 	})
 	return cmd

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"fmt"
 	"strings"
-	"time"
 
 	"github.com/spf13/cobra"
 
@@ -25,21 +24,13 @@ func eventsCommand() *cobra.Command {
   # List the failovers of workspace acme
   parley events --workspace acme --kind failover`,
 	}
-	f := cmd.Flags()
-	q := &controlv1.ListEventsRequest{Page: &controlv1.Page{}}
-	f.Int32Var(&q.Page.Size, "limit", 50, "maximum number of events, 1 to 1,000")
-	f.StringVar(&q.Page.Token, "cursor", "", "pagination cursor printed with the previous page")
+	f, log := cmd.Flags(), addLogFlags(cmd, "events")
+	q := &controlv1.ListEventsRequest{Page: &log.page}
 	f.StringVar(&q.Workspace, "workspace", "", "filter by workspace (ID or slug)")
 	f.StringVar(&q.Target, "target", "", "filter by machine, cell or edge")
 	f.StringVar(&q.Kind, "kind", "", "filter by kind: verdict, evacuation, return, failover, pause or resume")
-	since := f.String("since", "", "start of the time range, e.g. 24h ago, 2026-12-24, 2026-12-24 03:30 or 2026-12-24T03:30:00Z")
-	until := f.String("until", "", "end of the time range (exclusive), in the same formats as --since")
 	cmd.RunE = cmdutil.WithControl(func(cmd *cobra.Command, c controlv1connect.ControlServiceClient, _ []string) (err error) {
-		now := time.Now()
-		if q.FromUs, err = cmdutil.ParsePastTime("since", *since, now); err != nil {
-			return err
-		}
-		if q.UntilUs, err = cmdutil.ParsePastTime("until", *until, now); err != nil {
+		if q.FromUs, q.UntilUs, err = log.timeRange(); err != nil {
 			return err
 		}
 		r, err := c.ListEvents(cmd.Context(), q)
@@ -51,9 +42,7 @@ func eventsCommand() *cobra.Command {
 			workspaces, wait := describeAffected(e, q.GetWorkspace())
 			t.Add(cmdutil.FormatTime(e.GetAtUs()), e.GetSummary(), workspaces, wait, cmdutil.OrDash(strings.Join(e.GetEvidence(), "; ")))
 		}
-		if next := r.GetNextPageToken(); next != "" {
-			fmt.Fprintln(cmd.ErrOrStderr(), "more results available: --cursor", next)
-		}
+		printNextCursor(cmd, r.GetNextPageToken())
 		return cmdutil.Show(cmd, r, t)
 	})
 	return cmd
