@@ -76,7 +76,7 @@ func (m *socketMode) claim(ctx context.Context, via HTTPDelivery, u cellapi.Uncl
 func (m *socketMode) beginClaim(u cellapi.UnclaimedApp) bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if m.stopped || m.apps[u.User] != nil || m.claiming[u.User] || len(m.apps) >= httpAppsMax {
+	if m.stopped || m.evacuated || m.apps[u.User] != nil || m.claiming[u.User] || len(m.apps) >= httpAppsMax {
 		return false
 	}
 	m.claiming[u.User] = true

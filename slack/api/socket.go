@@ -32,11 +32,12 @@ type socketMode struct {
 	metrics      *socketMetrics
 	claimWarning rate.Sometimes
 
-	mu       sync.Mutex
-	apps     map[topology.UserID]*app
-	claiming map[topology.UserID]bool // HTTP apps with a claim in progress
-	stopped  bool
-	running  sync.WaitGroup
+	mu        sync.Mutex
+	apps      map[topology.UserID]*app
+	claiming  map[topology.UserID]bool // HTTP apps with a claim in progress
+	stopped   bool
+	evacuated bool
+	running   sync.WaitGroup
 }
 
 func newSocketMode(a *Adapter, r prometheus.Registerer) *socketMode {
@@ -185,9 +186,7 @@ func (a *Adapter) Drain(ctx context.Context) {
 	m := a.sockets
 	m.mu.Lock()
 	m.stopped = true
-	for _, running := range m.apps {
-		running.stop(reasonRefresh)
-	}
+	m.stopApps()
 	m.mu.Unlock()
 	done := make(chan struct{})
 	go func() {
@@ -195,6 +194,24 @@ func (a *Adapter) Drain(ctx context.Context) {
 		close(done)
 	}()
 	_ = sleep.Until(ctx, done)
+}
+
+// SetEvacuated with true asks the bots to reconnect, as Drain does, and leaves the apps with request URLs to other edges until
+// a call with false. The adapter still accepts sockets, because a bot may have no other edge.
+func (a *Adapter) SetEvacuated(evacuated bool) {
+	m := a.sockets
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if m.evacuated = evacuated; evacuated {
+		m.stopApps()
+	}
+}
+
+// stopApps hands the running apps over. The caller must hold m.mu.
+func (m *socketMode) stopApps() {
+	for _, running := range m.apps {
+		running.stop(reasonRefresh)
+	}
 }
 
 // Close is like Drain, but always waits until all sockets are closed, which takes a few seconds at

@@ -5,17 +5,23 @@ package adoption_test
 import (
 	"bytes"
 	"context"
+	"fmt"
 	"os"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"syscall"
 	"testing"
 	"time"
+
+	"github.com/gorilla/websocket"
+	"github.com/slack-go/slack"
 
 	"parley/internal/sleep"
 	"parley/internal/testkit/testcluster"
 	"parley/internal/testkit/testcluster/clustertest"
 	"parley/internal/testkit/testutil"
+	"parley/internal/wire/chat"
 	"parley/test/workload"
 )
 
@@ -39,6 +45,26 @@ func (m fleetMachine) starve() (stop func()) {
 	return stop
 }
 
+// openBotSocket connects a new bot to this machine. reason returns why the edge has disconnected it, or "".
+func (m fleetMachine) openBotSocket(workspace string) (reason func() string) {
+	var bot chat.BotTokens
+	m.Decode(&bot, "bot", "create", "watcher", "--workspace", workspace)
+	api := slack.New(bot.Token, slack.OptionAPIURL(m.URL()+chat.SlackAPIPath), slack.OptionAppLevelToken(bot.AppToken))
+	_, url, err := api.StartSocketModeContext(m.t.Context())
+	testutil.Must(m.t, err)
+	socket, response, err := websocket.DefaultDialer.DialContext(m.t.Context(), url, nil)
+	testutil.Must(m.t, err)
+	m.t.Cleanup(func() { _, _ = socket.Close(), response.Body.Close() }) // the edge may have closed it
+	var last atomic.Value
+	last.Store("")
+	go func() {
+		for frame := (struct{ Reason string }{}); socket.ReadJSON(&frame) == nil; {
+			last.Store(frame.Reason)
+		}
+	}()
+	return func() string { return fmt.Sprint(last.Load()) }
+}
+
 type listedEvent struct {
 	Kind, Target, Cause string
 	Workspaces          []struct{ Slug string }
@@ -50,6 +76,7 @@ func TestEvacuation_AStarvedPrimaryIsEmptiedUnlessAnOperatorHasPaused(t *testing
 	ann := w.third.client("acme", "ann")
 	w.third.becomeLeader()
 	w.third.Parley("evacuation", "pause", "--reason", "disk test")
+	bot := w.primary.openBotSocket("acme")
 	stop := w.primary.starve()
 	if r := w.third.awaitOutput("it is not evacuated, because evacuation is paused", "status"); r.Code != 1 ||
 		!strings.Contains(r.Output(), "machine main-1 is degraded (cpu): it could not run for") || !strings.Contains(r.Output(), "(disk test)") {
@@ -64,6 +91,7 @@ func TestEvacuation_AStarvedPrimaryIsEmptiedUnlessAnOperatorHasPaused(t *testing
 		return s.Standby.Status == "ready" && s.Cell != "main-1" && s.Standby.Cell != "main-1"
 	})
 	w.primary.awaitReadiness("this edge is evacuated")
+	workload.Until(t, "the bot is asked to reconnect", func() bool { return bot() == "refresh_requested" })
 	var listed struct{ Events []listedEvent }
 	w.third.Decode(&listed, "events", "--workspace", "acme", "--kind", "evacuation")
 	if e := listed.Events; len(e) != 1 || e[0].Target != "main-1" || e[0].Cause != "cpu" || e[0].Workspaces[0].Slug != "acme" {
