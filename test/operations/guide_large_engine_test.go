@@ -74,6 +74,11 @@ func (l *largeInstallation) machine() *guide.Shell {
 	return sh
 }
 
+// joinToken returns the first join token in a command's output.
+func joinToken(output string) string {
+	return "pjt_" + strings.Fields(strings.Split(output, "pjt_")[1])[0]
+}
+
 func (l *largeInstallation) join(token string) *guide.Terminal {
 	sh := l.machine()
 	sh.Save("join-token", token)
@@ -118,7 +123,7 @@ func TestGuide_LargeInstallationOnEngines(t *testing.T) {
 	sh.Run("parley workspace create --slug acme --name Acme --region main")
 	sh.Repeat("parley user list --workspace acme")
 	seeded := sh.Run("parley " + strings.Join(workload.SeedArgs("acme"), " ") + " -o json")
-	token := func(block string) string { return "pjt_" + strings.Fields(strings.Split(sh.Run(block), "pjt_")[1])[0] }
+	token := func(block string) string { return joinToken(sh.Run(block)) }
 	var replicaToken string
 	var replicas []*guide.Terminal
 	var users *workload.Users

@@ -6,6 +6,7 @@ import (
 	"context"
 	"path/filepath"
 	"slices"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -36,6 +37,7 @@ type Users struct {
 	file              string
 	stopPosts, logOff context.CancelFunc
 	done              chan struct{}
+	fastInARow        atomic.Int64
 }
 
 // SeedArgs returns the arguments of the parley command whose output Start needs.
@@ -63,7 +65,7 @@ func StartFrom(tb testing.TB, from *testcluster.Machine, seeded []byte, edges ..
 	u.workspace = people[0].Workspace
 	u.swarm, err = swarm.New(swarm.Config{
 		People: people, Script: swarm.Chatter(1, scriptLines, postsPerSecond), Speed: 1, Loop: true,
-		History: u.recorder, Seal: history.NewSealer(history.DefaultKey), OpMax: Timeout, Dial: from.Dial,
+		History: u.recorder, Seal: history.NewSealer(history.DefaultKey), OpMax: Timeout, Dial: from.Dial, OnDue: u.timePost,
 	})
 	testutil.Must(tb, err)
 	online, logOff := context.WithCancel(tb.Context())
@@ -84,6 +86,22 @@ func (u *Users) AwaitPosts() {
 	u.t.Helper()
 	want := u.swarm.Progress("").OK + postsPerSecond/2
 	Until(u.t, "posts are acknowledged", func() bool { return u.swarm.Progress("").OK >= want })
+}
+
+// AwaitFastPosts waits until no post has been slow for five seconds.
+func (u *Users) AwaitFastPosts() {
+	u.t.Helper()
+	u.fastInARow.Store(0)
+	Until(u.t, "posts are fast", func() bool { return u.fastInARow.Load() >= 5*postsPerSecond })
+}
+
+func (u *Users) timePost() (acked func()) {
+	due := time.Now()
+	return func() {
+		if u.fastInARow.Add(1); time.Since(due) >= check.SlowPost {
+			u.fastInARow.Store(0)
+		}
+	}
 }
 
 // Failover calls promote, which fails the workspace over, and waits for posts to resume. It records
