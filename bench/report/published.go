@@ -16,14 +16,16 @@ const (
 	machineLoss     = "machine-loss"
 	reboot          = "reboot"
 	move            = "move"
+	slowPrimary     = "slow-primary"
+	slowStandby     = "slow-standby"
 	postRate        = "post-rate"
 )
 
-// publishedPlan holds the sizes and durations of the published workloads. Together they must take less than 45 minutes
+// publishedPlan holds the sizes and durations of the published workloads. Together they must take less than 50 minutes
 // on two cores. methodPublished repeats the values and gives the reasons.
 type publishedPlan struct {
-	large, small workload.Workday
-	posts        workload.OpenLoop
+	large, small, spread workload.Workday
+	posts                workload.OpenLoop
 
 	warmup, steady, shortTrial time.Duration
 	// afterLoss exceeds the time in which a heartbeat reveals a lost machine to its clients.
@@ -34,15 +36,16 @@ func newPublishedPlan(quick bool, posts workload.OpenLoop) publishedPlan {
 	if quick {
 		day := workload.Workday{Users: 200, Sockets: 200, Messages: 1000, Load: 10}
 		return publishedPlan{
-			large: day, small: day, posts: posts, warmup: time.Second, steady: 2 * time.Second, shortTrial: quickDuration,
+			large: day, small: day, spread: day, posts: posts, warmup: time.Second, steady: 2 * time.Second, shortTrial: quickDuration,
 			beforeEvent: 2 * time.Second, afterEvent: 2 * time.Second, afterLoss: 15 * time.Second,
 		}
 	}
 	posts.Sustain = 20 * time.Second
 	return publishedPlan{
-		large: workload.Workday{Users: 10_000, Sockets: 10_000, Messages: 100_000, Load: 1},
-		small: workload.Workday{Users: 2000, Sockets: 2000, Messages: 20_000, Load: 1},
-		posts: posts, warmup: 10 * time.Second, steady: 30 * time.Second, shortTrial: 3 * time.Second,
+		large:  workload.Workday{Users: 10_000, Sockets: 10_000, Messages: 100_000, Load: 1},
+		small:  workload.Workday{Users: 2000, Sockets: 2000, Messages: 20_000, Load: 1},
+		spread: workload.Workday{Users: 1000, Sockets: 1000, Messages: 20_000, Load: 1, Workspaces: 20},
+		posts:  posts, warmup: 10 * time.Second, steady: 30 * time.Second, shortTrial: 3 * time.Second,
 		beforeEvent: 5 * time.Second, afterEvent: 5 * time.Second, afterLoss: 20 * time.Second,
 	}
 }
@@ -52,7 +55,10 @@ func (p publishedPlan) section() section {
 	const (
 		cpu, memory, delivery = "server CPU, cores", "peak memory of a server, MB", "delivery p99, ms"
 		wait                  = "longest wait on a surviving edge, s"
+		recovery              = "until 95 % of posts take under 200 ms again, s"
 	)
+	onStandby := p.spread
+	onStandby.Target = "standby"
 	return section{
 		benchmarks: []benchmark{
 			{oneMachine, few, p.day("one machine", p.large, 1, "", p.steady)},
@@ -61,6 +67,8 @@ func (p publishedPlan) section() section {
 			{machineLoss, few, p.day("machine loss", p.small, 3, machineLoss, p.afterLoss)},
 			{reboot, few, p.day("reboot", p.small, 3, reboot, p.afterEvent)},
 			{move, few, p.day("move", p.small, 3, move, p.afterEvent)},
+			{slowPrimary, few, p.day("starved primary", p.spread, 3, "starved-cpu", stallPeriod)},
+			{slowStandby, few, p.day("starved standby", onStandby, 3, "starved-cpu", stallPeriod)},
 			{postRate, few, p.searchPostRate},
 		},
 		metrics: map[string][]string{
@@ -70,10 +78,15 @@ func (p publishedPlan) section() section {
 			machineLoss:     {wait, "longest wait of a user who reconnects, s"},
 			reboot:          {"from the machine's start until the standby is ready, s"},
 			move:            {wait},
+			slowPrimary:     {recovery},
+			slowStandby:     {recovery},
 			postRate:        {"posts/s, p99 < 200 ms"},
 		},
 	}
 }
+
+// stallPeriod is the shortest fault that shows whether posts stay fast after a recovery.
+const stallPeriod = 25 * time.Second
 
 // dayTimeout is about three times the duration of a run, so that one that hangs cannot block the others.
 const dayTimeout = 5 * time.Minute
