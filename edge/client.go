@@ -298,7 +298,11 @@ func (s *session) handleResponse(a *attachment, f frame.Answer, batch *frameBatc
 		return moved
 	}
 	if r.isPost() {
-		s.owner.metrics.waits.record(s.credential.workspace, r.before+time.Since(r.submitted))
+		took := r.before + time.Since(r.submitted)
+		s.owner.metrics.waits.record(s.credential.workspace, took)
+		if a.link.posts.Add(1); took < minWait {
+			a.link.fastPosts.Add(1)
+		}
 	}
 	b := f.Body
 	if b.Kind != "" {

@@ -98,6 +98,13 @@ func (o *observer) probe(ctx context.Context, t observe.Target, p *observe.Path)
 	if i < 0 {
 		return 0, link.ErrNotSent
 	}
+	var posts, fastPosts uint64
+	for _, w := range pool.links() {
+		if w.gateway.Cell == t.Cell && w.gateway.ID == t.ID {
+			posts, fastPosts = w.posts.Load(), w.fastPosts.Load()
+		}
+	}
+	p.CountPosts(time.Now(), posts, fastPosts)
 	path := pool.paths.current(known[i])
 	if path != nil {
 		via = path.requests
@@ -146,10 +153,12 @@ func (o *observer) followEvacuations(ctx context.Context) {
 		switch evacuated := e.peers.evacuated.HasEdge(e.cfg.ID); {
 		case !evacuated && delay > 0:
 			e.log.Info("the edge has returned to service")
+			e.slack.SetEvacuated(false)
 			due, delay = time.Time{}, 0
 		case evacuated && time.Now().After(due):
 			delay = max(2*delay, firstReminder)
 			due = time.Now().Add(delay)
+			e.slack.SetEvacuated(true)
 			e.log.Warn("the edge is evacuated; asking its clients to reconnect elsewhere", "sockets", e.sockets.sendAway())
 		}
 	}

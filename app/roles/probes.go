@@ -17,6 +17,7 @@ import (
 	"parley/internal/server/observe"
 	"parley/internal/sleep"
 	"parley/internal/topology"
+	"parley/internal/transport/h3"
 	"parley/internal/wire/cellapi"
 )
 
@@ -79,7 +80,7 @@ func (p *probeServer) serve(r *http.Request) (result cellapi.ProbeResult, _ erro
 	if err := json.NewDecoder(io.LimitReader(r.Body, cellapi.MaxProbeBytes)).Decode(&probe); err != nil {
 		return result, problem.Wrap(err, problem.Invalid, "cannot decode the probe")
 	}
-	if peer.Role == pki.RoleEdge {
+	if result.Packets.Sent, result.Packets.Received = h3.Packets(r.Context()); peer.Role == pki.RoleEdge {
 		p.keep(probe.Edge)
 		result.Write, result.Evacuated = p.store.Wait(r.Context()), p.cell.evacuated.Get()
 		return result, nil

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"slices"
+	"strings"
 	"sync"
 	"testing"
 	"time"
@@ -37,8 +38,10 @@ func (r rhythm) wait(ctx context.Context) error { return sleep.For(ctx, r.remain
 // faults are those of one machine.
 type faults struct {
 	cpu, disk, inbound, outbound rhythm
-	busy                         bool // its CPU stalls are its own work
-	writing                      bool // its disk stalls are
+	busy                         bool    // its CPU stalls are its own work
+	writing                      bool    // its disk stalls are
+	loss                         float64 // the share of the packets to it that are lost, and retransmitted in time for a probe
+	slowPosts                    bool    // a tenth of the posts to it are slow
 }
 
 // machine runs the production observers in simulated time.
@@ -55,7 +58,11 @@ type machine struct {
 	reported time.Time
 }
 
-type packets struct{ sent, lost uint64 }
+// totals are those of one path.
+type totals struct {
+	own, gateway     cellapi.Packets
+	posts, fastPosts uint64
+}
 
 // cluster is a set of machines that probe each other. The first is the leader.
 type cluster struct {
@@ -66,7 +73,7 @@ type cluster struct {
 
 	mu       sync.Mutex
 	links    map[[2]string]rhythm // faults of one direction of one path
-	packets  map[*observe.Path]packets
+	totals   map[*observe.Path]totals
 	distance time.Duration // the round trip between regions
 	state    *state.State
 	latest   health.Report
@@ -76,7 +83,7 @@ type cluster struct {
 func startCluster(t *testing.T, seed uint64, regions ...string) *cluster {
 	t.Helper()
 	c := &cluster{t: t, rng: rand.New(rand.NewPCG(seed, 0)), links: map[[2]string]rhythm{}, state: state.New()}
-	c.packets = map[*observe.Path]packets{}
+	c.totals = map[*observe.Path]totals{}
 	ctx, cancel := context.WithCancel(t.Context())
 	t.Cleanup(func() {
 		cancel()
@@ -156,22 +163,38 @@ func (c *cluster) send(ctx context.Context, from, to *machine) error {
 	return sleep.For(ctx, delay)
 }
 
-// countPackets gives a path the totals of its connection. As in QUIC, the caller notices only the loss of its own packets.
-func (c *cluster) countPackets(from, to *machine, p *observe.Path) {
-	const perProbe = 4
+// count gives a path the totals of its connection and its posts.
+func (c *cluster) count(from, to *machine, p *observe.Path) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	n := c.packets[p]
-	n.sent += perProbe
-	if from != to && (from.outbound.remaining()+c.links[[2]string{from.name, to.name}].remaining()+to.inbound.remaining()) > 0 {
-		n.sent, n.lost = n.sent+perProbe, n.lost+perProbe
+	n := c.totals[p]
+	if from != to {
+		c.transmit(from, to, &n.own.Sent, &n.gateway.Received)
+		c.transmit(to, from, &n.gateway.Sent, &n.own.Received)
 	}
-	c.packets[p] = n
-	p.CountPackets(time.Now(), n.sent, n.lost)
+	if n.posts, n.fastPosts = n.posts+10, n.fastPosts+10; to.slowPosts {
+		n.fastPosts--
+	}
+	c.totals[p] = n
+	p.CountPackets(time.Now(), n.own, n.gateway)
+	p.CountPosts(time.Now(), n.posts, n.fastPosts)
+}
+
+// transmit adds the packets of a probe to the totals of one direction. The caller must hold c.mu.
+func (c *cluster) transmit(from, to *machine, sent, received *uint64) {
+	const perProbe = 4
+	for range perProbe {
+		if *sent++; to.loss == 0 || c.rng.Float64() >= to.loss {
+			*received++
+		}
+	}
+	if from.outbound.remaining()+c.links[[2]string{from.name, to.name}].remaining()+to.inbound.remaining() > 0 {
+		*sent += perProbe
+	}
 }
 
 func (c *cluster) probe(ctx context.Context, from, to *machine, p *observe.Path) (write time.Duration, _ error) {
-	c.countPackets(from, to, p)
+	c.count(from, to, p)
 	if err := c.send(ctx, from, to); err != nil {
 		return 0, err
 	}
@@ -236,7 +259,7 @@ func (c *cluster) observations() (o health.Observations) {
 			paths = m.report.Paths
 		}
 		for _, p := range paths {
-			o.Paths = append(o.Paths, health.Path{From: m.name, To: string(p.To.Cell), Slow: p.Slow, Failing: p.Failing, Loss: p.Loss})
+			o.Paths = append(o.Paths, health.PathOf(m.name, string(p.To.Cell), p))
 		}
 	}
 	return o
@@ -274,5 +297,15 @@ func (c *cluster) expectBlamed(names ...string) {
 		if !slices.Contains(names, e.Target) {
 			c.t.Fatalf("%s: %q", health.Summarize(e), e.Evidence)
 		}
+	}
+}
+
+// expectWarning fails the test unless there is one warning, which contains text.
+func (c *cluster) expectWarning(text string) {
+	c.t.Helper()
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if w := c.latest.Warnings; len(w) != 1 || !strings.Contains(w[0], text) {
+		c.t.Errorf("warnings: %q", w)
 	}
 }

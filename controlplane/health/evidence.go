@@ -72,11 +72,14 @@ func (p Path) describe() string {
 		calls = "calls within " + p.From
 	}
 	text := calls + " waited for " + describe(p.Slow)
+	if p.score() > p.waitScore() {
+		return fmt.Sprintf("%s lost %.0f %% of their packets, which slowed posts down", calls, 100*p.loss())
+	}
 	if p.Failing >= cutOffAfter {
 		text = fmt.Sprintf("%s have had no response for %s", calls, p.Failing.Round(time.Second))
 	}
-	if p.Loss >= someLoss {
-		text += fmt.Sprintf(", and lost %.0f %% of their packets", 100*p.Loss)
+	if p.loss() >= someLoss {
+		text += fmt.Sprintf(", and lost %.0f %% of their packets", 100*p.loss())
 	}
 	return text
 }
@@ -95,10 +98,14 @@ func (j *judge) pathWarnings(nodes []Node) (warnings []string) {
 		}
 		worst, senders := 0.0, map[string]bool{}
 		for _, p := range j.open(n.Name) {
-			if p.To == n.Name && p.score() >= slowScore {
+			inbound := p.ReturnLoss
+			if p.To == n.Name {
+				inbound = p.Loss
+			}
+			if p.To == n.Name && p.waitScore() >= slowScore {
 				slow = append(slow, p)
-			} else if p.To == n.Name && p.Loss >= heavyLoss {
-				worst, senders[p.From] = max(worst, p.Loss), true
+			} else if inbound >= heavyLoss && p.waitScore() < slowScore {
+				worst, senders[p.peerOf(n.Name)] = max(worst, inbound), true
 			}
 		}
 		if len(senders) > 0 {

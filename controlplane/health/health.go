@@ -24,8 +24,8 @@ type Node struct {
 	Cell, Edge, Control string // the IDs of its roles
 	Leader              bool
 	Stopping            bool
-	// Returned means that it was down until a moment ago, so some reports may still show its outage. The Tracker sets it.
-	Returned bool
+	// RecentlyDown means that it was down until a moment ago, so some reports may still show its outage. The Tracker sets it.
+	RecentlyDown bool
 
 	Report *cellapi.ProcessReport // the latest; nil if there is none
 	// Heard means that it has given a recent sign of life, other than over TCP.
@@ -44,7 +44,16 @@ type Path struct {
 	From, To string
 	Slow     cellapi.Slowness
 	Failing  time.Duration
-	Loss     float64
+
+	Loss, ReturnLoss float64
+	Lossy            cellapi.Slowness
+	Posts            cellapi.Posts
+	felt             bool // users feel its loss
+}
+
+// PathOf returns the path between two nodes from a report.
+func PathOf(from, to string, r cellapi.PathReport) Path {
+	return Path{From: from, To: to, Slow: r.Slow, Failing: r.Failing, Loss: r.Loss, ReturnLoss: r.ReturnLoss, Lossy: r.Lossy, Posts: r.Posts}
 }
 
 // Observations is the input of a verdict.
@@ -59,14 +68,14 @@ type Verdict struct {
 	Evidence     []string
 	// Slow means that it is degraded because its callers wait, and not because of errors.
 	Slow bool
-	// Acute means that they have waited just now, and that the evidence reaches the higher threshold. A verdict outlasts that.
-	Acute bool
+	// Active means that they have waited just now, and that the evidence reaches the higher threshold. A verdict outlasts that.
+	Active bool
 	// Overloaded means that its callers wait because of its own work, which would follow it to any other machine.
 	Overloaded bool
 	// Isolated means that it is the leader, and cannot collect the reports of the others.
 	Isolated bool
-	// Stalls means that it looks slow, whether or not the evidence suffices for a verdict.
-	Stalls bool
+	// Suspect means that it looks slow, whether or not the evidence suffices for a verdict.
+	Suspect bool
 }
 
 // CanTakeOver reports whether a node may receive the work of another.
@@ -95,10 +104,22 @@ func score(s cellapi.Slowness) float64 {
 const cutOffAfter = 5 * time.Second
 
 func (p Path) score() float64 {
+	if p.felt {
+		return max(p.waitScore(), p.lossScore())
+	}
+	return p.waitScore()
+}
+
+func (p Path) waitScore() float64 {
 	if p.Failing >= cutOffAfter {
 		return max(score(p.Slow), slowScore)
 	}
 	return score(p.Slow)
+}
+
+// isSlowNow reports whether a path is slow, and has shown that within activeFor.
+func (p Path) isSlowNow() bool {
+	return p.Slow.Ago < activeFor && p.waitScore() >= slowScore || p.felt && p.Lossy.Ago < activeFor && p.lossScore() >= slowScore
 }
 
 // UsersWait reports whether the waits of a workspace's users are lasting, and not those of a single failover.

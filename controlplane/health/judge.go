@@ -18,12 +18,10 @@ const (
 	downAfter = 2500 * time.Millisecond
 	// blockedAfter replaces downAfter for a node that is known to run, and so may be restarting a role or be flapping.
 	blockedAfter = 10 * time.Second
-	// acuteFor is how long after a wait a node may be evacuated. Of several that were slow, one is the last to recover.
-	acuteFor = 3 * time.Second
+	// activeFor is how long after a wait a node may be evacuated. Of several that were slow, one is the last to recover.
+	activeFor = 3 * time.Second
 	// startupGrace is how long a process may be slow after its start.
 	startupGrace = 10 * time.Second
-	// Packet loss of someLoss points to the network, and heavyLoss deserves a warning.
-	someLoss, heavyLoss = 0.03, 0.1
 )
 
 // Judge returns the verdict on each node, and warnings about what it blames on none. previous has the last verdicts.
@@ -35,7 +33,7 @@ func Judge(o Observations, previous map[string]Verdict) (verdicts map[string]Ver
 	for _, n := range o.Nodes {
 		j.nodes[n.Name] = n
 	}
-	j.addPaths(j.withoutIsolatedLeader(o))
+	j.addPaths(j.markFeltLoss(j.withoutIsolatedLeader(o)))
 	j.each(o.Nodes, j.unavailable)
 	j.forgetOutages()
 	j.each(o.Nodes, j.explained)
@@ -46,7 +44,7 @@ func Judge(o Observations, previous map[string]Verdict) (verdicts map[string]Ver
 		if v.State = cmp.Or(v.State, state.Healthy); v.State == state.Healthy {
 			v = withErrors(n, v)
 		}
-		v.Stalls = ownScore(n) >= clearScore || j.hasUnexplainedWaits(n)
+		v.Suspect = ownScore(n) >= clearScore || j.hasUnexplainedWaits(n)
 		verdicts[n.Name] = v
 	}
 	return verdicts, j.pathWarnings(o.Nodes)
@@ -76,7 +74,7 @@ func (j *judge) each(nodes []Node, step func(Node) (Verdict, bool)) {
 func (j *judge) forgetOutages() {
 	for _, paths := range j.paths {
 		for i, p := range paths {
-			if j.nodes[p.From].Returned || j.nodes[p.To].Returned {
+			if j.nodes[p.From].RecentlyDown || j.nodes[p.To].RecentlyDown {
 				paths[i].Failing = 0
 			}
 		}
@@ -116,7 +114,7 @@ func (j *judge) withoutIsolatedLeader(o Observations) []Path {
 	}
 	evidence := fmt.Sprintf("it reaches %s over TCP but not over UDP; %s", list(slices.Sorted(maps.Keys(running))), pathmtu.Advice)
 	j.verdicts[leader] = Verdict{
-		State: state.Degraded, Cause: Network, Slow: true, Acute: true, Isolated: true, Evidence: []string{evidence},
+		State: state.Degraded, Cause: Network, Slow: true, Active: true, Isolated: true, Evidence: []string{evidence},
 	}
 	return nil
 }
@@ -303,8 +301,7 @@ func (j *judge) independent(n Node, peers []string) bool {
 func (j *judge) slowVerdict(n Node, slow []Path) (_ Verdict, ok bool) {
 	cause, overloaded := j.causeOf(n, slow)
 	v := Verdict{State: state.Degraded, Cause: cause, Slow: true}
-	current := func(p Path) bool { return p.Slow.Ago < acuteFor && p.score() >= slowScore }
-	v.Acute = (cause == Network || cause != "" && ownScore(n) >= slowScore) && slices.ContainsFunc(slow, current)
+	v.Active = (cause == Network || cause != "" && ownScore(n) >= slowScore) && slices.ContainsFunc(slow, Path.isSlowNow)
 	switch was := j.previous[n.Name]; {
 	case was.Slow: // the work that it catches up on between stalls does not change the verdict
 		v.Cause = was.Cause
@@ -320,7 +317,7 @@ func (j *judge) slowVerdict(n Node, slow []Path) (_ Verdict, ok bool) {
 // causeOf finds the cause of a node's slow paths in its own report.
 func (j *judge) causeOf(n Node, slow []Path) (cause string, overloaded bool) {
 	r := n.Report
-	lossy := slices.ContainsFunc(slow, func(p Path) bool { return p.Loss >= someLoss })
+	lossy := slices.ContainsFunc(slow, func(p Path) bool { return p.loss() >= someLoss })
 	slowInMemory := slices.ContainsFunc(j.paths[n.Name], func(p Path) bool { return p.From == p.To && score(p.Slow) >= clearScore })
 	// A write also waits while its process cannot run.
 	slowStore := accountsFor(r.Store, slow) && r.Store.Short >= r.Busy.Short && 3*r.Store.Short >= 4*r.Starved.Short

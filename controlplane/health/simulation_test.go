@@ -74,11 +74,55 @@ func TestSimulation_ABadPathBlamesNeitherEnd(t *testing.T) {
 				c.injectLink(c.machines[from].name, c.machines[(from+1)%3].name, fault(c))
 				c.run(50 * time.Second)
 				c.expectBlamed()
-				c.mu.Lock()
-				defer c.mu.Unlock()
-				if w := c.latest.Warnings; len(w) != 1 || !strings.Contains(w[0], "no single machine is the cause") {
-					c.t.Errorf("warnings: %q", w)
+				c.expectWarning("no single machine is the cause")
+			})
+		})
+	}
+}
+
+func TestSimulation_PacketLossIsEvacuatedOnceUsersFeelIt(t *testing.T) {
+	for role, primary := range map[string]string{"primary": "m2", "standby": "m3"} {
+		t.Run(role, func(t *testing.T) {
+			simulate(t, three(), func(c *cluster) {
+				lossy := faults{loss: 0.25 + 0.25*c.rng.Float64()}
+				c.inject("m2", lossy)
+				c.run(time.Minute)
+				c.expectBlamed()
+				c.expectWarning("packets to m2 are being lost")
+
+				slow := c.faultsOf(c.machine(primary))
+				slow.slowPosts = true
+				c.inject(primary, slow)
+				c.run(detectionLimit)
+				c.expectEvacuations("m2 network")
+
+				c.inject(primary, faults{})
+				c.inject("m2", lossy)
+				if c.run(3 * time.Minute); len(c.events(state.EventReturn)) > 0 {
+					c.t.Error("it returned while it was still losing packets")
 				}
+				c.expectBlamed("m2")
+			})
+		})
+	}
+}
+
+func TestSimulation_SlowPostsAloneBlameNobody(t *testing.T) {
+	for name, fault := range map[string]func(name string) faults{
+		"loss everywhere": func(string) faults { return faults{loss: 0.03} },
+		"one outage": func(name string) faults {
+			return map[string]faults{"m2": {inbound: outage(2 * time.Second), outbound: outage(2 * time.Second)}}[name]
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			simulate(t, three(), func(c *cluster) {
+				for _, m := range c.machines {
+					f := fault(m.name)
+					f.slowPosts = true
+					c.inject(m.name, f)
+				}
+				c.run(10 * time.Minute)
+				c.expectBlamed()
 			})
 		})
 	}
@@ -293,7 +337,7 @@ func TestJudge_WeakEvidenceKeepsAVerdictButCausesNoEvacuation(t *testing.T) {
 		Nodes: []health.Node{{Name: "a", Report: &cellapi.ProcessReport{Uptime: time.Hour, Starved: waits(1600)}}, {Name: "b", Report: idle}},
 		Paths: []health.Path{{From: "a", To: "b", Slow: waits(5400)}, {From: "b", To: "a", Slow: waits(2000)}},
 	}, map[string]health.Verdict{"a": {State: state.Degraded, Cause: health.CPU, Slow: true}})
-	if v := verdicts["a"]; !v.Slow || v.Acute {
+	if v := verdicts["a"]; !v.Slow || v.Active {
 		t.Errorf("%+v", v)
 	}
 }

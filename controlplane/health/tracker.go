@@ -43,16 +43,16 @@ type Tracker struct {
 	began, judged time.Time
 	verdicts      map[string]Verdict
 	since         map[string]time.Time
-	// These hold the last time at which a node was not healthy, slow, acute and down.
-	unhealthy, slow, acute, down map[string]time.Time
-	silent                       map[string]time.Time // since when a node has been down, confirmed or not
+	// These hold the last time at which a node was not healthy, slow, active and down.
+	unhealthy, slow, active, down map[string]time.Time
+	silent                        map[string]time.Time // since when a node has been down, confirmed or not
 }
 
 // NewTracker returns a Tracker that continues from the recorded verdicts.
 func NewTracker(recorded state.Health, now time.Time) *Tracker {
 	t := &Tracker{
 		began: now, judged: now, verdicts: map[string]Verdict{}, since: map[string]time.Time{},
-		unhealthy: map[string]time.Time{}, slow: map[string]time.Time{}, acute: map[string]time.Time{},
+		unhealthy: map[string]time.Time{}, slow: map[string]time.Time{}, active: map[string]time.Time{},
 		down: map[string]time.Time{}, silent: map[string]time.Time{},
 	}
 	for name, v := range recorded.Verdicts {
@@ -64,7 +64,7 @@ func NewTracker(recorded state.Health, now time.Time) *Tracker {
 
 // Round judges the nodes and decides on evacuations.
 func (t *Tracker) Round(o Observations, recorded state.Health, now time.Time) Report {
-	o.Nodes = t.markReturned(o.Nodes, now)
+	o.Nodes = t.markRecentlyDown(o.Nodes, now)
 	verdicts, warnings := Judge(o, t.stillSupported(now))
 	r, since := Report{Warnings: warnings}, map[string]time.Time{}
 	for _, n := range o.Nodes {
@@ -80,7 +80,7 @@ func (t *Tracker) Round(o Observations, recorded state.Health, now time.Time) Re
 		t.keepMissing(verdicts, since)
 	}
 	t.verdicts, t.since = verdicts, since
-	for _, last := range []map[string]time.Time{t.unhealthy, t.slow, t.acute, t.down, t.silent} {
+	for _, last := range []map[string]time.Time{t.unhealthy, t.slow, t.active, t.down, t.silent} {
 		maps.DeleteFunc(last, func(_ string, at time.Time) bool { return now.Sub(at) > maxHold })
 	}
 	r.Changes = t.verdictChanges(r, recorded)
@@ -88,15 +88,15 @@ func (t *Tracker) Round(o Observations, recorded state.Health, now time.Time) Re
 	return r
 }
 
-// markReturned returns a copy of nodes with Returned set.
-func (t *Tracker) markReturned(nodes []Node, now time.Time) []Node {
+// markRecentlyDown returns a copy of nodes with RecentlyDown set.
+func (t *Tracker) markRecentlyDown(nodes []Node, now time.Time) []Node {
 	stalled := now.Sub(t.judged) >= downAfter // so that the leader's calls look like an outage of all others
 	t.judged, nodes = now, slices.Clone(nodes)
 	for i, n := range nodes {
 		if stalled {
 			t.down[n.Name] = now
 		}
-		nodes[i].Returned = now.Sub(t.down[n.Name]) < cutOffAfter
+		nodes[i].RecentlyDown = now.Sub(t.down[n.Name]) < cutOffAfter
 	}
 	return nodes
 }
@@ -105,7 +105,7 @@ func (t *Tracker) markReturned(nodes []Node, now time.Time) []Node {
 func (t *Tracker) stillSupported(now time.Time) map[string]Verdict {
 	supported := maps.Clone(t.verdicts)
 	maps.DeleteFunc(supported, func(name string, v Verdict) bool {
-		return v.Slow && now.Sub(cmp.Or(t.acute[name], t.began)) >= recoveredAfter
+		return v.Slow && now.Sub(cmp.Or(t.active[name], t.began)) >= recoveredAfter
 	})
 	return supported
 }
@@ -127,8 +127,8 @@ func (t *Tracker) confirm(name string, was, v Verdict, now time.Time) Verdict {
 	if v.Slow {
 		t.slow[name] = now
 	}
-	if v.Acute {
-		t.acute[name] = now
+	if v.Active {
+		t.active[name] = now
 	}
 	return v
 }
@@ -191,7 +191,7 @@ func (t *Tracker) decide(r *Report, recorded state.Health, now time.Time) {
 		case n.NotEvacuated != "":
 		case current != "" && !yields:
 			n.NotEvacuated = "only one is evacuated at a time, and that is " + current
-		case !n.Acute:
+		case !n.Active:
 			n.NotEvacuated = "it shows no fault at the moment"
 		case now.Sub(n.Since) >= confirmAfter:
 			if current != "" {
@@ -209,7 +209,7 @@ func (r *Report) obstacle(n Status, recorded state.Health) string {
 	reporting, slow := 0, 0
 	for _, o := range r.Nodes {
 		if o.Report != nil && o.State != state.Down {
-			if reporting++; o.Slow || o.Overloaded || o.Stalls {
+			if reporting++; o.Slow || o.Overloaded || o.Suspect {
 				slow++
 			}
 		}
@@ -226,7 +226,7 @@ func (r *Report) obstacle(n Status, recorded state.Health) string {
 		return "nothing else can do its work"
 	case 2*slow > reporting:
 		return "most machines look slow, so nothing is moved"
-	case n.Cause == Engine && !r.HasHealthy(func(o Status) bool { return o.Cell == n.Cell && !o.Stalls }):
+	case n.Cause == Engine && !r.HasHealthy(func(o Status) bool { return o.Cell == n.Cell && !o.Suspect }):
 		return "the engine is slow for its whole cell"
 	case !r.HasHealthy(sharesRole):
 		return "nothing healthy can take over"

@@ -204,10 +204,10 @@ func (set *nodeSet) input() (in health.Observations) {
 		var paths []health.Path
 		for _, p := range r.paths {
 			if to := set.gateways[p.To]; to != "" {
-				if p.Slow.Ago += r.age; p.Failing > 0 {
+				if p.Slow.Ago, p.Lossy.Ago = p.Slow.Ago+r.age, p.Lossy.Ago+r.age; p.Failing > 0 {
 					p.Failing += min(r.age, observe.ProbeInterval)
 				}
-				paths = append(paths, health.Path{From: r.node, To: to, Slow: p.Slow, Failing: p.Failing, Loss: p.Loss})
+				paths = append(paths, health.PathOf(r.node, to, p))
 			}
 		}
 		slices.SortFunc(paths, func(a, b health.Path) int {

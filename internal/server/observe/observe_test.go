@@ -35,13 +35,17 @@ func TestMeter_CountsOverlappingWaitsOnce(t *testing.T) {
 func TestPath_ReportsLossAcrossConnections(t *testing.T) {
 	var p observe.Path
 	now := time.Now()
-	if p.CountPackets(now, 10, 5); p.Report(now, cellapi.GatewayRef{}).Loss != 0 {
+	count := func(sent, lost uint64) cellapi.PathReport {
+		p.CountPackets(now, cellapi.Packets{Sent: sent, Received: 2*sent - lost}, cellapi.Packets{Sent: 2 * sent, Received: sent - lost})
+		return p.Report(now, cellapi.GatewayRef{})
+	}
+	if count(10, 2); count(20, 7).Loss != 0 {
 		t.Error("ten packets suffice for a loss rate")
 	}
-	p.CountPackets(now, 100, 40)
-	p.CountPackets(now, 60, 24)
-	if loss := p.Report(now, cellapi.GatewayRef{}).Loss; loss != 0.4 {
-		t.Errorf("the loss is %v, want 0.4", loss)
+	count(110, 42)
+	count(10, 3)
+	if r := count(70, 27); r.Loss != 0.4 || r.ReturnLoss != 0.2 {
+		t.Errorf("the loss is %v and %v, want 0.4 and 0.2", r.Loss, r.ReturnLoss)
 	}
 }
 

@@ -25,13 +25,15 @@ const (
 	roundTripsAllowed = 3
 	// The usual round trip falls at once, but approaches a longer one over this many calls, which take about an hour.
 	usualCalls = 7200
-	// lossHalfLife is how quickly packets stop counting, and minPackets how many a loss rate needs.
-	lossHalfLife, minPackets = 15 * time.Second, 40
+	// The half-lives say how quickly packets and posts stop counting.
+	packetHalfLife, postHalfLife = 8 * time.Second, 4 * time.Second
+	// minPackets is how many packets a loss rate needs.
+	minPackets = 25
 )
 
 // Path measures one caller's consecutive calls to a gateway. The zero value is ready to use.
 type Path struct {
-	slow Meter
+	slow, lossy Meter
 
 	mu       sync.Mutex
 	waiting  time.Time // when the first call without a response was due; zero if there is none
@@ -39,9 +41,7 @@ type Path struct {
 	usual    time.Duration
 	lastSlow time.Time
 
-	counted          time.Time // when sent and lost were updated
-	sent, lost       float64   // decay with lossHalfLife
-	hasSent, hasLost uint64    // the connection's totals at that time
+	sent, returned, posts ratio
 }
 
 // Begin records that a call is due. Counting from that time, and not from its start, includes the caller's own stalls.
@@ -71,17 +71,22 @@ func (p *Path) Responded(now time.Time, write time.Duration) {
 
 func (p *Path) isSlow(took time.Duration) bool { return took >= SlowAfter+roundTripsAllowed*p.usual }
 
-// CountPackets records the totals of the path's current connection.
-func (p *Path) CountPackets(now time.Time, sent, lost uint64) {
+// CountPackets records both ends' totals on the path's current connection. Each end's Sent must be older than the other's Received,
+// so that a packet in flight does not count as lost.
+func (p *Path) CountPackets(now time.Time, own, gateway cellapi.Packets) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if sent < p.hasSent { // a new connection
-		p.hasSent, p.hasLost = 0, 0
+	lostOwn := p.sent.update(now, packetHalfLife, own.Sent, gateway.Received)
+	if lostReturned := p.returned.update(now, packetHalfLife, gateway.Sent, own.Received); lostOwn || lostReturned {
+		p.lossy.Add(now, 0, ProbeInterval)
 	}
-	decay := math.Exp2(-float64(now.Sub(p.counted)) / float64(lossHalfLife))
-	p.sent = p.sent*decay + float64(sent-p.hasSent)
-	p.lost = max(p.lost*decay+float64(lost)-float64(p.hasLost), 0) // a packet that arrives late stops counting as lost
-	p.counted, p.hasSent, p.hasLost = now, sent, lost
+}
+
+// CountPosts records the totals of the posts on an edge's current link to the gateway.
+func (p *Path) CountPosts(now time.Time, all, fast uint64) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.posts.update(now, postHalfLife, all, fast)
 }
 
 // countUnanswered counts the packets of a failed probe as lost, because its connection and its totals are discarded.
@@ -89,19 +94,19 @@ func (p *Path) countUnanswered() {
 	const transmissions = 5
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.sent, p.lost = p.sent+transmissions, p.lost+transmissions
+	p.sent.all, p.sent.bad = p.sent.all+transmissions, p.sent.bad+transmissions
 }
 
 // Report returns the observations at a time, including a call that is waiting.
 func (p *Path) Report(now time.Time, to cellapi.GatewayRef) cellapi.PathReport {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	r := cellapi.PathReport{To: to, Slow: p.slow.Read(now)}
+	r := cellapi.PathReport{
+		To: to, Slow: p.slow.Read(now), Loss: p.sent.share(minPackets), ReturnLoss: p.returned.share(minPackets), Lossy: p.lossy.Read(now),
+		Posts: cellapi.Posts{All: int(math.Round(p.posts.all)), Slow: int(math.Round(p.posts.bad))},
+	}
 	if took := now.Sub(p.waiting); !p.waiting.IsZero() && p.isSlow(took) {
 		r.Failing, r.Slow = max(now.Sub(p.called), 0), withOngoing(r.Slow, took, min(took, maxStall))
-	}
-	if p.sent >= minPackets {
-		r.Loss = min(math.Round(100*p.lost/p.sent)/100, 1)
 	}
 	return r
 }

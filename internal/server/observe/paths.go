@@ -81,7 +81,7 @@ func (ps *Paths) Reports(now time.Time) []cellapi.PathReport {
 // Transport is the part of link.Requests that probes need.
 type Transport interface {
 	http.RoundTripper
-	Packets(addr string) (sent, lost uint64)
+	Packets(addr string) (sent, received uint64)
 }
 
 // Probe sends one probe in a full-size packet. The result is nil if the gateway refuses it, as one does that runs
@@ -96,6 +96,7 @@ func (p *Path) Probe(ctx context.Context, via Transport, t Target, probe cellapi
 	if err != nil {
 		return nil, err
 	}
+	sent, _ := via.Packets(t.Addr)
 	res, err := via.RoundTrip(req)
 	if err != nil {
 		p.countUnanswered()
@@ -107,11 +108,12 @@ func (p *Path) Probe(ctx context.Context, via Transport, t Target, probe cellapi
 			return nil, problem.New(problem.Unavailable, "the gateway at %s does not belong to cell %s", t.Addr, t.Cell)
 		}
 	}
-	sent, lost := via.Packets(t.Addr)
-	p.CountPackets(time.Now(), sent, lost)
 	var result *cellapi.ProbeResult
 	if res.StatusCode == http.StatusOK {
 		err = json.NewDecoder(io.LimitReader(res.Body, cellapi.MaxProbeBytes)).Decode(&result)
+	}
+	if sentSince, received := via.Packets(t.Addr); result != nil && sentSince > sent { // otherwise the connection was replaced
+		p.CountPackets(time.Now(), cellapi.Packets{Sent: sent, Received: received}, result.Packets)
 	}
 	return result, err
 }

@@ -47,7 +47,19 @@ type Server struct {
 	Identity *pki.Bundle
 }
 
-type stoppingKey struct{}
+type (
+	stoppingKey struct{}
+	connKey     struct{}
+)
+
+// Packets returns how many packets the server has sent and received on the connection of a request. A request from the same process has none.
+func Packets(request context.Context) (sent, received uint64) {
+	if q, ok := request.Value(connKey{}).(*quic.Conn); ok {
+		stats := q.ConnectionStats()
+		return stats.PacketsSent, stats.PacketsReceived
+	}
+	return 0, 0
+}
 
 // Stopping returns a context that is done when the server of a request begins to shut down. A handler
 // that never ends by itself must then return, or it delays the shutdown.
@@ -85,7 +97,7 @@ func (s *Server) Run(ctx context.Context, ready func()) error {
 		Handler: pathmtu.PadResponses(s.Handler), MaxHeaderBytes: maxHeaderBytes, Logger: withoutURIs(s.Log),
 		ConnContext: func(conn context.Context, q *quic.Conn) context.Context {
 			go s.watch(q)
-			return context.WithValue(conn, stoppingKey{}, stopping)
+			return context.WithValue(context.WithValue(conn, connKey{}, q), stoppingKey{}, stopping)
 		},
 	}
 	var serveErr error

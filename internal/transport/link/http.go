@@ -121,12 +121,12 @@ func (r *Requests) RoundTrip(q *http.Request) (*http.Response, error) {
 	return r.transport.RoundTrip(pathmtu.PadRequest(q))
 }
 
-// Packets returns how many packets the current connection to addr has sent and lost, or zeros if there is none.
-func (r *Requests) Packets(addr string) (sent, lost uint64) {
+// Packets returns how many packets the current connection to addr has sent and received, or zeros if there is none.
+func (r *Requests) Packets(addr string) (sent, received uint64) {
 	latest, _ := r.dialed.byAddr.Load(addr)
 	if c, ok := latest.(*quic.Conn); ok {
 		stats := c.ConnectionStats()
-		return stats.PacketsSent, stats.PacketsLost
+		return stats.PacketsSent, stats.PacketsReceived
 	}
 	return 0, 0
 }

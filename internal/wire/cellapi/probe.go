@@ -22,7 +22,8 @@ type Probe struct {
 
 // ProbeResult is the response of PathProbe.
 type ProbeResult struct {
-	Write time.Duration `json:"write_ns,omitempty"` // how long the write took, or has taken so far
+	Write   time.Duration `json:"write_ns,omitempty"` // how long the write took, or has taken so far
+	Packets Packets       `json:"packets,omitzero"`   // the gateway's, on the probe's connection
 
 	Evacuated *Evacuated `json:"evacuated,omitempty"` // for an edge; nil if no leader has sent any recently
 
@@ -30,6 +31,13 @@ type ProbeResult struct {
 	Process string         `json:"process,omitempty"` // its name within the cell
 	Report  *ProcessReport `json:"report,omitempty"`
 	Edges   []EdgeReport   `json:"edges,omitempty"` // those that have arrived since its previous probe
+}
+
+// Packets holds the totals of one end of a connection. The difference from the other end's is the loss. QUIC's own count omits
+// most of that on a quiet connection.
+type Packets struct {
+	Sent     uint64 `json:"sent"`
+	Received uint64 `json:"received"`
 }
 
 // Evacuated lists the gateways and edges that users should leave.
@@ -75,8 +83,21 @@ type PathReport struct {
 	To      GatewayRef    `json:"to"`
 	Slow    Slowness      `json:"slow,omitzero"`
 	Failing time.Duration `json:"failing_ns,omitempty"` // how long a call has had no response
-	Loss    float64       `json:"loss,omitempty"`       // the share of recent packets that were lost
+
+	Loss       float64  `json:"loss,omitempty"`        // the share of the caller's recent packets that were lost
+	ReturnLoss float64  `json:"return_loss,omitempty"` // likewise of the gateway's
+	Lossy      Slowness `json:"lossy,omitzero"`        // the periods in which a probe lost a packet
+	Posts      Posts    `json:"posts,omitzero"`        // only from an edge
 }
+
+// Posts counts recent posts, and those among them that took 200 ms or longer.
+type Posts struct {
+	All  int `json:"all"`
+	Slow int `json:"slow"`
+}
+
+// Plus returns the sum of two counts.
+func (p Posts) Plus(o Posts) Posts { return Posts{All: p.All + o.All, Slow: p.Slow + o.Slow} }
 
 // The windows of a Slowness.
 const (
