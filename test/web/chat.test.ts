@@ -261,8 +261,10 @@ describe('reading', () => {
 
   it('never renders an empty list during a channel switch', async () => {
     const ann = await enter('ann')
-    await ann.open('random')
-    await ann.open('general')
+    for (const name of ['random', 'general']) {
+      await ann.open(name)
+      await ann.page.locator('main article').first().waitFor()
+    }
     for (const name of ['random', 'general', 'random', 'general']) {
       await ann.channel(name).click()
       // The next frame already has messages.
