@@ -188,6 +188,20 @@ func TestSimulation_AStallOfAllMachinesMovesNothing(t *testing.T) {
 	}
 }
 
+func TestSimulation_AnEarlierStallOfTheHostDoesNotExplainAFlood(t *testing.T) {
+	simulate(t, three(), func(c *cluster) {
+		for _, m := range c.machines {
+			c.inject(m.name, faults{cpu: outage(9 * time.Second)})
+		}
+		c.run(25 * time.Second)
+		c.inject("m2", faults{cpu: c.stalls(15 * time.Second), busy: true})
+		c.run(27 * time.Second)
+		c.inject("m2", faults{cpu: outage(time.Second)})
+		c.run(time.Minute)
+		c.expectEvacuations()
+	})
+}
+
 // On a host with too few processors, every handoff waits a little, and no process notices a stall.
 func TestSimulation_SlowPathsEverywherePreventAnEvacuation(t *testing.T) {
 	simulate(t, three(), func(c *cluster) {

@@ -69,7 +69,7 @@ func (m *Meter) read(now time.Time) (s sums) {
 		}
 		if w.counted > 0 {
 			s.Short += max(min(w.counted, cellapi.ShortWindow-age), 0)
-			s.Long += min(w.counted, cellapi.LongWindow-age)
+			s.Long += min(w.counted, cellapi.LongWindow-age, maxStall) // one stall must not lend weight to other waits for a minute
 			s.Ago = age
 		}
 	}

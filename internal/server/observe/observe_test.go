@@ -20,10 +20,11 @@ func TestMeter_CountsOverlappingWaitsOnce(t *testing.T) {
 	for i := range 3 {
 		m.Add(now.Add(time.Duration(i)*time.Second), 2*time.Second, 2*time.Second)
 	}
+	const long = 3500 * time.Millisecond // the first wait counts for only 1.5 s there
 	for after, want := range map[time.Duration]cellapi.Slowness{
-		2 * time.Second:  {Short: 4 * time.Second, Long: 4 * time.Second, Longest: 2 * time.Second},
-		11 * time.Second: {Short: time.Second, Long: 4 * time.Second, Longest: 2 * time.Second, Ago: 9 * time.Second},
-		40 * time.Second: {Long: 4 * time.Second, Ago: 38 * time.Second},
+		2 * time.Second:  {Short: 4 * time.Second, Long: long, Longest: 2 * time.Second},
+		11 * time.Second: {Short: time.Second, Long: long, Longest: 2 * time.Second, Ago: 9 * time.Second},
+		40 * time.Second: {Long: long, Ago: 38 * time.Second},
 		2 * time.Minute:  {},
 	} {
 		if got := m.Read(now.Add(after)); got != want {
