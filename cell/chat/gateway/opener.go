@@ -133,5 +133,5 @@ func (r *followerSet) warm(ctx context.Context, refs []topology.ChannelRef) {
 	ctx, cancel := context.WithTimeout(ctx, followTimeout)
 	defer cancel()
 	fs, _ := r.follow(ctx, refs) // nil after an error
-	releaseAll(fs) // they stay for followerIdleTTL
+	releaseAll(fs)               // they stay for followerIdleTTL
 }

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"parley/cell/directory"
+	"parley/internal/collect"
 	"parley/internal/problem"
 	"parley/internal/sleep"
 	"parley/internal/topology"
@@ -236,10 +237,7 @@ func (s *session) catchUp(state helloState) error {
 	for _, f := range late {
 		state.fs, state.revs, gained[f.ref.Channel] = append(state.fs, f), append(state.revs, f.currentRev()), true
 	}
-	checked := make([]topology.Rev, len(state.fs))
-	for i, f := range state.fs {
-		checked[i] = f.currentRev()
-	}
+	checked := collect.Map(state.fs, (*follower).currentRev)
 	members, err := s.memberships() // must be read after the revs; see startPosition
 	if err == nil {
 		err = s.catchUpConversations(state, members, cursors)
