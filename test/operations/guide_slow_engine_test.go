@@ -39,8 +39,9 @@ func starve(t *testing.T, p *guide.Terminal) (stop func()) {
 func TestGuide_ASlowReplicaOnEnginesIsEvacuated(t *testing.T) {
 	l := newLargeInstallation(t)
 	sh := l.operator
-	l.joinBlock = guide.Block(t, largeGuide, "--join @join-token")
-	token := joinToken(sh.Run(guide.Block(t, largeGuide, "parley cell create")))
+	l.joinBlock = "parley serve --data parley-data --join @join-token"
+	sh.Run("parley cell create large --region main --stores stores.yaml --replicas 2")
+	token := joinToken(sh.Run("parley node token --cell large --machines 2"))
 	slow, _ := l.join(token), l.join(token)
 	sh.Run("parley node wait --timeout 5m")
 	sh.Run("parley workspace create --slug acme --name Acme --region main --pin large --standby none")
