@@ -26,6 +26,7 @@ type cell struct {
 	pollLatency time.Duration // of the others
 	lag         time.Duration // that it reports for its partners
 	unwritable  string
+	repairs     bool // it claims to support a second standby
 }
 
 // replica is one workspace's row and data in a cell.
@@ -215,7 +216,7 @@ func (r *replica) runPass(from *replica) {
 }
 
 func (c *cell) report() cellapi.ReplicationReport {
-	out := cellapi.ReplicationReport{Unwritable: c.unwritable}
+	out := cellapi.ReplicationReport{Unwritable: c.unwritable, Repairs: c.repairs}
 	partners := map[topology.CellID]bool{}
 	for _, r := range c.copies {
 		if r.row.IsStandby() {

@@ -122,15 +122,14 @@ func (d *Driver) firstBatch(l lane, actions []Action) []Action {
 	return actions[:min(len(actions), cellapi.MaxAssignments)]
 }
 
-// cellViews describes the cells that have responded to this leader. The caller must hold d.mu.
+// cellViews describes all cells. The caller must hold d.mu.
 func (d *Driver) cellViews(s *state.State) map[string]CellView {
-	out := make(map[string]CellView, len(d.health))
-	for cell, h := range d.health {
-		if !h.At.IsZero() {
-			out[cell] = CellView{
-				Up: h.Up(), Damaged: s.ScrubOf(cell).Damage != "", Evacuated: s.CellEvacuated(cell),
-				Repairs: h.Report.Repairs, Compares: h.Report.Compares,
-			}
+	out := make(map[string]CellView, len(s.Cells))
+	for cell := range s.Cells {
+		h := d.health[cell]
+		out[cell] = CellView{
+			Damaged: s.ScrubOf(cell).Damage != "", Evacuated: s.CellEvacuated(cell),
+			Polled: !h.At.IsZero(), Up: h.Up(), Repairs: h.Report.Repairs, Compares: h.Report.Compares,
 		}
 	}
 	return out

@@ -11,10 +11,15 @@ import (
 	"parley/internal/wire/cellapi"
 )
 
+func (k *cluster) recordEvacuation(cell string) {
+	change := state.HealthChange{Kind: state.EventEvacuation, Target: cell, Cell: cell}
+	k.must(state.Note, state.NoteBody{Health: &state.HealthBody{Changes: []state.HealthChange{change}}})
+}
+
 // evacuate evacuates a cell, and takes the steps that the leader would until it has no primary.
 func (k *cluster) evacuate(cell string, manual bool, limit time.Duration) (done bool) {
 	k.t.Helper()
-	k.must(state.Note, state.NoteBody{Health: &state.HealthBody{Changes: []state.HealthChange{{Kind: state.EventEvacuation, Target: cell, Cell: cell}}}})
+	k.recordEvacuation(cell)
 	verdicts := &health.Report{}
 	for _, id := range cellIDs() {
 		if id != cell {
@@ -41,7 +46,7 @@ func (k *cluster) evacuate(cell string, manual bool, limit time.Duration) (done 
 
 // holdSwap begins a swap of an evacuation of cell a that never reaches its cutover.
 func (k *cluster) holdSwap(id string) {
-	k.must(state.Note, state.NoteBody{Health: &state.HealthBody{Changes: []state.HealthChange{{Kind: state.EventEvacuation, Target: "a", Cell: "a"}}}})
+	k.recordEvacuation("a")
 	k.must(state.BeginMove, state.MoveBody{ID: id, To: "b", Actor: health.Actor, NotBefore: time.Now().Add(time.Hour).UnixMicro()})
 }
 
@@ -75,14 +80,26 @@ func TestEvacuation_FailsOverWhenASwapTimesOut(t *testing.T) {
 	})
 }
 
+// A slow leader hands over right after it has recorded its evacuation, and no other entry need follow.
+func TestEvacuation_ANewLeaderReplacesTheStandbys(t *testing.T) {
+	scenario(t, 3, failover.Config{}, func(k *cluster, id string) {
+		k.protect(state.StandbyPolicy{Mode: state.StandbyAuto})
+		slow := k.replication(id).Standby.Cell
+		k.with(func() { k.cells["a"].repairs = true })
+		k.recordEvacuation(slow)
+		k.elect()
+		k.await("a replacement", 2*time.Second, func() bool { return k.state.Replication[id].Newest().Cell != slow })
+	})
+}
+
 // entriesFor returns the entries that Plan proposes for a workspace in cell b, while cell a is evacuated.
 func entriesFor(r state.Replication, k failover.Known) (entries []string) {
 	r.Version, r.Applied, r.Standby.Applied = 5, 5, 5
-	up := failover.CellView{Up: true, Repairs: true}
+	up := failover.CellView{Polled: true, Up: true, Repairs: true}
 	v := failover.View{
 		Replication: r, State: state.WorkspaceActive, CanAttach: true, PrimaryUp: true, Rewinds: []string{"a"},
 		Assignment: cellapi.Assignment{Primary: "b", Epoch: 2, Version: 5},
-		Cells:      map[string]failover.CellView{"a": {Up: true, Repairs: true, Evacuated: true}, "b": up, "c": up},
+		Cells:      map[string]failover.CellView{"a": {Polled: true, Up: true, Repairs: true, Evacuated: true}, "b": up, "c": up},
 	}
 	actions, _ := failover.Plan(v, k, time.Now())
 	for _, a := range actions {

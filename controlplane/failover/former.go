@@ -48,12 +48,12 @@ func (p *planner) needsCell(f state.FormerCopy) bool {
 
 // keep hides a former copy from clients, has it compared with the primary, and then retains or reuses it.
 func (p *planner) keep(f state.FormerCopy) {
-	cell, polled := p.v.Cells[f.Cell]
+	cell := p.v.Cells[f.Cell]
 	deposed := f.Epoch < uint64(p.v.Assignment.Epoch) // it may believe that it is the primary
 	switch {
 	case !p.k.Retaining[f.Cell]:
 		// Only the first order can preserve the copy for reuse, so it waits for the cell's report.
-		if (deposed || f.HasData() && p.v.Applied >= f.Version) && p.healthy(polled || p.v.Cells == nil) {
+		if (deposed || f.HasData() && p.v.Applied >= f.Version) && p.healthy(cell.Polled || p.v.Cells == nil) {
 			p.send(f.Cell, Former, cellapi.AssignmentOrder{Retain: true, Provisional: cell.Repairs})
 		}
 	case p.v.Compared[f.Cell].Lost != "":

@@ -37,9 +37,9 @@ type View struct {
 	Connected   bool // the newest standby's cell does too, and the primary's heartbeats reach it
 	StandbyLost bool // the standby's cell, or its link with the primary, has failed for Config.ReplaceAfter
 
-	Cells      map[string]CellView // the cells that have been polled
-	Unverified bool                // every former copy counts as Kept
-	Rewinds    []string            // the cells of which state.State.CanRewind is true
+	Cells      map[string]CellView
+	Unverified bool     // every former copy counts as Kept
+	Rewinds    []string // the cells of which state.State.CanRewind is true
 
 	Compared map[string]cellapi.FormerResult // by cell; nil if former copies are not compared
 	Kept     map[string]bool                 // the former copies of which state.State.MayDelete is false
@@ -48,11 +48,13 @@ type View struct {
 
 // CellView is what the planner knows about a cell.
 type CellView struct {
-	Up        bool
 	Damaged   bool
 	Evacuated bool
-	Repairs   bool // see cellapi.ReplicationReport
-	Compares  bool // see cellapi.ReplicationReport
+
+	Polled   bool // it has responded to this leader; the following fields are false until then
+	Up       bool
+	Repairs  bool // see cellapi.ReplicationReport
+	Compares bool // see cellapi.ReplicationReport
 }
 
 // Class separates the orders to one cell, so that slow ones do not delay urgent ones.
