@@ -66,8 +66,7 @@ func (a *Server) faultTolerance(survey node.MachineSurvey, health *controlv1.Get
 	}
 	switch {
 	case len(survey) > 0:
-		l.addMachines(survey)
-		l.discountSlow(a.lead.Verdicts())
+		l.addMachines(survey, a.verdictsOf(survey))
 		_, gateways, _, _ := a.lead.LiveEndpoints()
 		l.addSeparateCells(survey, gateways, health)
 	case a.n.Config.Machine != nil:
@@ -80,9 +79,12 @@ func (a *Server) faultTolerance(survey node.MachineSurvey, health *controlv1.Get
 	return l.report()
 }
 
-func (l *layout) addMachines(survey node.MachineSurvey) {
+// addMachines adds the machines. A slow one runs even if it has missed the survey, but does not count as the voter that
+// survives a loss.
+func (l *layout) addMachines(survey node.MachineSurvey, verdicts map[string]health.Status) {
 	for _, m := range survey {
-		c := component{machine: m.Name, region: m.Region, up: m.Health() == node.MachineUp}
+		c := component{machine: m.Name, region: m.Region, slow: verdicts[m.Name].Slow}
+		c.up = m.Health() == node.MachineUp || c.slow && !m.Stopping
 		switch {
 		case m.Joining():
 			continue
@@ -107,13 +109,6 @@ func (l *layout) addMachines(survey node.MachineSurvey) {
 			c.up = c.up && l.cells[m.Name].up
 			l.cells[m.Name] = c
 		}
-	}
-}
-
-// discountSlow keeps a slow machine from counting as the voter that survives a loss. It does not count as lost already.
-func (l *layout) discountSlow(verdicts *health.Report) {
-	for i, voter := range l.voters {
-		l.voters[i].slow = slices.ContainsFunc(verdicts.Nodes, func(n health.Status) bool { return n.Name == voter.machine && n.Slow })
 	}
 }
 

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"testing"
 
+	"parley/controlplane/health"
 	"parley/controlplane/leader"
 	"parley/controlplane/node"
 	"parley/controlplane/state"
@@ -31,10 +32,13 @@ func TestFaultTolerance_Summary(t *testing.T) {
 		{"eu1:v ap1:v us1:v", "eu1", "us1", []string{"Any one machine", "Any one region"}},
 		{"eu1:v eu2:v eu3:vw", "eu1", "eu2", []string{"Any one machine"}},
 		{"eu1:v eu2:v eu3:vd", "eu1", "eu2", []string{"Not running: eu3.", "No machine can be lost"}},
+		{"eu1:v eu2:v eu3:vds", "eu1", "eu2", []string{"Only machine eu3 can be lost"}},
 	} {
+		verdicts := map[string]health.Status{}
 		l, survey := layout{cells: map[string]component{}, workspaces: []protectedWorkspace{{"acme", tc.primary, tc.standby}}}, node.MachineSurvey{}
-		for word := range strings.FieldsSeq(tc.machines) { // the flags are voter, witness and down
+		for word := range strings.FieldsSeq(tc.machines) { // the flags are voter, witness, down and slow
 			id, flags, _ := strings.Cut(word, ":")
+			verdicts[id] = health.Status{Slow: strings.Contains(flags, "s")}
 			m := node.MachineStatus{Member: node.Member{Voter: strings.Contains(flags, "v")}}
 			if m.Name, m.Control, m.Region, m.Witness = id, id, id[:2], strings.Contains(flags, "w"); !strings.Contains(flags, "d") {
 				m.Status.ID = id
@@ -43,7 +47,7 @@ func TestFaultTolerance_Summary(t *testing.T) {
 				l.cells[id] = component{up: true}
 			}
 		}
-		l.addMachines(survey)
+		l.addMachines(survey, verdicts)
 		for _, want := range tc.want {
 			if got := l.report().GetSummary(); !strings.Contains(got, want) {
 				t.Errorf("%+v: got %q", tc, got)
@@ -80,9 +84,9 @@ func TestFaultTolerance_CountsTheHostsOfSeparateCells(t *testing.T) {
 			}
 			survey = append(survey, m)
 		}
-		l.addMachines(survey)
-		health := &controlv1.GetHealthResponse{Cells: []*controlv1.CellHealth{{Id: "large", Health: tc.health}}}
-		l.addSeparateCells(survey, map[topology.CellID][]regions.Gateway{"large": tc.gateways}, health)
+		l.addMachines(survey, nil)
+		report := &controlv1.GetHealthResponse{Cells: []*controlv1.CellHealth{{Id: "large", Health: tc.health}}}
+		l.addSeparateCells(survey, map[topology.CellID][]regions.Gateway{"large": tc.gateways}, report)
 		if got := l.report().GetSummary(); !strings.HasPrefix(got, tc.want) {
 			t.Errorf("%+v: got %q", tc, got)
 		}
