@@ -197,8 +197,9 @@ func (t *Tracker) decide(r *Report, recorded state.Health, now time.Time) {
 			if current != "" {
 				end(current, "it is no longer slow, and "+n.Name+" is")
 			}
-			c := state.HealthChange{Kind: state.EventEvacuation, Target: n.Name, Cause: n.Cause, Evidence: n.Evidence}
-			c.Cell = r.cellToEmpty(*n)
+			c := state.HealthChange{
+				Kind: state.EventEvacuation, Target: n.Name, Cause: n.Cause, Evidence: n.Evidence, Cell: n.Cell, Stay: r.keepsWorkspaces(*n),
+			}
 			r.Changes, current, yields = append(r.Changes, c), n.Name, false
 		}
 	}
@@ -240,11 +241,8 @@ func (r *Report) HasHealthy(match func(Status) bool) bool {
 	return slices.ContainsFunc(r.Nodes, func(o Status) bool { return o.CanTakeOver() && match(o) })
 }
 
-// cellToEmpty returns n's cell, unless that has other replicas or is the only healthy one.
-func (r *Report) cellToEmpty(n Status) string {
+// keepsWorkspaces reports whether n's cell has other replicas, or is the only healthy one.
+func (r *Report) keepsWorkspaces(n Status) bool {
 	isReplica := func(o Status) bool { return o.Cell == n.Cell && o.Name != n.Name && o.State != state.Down }
-	if slices.ContainsFunc(r.Nodes, isReplica) || !r.HasHealthy(func(o Status) bool { return o.Cell != "" }) {
-		return ""
-	}
-	return n.Cell
+	return slices.ContainsFunc(r.Nodes, isReplica) || !r.HasHealthy(func(o Status) bool { return o.Cell != "" })
 }

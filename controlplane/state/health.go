@@ -93,6 +93,8 @@ type HealthChange struct {
 	Cause    string   `json:"cause,omitempty"`
 	Slow     bool     `json:"slow,omitempty"`
 	Evidence []string `json:"evidence,omitempty"`
+	// Stay means that an evacuation leaves the workspaces in Cell.
+	Stay bool `json:"stay,omitempty"`
 }
 
 func (s *State) recordHealth(b HealthBody, index uint64, at int64) {
@@ -142,6 +144,9 @@ func (h *Health) beginEvacuation(c HealthChange, at int64) (changed bool) {
 	}
 	recent := without(h.Evacuations, func(_ string, e Evacuation) bool { return at-e.Ended > recurrencePeriod.Microseconds() })
 	next := Evacuation{Target: c.Target, Cell: c.Cell, Cause: c.Cause, Began: at}
+	if c.Stay {
+		next.Cell = ""
+	}
 	if was, ok := recent[c.Target]; ok {
 		next.Recurrences = was.Recurrences + 1
 	}

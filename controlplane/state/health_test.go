@@ -48,6 +48,16 @@ func TestHealth_RecordsEachChangeOnce(t *testing.T) {
 	}
 }
 
+func TestHealth_AnEvacuatedReplicaNamesTheWorkspacesThatStay(t *testing.T) {
+	t.Parallel()
+	p := newProtected(t)
+	p.ready(w1, "u")
+	p.do(state.Note, healthNote(state.HealthChange{Kind: state.EventEvacuation, Target: "a-r1", Cell: "a", Stay: true}))
+	if !p.Health.IsEvacuated("a-r1") || p.CellEvacuated("a") || !slices.Contains(p.Health.Events[0].Workspaces, w1) {
+		t.Errorf("health: %+v", p.Health)
+	}
+}
+
 func TestHealth_APauseOverridesTheLeaderAndNeedsANewSnapshotVersion(t *testing.T) {
 	t.Parallel()
 	p := newProtected(t)
