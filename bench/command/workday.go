@@ -71,6 +71,7 @@ func workdayCommand(e *workload.Env) *cobra.Command {
 	f.IntVar(&w.Machines, "machines", w.Machines, "number of servers, 1 or 3; with 3, the workspace has a standby")
 	f.StringVar(&w.Event, "event", "", "disrupt the machine that serves the workspace, and measure until --duration later: machine-loss, hang, move, restart or reboot; or seeding or scrub, which measure until a standby is ready or all cells are scrubbed; or slow-disk or starved-cpu")
 	f.StringVar(&w.Target, "target", "", "machine that slow-disk or starved-cpu hits: primary (default) or standby")
+	f.BoolVar(&w.Leader, "leader", false, "make the target the Raft leader, which it otherwise is not")
 	f.Uint64Var(&w.Seed, "seed", 0, "seed of the first run's stalls (default: a random one)")
 	f.IntVar(&w.Workspaces, "workspaces", 1, "number of workspaces that share the users, sockets and messages")
 	f.IntVar(&w.Sockets, "sockets", w.Sockets, "number of connected users; the rates are proportional to it")

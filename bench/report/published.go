@@ -16,8 +16,7 @@ const (
 	machineLoss     = "machine-loss"
 	reboot          = "reboot"
 	move            = "move"
-	slowPrimary     = "slow-primary"
-	slowStandby     = "slow-standby"
+	starvedPrimary  = "starved-primary"
 	postRate        = "post-rate"
 )
 
@@ -44,7 +43,7 @@ func newPublishedPlan(quick bool, posts workload.OpenLoop) publishedPlan {
 	return publishedPlan{
 		large:  workload.Workday{Users: 10_000, Sockets: 10_000, Messages: 100_000, Load: 1},
 		small:  workload.Workday{Users: 2000, Sockets: 2000, Messages: 20_000, Load: 1},
-		spread: workload.Workday{Users: 1000, Sockets: 1000, Messages: 20_000, Load: 1, Workspaces: 20},
+		spread: workload.Workday{Users: 1000, Sockets: 1000, Messages: 20_000, Load: 1, Workspaces: 20, Leader: true},
 		posts:  posts, warmup: 10 * time.Second, steady: 30 * time.Second, shortTrial: 3 * time.Second,
 		beforeEvent: 5 * time.Second, afterEvent: 5 * time.Second, afterLoss: 20 * time.Second,
 	}
@@ -57,8 +56,6 @@ func (p publishedPlan) section() section {
 		wait                  = "longest wait on a surviving edge, s"
 		recovery              = "until 95 % of posts take under 200 ms again, s"
 	)
-	onStandby := p.spread
-	onStandby.Target = "standby"
 	return section{
 		benchmarks: []benchmark{
 			{oneMachine, few, p.day("one machine", p.large, 1, "", p.steady)},
@@ -67,8 +64,7 @@ func (p publishedPlan) section() section {
 			{machineLoss, few, p.day("machine loss", p.small, 3, machineLoss, p.afterLoss)},
 			{reboot, few, p.day("reboot", p.small, 3, reboot, p.afterEvent)},
 			{move, few, p.day("move", p.small, 3, move, p.afterEvent)},
-			{slowPrimary, few, p.day("starved primary", p.spread, 3, "starved-cpu", stallPeriod)},
-			{slowStandby, few, p.day("starved standby", onStandby, 3, "starved-cpu", stallPeriod)},
+			{starvedPrimary, few, p.day("starved primary", p.spread, 3, "starved-cpu", stallPeriod)},
 			{postRate, few, p.searchPostRate},
 		},
 		metrics: map[string][]string{
@@ -78,8 +74,7 @@ func (p publishedPlan) section() section {
 			machineLoss:     {wait, "longest wait of a user who reconnects, s"},
 			reboot:          {"from the machine's start until the standby is ready, s"},
 			move:            {wait},
-			slowPrimary:     {recovery},
-			slowStandby:     {recovery},
+			starvedPrimary:  {recovery},
 			postRate:        {"posts/s, p99 < 200 ms"},
 		},
 	}

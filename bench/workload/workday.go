@@ -31,8 +31,9 @@ type Workday struct {
 	Search                   bool    // find the highest multiple that passes, starting at Load
 	Event                    string  // one of workday.Events; "" = none
 	Workspaces               int     // that share the users; 0 = 1
-	// Target and Seed apply to a gray failure. Each further run adds 1 to Seed.
+	// Target, Leader and Seed apply to a gray failure. Each further run adds 1 to Seed.
 	Target string // primary or standby; "" = primary
+	Leader bool   // whether the target is also the Raft leader
 	Seed   uint64
 	// Cluster, if not nil, receives the load instead of servers that the workload starts.
 	Cluster *RunningCluster
@@ -103,6 +104,8 @@ func (w Workday) validateStalls(e *Env) error {
 		return problem.Field("workspaces", "excludes --workspace, and all events but slow-disk and starved-cpu")
 	case !w.stalls() && w.Target != "":
 		return problem.Field("target", "needs --event slow-disk or starved-cpu")
+	case !w.stalls() && w.Leader:
+		return problem.Field("leader", "needs --event slow-disk or starved-cpu")
 	case w.target() != workday.Primary && w.target() != workday.Standby:
 		return problem.Field("target", "must be primary or standby")
 	case w.stalls() && e.For < minStallPeriod:
@@ -302,6 +305,11 @@ func (r *workdayRunner) trial(ctx context.Context, binary string, multiple float
 		}
 		defer site.Close()
 		cfg.Edges, cfg.TLS = site.Edges(), site.TLS
+	}
+	if r.stalls() {
+		if err := site.PlaceLeader(ctx, r.target(), r.Leader); err != nil {
+			return run, err
+		}
 	}
 	g, err := workday.Connect(ctx, cfg)
 	if err != nil {

@@ -51,6 +51,9 @@ func (r *workdayRunner) rows(trials [2][][]workdayRun) []Row {
 		t.addScrub()
 	case r.stalls():
 		t.name += fmt.Sprintf(", %s on the %s", r.Event, r.target())
+		if r.Leader {
+			t.name += " and Raft leader"
+		}
 		t.addRecovery()
 	case r.Event != "":
 		t.name += ", " + r.Event

@@ -33,6 +33,7 @@ type Stalled struct {
 // machineRoles is an element of `parley node list`.
 type machineRoles struct {
 	Name                 string
+	ControlID            string `json:"control_id"`
 	Leader               bool
 	Workspaces, Standbys int
 }
@@ -59,6 +60,19 @@ func (s *Site) Stall(ctx context.Context, e Event, target Target, seed uint64, p
 	err = stalls.Run(lasting, stall, resume)
 	out.Ended = time.Now()
 	return out, cmp.Or(ctx.Err(), launch.Unavailable(errors.Join(err, n.Alive())))
+}
+
+// PlaceLeader makes the target's machine the Raft leader, or else another one.
+func (s *Site) PlaceLeader(ctx context.Context, target Target, onTarget bool) error {
+	_, roles, err := s.choose(ctx, target)
+	if err != nil || roles.Leader == onTarget {
+		return err
+	}
+	args := []string{"raft", "transfer-leader"}
+	if onTarget {
+		args = append(args, "--to", roles.ControlID)
+	}
+	return s.operatorOn(s.operator).Run(ctx, statusTimeout, args...)
 }
 
 // choose returns the index and the roles of the target's machine.
