@@ -33,6 +33,7 @@ type Load struct {
 // Start starts the writers and returns l.
 func (l *Load) Start(writers int) *Load {
 	l.acked = map[string]change.Change{}
+	l.TB.Cleanup(l.stop) // a test that fails does not reach End
 	for w := range writers {
 		l.wg.Go(func() {
 			for i, more := 0, true; more; i++ {
@@ -84,14 +85,18 @@ func (l *Load) Worst() (worst time.Duration) {
 	return worst
 }
 
-// End stops the writers and checks invariants 1, 2 and 3: the logs contain exactly the acked posts,
-// each once and at its acked position.
-func (l *Load) End() {
-	l.TB.Helper()
+func (l *Load) stop() {
 	l.mu.Lock()
 	l.stopped = true
 	l.mu.Unlock()
 	l.wg.Wait()
+}
+
+// End stops the writers and checks invariants 1, 2 and 3: the logs contain exactly the acked posts,
+// each once and at its acked position.
+func (l *Load) End() {
+	l.TB.Helper()
+	l.stop()
 	found := map[string]change.Change{}
 	for _, ref := range l.Channels {
 		for _, e := range ReadLog(l.TB, l.Servers, ref) {
