@@ -25,16 +25,17 @@ import (
 	"parley/test/workload"
 )
 
-// starve lets a machine run for a tenth of the time, until the returned function is called.
+// starve lets a machine run for a third of the time, until the returned function is called. With less, a busy host
+// would keep it from responding at all, and it would fail over instead.
 func (m fleetMachine) starve() (stop func()) {
 	ctx, cancel := context.WithCancel(m.t.Context())
 	var task sync.WaitGroup
 	task.Go(func() {
 		for ctx.Err() == nil {
 			_ = m.Signal(syscall.SIGSTOP) // the test notices a process that has ended
-			_ = sleep.For(ctx, 900*time.Millisecond)
+			_ = sleep.For(ctx, 500*time.Millisecond)
 			_ = m.Signal(syscall.SIGCONT)
-			_ = sleep.For(ctx, 100*time.Millisecond)
+			_ = sleep.For(ctx, 250*time.Millisecond)
 		}
 	})
 	stop = func() {
