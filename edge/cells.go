@@ -106,6 +106,7 @@ func (r *cellRequest) setDeadline(ctx context.Context) {
 type cellResponse struct {
 	*http.Response
 	head []byte
+	from regions.Gateway
 }
 
 // problem returns the error that a failed response describes.
@@ -227,7 +228,7 @@ func (c *cellClient) sendOnce(ctx context.Context, g regions.Gateway, e topology
 		}
 	}
 	body.timeout.Stop()
-	return cellResponse{Response: res, head: head}, nil
+	return cellResponse{Response: res, head: head, from: g}, nil
 }
 
 func (c *cellClient) roundTrip(ctx context.Context, g regions.Gateway, path *relayedPath, e topology.Epoch, req cellRequest) (*http.Response, error) {

@@ -300,9 +300,7 @@ func (s *session) handleResponse(a *attachment, f frame.Answer, batch *frameBatc
 	if r.isPost() {
 		took := r.before + time.Since(r.submitted)
 		s.owner.metrics.waits.record(s.credential.workspace, took)
-		if a.link.posts.Add(1); took < minWait {
-			a.link.fastPosts.Add(1)
-		}
+		s.owner.observer.countPost(a.link.gateway, took)
 	}
 	b := f.Body
 	if b.Kind != "" {

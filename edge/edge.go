@@ -145,6 +145,7 @@ func New(cfg Config, deps Deps) (*Edge, error) {
 	e.slack = e.newSlackAdapter(deps.Metrics)
 	if deps.Process != nil {
 		e.observer = newObserver(e, deps.Process)
+		e.sockets.observer = e.observer
 	}
 	return e, nil
 }

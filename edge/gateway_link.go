@@ -34,8 +34,6 @@ type gatewayLink struct {
 	abandoned    bool
 	lanes        [frame.Lanes + 1]lane
 	pendingOpens atomic.Int64 // attachments that the gateway has not accepted yet
-	// posts counts those that the gateway has answered, and fastPosts those that took less than minWait.
-	posts, fastPosts atomic.Uint64
 
 	mu          sync.Mutex
 	attachments map[topology.SessionID]*attachment

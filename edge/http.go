@@ -360,7 +360,9 @@ func (e *Edge) sendAs(w http.ResponseWriter, r *http.Request, c token.Claims, bo
 	res, err := e.cells.send(r.Context(), req)
 	trace.End(spanError(res, err))
 	if isMessagePost(r) {
-		e.metrics.waits.record(c.Workspace, time.Since(began))
+		took := time.Since(began)
+		e.metrics.waits.record(c.Workspace, took)
+		e.observer.countPost(res.from, took)
 	}
 	return res, err
 }

@@ -63,6 +63,13 @@ func (o *observer) check() error {
 	}
 }
 
+// countPost records how long a gateway took to respond to a post, on a socket or over HTTP. o may be nil.
+func (o *observer) countPost(g regions.Gateway, took time.Duration) {
+	if o != nil {
+		o.paths.CountPost(targetOf(g), took >= minWait)
+	}
+}
+
 // run probes until ctx is done.
 func (o *observer) run(ctx context.Context) {
 	defer func() { _ = o.requests.Close() }() // no requests are in flight
@@ -98,13 +105,6 @@ func (o *observer) probe(ctx context.Context, t observe.Target, p *observe.Path)
 	if i < 0 {
 		return 0, link.ErrNotSent
 	}
-	var posts, fastPosts uint64
-	for _, w := range pool.links() {
-		if w.gateway.Cell == t.Cell && w.gateway.ID == t.ID {
-			posts, fastPosts = w.posts.Load(), w.fastPosts.Load()
-		}
-	}
-	p.CountPosts(time.Now(), posts, fastPosts)
 	path := pool.paths.current(known[i])
 	if path != nil {
 		via = path.requests

@@ -29,6 +29,7 @@ type sockets struct {
 	metrics  *metrics
 	log      *slog.Logger
 	tracer   *tracing.Tracer // nil disables tracing
+	observer *observer       // may be nil
 	upgrader websocket.Upgrader
 	shared   socketResources
 	next     atomic.Uint64

@@ -60,8 +60,7 @@ type machine struct {
 
 // totals are those of one path.
 type totals struct {
-	own, gateway     cellapi.Packets
-	posts, fastPosts uint64
+	own, gateway cellapi.Packets
 }
 
 // cluster is a set of machines that probe each other. The first is the leader.
@@ -172,12 +171,11 @@ func (c *cluster) count(from, to *machine, p *observe.Path) {
 		c.transmit(from, to, &n.own.Sent, &n.gateway.Received)
 		c.transmit(to, from, &n.gateway.Sent, &n.own.Received)
 	}
-	if n.posts, n.fastPosts = n.posts+10, n.fastPosts+10; to.slowPosts {
-		n.fastPosts--
-	}
 	c.totals[p] = n
 	p.CountPackets(time.Now(), n.own, n.gateway)
-	p.CountPosts(time.Now(), n.posts, n.fastPosts)
+	for i := range 10 {
+		p.CountPost(time.Now(), i == 0 && to.slowPosts)
+	}
 }
 
 // transmit adds the packets of a probe to the totals of one direction. The caller must hold c.mu.

@@ -51,6 +51,19 @@ func TestPath_ReportsLossAcrossConnections(t *testing.T) {
 }
 
 // The probes and their writes are most of what the observations cost.
+func TestPath_ForgetsOldPosts(t *testing.T) {
+	t.Parallel()
+	p, now := &observe.Path{}, time.Now()
+	for i := range 100 {
+		p.CountPost(now, i < 10)
+	}
+	for age, want := range []cellapi.Posts{{All: 100, Slow: 10}, {}} {
+		if got := p.Report(now.Add(time.Duration(age)*time.Minute), cellapi.GatewayRef{}).Posts; got != want {
+			t.Errorf("after %d minutes: got %+v, want %+v", age, got, want)
+		}
+	}
+}
+
 func TestStore_WritesDoNotGrowWithTheCallers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const callers = 50

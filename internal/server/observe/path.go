@@ -82,11 +82,14 @@ func (p *Path) CountPackets(now time.Time, own, gateway cellapi.Packets) {
 	}
 }
 
-// CountPosts records the totals of the posts on an edge's current link to the gateway.
-func (p *Path) CountPosts(now time.Time, all, fast uint64) {
+// CountPost records a post to which the gateway has responded.
+func (p *Path) CountPost(now time.Time, slow bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.posts.update(now, postHalfLife, all, fast)
+	p.posts.decay(now, postHalfLife)
+	if p.posts.all++; slow {
+		p.posts.bad++
+	}
 }
 
 // countUnanswered counts the packets of a failed probe as lost, because its connection and its totals are discarded.
@@ -101,6 +104,7 @@ func (p *Path) countUnanswered() {
 func (p *Path) Report(now time.Time, to cellapi.GatewayRef) cellapi.PathReport {
 	p.mu.Lock()
 	defer p.mu.Unlock()
+	p.posts.decay(now, postHalfLife)
 	r := cellapi.PathReport{
 		To: to, Slow: p.slow.Read(now), Loss: p.sent.share(minPackets), ReturnLoss: p.returned.share(minPackets), Lossy: p.lossy.Read(now),
 		Posts: cellapi.Posts{All: int(math.Round(p.posts.all)), Slow: int(math.Round(p.posts.bad))},

@@ -67,6 +67,15 @@ func (ps *Paths) start(ctx context.Context, t Target, probe func(context.Context
 // Wait returns when all probes have ended, after the context of Set is done.
 func (ps *Paths) Wait() { ps.tasks.Wait() }
 
+// CountPost records a post on the path to a target, if that is probed.
+func (ps *Paths) CountPost(t Target, slow bool) {
+	ps.mu.Lock()
+	defer ps.mu.Unlock()
+	if p, probed := ps.all[t]; probed {
+		p.CountPost(time.Now(), slow)
+	}
+}
+
 // Reports returns the observations of all targets, in no particular order.
 func (ps *Paths) Reports(now time.Time) []cellapi.PathReport {
 	ps.mu.Lock()

@@ -21,10 +21,17 @@ func (r *ratio) update(now time.Time, halfLife time.Duration, all, good uint64) 
 	if r.totalAll == 0 || all < r.totalAll {
 		r.totalAll, r.totalBad = all, bad
 	}
-	decay, added := math.Exp2(-float64(now.Sub(r.updated))/float64(halfLife)), max(bad-r.totalBad, 0)
-	r.all, r.bad = r.all*decay+float64(all-r.totalAll), r.bad*decay+added
-	r.updated, r.totalAll, r.totalBad = now, all, r.totalBad+added
+	r.decay(now, halfLife)
+	added := max(bad-r.totalBad, 0)
+	r.all, r.bad = r.all+float64(all-r.totalAll), r.bad+added
+	r.totalAll, r.totalBad = all, r.totalBad+added
 	return added > 0
+}
+
+// decay ages the counts until now.
+func (r *ratio) decay(now time.Time, halfLife time.Duration) {
+	factor := math.Exp2(-float64(now.Sub(r.updated)) / float64(halfLife))
+	r.updated, r.all, r.bad = now, r.all*factor, r.bad*factor
 }
 
 // share returns the share of the events that went wrong, or 0 if there are fewer than least.
