@@ -37,8 +37,9 @@ type client struct {
 
 type clientConfig struct {
 	dialer     dialer
-	configured []string // endpoints from the configuration
-	learned    []string // endpoints published by the control plane
+	configured []string        // endpoints from the configuration
+	learned    []string        // endpoints published by the control plane
+	more       func() []string // see Config.MoreEndpoints
 	affinity   affinity
 	anyMachine bool         // use whichever machine's etcd is available
 	split      *atomic.Bool // set while the endpoints reach several clusters

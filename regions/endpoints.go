@@ -26,8 +26,9 @@ const (
 
 // supervise keeps the client connected to a single etcd cluster until ctx is done.
 func (c *client) supervise(ctx context.Context) {
-	if all := c.candidates(); len(all) > 1 {
-		c.adopt(c.dialer.survey(ctx, all, firstSurveyGrace))
+	surveyed := c.candidates()
+	if len(surveyed) > 1 {
+		c.adopt(c.dialer.survey(ctx, surveyed, firstSurveyGrace))
 	}
 	close(c.surveyed)
 	for {
@@ -41,13 +42,9 @@ func (c *client) supervise(ctx context.Context) {
 		default:
 			due = time.After(surveyInterval)
 		}
-		select {
-		case <-due:
-		case <-c.resurvey:
-		case <-ctx.Done():
-			return
-		}
-		states := c.dialer.survey(ctx, c.candidates(), 0)
+		c.awaitSurvey(ctx, due, surveyed)
+		surveyed = c.candidates()
+		states := c.dialer.survey(ctx, surveyed, 0)
 		if ctx.Err() != nil {
 			return
 		}
@@ -55,6 +52,26 @@ func (c *client) supervise(ctx context.Context) {
 		if sleep.For(ctx, minSurveyInterval) != nil {
 			return
 		}
+	}
+}
+
+// awaitSurvey waits until a survey is due or requested, the candidates differ from those surveyed, or ctx is done.
+func (c *client) awaitSurvey(ctx context.Context, due <-chan time.Time, surveyed []string) {
+	var poll <-chan time.Time
+	if c.more != nil {
+		poll = time.Tick(minSurveyInterval)
+	}
+	for {
+		select {
+		case <-poll:
+			if slices.Equal(c.candidates(), surveyed) {
+				continue
+			}
+		case <-due:
+		case <-c.resurvey:
+		case <-ctx.Done():
+		}
+		return
 	}
 }
 
@@ -70,7 +87,16 @@ func (c *client) requestSurvey() {
 func (c *client) candidates() []string {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return mergeEndpoints(c.configured, c.learned)
+	return c.knownEndpoints()
+}
+
+// knownEndpoints is candidates for a caller that holds c.mu.
+func (c *client) knownEndpoints() []string {
+	all := mergeEndpoints(c.configured, c.learned)
+	if c.more != nil {
+		all = mergeEndpoints(all, c.more())
+	}
+	return all
 }
 
 // endpoints returns the endpoints in use.
@@ -114,7 +140,7 @@ func (c *client) adopt(states []endpointState) {
 		}
 	}
 	c.excluded = excluded
-	use := slices.DeleteFunc(mergeEndpoints(c.configured, c.learned), func(e string) bool { return excluded[e] })
+	use := slices.DeleteFunc(c.knownEndpoints(), func(e string) bool { return excluded[e] })
 	switch {
 	case len(use) == 0:
 	case cluster != before:

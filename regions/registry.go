@@ -32,6 +32,8 @@ type Config struct {
 	// PerMachine means that Endpoints is the etcd of this process's own machine, and that it must use no
 	// other. The gateways and edges of other machines come from the control plane, like those of other regions.
 	PerMachine bool
+	// MoreEndpoints, if set, returns further endpoints, which may change at any time.
+	MoreEndpoints func() []string
 	// ReadyWait limits how long Run waits for etcd before it reports ready with the disk cache, if
 	// any. Default 2 s.
 	ReadyWait time.Duration
@@ -185,7 +187,7 @@ func (r *Registry) Run(ctx context.Context, ready func()) error {
 	r.loadBinding()
 	client, err := newClient(clientConfig{
 		dialer: dialer{r.cfg.TLS, r.cfg.Net}, configured: r.cfg.Endpoints, learned: r.binding.Endpoints, affinity: r.affinity(), split: &r.split, log: r.log,
-		anyMachine: !r.cfg.PerMachine,
+		anyMachine: !r.cfg.PerMachine, more: r.cfg.MoreEndpoints,
 	})
 	if err != nil {
 		return err

@@ -86,6 +86,8 @@ type Cell struct {
 	// Recorded, if set, returns the checkpoint that the control plane has recorded for this cell. The cell verifies it
 	// before it serves.
 	Recorded func() cellapi.Checkpoint `yaml:"-"`
+	// MayDeclareRollback sets checkpoint.Config.MayDeclare.
+	MayDeclareRollback func(context.Context) bool `yaml:"-"`
 	// Joined means that the process belongs to a machine, whose cluster shares the backup destination.
 	Joined bool `yaml:"-"`
 	// OnStart, if set, receives the component that knows whether the cell can write.
@@ -360,7 +362,7 @@ func (w *cell) add(p lifecycle.Part) { w.parts = append(w.parts, p) }
 func (w *cell) wireRegistry() (err error) {
 	w.registry, err = regions.Open(regions.Config{
 		Region: w.Region, Endpoints: w.Etcd, TLS: w.identity.Client(pki.RoleEtcd), Dir: w.Dir, WithoutRoutes: true, Log: w.log,
-		AcceptCluster: w.AcceptCluster, PerMachine: w.EtcdPerMachine,
+		AcceptCluster: w.AcceptCluster, PerMachine: w.EtcdPerMachine, MoreEndpoints: w.MoreEtcd,
 	})
 	if err != nil {
 		return err

@@ -203,7 +203,7 @@ func (c Edge) wire(
 	}
 	registry, err := regions.Open(regions.Config{
 		Region: c.Region, Endpoints: c.Etcd, TLS: identity.Client(pki.RoleEtcd), Dir: c.Dir, Verify: identity.SignedBy(pki.RoleControl),
-		AcceptCluster: c.AcceptCluster, PerMachine: c.EtcdPerMachine, Log: log.With("edge", string(c.ID)),
+		AcceptCluster: c.AcceptCluster, PerMachine: c.EtcdPerMachine, MoreEndpoints: c.MoreEtcd, Log: log.With("edge", string(c.ID)),
 	})
 	if err != nil {
 		return nil, nil, nil, nil, err

@@ -39,6 +39,8 @@ type Process struct {
 	Identity *pki.Bundle `yaml:"-"`
 	// EtcdPerMachine sets regions.Config.PerMachine.
 	EtcdPerMachine bool `yaml:"-"`
+	// MoreEtcd sets regions.Config.MoreEndpoints.
+	MoreEtcd func() []string `yaml:"-"`
 }
 
 const (

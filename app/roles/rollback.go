@@ -42,7 +42,7 @@ func (w *cell) openCheckpoints(ctx context.Context) (err error) {
 func (w *cell) checkpointConfig() checkpoint.Config {
 	log, _ := w.messages.(checkpoint.Store) // openCheckpoints has checked the type
 	cfg := checkpoint.Config{
-		Directory: w.directory, Log: log, StoreID: string(w.storeID), Logger: w.log,
+		Directory: w.directory, Log: log, StoreID: string(w.storeID), Logger: w.log, MayDeclare: w.MayDeclareRollback,
 		PreviousStart: time.UnixMilli(int64(w.previousRun)), //nolint:gosec // it is a time
 		Intact:        func(ctx context.Context) bool { return w.readStoreID(ctx, "") == w.storeID },
 	}
@@ -77,6 +77,11 @@ func (w *cell) runCheckpoints(ctx context.Context, ready func()) error {
 	defer cancel()
 	if err := w.checkpoints.CompareStores(limited); err != nil {
 		return err
+	}
+	if w.Recorded != nil { // before an outdated copy publishes a checkpoint, which the original would lack
+		if _, err := w.sender.VerifyRecorded(ctx, w.Recorded()); err != nil {
+			return err
+		}
 	}
 	warned := false
 	publish := func(ctx context.Context) {

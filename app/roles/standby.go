@@ -31,11 +31,6 @@ func (w *cell) wireSender() error {
 	w.cached.SetConfirmer(w.sender.ConfirmDirectory)
 	w.add(lifecycle.Part{Name: "standby sender", Run: func(ctx context.Context, ready func()) error {
 		defer func() { _ = requests.Close() }() // the requests in flight have been canceled
-		if w.Recorded != nil {
-			if _, err := w.sender.VerifyRecorded(ctx, w.Recorded()); err != nil {
-				return err
-			}
-		}
 		return w.sender.Run(ctx, ready)
 	}})
 	return nil

@@ -6,9 +6,7 @@ import (
 	"net"
 	"net/http"
 	"path/filepath"
-	"slices"
 	"strings"
-	"sync/atomic"
 	"time"
 
 	"connectrpc.com/connect"
@@ -32,8 +30,8 @@ const (
 
 func (c Config) agentKey() (pki.Key, error) { return pki.OpenKey(filepath.Join(c.Data, agentKeyFile)) }
 
-func (c Config) certificateRequest(key pki.Key) *machinev1.RenewCertificatesRequest {
-	return &machinev1.RenewCertificatesRequest{PublicKey: key.Public, LifetimeUs: c.CertLifetime.Microseconds()}
+func (c Config) certificateRequest(key pki.Key) *machinev1.CertificateRequest {
+	return &machinev1.CertificateRequest{PublicKey: key.Public, LifetimeUs: c.CertLifetime.Microseconds()}
 }
 
 // agentCertDirs returns the directory of each of an agent's certificates.
@@ -65,39 +63,22 @@ func (c Config) storeCertificates(id identity, issued *machinev1.Certificates) e
 	return nil
 }
 
-// newAgentIssuer loads the certificates of the previous run, so that an agent starts without the control plane.
-func (s *server) newAgentIssuer(onSignal func()) (*issuer, error) {
-	i := &issuer{Config: s.Config, log: s.log, bundles: map[string]*pki.Bundle{}, onSignal: onSignal, request: s.requestCertificates}
+// newAgentIssuer loads the certificates of the previous run, so that an agent starts without the control plane. They may have expired.
+func (s *server) newAgentIssuer(onSignal func()) (_ *issuer, err error) {
+	if s.key, err = s.agentKey(); err != nil {
+		return nil, err
+	}
+	i := &issuer{Config: s.Config, log: s.log, bundles: map[string]*pki.Bundle{}, onSignal: onSignal}
 	for _, dir := range s.id.agentCertDirs() {
-		b, err := pki.LoadBundle(s.certDir(dir))
-		if err != nil {
+		if i.bundles[dir], err = pki.LoadBundle(s.certDir(dir)); err != nil {
 			return nil, err
 		}
-		if expiry, _ := b.Ends(); time.Now().After(expiry) {
-			return nil, problem.Field("data", "this machine's certificate expired at %s; check its clock, or run `parley node remove %s`, "+
-				"and join with an empty data directory", expiry.UTC().Format(time.RFC3339), s.id.Name)
-		}
-		i.bundles[dir] = b
 	}
 	return i, nil
 }
 
-func (s *server) requestCertificates(ctx context.Context) error {
-	ctx, cancel := context.WithTimeout(ctx, announceTimeout)
-	defer cancel()
-	key, err := s.agentKey()
-	if err != nil {
-		return err
-	}
-	r, err := s.store.Client.RenewCertificates(ctx, s.certificateRequest(key))
-	if err != nil {
-		return err
-	}
-	return s.storeCertificates(s.id, r.GetCertificates())
-}
-
 func (s *server) prepareAgent() (err error) {
-	s.controlNodes = &controlNodes{server: s}
+	s.controlNodes = newControlNodes(s)
 	s.store = shared.Store{Client: machinev1connect.NewMachineServiceClient(s.controlNodes, "https://control"), Machine: s.id.Name}
 	if s.id.Cell != "" {
 		if s.replica, err = openReplica(s); err != nil {
@@ -105,45 +86,6 @@ func (s *server) prepareAgent() (err error) {
 		}
 	}
 	return s.prepareACME()
-}
-
-// controlNodes sends an agent's requests to one control node, and switches to the next when that fails.
-type controlNodes struct {
-	server   *server
-	failures atomic.Uint64
-}
-
-// addr returns the control node in use. Those in the agent's region come first.
-func (c *controlNodes) addr() string {
-	var near, far []string
-	for _, p := range c.server.current().Peers {
-		if p.Nearby {
-			near = append(near, p.ControlAddr)
-		} else {
-			far = append(far, p.ControlAddr)
-		}
-	}
-	all := slices.Concat(near, far)
-	if len(all) == 0 {
-		return ""
-	}
-	return all[c.failures.Load()%uint64(len(all))]
-}
-
-// Do implements connect.HTTPClient.
-func (c *controlNodes) Do(r *http.Request) (*http.Response, error) {
-	r = r.Clone(r.Context())
-	r.URL.Host, r.Host = c.addr(), ""
-	return c.server.web.Do(r) //nolint:gosec // the address is a member's, and the server must have a control node's certificate
-}
-
-// describe returns the view of the control node in use. It moves on from one that cannot reach a leader.
-func (c *controlNodes) describe(ctx context.Context) *machinev1.DescribeResponse {
-	view := c.server.describe(ctx, c.addr())
-	if !view.GetHasLeader() || recordOf(view, c.server.id.Name) == nil {
-		c.failures.Add(1)
-	}
-	return view
 }
 
 // runAgent serves AgentService until ctx is done.
@@ -173,9 +115,12 @@ type agentAPI struct{ *server }
 
 // GetAgentStatus implements AgentService.
 func (a agentAPI) GetAgentStatus(
-	context.Context, *machinev1.GetAgentStatusRequest,
+	_ context.Context, r *machinev1.GetAgentStatusRequest,
 ) (*machinev1.GetAgentStatusResponse, error) {
-	out := &machinev1.GetAgentStatusResponse{Name: a.id.Name, Authorities: a.certs.bundles[agentCertDir].CAPEM()}
+	a.controlNodes.calledBy(r.GetControlAddr())
+	out := &machinev1.GetAgentStatusResponse{
+		Name: a.id.Name, Authorities: a.certs.bundles[agentCertDir].CAPEM(), Starting: !a.started.Load(), NoContact: a.controlNodes.noContact(),
+	}
 	if err := a.checkServing(); err != nil {
 		out.NotReady = summarize(err)
 	}
@@ -206,17 +151,6 @@ func (a agentAPI) CheckStores(
 		return nil, connect.NewError(connect.CodeInvalidArgument, errors.New(summarize(err)))
 	}
 	return &machinev1.CheckStoresResponse{Warnings: warnings}, nil
-}
-
-// RefreshCertificates implements AgentService.
-func (a agentAPI) RefreshCertificates(
-	ctx context.Context, _ *machinev1.RefreshCertificatesRequest,
-) (*machinev1.RefreshCertificatesResponse, error) {
-	if err := a.certs.refresh(ctx); err != nil {
-		return nil, connect.NewError(connect.CodeUnavailable, errors.New(summarize(err)))
-	}
-	a.web.CloseIdleConnections() // they have the previous certificate
-	return &machinev1.RefreshCertificatesResponse{}, nil
 }
 
 // summarize returns the causes of an error as one line that is short enough for the cluster's records.

@@ -17,7 +17,10 @@ import (
 	"parley/internal/topology"
 )
 
-// issuer issues and renews the internal certificates. On an agent, it has the cluster issue them.
+// maxClockSkew is how far ahead the clock of the machine that has issued a certificate may be.
+const maxClockSkew = time.Minute
+
+// issuer issues and renews the internal certificates. On an agent, it installs those that the cluster has issued.
 type issuer struct {
 	Config
 	log      *slog.Logger
@@ -25,8 +28,7 @@ type issuer struct {
 	reloads  []chan os.Signal       // one per role
 	onSignal func()
 
-	mu      sync.Mutex                      // serializes renewals
-	request func(ctx context.Context) error // replaces an agent's certificate files; nil if this machine has the CA's key
+	mu sync.Mutex // serializes renewals
 }
 
 // newIssuer issues new certificates with new keys. A start therefore never depends on the previous
@@ -89,24 +91,25 @@ func (i *issuer) run(ctx context.Context, ready func()) error {
 			i.reload()
 			i.onSignal()
 		case <-tick.C:
-			if err := i.renew(ctx); err != nil && ctx.Err() == nil {
+			if err := i.renew(); err != nil && ctx.Err() == nil {
 				i.log.Error("failed to renew the internal certificates; retrying", "err", err)
 			}
 		}
 	}
 }
 
-func (i *issuer) renew(ctx context.Context) error {
-	due := slices.ContainsFunc(slices.Collect(maps.Values(i.bundles)), func(b *pki.Bundle) bool {
+// due reports whether a certificate has passed half of its lifetime.
+func (i *issuer) due() bool {
+	return slices.ContainsFunc(slices.Collect(maps.Values(i.bundles)), func(b *pki.Bundle) bool {
 		expiry, _ := b.Ends()
 		left := time.Until(expiry)
-		return left <= i.CertLifetime/2 || left > i.CertLifetime
+		return left <= i.CertLifetime/2 || left > i.CertLifetime+maxClockSkew
 	})
-	if !due {
+}
+
+func (i *issuer) renew() error {
+	if i.isAgent() || !i.due() {
 		return nil
-	}
-	if i.request != nil {
-		return i.refresh(ctx)
 	}
 	i.mu.Lock()
 	defer i.mu.Unlock()
@@ -137,11 +140,11 @@ func (i *issuer) reissue() error {
 	return nil
 }
 
-// refresh gives an agent new certificates.
-func (i *issuer) refresh(ctx context.Context) error {
+// install applies the certificates of an agent that store writes.
+func (i *issuer) install(store func() error) error {
 	i.mu.Lock()
 	defer i.mu.Unlock()
-	if err := i.request(ctx); err != nil {
+	if err := store(); err != nil {
 		return err
 	}
 	defer i.reload()

@@ -55,14 +55,15 @@ type Config struct {
 	AlertWebhook string        `yaml:"alert_webhook" doc:"URL of a Slack-format incoming webhook that is told the same; it should not depend on this installation"`
 	AlertAfter   time.Duration `yaml:"alert_after" doc:"how long a problem must last, or have ended, before an alert reports that, 1s to 1h; a low value also reports restarts"`
 
-	Join         string        `yaml:"join" doc:"token from parley node token with which this machine joins a cluster, or @FILE to read it from a file; ignored once the machine has joined"`
-	Region       string        `yaml:"region" doc:"region of this machine, which cannot change after its first start; empty selects that of its token or cell, or main"`
-	Roles        []string      `yaml:"roles" doc:"jobs of a machine that joins: some of control, cell and edge, which cannot change later; defaults to those of its token, or to all. Without control, it holds no key of the cluster"`
-	Cell         string        `yaml:"cell" doc:"cell from parley cell create --stores that a joining machine runs as a replica, instead of a cell of its own; defaults to that of its token"`
-	Witness      bool          `yaml:"witness" doc:"join as a machine that only votes, and neither stores messages nor serves users"`
-	Advertise    string        `yaml:"advertise" doc:"IP address or DNS name at which other machines reach this one; a machine that joins detects its address. If empty on a machine that runs alone, all internal ports are on the loopback address"`
-	ClusterPort  int           `yaml:"cluster_port" doc:"first of ten consecutive ports for traffic within the cluster; other machines connect to the first six, with TCP and UDP"`
-	CertLifetime time.Duration `yaml:"internal_cert_lifetime" doc:"lifetime of the internal certificates, 4s to 8760h; they are renewed after half of it"`
+	Join          string        `yaml:"join" doc:"token from parley node token with which this machine joins a cluster, or @FILE to read it from a file; ignored once the machine has joined"`
+	Region        string        `yaml:"region" doc:"region of this machine, which cannot change after its first start; empty selects that of its token or cell, or main"`
+	Roles         []string      `yaml:"roles" doc:"jobs of a machine that joins: some of control, cell and edge, which cannot change later; defaults to those of its token, or to all. Without control, it holds no key of the cluster"`
+	Cell          string        `yaml:"cell" doc:"cell from parley cell create --stores that a joining machine runs as a replica, instead of a cell of its own; defaults to that of its token"`
+	Witness       bool          `yaml:"witness" doc:"join as a machine that only votes, and neither stores messages nor serves users"`
+	Advertise     string        `yaml:"advertise" doc:"IP address or DNS name at which other machines reach this one; a machine that joins detects its address. If empty on a machine that runs alone, all internal ports are on the loopback address"`
+	ClusterPort   int           `yaml:"cluster_port" doc:"first of ten consecutive ports for traffic within the cluster; other machines connect to the first six, with TCP and UDP"`
+	AcceptOldCopy bool          `yaml:"accept_old_copy" doc:"start at a new address although the data directory lacks changes that the machine has made, as a restored disk snapshot does; set it only if the newer directory is lost"`
+	CertLifetime  time.Duration `yaml:"internal_cert_lifetime" doc:"lifetime of the internal certificates, 4s to 8760h; they are renewed after half of it"`
 
 	CacheBytes int64 `yaml:"cache_bytes" doc:"memory for this machine's caches in bytes, 32 MiB to 1 TiB; 0 selects an eighth of the memory of the machine or cgroup, up to 256 MiB"`
 

@@ -2,6 +2,7 @@ package serve
 
 import (
 	"cmp"
+	"context"
 	"errors"
 	"io/fs"
 	"os"
@@ -39,6 +40,9 @@ type identity struct {
 	Joining   bool   `json:"joining,omitempty"`    // it has used a token, but has not announced itself
 	TokenHash string `json:"token_hash,omitempty"` // of that token
 	Removed   bool   `json:"removed,omitempty"`    // it has learned of its removal, and no longer has the cluster's keys
+
+	// Unverified means that the cluster has known the machine at another address, and its stores may lack what it did there.
+	Unverified bool `json:"unverified,omitempty"`
 
 	// The cluster as this machine last saw it.
 	Advertise   string `json:"advertise,omitempty"`
@@ -123,22 +127,22 @@ func (c Config) loadIdentity() (id identity, found bool, err error) {
 	}
 }
 
-// withIdentity checks the settings that cannot change. A machine that has peers keeps its previous
-// address unless the operator sets one.
-func (c Config) withIdentity(id identity) (Config, error) {
+// withIdentity checks the settings that cannot change. A machine that has peers detects its address
+// unless the operator sets one.
+func (c Config) withIdentity(ctx context.Context, id identity) (Config, error) {
 	switch {
 	case c.Region != "" && c.Region != id.Region:
-		return c, problem.Field("region", "this machine is in region %s, which cannot change; remove the setting, or join with an empty data directory", id.Region)
+		return c, problem.Field("region", "this machine is in region %s, which cannot change; remove the setting, or join with another data directory", id.Region)
 	case c.Witness && !id.Witness:
-		return c, problem.Field("witness", "%s is the data directory of a machine with a cell; a witness joins with an empty one", c.Data)
+		return c, problem.Field("witness", "%s is the data directory of a machine with a cell; a witness joins with another one", c.Data)
 	case len(c.Roles) > 0 && c.roleSet() != cmp.Or(id.Roles, machinerole.All):
-		return c, problem.Field("roles", "this machine has the roles %s, which cannot change; remove the setting, or join with an empty data directory",
+		return c, problem.Field("roles", "this machine has the roles %s, which cannot change; remove the setting, or join with another data directory",
 			cmp.Or(id.Roles, machinerole.All))
 	case c.Cell != "" && c.Cell != id.Cell:
-		return c, problem.Field("cell", "this machine has not joined cell %.80s; remove the setting, or join with an empty data directory", c.Cell)
+		return c, problem.Field("cell", "this machine has not joined cell %.80s; remove the setting, or join with another data directory", c.Cell)
 	}
 	if c.Advertise == "" && (len(id.Peers) > 0 || id.HasAgents) {
-		if c.Advertise = id.Advertise; c.ClusterPort == defaultClusterPort {
+		if c.Advertise = id.detectAddress(ctx); c.ClusterPort == defaultClusterPort {
 			c.ClusterPort = id.ClusterPort
 		}
 	}

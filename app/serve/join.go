@@ -10,9 +10,10 @@ import (
 	"log/slog"
 	"net"
 	"net/http"
-	"net/netip"
+	"net/http/httptrace"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"connectrpc.com/connect"
@@ -25,12 +26,14 @@ import (
 	"parley/internal/auth/jointoken"
 	"parley/internal/auth/machinerole"
 	"parley/internal/auth/pki"
+	"parley/internal/collect"
 	machinev1 "parley/internal/gen/parley/machine/v1"
 	"parley/internal/gen/parley/machine/v1/machinev1connect"
 	"parley/internal/operator"
 	"parley/internal/problem"
 	"parley/internal/sleep"
 	"parley/internal/textfile"
+	"parley/internal/transport/network"
 	"parley/internal/transport/portcheck"
 )
 
@@ -62,7 +65,7 @@ func hashOf(t jointoken.Token) string { return controlstate.HashSecret(t.Secret(
 
 // checkJoinSetting verifies that a directory which belongs to an installation is not meant to join. The
 // token that it joined with is ignored, so that the same command starts the machine again.
-func (c Config) checkJoinSetting(id identity) error {
+func (c Config) checkJoinSetting(ctx context.Context, id identity) error {
 	token, err := c.joinToken()
 	if c.Join == "" || err != nil && id.TokenHash != "" || err == nil && hashOf(token) == id.TokenHash { // its file may have been deleted, or the CA rotated
 		return nil
@@ -72,13 +75,30 @@ func (c Config) checkJoinSetting(id identity) error {
 	}
 	known := c.knownAuthorities(id)
 	switch moved := c.Advertise != id.Advertise || c.ClusterPort != id.ClusterPort; {
-	case !slices.ContainsFunc(known, token.Pins):
-		return problem.Field("join", "this token belongs to another cluster than the data in %s; to join that cluster, use an empty data directory", c.Data)
-	case moved:
-		return problem.Field("join", "%s already belongs to machine %s, so it may be a clone. To add a machine, use an empty data directory; to change the address of %[2]s, remove this setting", c.Data, id.Name)
+	case !slices.ContainsFunc(known, token.Pins) && (!c.isAgent() || leadsElsewhere(ctx, token, known)):
+		return problem.Field("join", "this token belongs to another cluster than the data in %s; to join that cluster, use another data directory", c.Data)
+	case moved && !c.isAgent():
+		return problem.Field("join", "%s already belongs to machine %s, so it may be a clone. To add a machine, use another data directory; to change the address of %[2]s, remove this setting", c.Data, id.Name)
 	default:
 		return nil
 	}
+}
+
+// leadsElsewhere reports whether a token leads to a cluster that has never had one of the known CAs. An agent may have been absent
+// during a rotation.
+func leadsElsewhere(ctx context.Context, token jointoken.Token, known []*x509.Certificate) bool {
+	_, addr, err := findCluster(ctx, token, token.Addrs)
+	if err != nil {
+		return false
+	}
+	theirs, err := fetchAuthorities(ctx, addr, "")
+	pins := collect.Map(known, jointoken.Pin)
+	return err == nil && !slices.ContainsFunc(theirs, func(ca *x509.Certificate) bool { return slices.Contains(pins, jointoken.Pin(ca)) })
+}
+
+// checkJoinerAddress verifies the advertised address of a machine that is about to join.
+func (c Config) checkJoinerAddress(ctx context.Context) error {
+	return cmp.Or(c.checkAdvertise(ctx), network.CheckNotLoopbackAlias(ctx, cmp.Or(c.Advertise, loopback)))
 }
 
 // knownAuthorities returns the cluster's current and earlier CAs, or none if this machine's files cannot be read.
@@ -96,7 +116,7 @@ func (c Config) join(ctx context.Context, log *slog.Logger) error {
 	if err != nil {
 		return err
 	}
-	ca, addr, err := findCluster(ctx, token)
+	ca, addr, err := findCluster(ctx, token, withoutRepeats(slices.Concat(token.Addrs, c.givenControlAddrs())))
 	if err != nil {
 		return err
 	}
@@ -107,7 +127,7 @@ func (c Config) join(ctx context.Context, log *slog.Logger) error {
 	}
 	web := newWebClient(pki.JoinClient(ca))
 	defer web.CloseIdleConnections()
-	cluster := machinev1connect.NewJoinServiceClient(web, "https://"+addr.String())
+	cluster := machinev1connect.NewJoinServiceClient(web, "https://"+addr)
 	id, err := c.resolveRoles(ctx, cluster, token, log)
 	if err != nil {
 		return err
@@ -117,7 +137,7 @@ func (c Config) join(ctx context.Context, log *slog.Logger) error {
 	if err != nil {
 		return err
 	}
-	if err := cmp.Or(c.checkAdvertise(ctx), roles.CheckFree(ctx, c.clusterListeners()...)); err != nil {
+	if err := cmp.Or(c.checkJoinerAddress(ctx), roles.CheckFree(ctx, c.clusterListeners()...)); err != nil {
 		return err
 	}
 	stopAnswering, err := portsOf(request.GetMachine()).Answer(ctx)
@@ -223,37 +243,43 @@ func newWebClient(trust *tls.Config) *http.Client {
 	}}
 }
 
-// findCluster returns the CA that the token pins, and the first address that has it.
-func findCluster(ctx context.Context, token jointoken.Token) (*x509.Certificate, netip.AddrPort, error) {
+// findCluster returns the CA that the token pins, and the first of the addresses that has it.
+func findCluster(ctx context.Context, token jointoken.Token, addrs []string) (*x509.Certificate, string, error) {
 	ctx, cancel := context.WithTimeout(ctx, discoveryTimeout)
 	defer cancel()
 	type result struct {
 		all  []*x509.Certificate
-		addr netip.AddrPort
+		addr string
 		err  error
 	}
-	results := make(chan result, len(token.Addrs))
-	for _, addr := range token.Addrs {
+	results := make(chan result, len(addrs))
+	for _, addr := range addrs {
 		go func() { // ends with ctx
-			all, err := fetchAuthorities(ctx, addr.String(), "")
+			all, err := fetchAuthorities(ctx, addr, "")
 			results <- result{all, addr, err}
 		}()
 	}
 	var failures []string
-	var foreign error
-	for range token.Addrs {
+	var cause error
+	for range addrs {
 		switch r := <-results; {
+		case errors.Is(r.err, errHandshakeStalled):
+			cause = problem.New(problem.Unavailable, "join: the cluster at %s accepts TCP connections, but the TLS handshake stalls; "+
+				"unless Parley hangs there, large packets are lost, so check the MTU of this machine and of the network between them", r.addr)
 		case r.err != nil:
-			failures = append(failures, r.addr.String()+" ("+describeFailure(r.err)+")")
+			failures = append(failures, r.addr+" ("+describeFailure(r.err)+")")
 		case slices.ContainsFunc(r.all, token.Pins):
 			return r.all[slices.IndexFunc(r.all, token.Pins)], r.addr, nil
 		default:
-			foreign = problem.Field("join", "this token belongs to another cluster than the one at %s; run `parley node token` there to get a new one", r.addr)
+			cause = problem.Field("join", "this token belongs to another cluster than the one at %s; run `parley node token` there to get a new one", r.addr)
 		}
 	}
-	return nil, netip.AddrPort{}, cmp.Or(foreign, error(problem.New(problem.Unavailable,
-		"join: cannot reach the cluster at %s; check that Parley is running there, and that the firewall allows this TCP port", strings.Join(failures, " or "))))
+	return nil, "", cmp.Or(cause, error(problem.New(problem.Unavailable,
+		"join: cannot reach the cluster at %s; check that Parley is running there, and that the firewall allows this TCP port. "+
+			"If its machines have moved, get a new token", strings.Join(failures, " or "))))
 }
+
+var errHandshakeStalled = errors.New("the TLS handshake has timed out")
 
 // fetchAuthorities returns the current and earlier CAs of the control node at addr, without verifying them. expected, if set,
 // names the machine of this cluster that should be there.
@@ -262,8 +288,15 @@ func fetchAuthorities(ctx context.Context, addr, expected string) ([]*x509.Certi
 	web := newWebClient(&tls.Config{MinVersion: tls.VersionTLS13, InsecureSkipVerify: true}) //nolint:gosec // the request has no secret, and a token verifies the response
 	defer web.CloseIdleConnections()
 	client := machinev1connect.NewJoinServiceClient(web, "https://"+addr, connect.WithReadMaxBytes(maxResponse))
-	r, err := client.GetAuthority(ctx, &machinev1.GetAuthorityRequest{ExpectedMachine: expected})
-	if err != nil {
+	var handshaking atomic.Bool
+	traced := httptrace.WithClientTrace(ctx, &httptrace.ClientTrace{
+		TLSHandshakeStart: func() { handshaking.Store(true) },
+		GotConn:           func(httptrace.GotConnInfo) { handshaking.Store(false) },
+	})
+	r, err := client.GetAuthority(traced, &machinev1.GetAuthorityRequest{ExpectedMachine: expected})
+	if timeout, ok := errors.AsType[net.Error](err); ok && timeout.Timeout() && handshaking.Load() {
+		return nil, errHandshakeStalled
+	} else if err != nil {
 		return nil, err
 	}
 	current, err := x509.ParseCertificate(r.GetCertificate())
@@ -278,16 +311,6 @@ func describeFailure(err error) string {
 		return call.Message()
 	}
 	return "no response"
-}
-
-// sourceAddress returns the address from which this machine reaches the cluster.
-func sourceAddress(ctx context.Context, cluster netip.AddrPort) (string, error) {
-	conn, err := new(net.Dialer).DialContext(ctx, "udp", cluster.String()) // sends nothing
-	if err != nil {
-		return "", problem.Field("advertise", "is required, because this machine's address cannot be detected: %v", err)
-	}
-	host, _, err := net.SplitHostPort(conn.LocalAddr().String())
-	return host, errors.Join(err, conn.Close())
 }
 
 func requestJoin(ctx context.Context, cluster machinev1connect.JoinServiceClient, request *machinev1.JoinRequest) (*machinev1.JoinResponse, error) {

@@ -3,12 +3,9 @@ package serve
 import (
 	"cmp"
 	"context"
-	"errors"
 	"net"
 	"path/filepath"
 	"strconv"
-	"strings"
-	"syscall"
 	"time"
 
 	"parley/app/oneprocess"
@@ -16,10 +13,8 @@ import (
 	"parley/controlplane/node"
 	"parley/internal/auth/machinerole"
 	"parley/internal/netaddr"
-	"parley/internal/problem"
 	"parley/internal/topology"
 	"parley/internal/transport/freeport"
-	"parley/internal/transport/network"
 	"parley/regions"
 )
 
@@ -132,25 +127,6 @@ func (c Config) clusterListeners() (all []roles.Address) {
 	return all
 }
 
-// checkAdvertise verifies that the advertised address belongs to this machine. It may be assigned later,
-// so the error is not a configuration error.
-func (c Config) checkAdvertise(ctx context.Context) error {
-	if _, err := network.Resolve(ctx, cmp.Or(c.Advertise, loopback)); err != nil {
-		return problem.Wrap(err, problem.Unavailable, "advertise: cannot resolve %s: %v", c.Advertise, err)
-	}
-	if c.Advertise == "" || !errors.Is(roles.CheckFree(ctx, roles.Address{Protocol: "udp", Addr: net.JoinHostPort(c.Advertise, "0")}), syscall.EADDRNOTAVAIL) {
-		return nil
-	}
-	var own []string
-	all, _ := net.InterfaceAddrs() // they only improve the message
-	for _, a := range all {
-		if ip, ok := a.(*net.IPNet); ok && !ip.IP.IsLinkLocalUnicast() {
-			own = append(own, ip.IP.String())
-		}
-	}
-	return problem.New(problem.Unavailable, "advertise: %s is not an address of this machine, which has %s; choose one that the other machines can reach without NAT", c.Advertise, strings.Join(own, ", "))
-}
-
 // assignAddresses returns the addresses for this run. It replaces a loopback port that is not free,
 // because only this process and its operator file name it. Without an advertised address, it starts
 // from the ports of the previous run.
@@ -221,6 +197,7 @@ func (s *server) control() roles.Control {
 	r.Machine = &node.MachineConfig{Build: s.Build, CADir: s.caDir(), Recover: func() { s.stop(errRecover) }}
 	r.Machine.Moved, r.Machine.SetAuthority, r.Machine.CheckFit = s.movedPeer, s.setAuthority, s.checkFit
 	r.Machine.ValidateStores, r.Machine.CanWrite, r.Machine.Repaired = s.validateStores, s.canWrite, s.latestRepair
+	r.Machine.Started = s.started.Load
 	r.Machine.Expected = func(machine string) { s.expected.Store(&expectation{machine, time.Now()}) }
 	if s.Advertise != "" {
 		r.Site, r.Election, r.Machine.LocalAddr = id.Region, memberElection, a.Control

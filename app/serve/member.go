@@ -3,11 +3,10 @@ package serve
 import (
 	"context"
 	"errors"
-	"net"
+	"fmt"
 	"os"
 	"path/filepath"
 	"slices"
-	"strconv"
 	"sync"
 	"time"
 
@@ -72,17 +71,24 @@ func (s *server) describe(ctx context.Context, addr string) *machinev1.DescribeR
 
 // describePeer is like describe, and also reports whether that machine has a cell that can write.
 func (s *server) describePeer(ctx context.Context, addr string) (_ *machinev1.DescribeResponse, canWrite bool) {
+	view, canWrite, _ := s.callDescribe(ctx, addr, s.describeRequest()) // view is nil after an error
+	return view, canWrite
+}
+
+func (s *server) callDescribe(
+	ctx context.Context, addr string, request *machinev1.DescribeRequest,
+) (_ *machinev1.DescribeResponse, canWrite bool, _ error) {
 	ctx, cancel := context.WithTimeout(ctx, describeTimeout)
 	defer cancel()
 	callCtx, call := connect.NewClientContext(ctx)
-	r, err := machinev1connect.NewMachineServiceClient(s.web, "https://"+addr).Describe(callCtx, s.describeRequest())
+	r, err := machinev1connect.NewMachineServiceClient(s.web, "https://"+addr).Describe(callCtx, request)
 	if err != nil {
 		if i := slices.IndexFunc(s.current().Peers, func(p peer) bool { return p.ControlAddr == addr }); i >= 0 && pki.IsForeign(err) {
 			_, _ = fetchAuthorities(ctx, addr, s.current().Peers[i].Name) // tells a wiped machine that it is missed
 		}
-		return nil, false
+		return nil, false, err
 	}
-	return r, call.ResponseHeader().Get(machinerole.HeaderCannotWrite) == ""
+	return r, call.ResponseHeader().Get(machinerole.HeaderCannotWrite) == "", nil
 }
 
 // view asks this machine's control node, or the one that an agent uses.
@@ -102,9 +108,7 @@ func (s *server) checkMembership(ctx context.Context) error {
 	for i, p := range id.Peers {
 		all.Go(func() { errs[i] = s.checkView(ctx, s.describe(ctx, p.ControlAddr)) })
 	}
-	if id.Advertise != "" {
-		errs[len(id.Peers)] = s.checkNotCloned(ctx, net.JoinHostPort(id.Advertise, strconv.Itoa(id.ClusterPort+controlPort)))
-	}
+	errs[len(id.Peers)] = s.checkNotCloned(ctx, id.lastControlAddr())
 	all.Wait()
 	if i := slices.IndexFunc(errs, func(err error) bool { return err != nil && !errors.Is(err, errObsolete) }); i >= 0 {
 		return errs[i]
@@ -116,6 +120,9 @@ func (s *server) checkMembership(ctx context.Context) error {
 func (s *server) checkView(ctx context.Context, view *machinev1.DescribeResponse) error {
 	id := s.current()
 	switch {
+	case view.GetMayRejoin():
+		return problem.Wrap(errMayRejoin, problem.Invalid, "this machine (%s) was removed from its scaling group while it was absent; "+
+			"start it with --join, and it joins again", id.Name)
 	case slices.Contains(view.GetRemoved(), id.Name) && id.Joining:
 		return problem.Wrap(errRemoved, problem.Invalid, "the cluster has given up on this machine's join, because it did not start in time; run the command again with a new token")
 	case slices.Contains(view.GetRemoved(), id.Name):
@@ -132,24 +139,53 @@ func (s *server) checkView(ctx context.Context, view *machinev1.DescribeResponse
 	return nil
 }
 
-var errRemoved = errors.New("the machine was removed")
+var (
+	errRemoved   = errors.New("the machine was removed")
+	errMayRejoin = fmt.Errorf("%w from a scaling group", errRemoved)
+)
 
 func (c Config) errRemoved(id identity) error {
-	return problem.Wrap(errRemoved, problem.Invalid, "this machine (%s) was removed from its cluster; to add it again, delete %s and join with a new token", id.Name, c.Data)
+	return problem.Wrap(errRemoved, problem.Invalid, "this machine (%s) was removed from its cluster; to add it again, move %s aside, "+
+		"and join with a new token", id.Name, c.Data)
+}
+
+// prepareRejoin makes a member of a scaling group, which has no data, a new machine that knows where the cluster is.
+func (s *server) prepareRejoin() error {
+	id, addrs := s.current(), map[string]string{}
+	s.log.Warn("this machine was removed from its scaling group while it was absent; joining again", "name", id.Name)
+	for _, p := range id.Peers {
+		addrs[p.Name] = p.ControlAddr
+	}
+	if s.controlNodes != nil {
+		addrs[""] = s.controlNodes.addr()
+	}
+	// Without these two files, the next start joins, even after a crash.
+	errs := []error{s.writeJSON(controlAddrsFile, addrs), os.RemoveAll(filepath.Join(s.Data, stateFile))}
+	for _, name := range slices.Concat([]string{identityFile, id.Name, id.EdgeID}, id.secretFiles()) {
+		if name != "" {
+			errs = append(errs, os.RemoveAll(filepath.Join(s.Data, name)))
+		}
+	}
+	return errors.Join(errs...)
+}
+
+// secretFiles returns the files and directories that hold the cluster's secrets.
+func (id identity) secretFiles() []string {
+	return []string{
+		"ca", nextAuthorityFile, rotationDir, "certs", "acme", firstControlID, id.etcdName(), sharedFilesDir, settingsFile, OperatorFile,
+		agentKeyFile, replicaFile, storesDir, spare.Dir,
+	}
 }
 
 // eraseKeys deletes the cluster's secrets from a machine that was removed. It keeps the cell's data, and reports whether it succeeded.
 func (s *server) eraseKeys() bool {
 	id := s.current()
 	errs := []error{s.updateIdentity(func(id *identity) { id.Removed = true })}
-	for _, name := range []string{
-		"ca", nextAuthorityFile, rotationDir, "certs", "acme", firstControlID, id.etcdName(), sharedFilesDir, settingsFile, OperatorFile,
-		agentKeyFile, replicaFile, storesDir, spare.Dir,
-	} {
+	for _, name := range id.secretFiles() {
 		errs = append(errs, os.RemoveAll(filepath.Join(s.Data, name)))
 	}
 	if err := errors.Join(append(errs, os.RemoveAll(oneprocess.OperatorTokenFile(s.Data)))...); err != nil {
-		s.log.Error("failed to delete the cluster's keys from this machine; delete its data directory", "err", err)
+		s.log.Error("failed to delete the cluster's keys from this machine; keep its data directory secret", "err", err)
 		return false
 	}
 	return true
@@ -160,18 +196,6 @@ func recordOf(view *machinev1.DescribeResponse, name string) *machinev1.Machine 
 		return view.GetMachines()[i]
 	}
 	return nil
-}
-
-// checkNotCloned returns an error if a machine with this one's identity runs at another address.
-func (s *server) checkNotCloned(ctx context.Context, addr string) error {
-	if s.isAgent() { // the leader checks that when the agent announces itself
-		return nil
-	}
-	if a := s.state.Addresses; addr == a.controlAPI() || addr == a.Control || s.describe(ctx, addr).GetControlId() != s.id.ControlID {
-		return nil
-	}
-	return problem.New(problem.Invalid, "%s is a copy of the data directory of machine %s, which is running at %s; to add a machine, delete the copy and join with a token from `parley node token`",
-		s.Data, s.id.Name, addr)
 }
 
 // discardControlData makes this machine a follower of a cluster that was recovered without it. It also
@@ -193,12 +217,13 @@ func (s *server) discardControlData() error {
 type member struct {
 	settingsSync
 	announced bool
+	moved     bool // the cluster had another address for it
 	unlocked  bool // the restart lock of a previous run was released
 	nextPeer  int
 }
 
 // runMember is ready once the machine has announced itself. If the cluster has no leader, it is ready
-// after quorumWait, unless the machine has never run in it.
+// after quorumWait, unless the machine has never run in it, or may be a copy of one with data.
 func (s *server) runMember(ctx context.Context, ready func()) error {
 	if len(s.id.Peers) == 0 {
 		if err := s.recordURL(ctx); err != nil {
@@ -206,7 +231,11 @@ func (s *server) runMember(ctx context.Context, ready func()) error {
 		}
 	}
 	ready = sync.OnceFunc(ready)
-	optional := len(s.id.Peers) > 0 && !s.id.Joining
+	mayBeCopy := s.hasMoved() && s.runs(machinerole.Cell) && s.replica == nil
+	optional := len(s.id.Peers) > 0 && !s.id.Joining && !mayBeCopy
+	if mayBeCopy {
+		s.log.Info("this machine has a new address, so it starts once the cluster has accepted that")
+	}
 	if optional {
 		defer time.AfterFunc(quorumWait, ready).Stop()
 	}
@@ -218,13 +247,13 @@ func (s *server) runMember(ctx context.Context, ready func()) error {
 		}
 		err, delay := m.update(ctx, view), memberInterval
 		switch {
-		case !m.announced && s.isAgent() && operator.KindOf(err) == problem.Invalid: // it is a clone
-			return problem.Wrap(err, problem.Invalid, "%s", describeFailure(err))
+		case errors.Is(err, errDuplicate):
+			return err
 		case m.announced && !m.checked.IsZero():
 			ready()
-		case !optional && time.Since(began) > startTimeout:
+		case !optional && !mayBeCopy && time.Since(began) > startTimeout:
 			return problem.Wrap(err, problem.Unavailable, "cannot register this machine with the cluster (%s); check it with `parley status`, and run this command again", describeFailure(err))
-		case !optional || time.Since(began) < quorumWait:
+		case !optional && !mayBeCopy || time.Since(began) < quorumWait:
 			delay = announceRetryDelay
 		}
 		if err != nil {
@@ -262,7 +291,7 @@ func (m *member) verify(ctx context.Context, local *machinev1.DescribeResponse) 
 }
 
 func (m *member) update(ctx context.Context, view *machinev1.DescribeResponse) error {
-	if !view.GetHasLeader() || m.stopping.Load() {
+	if !view.GetHasLeader() || m.stopping.Load() || m.isAgent() && recordOf(view, m.id.Name) == nil {
 		return problem.New(problem.Unavailable, "there is no leader")
 	}
 	started := m.started.Load() // before the record, which must have the result of the start when the lock is released
@@ -273,20 +302,27 @@ func (m *member) update(ctx context.Context, view *machinev1.DescribeResponse) e
 	}
 	recorded := recordOf(view, m.id.Name)
 	if !m.announced || !proto.Equal(recorded, want) {
-		if err := m.announce(ctx, want); err != nil {
+		err := m.announce(ctx, want)
+		if m.isAgent() && operator.KindOf(err) == problem.Invalid && recorded.GetControlAddr() != want.GetControlAddr() {
+			return m.errDuplicate(recorded.GetAddress())
+		} else if err != nil {
 			return err
 		}
 	}
 	if err := m.updateIdentity(func(id *identity) {
 		id.Joining, id.Advertise, id.ClusterPort = false, m.Advertise, m.ClusterPort
+		id.Unverified = m.onProbation() || m.moved && !m.started.Load()
 		if !m.isAgent() {
 			id.LogID = view.GetLogId()
 		}
-		if proto.Equal(recorded, want) { // the control node has caught up
+		if m.isAgent() || proto.Equal(recorded, want) { // its own control node has caught up
 			*id = id.withMachines(view.GetMachines())
 		}
 	}); err != nil {
 		return err
+	}
+	if m.isAgent() {
+		m.deleteGivenAddrs()
 	}
 	if started && !m.unlocked && !m.restart {
 		m.unlocked = true
@@ -313,6 +349,6 @@ func (m *member) announce(ctx context.Context, record *machinev1.Machine) error 
 		return err
 	}
 	m.recorded.CompareAndSwap(nil, &cellapi.Checkpoint{Store: r.GetCheckpointStore(), Run: r.GetCheckpointRun(), Seq: r.GetCheckpointSeq()})
-	m.announced = true
+	m.announced, m.moved = true, m.moved || r.GetMoved()
 	return nil
 }

@@ -16,6 +16,7 @@ import (
 	"parley/internal/gen/parley/machine/v1/machinev1connect"
 	"parley/internal/problem"
 	"parley/internal/topology"
+	"parley/internal/transport/network"
 )
 
 // prepare joins the cluster if necessary, resolves the settings, assigns the ports and creates the
@@ -96,13 +97,17 @@ func (s *server) identify(ctx context.Context) error {
 	if id.Removed {
 		return s.errRemoved(id)
 	}
-	if s.own, err = s.withIdentity(id); err != nil {
+	s.detectsAddress = s.Advertise == ""
+	if s.own, err = s.withIdentity(ctx, id); err != nil {
 		return err
 	}
 	if s.Config, s.id = s.own, id; found {
-		if err := s.checkJoinSetting(id); err != nil {
+		if err := s.checkJoinSetting(ctx, id); err != nil {
 			return err
 		}
+	}
+	if err := network.CheckNotLoopbackAlias(ctx, cmp.Or(s.Advertise, loopback)); err != nil {
+		s.log.Warn("no other machine can join this one", "reason", problem.Show(err))
 	}
 	if s.Advertise == "" && s.ClusterPort != defaultClusterPort {
 		s.log.Warn("cluster_port has no effect without advertise; a single machine uses free loopback ports", "cluster_port", s.ClusterPort)
@@ -187,11 +192,21 @@ func (c Config) Check(ctx context.Context) error {
 	switch {
 	case err != nil:
 		return err
+	case id.Removed:
+		return c.errRemoved(id)
 	case !found && c.Join != "":
 		_, err := c.joinToken()
-		return errors.Join(err, checkDataDir(c.Data))
+		return errors.Join(err, checkDataDir(c.Data), c.checkJoinerAddress(ctx))
 	}
-	c.Roles = id.Roles.List()
+	if c, err = c.withIdentity(ctx, id); err != nil {
+		return err
+	}
+	if found {
+		err = c.checkJoinSetting(ctx, id)
+	}
+	if err := cmp.Or(err, c.checkAdvertise(ctx)); err != nil {
+		return err
+	}
 	if c, err = c.withClusterSettings(); err != nil || id.Witness {
 		return err
 	}

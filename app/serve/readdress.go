@@ -1,46 +1,75 @@
 package serve
 
 import (
+	"cmp"
 	"net"
+	"os"
+	"path/filepath"
 	"slices"
 	"strconv"
 	"strings"
 
+	"golang.org/x/sys/unix"
+
 	"parley/app/oneprocess"
 	"parley/controlplane/node"
+	"parley/internal/auth/machinerole"
 	"parley/internal/problem"
 )
 
-// SetPeerAddresses tells the stopped machine in a data directory where the others are now. addresses has a host, with
-// or without the first cluster port, by machine name. It returns the addresses of all other machines.
+// SetPeerAddresses tells the machine in a data directory where the control machines are now. One with the control role must be
+// stopped. addresses has a host, with or without the first cluster port, by machine name. It returns all that the machine knows.
 func SetPeerAddresses(dir string, addresses map[string]string, dryRun bool) (map[string]string, error) {
-	c := Config{Data: dir}
+	c, given := Config{Data: dir}, map[string]string{}
 	id, _, err := c.loadIdentity()
-	if err != nil {
+	if err := cmp.Or(err, c.readJSON(controlAddrsFile, &given)); err != nil {
 		return nil, err
 	}
 	if len(id.Peers) == 0 {
 		return nil, problem.New(problem.Conflict, "%s does not belong to a cluster of several machines", dir)
 	}
 	for name, address := range addresses {
-		if err := id.movePeer(name, address); err != nil {
+		if err := movePeer(&id, name, address); err != nil {
 			return nil, err
 		}
 	}
 	out := map[string]string{}
 	for _, p := range id.Peers {
-		host, port := p.address()
-		out[p.Name] = net.JoinHostPort(host, strconv.Itoa(port))
+		if p.Moved {
+			given[p.Name] = p.ControlAddr
+		}
+		out[p.Name] = p.firstAddress()
 	}
-	if dryRun || len(addresses) == 0 {
+	for name, addr := range given {
+		out[name] = peer{ControlAddr: addr}.firstAddress()
+	}
+	switch {
+	case dryRun || len(addresses) == 0:
 		return out, nil
+	case !id.Roles.Has(machinerole.Control):
+		return out, c.writeAsOwner(controlAddrsFile, given)
 	}
 	unlock, err := oneprocess.Lock(dir, "parley serve")
 	if err != nil {
 		return nil, err
 	}
 	defer unlock()
-	return out, c.writeJSON(identityFile, id)
+	return out, c.writeAsOwner(identityFile, id)
+}
+
+// writeAsOwner is like writeJSON, and gives the file to the owner of the data directory, because an operator may be root.
+func (c Config) writeAsOwner(name string, v any) error {
+	var dir unix.Stat_t
+	if err := cmp.Or(unix.Stat(c.Data, &dir), c.writeJSON(name, v)); err != nil || os.Geteuid() != 0 {
+		return err
+	}
+	return os.Lchown(filepath.Join(c.Data, name), int(dir.Uid), int(dir.Gid))
+}
+
+// firstAddress returns the host with the first cluster port.
+func (p peer) firstAddress() string {
+	host, port := p.address()
+	return net.JoinHostPort(host, strconv.Itoa(port))
 }
 
 // address returns the host and the first cluster port.
@@ -50,13 +79,15 @@ func (p peer) address() (host string, clusterPort int) {
 	return host, n - controlPort
 }
 
-// movePeer ignores this machine's own name, so that all machines can run the same command.
-func (id identity) movePeer(name, address string) error {
+// movePeer ignores this machine's own name, so that all machines can run the same command. It adds a machine that has joined
+// during this one's absence.
+func movePeer(id *identity, name, address string) error {
 	i := slices.IndexFunc(id.Peers, func(p peer) bool { return p.Name == name })
 	if name == id.Name {
 		return nil
 	} else if i < 0 {
-		return problem.New(problem.NotFound, "machine %.80q is not a member of this cluster; run the command without arguments to list them", name)
+		added := peer{Name: name, ControlID: name, ControlAddr: Config{ClusterPort: defaultClusterPort}.advertised(controlPort)}
+		i, id.Peers = len(id.Peers), append(id.Peers, added)
 	}
 	p := &id.Peers[i]
 	moved := Config{Advertise: strings.Trim(address, "[]")}

@@ -44,8 +44,10 @@ func (s *server) runReadiness(ctx context.Context, ready func()) error {
 func (s *server) whyUnfit(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, standby.LeaseDuration/2)
 	defer cancel()
-	cell := s.runningCell.Load()
+	cell, lost := s.runningCell.Load(), s.addressLost.Load()
 	switch {
+	case lost != nil:
+		return *lost
 	case s.cutOff.Load():
 		return problem.New(problem.Unavailable, "this machine exchanges nothing with the others over UDP; %s", pathmtu.Advice)
 	case s.cellEvacuated.Load() && !s.runs(machinerole.Edge): // an edge is told separately, because the last one must stay

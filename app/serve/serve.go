@@ -63,6 +63,7 @@ type server struct {
 
 	log          *slog.Logger
 	certs        *issuer
+	key          pki.Key // of an agent
 	revocations  *pki.Revocations
 	operator     devcluster.Info
 	trust        *tls.Config         // for clients of the control plane and of the edge's operator listener
@@ -78,8 +79,12 @@ type server struct {
 	inProcess    network.InProcess // lets the edge reach the cell through memory
 	revoked      bool              // the control plane refuses the operator token
 
+	detectsAddress bool // the operator has not set advertise
+
 	stop               context.CancelCauseFunc
 	started, stopping  atomic.Bool
+	startedAt          atomic.Pointer[time.Time]
+	addressLost        atomic.Pointer[error] // nil while the machine has its advertised address
 	runningEdge        atomic.Pointer[edge.Edge]
 	runningCell        atomic.Pointer[standby.Manager]
 	recorded           atomic.Pointer[cellapi.Checkpoint] // from the first announcement
@@ -115,7 +120,7 @@ func Run(ctx context.Context, c Config, log *slog.Logger, ready func(Started)) e
 				continue
 			}
 		}
-		if p, ok := errors.AsType[*problem.Error](err); ok && (p.Field != "" || errors.Is(err, errRemoved)) {
+		if p, ok := errors.AsType[*problem.Error](err); ok && (p.Field != "" || errors.Is(err, errRemoved) || errors.Is(err, errDuplicate)) {
 			return s.withShortKeys(p) // it names the cause, which says more than the name of the part
 		}
 		return err
@@ -125,7 +130,7 @@ func Run(ctx context.Context, c Config, log *slog.Logger, ready func(Started)) e
 // prepareRestart handles the reason why a run has ended. It returns nil if the machine must start again.
 func (s *server) prepareRestart(ctx context.Context, cause error) error {
 	switch {
-	case errors.Is(cause, errNewSettings):
+	case errors.Is(cause, errNewSettings), errors.Is(cause, errNewAddress):
 		return nil
 	case errors.Is(cause, node.ErrDamaged) && s.started.Load(): // the start repairs it
 		return nil
@@ -135,6 +140,8 @@ func (s *server) prepareRestart(ctx context.Context, cause error) error {
 			return nil
 		}
 		return s.updateIdentity(func(id *identity) { id.LogID = "" })
+	case errors.Is(cause, errMayRejoin) && s.Join != "":
+		return s.prepareRejoin()
 	case errors.Is(cause, errRemoved) && s.current().Joining: // the directory has no data yet, so a new token can use it
 		if token, err := s.joinToken(); err != nil || hashOf(token) == s.id.TokenHash {
 			return cause
@@ -174,7 +181,7 @@ func (s *server) run(ctx context.Context, ready func(Started)) error {
 		select {
 		case <-requested.Done():
 			health.MarkDraining()
-			if !errors.Is(context.Cause(requested), errRecover) {
+			if why := context.Cause(requested); !errors.Is(why, errRecover) && !errors.Is(why, errDuplicate) && !errors.Is(why, errNewAddress) {
 				s.handOver(running)
 			}
 			halt(context.Cause(requested))
@@ -184,6 +191,7 @@ func (s *server) run(ctx context.Context, ready func(Started)) error {
 	err := lifecycle.Run(running, func() {
 		health.MarkReady()
 		s.started.Store(true)
+		s.startedAt.Store(new(time.Now()))
 		ready(s.describeStart())
 	}, drainTimeout, log, s.parts(group, health)...)
 	halt(nil)
@@ -220,6 +228,7 @@ func (s *server) parts(group *oneprocess.Group, health *admin.Server) (parts []l
 		add("control plane", s.certs.reloading(s.runControl))
 	}
 	if s.id.Member {
+		add("address", s.runAddressCheck)
 		add("membership", s.runMember)
 	} else {
 		add("registration", step(s.register))
@@ -285,14 +294,25 @@ func (s *server) runControl(ctx context.Context, ready func()) error {
 func (s *server) runCell(ctx context.Context, ready func(), c roles.Cell) error {
 	c.Monitor, c.Net.Offer, c.OnStart = &s.monitor, &s.inProcess, s.runningCell.Store
 	c.Identity, c.OnEvacuation = s.certs.bundles[s.id.Name], s.cellEvacuated.Store
+	if c.MoreEtcd = s.moreEtcd(); s.id.Member && s.replica == nil {
+		c.MayDeclareRollback = s.mayDeclareRollback
+	}
 	c.Recorded = func() cellapi.Checkpoint { return *cmp.Or(s.recorded.Load(), &cellapi.Checkpoint{}) }
 	return roles.RunCell(ctx, ready, c, s.log)
+}
+
+// moreEtcd returns the function with which an agent's roles follow the etcds of the control machines, or nil.
+func (s *server) moreEtcd() func() []string {
+	if !s.isAgent() {
+		return nil
+	}
+	return func() []string { return s.current().Etcd }
 }
 
 func (s *server) runEdge(ctx context.Context, ready func()) error {
 	c := s.edge(s.current(), s.state.Addresses)
 	c.Monitor, c.Net.Local, c.Identity = &s.monitor, &s.inProcess, s.certs.bundles[s.id.EdgeID]
-	c.OnStart, c.CheckHost = s.runningEdge.Store, s.checkFit
+	c.OnStart, c.CheckHost, c.MoreEtcd = s.runningEdge.Store, s.checkFit, s.moreEtcd()
 	if s.acme != nil {
 		c.PublicCert = s.acme
 	}

@@ -1,6 +1,7 @@
 package api
 
 import (
+	"bytes"
 	"context"
 	"encoding/json"
 	"maps"
@@ -18,8 +19,8 @@ import (
 	"parley/internal/topology"
 )
 
-// An agent is a machine without a control node. It has no key of the cluster, so the leader issues its
-// certificates, and it can read and change only what its roles need.
+// An agent is a machine without a control node. It has no key of the cluster, so the control nodes issue its certificates, and it
+// can read and change only what its roles need. They recognize it by its own key, whatever the date or the CA of its certificate.
 
 const (
 	// headerAgent names the agent that has sent a request. It is trusted only from control nodes.
@@ -43,8 +44,7 @@ func authenticateMachine(r *http.Request) error {
 	allowed := []string{
 		machinev1connect.MachineServiceAnnounceProcedure, machinev1connect.MachineServiceDescribeProcedure,
 		machinev1connect.MachineServiceHandOverProcedure, machinev1connect.MachineServiceGetSharedProcedure,
-		machinev1connect.MachineServicePutSharedProcedure, machinev1connect.MachineServiceRenewCertificatesProcedure,
-		machinev1connect.MachineServiceBeginRestartProcedure,
+		machinev1connect.MachineServicePutSharedProcedure, machinev1connect.MachineServiceBeginRestartProcedure,
 	}
 	if !slices.Contains(allowed, r.URL.Path) {
 		return problem.New(problem.Denied, "a machine without the control role cannot do this")
@@ -80,7 +80,7 @@ func agentMayRead(m state.Machine, key string) bool {
 // agentMayWrite reports whether an agent may change a shared value. An edge takes part in ACME.
 func agentMayWrite(m state.Machine, key string) bool {
 	acme := strings.HasPrefix(strings.TrimPrefix(key, "locks/"), "acme/")
-	return key == restartLockOf(m) || acme && m.Roles.Has(machinerole.Edge)
+	return key == restartLockOf(m) || key == state.DuplicatePrefix+m.Name || acme && m.Roles.Has(machinerole.Edge)
 }
 
 // restartLockOf returns the lock that a machine holds while it restarts. Each declared cell has its own.
@@ -108,26 +108,16 @@ func visibleTo(m state.Machine, values []*machinev1.SharedValue) []*machinev1.Sh
 	return values
 }
 
-// RenewCertificates implements MachineService.
-func (m machineAPI) RenewCertificates(
-	ctx context.Context, r *machinev1.RenewCertificatesRequest,
-) (*machinev1.RenewCertificatesResponse, error) {
-	if err := m.n.Linearizable(); err != nil {
-		return nil, err
+// renewCertificates returns new certificates if an agent's are not from the given CAs, and otherwise nil.
+func (a *Server) renewCertificates(agent state.Machine, r *machinev1.DescribeRequest, authorities []byte) (*machinev1.Certificates, error) {
+	if !agent.HasKey(r.GetCertificates().GetPublicKey()) || bytes.Equal(r.GetAuthorities(), authorities) {
+		return nil, nil //nolint:nilnil // none are due
 	}
-	agent, err := m.callingAgent(ctx, "")
-	if err != nil {
-		return nil, err
-	}
-	if !agent.IsAgent() || agent.TokenHash != state.HashSecret(string(r.GetPublicKey())) {
-		return nil, problem.New(problem.Denied, "the key is not the one with which this machine has joined")
-	}
-	certificates, err := m.certify(agent, r)
-	return &machinev1.RenewCertificatesResponse{Certificates: certificates}, err
+	return a.certify(agent, r.GetCertificates())
 }
 
 // certify issues the certificates of an agent's roles.
-func (a *Server) certify(m state.Machine, r *machinev1.RenewCertificatesRequest) (*machinev1.Certificates, error) {
+func (a *Server) certify(m state.Machine, r *machinev1.CertificateRequest) (*machinev1.Certificates, error) {
 	lifetime := time.Duration(min(r.GetLifetimeUs(), pki.DefaultLifetime.Microseconds())) * time.Microsecond
 	if lifetime <= 0 {
 		return nil, problem.Field("lifetime_us", "must be positive")
@@ -159,16 +149,4 @@ func cellOf(m state.Machine) string {
 		return m.Cell
 	}
 	return m.Name
-}
-
-// checkAgentNotCloned refuses a new address for an agent that still runs at its recorded one.
-func (a *Server) checkAgentNotCloned(ctx context.Context, recorded, announced state.Machine) error {
-	if !recorded.IsAgent() || recorded.ControlAddr == announced.ControlAddr {
-		return nil
-	}
-	if name, _ := a.n.ProbeAgent(ctx, recorded.ControlAddr); name != recorded.Name {
-		return nil
-	}
-	return problem.Field("data", "is a copy of the data directory of machine %s, which is running at %s; delete the copy and join again",
-		recorded.Name, recorded.Address)
 }

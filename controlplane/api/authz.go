@@ -97,6 +97,7 @@ func (a *Server) authorize(t state.OperatorToken, who node.CallerInfo, r *http.R
 const headerRemoved = "Parley-Removed"
 
 // refuseRevoked is middleware that lets a removed machine only learn of its removal, and confirm that it has deleted its keys.
+// It also verifies an agent's key.
 func (a *Server) refuseRevoked(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if r.TLS == nil {
@@ -105,7 +106,15 @@ func (a *Server) refuseRevoked(next http.Handler) http.Handler {
 		}
 		id, _ := pki.PeerIdentity(*r.TLS) // zero without a certificate
 		err := a.n.Deps.Identity.CheckNotRevoked(*r.TLS)
-		confirms := r.URL.Path == machinev1connect.MachineServiceConfirmErasureProcedure && a.n.Deps.Identity.CheckTrusted(*r.TLS) == nil
+		if id.Role == pki.RoleAgent && !a.n.IsAgentKey(id.Name, pki.PeerKey(*r.TLS)) {
+			err = problem.New(problem.Unauthentic, "the cluster has no machine %.80s with this key", id.Name)
+			if !a.n.WasRemoved(id.Name) {
+				a.writeError(w, r, err)
+				return
+			}
+		}
+		confirms := r.URL.Path == machinev1connect.MachineServiceConfirmErasureProcedure && id.Role != pki.RoleAgent &&
+			a.n.Deps.Identity.CheckTrusted(*r.TLS) == nil
 		_, forwarded := forwardedFor(r)
 		switch {
 		case err != nil && !confirms && r.URL.Path != machinev1connect.MachineServiceDescribeProcedure:

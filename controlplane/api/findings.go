@@ -40,10 +40,15 @@ func (a *Server) addMachineFindings(out *controlv1.GetHealthResponse, survey nod
 		out.Warnings = append(out.Warnings, repairs.Describe("this machine", own))
 	}
 	for _, m := range survey {
+		if m.NoContact != "" && !m.Stopping {
+			out.Problems = append(out.Problems, "machine "+m.Name+" reaches no control machine: "+m.NoContact+
+				"; check the firewall between them")
+		}
 		if m.Status.Repaired != "" {
 			out.Warnings = append(out.Warnings, repairs.Describe("machine "+m.Name, m.Status.Repaired))
 		}
 	}
+	out.Warnings = slices.Concat(out.GetWarnings(), a.duplicateFindings(survey), a.joinTokenFindings())
 	a.addRotationFindings(out, survey)
 }
 

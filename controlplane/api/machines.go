@@ -76,11 +76,13 @@ func (a *Server) addMachineHealth(out *controlv1.GetHealthResponse, survey node.
 		case health == node.MachineDown && judged.GetVerdict() == state.Degraded: // it responds too slowly for the survey
 		case health == node.MachineDown && m.Status.Foreign:
 			problems = append(problems, fmt.Sprintf("machine %s at %s runs another cluster, so its data was probably wiped; stop it, run `parley node remove %[1]s`, "+
-				"and let it join with an empty data directory and a new token", m.Name, m.Address))
+				"and let it join with another data directory and a new token", m.Name, m.Address))
 		case health == node.MachineDown && m.Group != "" && m.Stopping:
-			out.Warnings = append(out.Warnings, fmt.Sprintf("machine %s of a scaling group was stopped, and will be removed unless it starts again", m.Name))
+			out.Warnings = append(out.Warnings, fmt.Sprintf("machine %s of a scaling group was stopped or replaced, and will be removed "+
+				"unless it starts again", m.Name))
 		case health == node.MachineDown:
-			problems = append(problems, fmt.Sprintf("machine %s at %s is down; start it, or if it is lost, run: parley node remove %[1]s", m.Name, m.Address))
+			problems = append(problems, fmt.Sprintf("machine %s at %s is down; start it. If it runs at another address, run `%s` there. "+
+				"If it is lost, run: parley node remove %[1]s", m.Name, m.Address, addressesCommand(survey)))
 		case health == node.MachineJoining:
 			out.Warnings = append(out.Warnings, fmt.Sprintf("machine %s at %s has not finished joining; run its command again, or cancel with: parley node remove %[1]s", m.Name, m.Address))
 		default:
@@ -99,6 +101,18 @@ func (a *Server) addMachineHealth(out *controlv1.GetHealthResponse, survey node.
 	if builds = slices.Compact(slices.Sorted(slices.Values(builds))); len(builds) > 1 {
 		out.Warnings = append(out.Warnings, "the machines run different versions ("+strings.Join(builds, ", ")+"); finish the upgrade")
 	}
+}
+
+// addressesCommand returns the command that tells a machine where some running control machines are.
+func addressesCommand(survey node.MachineSurvey) string {
+	const maxWords = 3 + 3
+	words := []string{"parley", "node", "addresses"}
+	for _, m := range survey {
+		if !m.IsAgent() && m.Health() == node.MachineUp && len(words) < maxWords {
+			words = append(words, m.Name+"="+m.Address)
+		}
+	}
+	return strings.Join(words, " ")
 }
 
 // RemoveNode implements ControlService. It changes the voters first, because a machine stops as soon as

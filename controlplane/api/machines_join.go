@@ -13,6 +13,7 @@ import (
 	"parley/internal/auth/jointoken"
 	"parley/internal/auth/machinerole"
 	"parley/internal/auth/pki"
+	"parley/internal/collect"
 	controlv1 "parley/internal/gen/parley/control/v1"
 	machinev1 "parley/internal/gen/parley/machine/v1"
 	"parley/internal/ids"
@@ -64,7 +65,7 @@ func (a *Server) CreateJoinToken(ctx context.Context, r *controlv1.CreateJoinTok
 	token, now := jointoken.New(ca, addrs), a.n.Deps.Now()
 	row := state.JoinToken{
 		ID: ids.New(ids.JoinToken), Hash: state.HashSecret(token.Secret()), Created: now.UnixMicro(), Expires: now.Add(ttl).UnixMicro(),
-		JoinScope: scope,
+		JoinScope: scope, Addrs: token.Addrs, Pin: jointoken.Pin(ca),
 	}
 	out := &controlv1.CreateJoinTokenResponse{JoinToken: joinTokenProto(row)}
 	entry := state.CreateScopedToken
@@ -89,7 +90,7 @@ func joinScopeOf(in *controlv1.JoinScope) (state.JoinScope, error) {
 }
 
 // joinAddrs returns the addresses at which a new machine can find the cluster, running machines first.
-func (a *Server) joinAddrs(ctx context.Context) (addrs []netip.AddrPort, err error) {
+func (a *Server) joinAddrs(ctx context.Context) (addrs []string, err error) {
 	if a.n.Config.Machine == nil {
 		return nil, problem.New(problem.Conflict, "machines can join only a cluster that runs `parley serve`; this one runs its roles as separate processes")
 	}
@@ -98,8 +99,11 @@ func (a *Server) joinAddrs(ctx context.Context) (addrs []netip.AddrPort, err err
 	survey := a.n.Survey(ctx, machines)
 	slices.SortStableFunc(survey, func(x, y node.MachineStatus) int { return node.Prefer(x.Responds(), y.Responds()) })
 	for _, m := range survey {
-		if addr, err := resolve(ctx, m.ControlAddr); err == nil && m.Address != "" && !m.Joining() {
-			addrs = append(addrs, addr)
+		if err := network.CheckNotLoopbackAlias(ctx, node.HostOf(m.Address)); err != nil && m.Control == a.n.Config.ID {
+			return nil, problem.New(problem.Conflict, "machine %s cannot accept others: %s", m.Name, problem.Show(err))
+		}
+		if m.Address != "" && !m.Joining() && len(m.ControlAddr) <= jointoken.MaxAddrLen {
+			addrs = append(addrs, m.ControlAddr)
 		}
 	}
 	if len(addrs) == 0 {
@@ -135,10 +139,11 @@ func (a *Server) ListJoinTokens(ctx context.Context, _ *controlv1.ListJoinTokens
 	if err := a.readBarrier(ctx); err != nil {
 		return nil, err
 	}
-	out := &controlv1.ListJoinTokensResponse{}
+	out, pins := &controlv1.ListJoinTokensResponse{}, a.authorityPins()
 	a.n.FSM.Read(func(s *state.State) {
 		for _, t := range state.Sorted(s.JoinTokens, "", len(s.JoinTokens)) {
 			token := joinTokenProto(t)
+			token.Problem = s.JoinTokenProblem(t, pins, a.n.Deps.Now().UnixMicro())
 			for _, m := range s.GroupOf(t.ID) {
 				token.Members = append(token.Members, m.Name)
 			}
@@ -146,6 +151,32 @@ func (a *Server) ListJoinTokens(ctx context.Context, _ *controlv1.ListJoinTokens
 		}
 	})
 	return out, nil
+}
+
+// authorityPins identifies the current CA, and the earlier ones from which a token can still verify it.
+func (a *Server) authorityPins() []string {
+	if a.n.Config.Machine == nil {
+		return nil
+	}
+	return collect.Map(pki.ReadAuthorities(a.n.Config.Machine.CADir), jointoken.Pin)
+}
+
+// joinTokenFindings names the tokens with which a scaling group can no longer replace its members.
+func (a *Server) joinTokenFindings() (findings []string) {
+	pins, now := a.authorityPins(), a.n.Deps.Now().UnixMicro()
+	a.n.FSM.Read(func(s *state.State) {
+		for _, t := range state.Sorted(s.JoinTokens, "", len(s.JoinTokens)) {
+			why := s.JoinTokenProblem(t, pins, now)
+			if now >= t.Expires && len(s.GroupOf(t.ID)) > 0 {
+				why = "it has expired"
+			}
+			if why != "" && t.Machines > 0 {
+				findings = append(findings, "no new machine can join with token "+t.ID+": "+why+"; give its scaling group a new one "+
+					"from `parley node token`, and run: parley node revoke-token "+t.ID)
+			}
+		}
+	})
+	return findings
 }
 
 // RevokeJoinToken implements ControlService. It also removes the members of a scaling group that are down,
@@ -217,7 +248,12 @@ func (m machineAPI) Join(ctx context.Context, in *machinev1.JoinRequest) (*machi
 		return nil, err
 	}
 	survey := n.SurveyMachines(ctx)
-	body.Replaces = survey.ReplacedBy(body.Machine, body.Token)
+	full := false
+	n.FSM.Read(func(s *state.State) { full = len(s.GroupOf(body.Token)) >= s.JoinTokens[body.Token].Machines })
+	absent := survey.AbsentFrom(body.Token, body.Machine, full)
+	if full || absent.Address == body.Machine.Address {
+		body.Replaces = absent.Name
+	}
 	if err := m.dryRun(entry, body); err != nil {
 		return nil, err
 	}
@@ -228,6 +264,11 @@ func (m machineAPI) Join(ctx context.Context, in *machinev1.JoinRequest) (*machi
 	for _, peer := range survey {
 		if peer.Health() == node.MachineUp && !peer.IsAgent() {
 			out.Peers = append(out.Peers, machineProto(peer.Machine))
+		}
+	}
+	if !in.GetDryRun() && body.Replaces == "" && absent.Name != "" { // it is no longer missed, but keeps its place for a while
+		if _, _, err := n.Propose(state.StopMachine, node.CallerInfo{}, state.DeleteBody{ID: absent.Name}); err != nil {
+			return nil, err
 		}
 	}
 	if !in.GetDryRun() {

@@ -6,6 +6,7 @@ import (
 	"net/http"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 
 	"connectrpc.com/connect"
@@ -77,10 +78,14 @@ func (m machineAPI) Announce(ctx context.Context, r *machinev1.AnnounceRequest) 
 		return nil, err
 	}
 	agent, err := m.callingAgent(ctx, cmp.Or(row.Name, "?"))
-	if err := cmp.Or(err, m.checkAgentNotCloned(ctx, agent, row)); err != nil {
+	if err != nil {
 		return nil, err
 	}
-	_, index, err := m.n.Propose(state.AnnounceMachine, node.CallerInfo{Actor: "machine " + row.Name}, row)
+	moved := false
+	m.n.FSM.Read(func(s *state.State) {
+		moved = len(s.Machines) > 1 && s.Machines[row.Name].ControlAddr != row.ControlAddr
+	})
+	index, err := m.recordAnnouncement(ctx, agent, row)
 	if err != nil {
 		return nil, err
 	}
@@ -93,14 +98,36 @@ func (m machineAPI) Announce(ctx context.Context, r *machinev1.AnnounceRequest) 
 		}
 	}
 	c := m.lead.RecordedCheckpoint(row.Name)
-	return &machinev1.AnnounceResponse{CheckpointStore: c.Store, CheckpointRun: c.Run, CheckpointSeq: c.Seq}, nil
+	return &machinev1.AnnounceResponse{CheckpointStore: c.Store, CheckpointRun: c.Run, CheckpointSeq: c.Seq, Moved: moved}, nil
+}
+
+// recordAnnouncement stores a machine's report. Of two copies of an agent that announce new addresses, the second one sees the first.
+func (m machineAPI) recordAnnouncement(ctx context.Context, agent, row state.Machine) (index uint64, err error) {
+	if agent.IsAgent() && agent.ControlAddr != row.ControlAddr {
+		lock, _ := m.moving.LoadOrStore(agent.Name, new(sync.Mutex))
+		lock.(*sync.Mutex).Lock()
+		defer lock.(*sync.Mutex).Unlock()
+		m.n.FSM.Read(func(s *state.State) { agent = s.Machines[agent.Name] })
+		if agent.ControlAddr != row.ControlAddr {
+			if err := m.checkSoleProcess(ctx, agent, row); err != nil {
+				return 0, err
+			}
+		}
+	}
+	_, index, err = m.n.Propose(state.AnnounceMachine, node.CallerInfo{Actor: "machine " + row.Name}, row)
+	return index, err
 }
 
 // Describe implements MachineService.
 func (m machineAPI) Describe(ctx context.Context, r *machinev1.DescribeRequest) (*machinev1.DescribeResponse, error) {
-	if requestHeader(ctx).Get(headerRemoved) != "" {
+	if name := requestHeader(ctx).Get(headerRemoved); name != "" {
 		out := &machinev1.DescribeResponse{}
-		m.n.FSM.Read(func(s *state.State) { out.Removed = s.RemovedMachines })
+		m.n.FSM.Read(func(s *state.State) {
+			out.Removed = slices.DeleteFunc(slices.Clone(s.RemovedMachines), func(removed string) bool {
+				return removed != name && requestHeader(ctx).Get(headerAgent) != "" // anyone can claim to be a removed agent
+			})
+			out.MayRejoin = slices.Contains(s.MayRejoin, name)
+		})
 		return out, nil
 	}
 	local := m.n.Local.Cluster()
@@ -108,7 +135,9 @@ func (m machineAPI) Describe(ctx context.Context, r *machinev1.DescribeRequest) 
 		ControlId: m.n.Config.ID, LogId: local.LogID, ReplacesLogId: local.Replaces, HasLeader: m.n.CheckMachineHasLeader() == nil,
 		Authorities: m.n.Deps.Identity.CAPEM(),
 	}
+	var agent state.Machine
 	m.n.FSM.Read(func(s *state.State) {
+		agent = s.Machines[requestHeader(ctx).Get(headerAgent)]
 		describeMembers(out, s, requestHeader(ctx).Get(headerAgent))
 		describeRevocations(out, s, r.GetRevocationsVersion())
 		out.CutOff = cutOffMachines(s)
@@ -118,10 +147,13 @@ func (m machineAPI) Describe(ctx context.Context, r *machinev1.DescribeRequest) 
 			}
 		}
 	})
-	if own := m.n.Config.Machine; own != nil && own.CanWrite != nil && !own.CanWrite() {
+	own := m.n.Config.Machine
+	if out.Starting = own.Started != nil && !own.Started(); own.CanWrite != nil && !own.CanWrite() {
 		setResponseHeader(ctx, machinerole.HeaderCannotWrite, "1")
 	}
-	return out, nil
+	var err error
+	out.Certificates, err = m.renewCertificates(agent, r, out.GetAuthorities())
+	return out, err
 }
 
 // describeMembers adds the machines to a response. An agent polls it, and so gets only the control nodes, itself
@@ -132,9 +164,6 @@ func describeMembers(out *machinev1.DescribeResponse, s *state.State, agent stri
 	case agent == "":
 		out.Removed, out.Settled = s.RemovedMachines, isSettled(s)
 	case !member:
-		if slices.Contains(s.RemovedMachines, agent) {
-			out.Removed = []string{agent}
-		}
 		return
 	case self.Cell != "":
 		out.StoresVersion = s.DesiredStoresVersion(self)

@@ -34,12 +34,12 @@ func (m machineAPI) RotateAuthority(
 	switch {
 	case !in.GetStart():
 	case in.GetDryRun():
-		_, err = m.lead.SurveyAuthorities(ctx)
+		err = m.lead.CheckCanRotate(ctx)
 	case out.GetHeld():
 		r.Released = true
 		out.Held, out.Step, err = false, "", m.lead.StoreRotation(r)
 	case !out.GetRunning():
-		if _, err = m.lead.SurveyAuthorities(ctx); err == nil {
+		if err = m.lead.CheckCanRotate(ctx); err == nil {
 			out.Running, out.Held, out.Step = true, false, ""
 			err = m.lead.BeginRotation(r, nil, node.CallerInfo{Actor: "parley node rotate-ca"})
 		}

@@ -15,6 +15,7 @@ import (
 	"path"
 	"strconv"
 	"strings"
+	"sync"
 	"time"
 
 	"connectrpc.com/connect"
@@ -58,6 +59,7 @@ type Server struct {
 	plans    planCache
 	batches  batchList
 	backups  backupSessions
+	moving   sync.Map     // by agent: a *sync.Mutex that serializes the changes of its address
 	service  http.Handler // ControlService, wrapped in authentication and authorization
 }
 

@@ -71,7 +71,7 @@ func (l *Leader) maintainMachines(ctx context.Context, survey node.MachineSurvey
 		since, down := downSince[m.Name]
 		scaledIn := m.Group != "" && m.Stopping && down && time.Since(since) > scaleInDelay
 		if scaledIn || m.Joining() && m.JoinBy < n.Deps.Now().UnixMicro() {
-			body := state.RemoveMachineBody{ID: m.Name, Expected: m.Version}
+			body := state.RemoveMachineBody{ID: m.Name, Expected: m.Version, MayRejoin: m.Group != ""}
 			if _, _, err := n.Propose(state.RemoveMachine, node.CallerInfo{Actor: "control plane"}, body); err != nil {
 				return err
 			}

@@ -18,7 +18,8 @@ import (
 )
 
 // The machines first trust the new CA too, then get certificates from it, and then stop trusting the others. A stage begins only
-// when all machines have completed the previous one, so a machine that is down delays the rotation and is never locked out.
+// when all machines have completed the previous one, so a control machine that is down delays the rotation and is never locked out.
+// An agent follows the CAs of the control nodes. One that is down does so when it returns, because it proves its key.
 const (
 	stageTrusted = iota + 1
 	stageIssued
@@ -30,7 +31,8 @@ const authorityTimeout = 15 * time.Second
 // MachineTrust is a machine with the CAs that it trusts, in PEM format. The first one has issued its certificates.
 type MachineTrust struct {
 	state.Machine
-	trusted []byte
+	trusted   []byte
+	noContact string
 }
 
 // stage returns the last stage that the machine has completed toward the CA next.
@@ -65,7 +67,7 @@ func (m MachineTrust) request(next pki.AuthorityFiles, stage int) *machinev1.Set
 func (l *Leader) advanceAuthority(ctx context.Context, r Rotation) (done bool, _ error) {
 	l.n.PeerHTTP.CloseIdleConnections() // the last stage would close them while a request may be using them
 	l.n.AgentHTTP.CloseIdleConnections()
-	machines, err := l.SurveyAuthorities(ctx)
+	machines, err := l.surveyAuthorities(ctx, func(m state.Machine) bool { return m.IsAgent() && (m.Joining() || l.IsDown(m.Name)) })
 	if err != nil {
 		return false, err
 	}
@@ -80,57 +82,59 @@ func (l *Leader) advanceAuthority(ctx context.Context, r Rotation) (done bool, _
 		return false, &RotationWait{Held: true, Reason: "give " + strings.Join(separate, ", ") + " new certificates with " +
 			"`parley pki issue`, and then run on any machine with a control node: parley node rotate-ca"}
 	}
-	for _, agents := range []bool{false, true} { // an agent gets the CAs that the leader has
-		behind := slices.DeleteFunc(slices.Clone(machines), func(m MachineTrust) bool {
-			return m.IsAgent() != agents || m.stage(r.Authority.Certificates) > completed
-		})
-		_, errs := InParallel(behind, func(m MachineTrust) (struct{}, error) {
-			return struct{}{}, l.setAuthority(ctx, m.Machine, m.request(r.Authority, completed+1))
-		})
-		if err := cmp.Or(errs...); err != nil {
-			return false, err
-		}
-	}
-	return false, nil
+	behind := slices.DeleteFunc(machines, func(m MachineTrust) bool { return m.stage(r.Authority.Certificates) > completed })
+	_, errs := InParallel(behind, func(m MachineTrust) (struct{}, error) {
+		return struct{}{}, l.setAuthority(ctx, m, m.request(r.Authority, completed+1))
+	})
+	return false, cmp.Or(errs...)
 }
 
-func (l *Leader) setAuthority(ctx context.Context, m state.Machine, request *machinev1.SetAuthorityRequest) (err error) {
+func (l *Leader) setAuthority(ctx context.Context, m MachineTrust, request *machinev1.SetAuthorityRequest) error {
 	ctx, cancel := context.WithTimeout(ctx, authorityTimeout)
 	defer cancel()
-	if m.IsAgent() {
-		_, err = l.n.AgentClient(m.ControlAddr).RefreshCertificates(ctx, &machinev1.RefreshCertificatesRequest{})
-	} else {
-		_, err = l.machineClient(m).SetAuthority(ctx, request)
+	failure := m.noContact
+	switch {
+	case m.IsAgent() && m.Build != l.n.Config.Machine.Build: // release 0.3.0 does not follow the CAs
+		return &RotationWait{Upgrade: true, Reason: "it waits for machine " + m.Name + " to be upgraded"}
+	case !m.IsAgent():
+		if _, err := l.machineClient(m.Machine).SetAuthority(ctx, request); err != nil {
+			failure = err.Error()
+		}
 	}
-	if err != nil {
-		return &RotationWait{Reason: fmt.Sprintf("machine %s cannot replace its certificates (%v)", m.Name, err)}
+	if failure != "" {
+		return &RotationWait{Reason: fmt.Sprintf("machine %s cannot replace its certificates (%s)", m.Name, failure)}
 	}
 	return nil
 }
 
-// SurveyAuthorities returns all machines, or an error unless all can take part in a rotation.
-func (l *Leader) SurveyAuthorities(ctx context.Context) ([]MachineTrust, error) {
+// CheckCanRotate returns an error unless all control machines can take part in a rotation.
+func (l *Leader) CheckCanRotate(ctx context.Context) error {
+	_, err := l.surveyAuthorities(ctx, state.Machine.IsAgent)
+	return err
+}
+
+// surveyAuthorities returns the machines other than those to skip, or an error unless all can take part in a rotation.
+func (l *Leader) surveyAuthorities(ctx context.Context, skip func(state.Machine) bool) ([]MachineTrust, error) {
 	var machines []state.Machine
 	l.n.FSM.Read(func(s *state.State) { machines = s.SortedMachines() })
-	all, errs := InParallel(machines, func(m state.Machine) (MachineTrust, error) {
+	all, errs := InParallel(slices.DeleteFunc(machines, skip), func(m state.Machine) (MachineTrust, error) {
+		if m.IsAgent() {
+			r := l.n.ProbeAgent(ctx, m.ControlAddr)
+			if r.GetName() != m.Name {
+				return MachineTrust{}, &RotationWait{Reason: "it waits until machine " + m.Name + " responds, or is known to be down"}
+			}
+			return MachineTrust{m, r.GetAuthorities(), r.GetNoContact()}, nil
+		}
 		ctx, cancel := context.WithTimeout(ctx, node.ProbeTimeout)
 		defer cancel()
-		down := &RotationWait{Reason: "it waits for machine " + m.Name + ", which must be started or removed"}
-		if m.IsAgent() {
-			r, err := l.n.AgentClient(m.ControlAddr).GetAgentStatus(ctx, &machinev1.GetAgentStatusRequest{})
-			if err != nil || r.GetName() != m.Name {
-				return MachineTrust{}, down
-			}
-			return MachineTrust{m, r.GetAuthorities()}, nil
-		}
 		r, err := l.machineClient(m).Describe(ctx, &machinev1.DescribeRequest{})
 		switch {
 		case err != nil || r.GetControlId() != m.Control:
-			return MachineTrust{}, down
+			return MachineTrust{}, &RotationWait{Reason: "it waits for machine " + m.Name + ", which must be started or removed"}
 		case r.GetRevocationsVersion() == "":
 			return MachineTrust{}, &RotationWait{Upgrade: true, Reason: "it waits for machine " + m.Name + " to be upgraded"}
 		default:
-			return MachineTrust{m, r.GetAuthorities()}, nil
+			return MachineTrust{Machine: m, trusted: r.GetAuthorities()}, nil
 		}
 	})
 	return all, cmp.Or(errs...)

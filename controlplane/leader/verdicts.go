@@ -70,6 +70,11 @@ func (l *Leader) Verdicts() *health.Report {
 	return &health.Report{}
 }
 
+// IsDown reports whether a machine responds to none of its callers.
+func (l *Leader) IsDown(machine string) bool {
+	return slices.ContainsFunc(l.Verdicts().Nodes, func(n health.Status) bool { return n.Name == machine && n.State == state.Down })
+}
+
 // Waits returns the recent waits of the users, by workspace.
 func (l *Leader) Waits() map[string]cellapi.Slowness {
 	if o := l.observed.Load(); o != nil {

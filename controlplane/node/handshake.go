@@ -71,7 +71,7 @@ func (s *streamLayer) serverConfig(c *inboundConn) *tls.Config {
 func checkRefusal(conn *tls.Conn, addr string, ours state.Cluster) error {
 	switch conn.ConnectionState().NegotiatedProtocol {
 	case protoRefuseForeign:
-		return problem.New(problem.Conflict, "the node at %s refused the connection because its data is not from this Raft log of cluster %s; to make it join, start it with an empty data directory", addr, ours.ID)
+		return problem.New(problem.Conflict, "the node at %s refused the connection because its data is not from this Raft log of cluster %s; to make it join, move its data directory aside", addr, ours.ID)
 	case protoRefuseEmpty:
 		return problem.New(problem.Unavailable, "the node at %s has no data and has not been admitted yet", addr)
 	default:

@@ -45,6 +45,12 @@ func (n *Node) MachineOf(control string) (m state.Machine) {
 	return m
 }
 
+// IsAgentKey reports whether an agent is a member, and has joined with a public key.
+func (n *Node) IsAgentKey(name string, key []byte) (is bool) {
+	n.FSM.Read(func(s *state.State) { is = s.Machines[name].HasKey(key) })
+	return is
+}
+
 // WasRemoved reports whether a control node belongs to a machine that was removed.
 func (n *Node) WasRemoved(control string) (removed bool) {
 	n.FSM.Read(func(s *state.State) { removed = slices.Contains(s.RemovedMachines, control) })
@@ -66,6 +72,8 @@ type MachineStatus struct {
 	Member   Member // zero unless it is in the Raft configuration
 	Status   Status
 	NotReady string // why an agent that responds does not serve
+	// NoContact is why an agent that responds reaches no control node itself.
+	NoContact string
 }
 
 // Responds reports whether the machine's process is running.
@@ -105,7 +113,8 @@ func (n *Node) Survey(ctx context.Context, machines []state.Machine) MachineSurv
 		all.Go(func() {
 			switch {
 			case m.IsAgent():
-				out[i].Status.ID, out[i].NotReady = n.ProbeAgent(ctx, m.ControlAddr)
+				r := n.ProbeAgent(ctx, m.ControlAddr)
+				out[i].Status.ID, out[i].NotReady, out[i].NoContact = r.GetName(), r.GetNotReady(), r.GetNoContact()
 			case m.Control == n.Config.ID:
 				out[i].Status = n.fetchPeerStatus(ctx, n.Config.Self().APIURL)
 			default:
@@ -123,31 +132,28 @@ func (n *Node) AgentClient(addr string) machinev1connect.AgentServiceClient { //
 	return machinev1connect.NewAgentServiceClient(&http.Client{Transport: n.AgentHTTP}, "https://"+addr, connect.WithReadMaxBytes(maxResponse))
 }
 
-// ProbeAgent returns the name of the agent at addr and why it does not serve. The name is empty if none responds.
-func (n *Node) ProbeAgent(ctx context.Context, addr string) (name, notReady string) {
+// ProbeAgent returns the status of the agent at addr, or nil if none responds. It tells the agent this node's address.
+func (n *Node) ProbeAgent(ctx context.Context, addr string) *machinev1.GetAgentStatusResponse {
 	ctx, cancel := context.WithTimeout(ctx, ProbeTimeout)
 	defer cancel()
-	r, err := n.AgentClient(addr).GetAgentStatus(ctx, &machinev1.GetAgentStatusRequest{})
-	if err != nil {
-		return "", ""
-	}
-	return r.GetName(), r.GetNotReady()
+	r, _ := n.AgentClient(addr).GetAgentStatus(ctx, &machinev1.GetAgentStatusRequest{ControlAddr: n.Config.APIAddr}) // nil after an error
+	return r
 }
 
-// ReplacedBy returns the member of a scaling group whose place a new machine takes, or "". It prefers one with
-// the same address, which a cloud may reuse.
-func (s MachineSurvey) ReplacedBy(joiner state.Machine, token string) (name string) {
+// AbsentFrom returns the member of a scaling group that a new machine stands in for, or the zero value. It prefers one with
+// the same address, which a cloud may reuse, and then one that was stopped or was not, as given.
+func (s MachineSurvey) AbsentFrom(token string, joiner state.Machine, stopped bool) (absent state.Machine) {
 	for _, m := range s {
 		alike := m.Group == token && m.Region == joiner.Region && m.Roles == joiner.Roles && m.Cell == joiner.Cell
 		switch {
 		case !alike || m.Responds():
 		case m.Address == joiner.Address:
-			return m.Name
-		case name == "" && !m.Joining():
-			name = m.Name
+			return m.Machine
+		case !m.Joining() && (absent.Name == "" || m.Stopping == stopped && absent.Stopping != stopped):
+			absent = m.Machine
 		}
 	}
-	return name
+	return absent
 }
 
 // Find returns the machine with the given name, address or host name.

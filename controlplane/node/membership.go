@@ -245,9 +245,9 @@ func (n *Node) checkCandidate(members MemberList, p Peer, s Status) error {
 	_, exists := members.Find(p.ID)
 	switch c := n.Cluster(); {
 	case IsForeign(c, s.Cluster):
-		return problem.New(problem.Conflict, "node %s %s; start it with an empty data directory", p.ID, describeForeign(c, s.Cluster))
+		return problem.New(problem.Conflict, "node %s %s; move its data directory aside, and start it again", p.ID, describeForeign(c, s.Cluster))
 	case !exists && !s.Empty && s.Cluster.LogID == "":
-		return problem.New(problem.Conflict, "node %s has data of an unknown cluster; start it with an empty data directory", p.ID)
+		return problem.New(problem.Conflict, "node %s has data of an unknown cluster; move its data directory aside, and start it again", p.ID)
 	case !exists && len(members) >= maxMembers && n.MachineOf(p.ID).Name == "":
 		return problem.New(problem.Conflict, "the cluster already has %d members; remove one first", maxMembers)
 	case p.ID == n.Config.ID && s.Since != n.startedAt.UnixMicro():

@@ -2,11 +2,10 @@ package node
 
 import (
 	"context"
+	"crypto/tls"
 	"net"
 	"net/http"
 	"time"
-
-	"parley/internal/auth/pki"
 )
 
 // Timeouts of both ends of a connection to the API.
@@ -17,13 +16,13 @@ const (
 )
 
 // newTransport returns the transport for requests to other nodes, or to agents.
-func (n *Node) newTransport(to pki.Role) *http.Transport {
+func (n *Node) newTransport(trust *tls.Config) *http.Transport {
 	ping := PingAfter
 	if n.Config.Machine != nil { // commands are often run just after a machine has failed
 		ping = machinePingAfter
 	}
 	return &http.Transport{
-		TLSClientConfig: n.Deps.Identity.Client(to), ForceAttemptHTTP2: true,
+		TLSClientConfig: trust, ForceAttemptHTTP2: true,
 		DialContext: n.dial, TLSHandshakeTimeout: HeaderTimeout, IdleConnTimeout: IdleTimeout,
 		HTTP2: &http.HTTP2Config{SendPingTimeout: ping, PingTimeout: ping}, // detects a leader whose host has failed
 	}

@@ -108,6 +108,11 @@ func (m Machine) HasEtcd() bool { return m.Runs(machinerole.Control) }
 // IsAgent reports whether the machine lacks a control node.
 func (m Machine) IsAgent() bool { return !m.Roles.Has(machinerole.Control) }
 
+// HasKey reports whether the machine is an agent that has joined with a public key.
+func (m Machine) HasKey(public []byte) bool {
+	return m.IsAgent() && m.TokenHash == HashSecret(string(public))
+}
+
 // Stateless reports whether the machine keeps no data, so that another one can replace it.
 func (m Machine) Stateless() bool {
 	return m.IsAgent() && (m.Cell != "" || !m.Roles.Has(machinerole.Cell))
@@ -191,6 +196,7 @@ func joinMachine(s *State, index uint64, at int64, b JoinBody) (string, error) {
 	}
 	s.Machines[m.Name], s.JoinTokens[t.ID] = m, t
 	if replaced.Name != "" {
+		s.MayRejoin = union(s.MayRejoin, []string{replaced.Name})
 		return m.Name + " " + m.Address + ", replacing " + replaced.Name, nil
 	}
 	return m.Name + " " + m.Address, nil
@@ -363,6 +369,8 @@ type RemoveMachineBody struct {
 	Expected      uint64 `json:"expected"` // version; 0 = any
 	DiscardCopies bool   `json:"discard_copies,omitempty"`
 	Store         string `json:"store,omitempty"` // see RemoveLostCellBody
+	// MayRejoin means that the machine is removed only because it is absent from its scaling group.
+	MayRejoin bool `json:"may_rejoin,omitempty"`
 }
 
 // removeMachine removes a machine with its cell, which must serve no workspace.
@@ -385,7 +393,9 @@ func removeMachine(s *State, index uint64, at int64, b RemoveMachineBody) (strin
 			return "", err
 		}
 	}
-	s.dropMachine(m, at)
+	if s.dropMachine(m, at); b.MayRejoin {
+		s.MayRejoin = union(s.MayRejoin, []string{m.Name})
+	}
 	s.pruneMachineRegion(m.Region, index, at)
 	return m.Name, nil
 }
@@ -446,7 +456,7 @@ func (s *State) keepMachines(now *State, at int64) {
 		}
 	}
 	s.Machines, s.JoinTokens, s.RemovedMachines = maps.Clone(now.Machines), maps.Clone(now.JoinTokens), now.RemovedMachines
-	s.RemovedEdges = now.RemovedEdges
+	s.RemovedEdges, s.MayRejoin = now.RemovedEdges, now.MayRejoin
 	for _, m := range s.SortedMachines() {
 		if t, ok := now.Tokens[m.TokenID]; ok {
 			s.Tokens[t.ID] = t

@@ -36,6 +36,10 @@ const (
 	ACMERevokePrefix = ACMEPrefix + "revoke/"
 )
 
+// DuplicatePrefix begins the keys that record a second process with a machine's identity. The rest is the machine's name, and the
+// value is the address of the process that has stopped.
+const DuplicatePrefix = "duplicates/"
+
 // maxSharedBytes lets one response carry all shared values.
 const maxSharedBytes = 2 << 20
 

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"maps"
 	"slices"
+	"strings"
 	"time"
 
 	"parley/internal/auth/machinerole"
@@ -17,6 +18,9 @@ type JoinToken struct {
 	Created int64  `json:"created"`
 	Expires int64  `json:"expires"`
 	UsedBy  string `json:"used_by,omitempty"`
+	// Addrs and Pin are the control nodes and the CA that the token names. Release 0.3.0 has recorded neither.
+	Addrs []string `json:"addrs,omitempty"`
+	Pin   string   `json:"pin,omitempty"`
 	JoinScope
 }
 
@@ -105,7 +109,8 @@ func (s *State) checkScope(t JoinToken, m Machine, vacated string) error {
 	case resolved.Region != m.Region || resolved.Roles != m.Roles || resolved.Cell != m.Cell:
 		return problem.Field("join", "the token fixes this machine's region, roles or cell; run the version of Parley that the cluster runs")
 	case t.Machines > 0 && vacated == "" && len(s.GroupOf(t.ID)) >= t.Machines:
-		return problem.Field("join", "this token admits %d machine(s) at a time, and they are running; remove one, or use another token", t.Machines)
+		return problem.New(problem.Conflict, "join: this token admits %d machine(s) at a time, and they are running; stop one, or use another token",
+			t.Machines)
 	default:
 		return nil
 	}
@@ -157,6 +162,21 @@ func (s *State) CheckJoinToken(t JoinToken, operatorHash string, at int64) error
 		return problem.Field("join", "this token expired at %s; %s", time.UnixMicro(t.Expires).UTC().Format(time.RFC3339), remedy)
 	default:
 		return nil
+	}
+}
+
+// JoinTokenProblem returns why a token that is neither used nor expired no longer leads to the cluster, or "". pins identifies
+// the CAs with which a machine can verify the cluster.
+func (s *State) JoinTokenProblem(t JoinToken, pins []string, at int64) string {
+	switch named := s.countMachines(func(m Machine) bool { return !m.IsAgent() && slices.Contains(t.Addrs, m.ControlAddr) }); {
+	case t.Pin == "" || t.UsedBy != "" || at >= t.Expires:
+		return ""
+	case named == 0:
+		return "no control machine is left at its addresses (" + strings.Join(t.Addrs, ", ") + ")"
+	case !slices.Contains(pins, t.Pin):
+		return "the CA has been rotated too often since it was created"
+	default:
+		return ""
 	}
 }
 

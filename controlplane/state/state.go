@@ -190,6 +190,7 @@ type State struct {
 	Machines        map[string]Machine     `json:"machines,omitempty"`         // by name
 	RemovedMachines []string               `json:"removed_machines,omitempty"` // names and control node IDs; replaced, never modified in place
 	RemovedEdges    []string               `json:"removed_edges,omitempty"`    // edge IDs of those with a control node; likewise
+	MayRejoin       []string               `json:"may_rejoin,omitempty"`       // those that were absent from a scaling group; likewise
 	JoinTokens      map[string]JoinToken   `json:"join_tokens,omitempty"`
 	Shared          map[string]SharedValue `json:"shared,omitempty"`
 
@@ -309,7 +310,7 @@ func (s *State) Clone() *State {
 		Restore: s.Restore, Cluster: s.Cluster, Retired: s.Retired,
 		Replication: maps.Clone(s.Replication), Restores: maps.Clone(s.Restores), activeMoves: maps.Clone(s.activeMoves),
 		Machines: maps.Clone(s.Machines), RemovedMachines: s.RemovedMachines, JoinTokens: maps.Clone(s.JoinTokens), Shared: maps.Clone(s.Shared),
-		RemovedEdges: s.RemovedEdges, RevokedTokens: s.RevokedTokens, RevokedAt: s.RevokedAt, Health: s.Health,
+		RemovedEdges: s.RemovedEdges, MayRejoin: s.MayRejoin, RevokedTokens: s.RevokedTokens, RevokedAt: s.RevokedAt, Health: s.Health,
 		Checkpoints: maps.Clone(s.Checkpoints), Scrubs: maps.Clone(s.Scrubs), Verifications: maps.Clone(s.Verifications),
 	}
 }

@@ -25,6 +25,8 @@ type Config struct {
 	Engines int
 	// Intact, if set, reports whether the stores still have StoreID. One that was wiped is not a rollback.
 	Intact func(context.Context) bool
+	// MayDeclare, if set, is asked before a rollback is declared. If it refuses, the run ends and the stores stay as they are.
+	MayDeclare func(context.Context) bool
 	// PreviousStart is when a process last started with these stores. If they have no checkpoints, that was
 	// an earlier release, and a rollback before then was the operator's way back to that release.
 	PreviousStart time.Time

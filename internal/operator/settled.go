@@ -11,7 +11,7 @@ func UnsettledReason(h *controlv1.GetHealthResponse) string {
 	const quorumSize = 3
 	voters, controlNodes := 0, 0
 	for _, n := range h.GetNodes() {
-		if n.GetHealth() != "up" {
+		if n.GetHealth() != "up" && (n.GetHealth() != "down" || n.GetJoinTokenId() == "") { // a problem names a member that is missed
 			return "machine " + n.GetName() + " is " + n.GetHealth()
 		}
 		if n.GetControlId() != "" {

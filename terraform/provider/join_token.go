@@ -175,6 +175,10 @@ func (s *joinToken) Read(ctx context.Context, q resource.ReadRequest, r *resourc
 		r.Diagnostics.AddWarning("A join token has expired unused",
 			fmt.Sprintf("No machine joined with token %s before %s. To get a new one, change its keepers or apply with -replace.", row.GetId(), state.Expires.ValueString()))
 	}
+	if why := row.GetProblem(); why != "" {
+		r.Diagnostics.AddWarning("A join token no longer leads to the cluster",
+			fmt.Sprintf("No new machine can join with token %s: %s. To get a new one, change its keepers or apply with -replace.", row.GetId(), why))
+	}
 	state.Status, state.UsedBy = types.StringValue(status), types.StringValue(row.GetUsedBy())
 	r.Diagnostics.Append(r.State.Set(ctx, state)...)
 }

@@ -15,7 +15,6 @@ import (
 
 	"parley/cell/copies/standby"
 	"parley/internal/disk"
-	"parley/internal/problem"
 	"parley/internal/testkit/testcluster"
 	"parley/internal/testkit/testutil"
 	"parley/test/workload"
@@ -24,15 +23,8 @@ import (
 // newNetworkTrio returns three machines in network namespaces, with the primary of acme, its standby and the leader.
 func newNetworkTrio(t *testing.T) (network *testcluster.Network, a, b, c fleetMachine) {
 	t.Helper()
-	network, err := testcluster.NewNetwork(t.Context())
-	if problem.Is(err, problem.Unsupported) {
-		t.Skip(err)
-	}
-	testutil.Must(t, err)
-	testutil.CloseAtEnd(t, network)
-	f := newFleet(t)
-	add := func() fleetMachine { return f.addOn(valueOf(network.AddMachine(t.Context(), 1500)), "main") }
-	a, b, c = add(), add(), add()
+	f := newNetworkFleet(t)
+	network, a, b, c = f.network, f.add("main"), f.add("main"), f.add("main")
 	a.Config["url"] = a.URL()
 	a.start()
 	a.Eventually("workspace", "create", "--slug", "acme", "--region", "main")

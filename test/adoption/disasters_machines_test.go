@@ -115,7 +115,7 @@ func TestDisasters_AllMachinesGetNewAddresses(t *testing.T) {
 		testutil.Must(t, os.Rename(m.DataDir, next.DataDir))
 		moved, args = append(moved, next), append(args, fmt.Sprintf("main-%d=%s", i+1, next.Machine.IP))
 	}
-	moved[0].Fails("is not a member", "node", "addresses", "main-9=127.0.0.1")
+	moved[0].Fails("must be an IP address or a DNS name", "node", "addresses", "main-2=no address")
 	for _, m := range moved {
 		m.Parley(args...)
 	}

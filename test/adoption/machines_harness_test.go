@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"parley/client"
+	"parley/internal/problem"
 	"parley/internal/testkit/testcluster"
 	"parley/internal/testkit/testcluster/clustertest"
 	"parley/internal/testkit/testutil"
@@ -20,6 +21,7 @@ import (
 type fleet struct {
 	t       *testing.T
 	cluster *testcluster.Cluster
+	network *testcluster.Network // nil unless each machine has a network namespace
 	subnet  string
 	added   int
 }
@@ -36,9 +38,26 @@ func newFleet(t *testing.T) *fleet {
 	return &fleet{t: t, cluster: clustertest.New(t, testcluster.Config{}), subnet: valueOf(testcluster.LoopbackSubnet(t.Context()))}
 }
 
+// newNetworkFleet returns a fleet in network namespaces, or skips the test if it cannot create any.
+func newNetworkFleet(t *testing.T) *fleet {
+	t.Helper()
+	network, err := testcluster.NewNetwork(t.Context())
+	if problem.Is(err, problem.Unsupported) {
+		t.Skip(err)
+	}
+	testutil.Must(t, err)
+	testutil.CloseAtEnd(t, network)
+	f := newFleet(t)
+	f.network = network
+	return f
+}
+
 // add returns a machine that has not been started.
 func (f *fleet) add(region string) fleetMachine {
 	f.t.Helper()
+	if f.network != nil {
+		return f.addOn(valueOf(f.network.AddMachine(f.t.Context(), 1500)), region)
+	}
 	f.added++
 	return f.addOn(testcluster.LoopbackMachine(fmt.Sprint(f.subnet, ".", f.added)), region)
 }
@@ -135,6 +154,11 @@ func (m fleetMachine) client(workspace, user string) *client.Client {
 func (m fleetMachine) copyDataTo(other fleetMachine) {
 	m.t.Helper()
 	testutil.Must(m.t, m.Pause())
-	testutil.Must(m.t, exec.CommandContext(m.t.Context(), "cp", "-a", m.DataDir, other.DataDir).Run())
+	m.copyPausedDataTo(other)
 	testutil.Must(m.t, m.Continue())
+}
+
+func (m fleetMachine) copyPausedDataTo(other fleetMachine) {
+	m.t.Helper()
+	testutil.Must(m.t, exec.CommandContext(m.t.Context(), "cp", "-a", m.DataDir, other.DataDir).Run())
 }

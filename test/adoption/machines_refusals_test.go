@@ -18,7 +18,6 @@ import (
 	"parley/internal/auth/pki"
 	machinev1 "parley/internal/gen/parley/machine/v1"
 	"parley/internal/gen/parley/machine/v1/machinev1connect"
-	"parley/internal/problem"
 	"parley/internal/testkit/testcluster"
 	"parley/internal/testkit/testutil"
 	"parley/internal/transport/portcheck"
@@ -93,7 +92,7 @@ func TestMachines_ClockVersionAndInterruptedJoin(t *testing.T) {
 	const operatorToken = "pot_of_the_interrupted_machine"
 	web := &http.Client{Transport: &http.Transport{TLSClientConfig: pki.JoinClient(valueOf(pki.ReadAuthorityCertificate(filepath.Join(a.DataDir, "ca"))))}}
 	defer web.CloseIdleConnections()
-	url := "https://" + token.Addrs[0].String()
+	url := "https://" + token.Addrs[0]
 	join := func(build string, skew time.Duration) error {
 		_, err := machinev1connect.NewJoinServiceClient(web, url).Join(t.Context(), &machinev1.JoinRequest{
 			Secret: token.Secret(), OperatorTokenHash: state.HashSecret(operatorToken), NowUs: time.Now().Add(skew).UnixMicro(),
@@ -127,15 +126,8 @@ func TestMachines_ClockVersionAndInterruptedJoin(t *testing.T) {
 
 func TestMachines_JoinNamesBlockedPorts(t *testing.T) {
 	t.Parallel()
-	network, err := testcluster.NewNetwork(t.Context())
-	if problem.Is(err, problem.Unsupported) {
-		t.Skip(err)
-	}
-	testutil.Must(t, err)
-	testutil.CloseAtEnd(t, network)
-	f := newFleet(t)
-	add := func() fleetMachine { return f.addOn(valueOf(network.AddMachine(t.Context(), 1500)), "main") }
-	a, b, c := add(), add(), add()
+	f := newNetworkFleet(t)
+	network, a, b, c := f.network, f.add("main"), f.add("main"), f.add("main")
 	a.Config["url"] = a.URL()
 	a.start()
 	delete(b.Config, "advertise") // it is detected
@@ -156,4 +148,9 @@ func TestMachines_JoinNamesBlockedPorts(t *testing.T) {
 	testutil.Must(t, network.Heal(t.Context()))
 	requireMachines(t, a, "main-1", "main-2")
 	c.start()
+
+	tunneled := f.add("main")
+	tunneled.Config["join"] = a.token()
+	testutil.Must(t, network.DropLargePackets(t.Context(), tunneled.Machine, 600))
+	tunneled.refused(5, "check the MTU")
 }

@@ -68,7 +68,7 @@ func TestMachines_AgentsHoldNoKeysAndDependOnNoMachine(t *testing.T) {
 	late := f.add("")
 	late.refused(2, "other users can read it in the process list", "--join", edges)
 	late.Config["join"] = edges
-	late.refused(2, "admits 1 machine(s) at a time")
+	late.refused(4, "admits 1 machine(s) at a time")
 	secrets := []string{string(valueOf(os.ReadFile(filepath.Join(a.DataDir, "ca", "ca-key.pem")))), "pot_"}
 	if found := append(edge.filesWith(append(secrets, "swordfish")...), cell.filesWith(secrets...)...); len(found) > 0 {
 		t.Errorf("these files have secrets that their machine does not need: %v", found)
@@ -136,7 +136,7 @@ func TestMachines_AScalingGroupReplacesALostEdgeAndRenewsCertificates(t *testing
 	if got := a.nodes(); len(got) != 2 || got[0].Name != "edge-main-2" {
 		t.Errorf("the machines are %+v", got)
 	}
-	lost.refused(2, "was removed from its cluster")
+	lost.refused(4, "admits 1 machine(s) at a time")
 	workload.Until(t, "the certificate is renewed", func() bool { return !slices.Equal(first, valueOf(os.ReadFile(certificate))) })
 	a.Parley("node", "wait")
 }

@@ -230,7 +230,7 @@ func nodeRemove() *cobra.Command {
 		Use: "remove MACHINE", Short: "Remove a drained or lost machine from the cluster", Args: cmdutil.ExactArgs("MACHINE"),
 		Long: "Remove a machine that is drained or lost. Its certificates and its operator token are revoked. If it is\n" +
 			"still running, it deletes the cluster's keys and stops. If it has them and cannot, the cluster replaces its CA\n" +
-			"and its token signing keys while it serves. The machine can return only with an empty data directory. The\n" +
+			"and its token signing keys while it serves. The machine can return only with another data directory. The\n" +
 			"command changes nothing if the cluster would lose its quorum or the last copy of a workspace.\n\n" +
 			"MACHINE is a name, an address or a host name.",
 		Example: "  parley node remove main-2 --dry-run\n  parley node remove 10.0.0.2",

@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"maps"
@@ -38,6 +39,14 @@ func localDataDir(cmd *cobra.Command) (string, error) {
 		return "", cmdutil.Usagef("run this command on a machine of the cluster, with --data set to the directory of `parley serve` (for the packaged service, use sudo)")
 	}
 	return filepath.Dir(file), nil
+}
+
+// machineDataDir is like localDataDir, but also accepts a machine without the control role.
+func machineDataDir(cmd *cobra.Command) (string, error) {
+	if dir := cmp.Or(cmdutil.Setting(cmd, "data", cmdutil.EnvData), serve.PackagedData); serve.CheckHasControl(dir) != nil {
+		return dir, nil
+	}
+	return localDataDir(cmd)
 }
 
 func nodeSettings() *cobra.Command {

@@ -14,10 +14,10 @@ import (
 
 func nodeAddresses() *cobra.Command {
 	cmd := &cobra.Command{
-		Use: "addresses [MACHINE=ADDRESS]...", Short: "Tell a stopped machine where the others have moved",
-		Long: "A machine announces a new address by itself while the others have a quorum. If most machines have\n" +
-			"moved, they cannot find each other. Then run this command with the same arguments on each, while it is\n" +
-			"stopped, and start them with their new advertise settings.\n\n" +
+		Use: "addresses [MACHINE=ADDRESS]...", Short: "Tell a machine where the control machines have moved",
+		Long: "A machine finds its cluster by itself while one of the two still has its address. If both have moved, run\n" +
+			"this command on the machine, as `parley status` prints it. If most control machines have moved, run it\n" +
+			"with the same arguments on each. A machine with the control role must be stopped for it.\n\n" +
 			"ADDRESS is an IP address or a DNS name, followed by :PORT if cluster_port has changed. Without\n" +
 			"arguments, the command lists the addresses that this machine knows.",
 		Example: "  parley node addresses\n  parley node addresses main-1=10.1.0.1 main-2=10.1.0.2 main-3=chat3.example.com",
@@ -34,7 +34,7 @@ func nodeAddresses() *cobra.Command {
 				return cmdutil.Usagef("%q must be MACHINE=ADDRESS, such as main-2=10.1.0.2", arg)
 			}
 		}
-		dir, err := localDataDir(cmd)
+		dir, err := machineDataDir(cmd)
 		if err != nil {
 			return err
 		}
@@ -54,8 +54,9 @@ func nodeAddresses() *cobra.Command {
 func nodeRotateCA() *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "rotate-ca", Short: "Replace the cluster's internal CA while it serves", Args: cmdutil.ExactArgs(),
-		Long: "Replace the CA whose key the control machines have. Run the command on one of them while all machines are\n" +
-			"running. No machine restarts, and the cluster finishes the rotation even if the command is interrupted.\n" +
+		Long: "Replace the CA whose key the control machines have. Run the command on one of them while all of them are\n" +
+			"running. Any other machine that is down gets the new CA when it returns.\n\n" +
+			"No machine restarts, and the cluster finishes the rotation even if the command is interrupted.\n" +
 			"`parley node remove` rotates the CA by itself if the machine cannot delete its keys.\n\n" +
 			"If cells or edges run as separate processes, the old CA stays trusted until you have issued new\n" +
 			"certificates for them and run the command again.",

@@ -93,6 +93,9 @@ func nodeTokens() *cobra.Command {
 					cmdutil.OrDash(users),
 					cmdutil.OrDash(strings.Join(scope.GetRoles(), ",")), cmdutil.OrDash(scope.GetRegion()), cmdutil.OrDash(scope.GetCell()),
 					strconv.Itoa(max(1, int(scope.GetMachines()))))
+				if why := token.GetProblem(); why != "" {
+					fmt.Fprintf(cmd.ErrOrStderr(), "warning: no new machine can join with token %s: %s\n", token.GetId(), why)
+				}
 			}
 			return cmdutil.Show(cmd, r, t)
 		}),

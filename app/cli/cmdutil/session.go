@@ -31,7 +31,7 @@ import (
 
 // Names of environment variables.
 const (
-	envData    = "PARLEY_DATA"
+	EnvData    = "PARLEY_DATA"
 	EnvDev     = "PARLEY_DEV"
 	EnvControl = "PARLEY_CONTROL"
 	EnvToken   = "PARLEY_TOKEN" //nolint:gosec // the variable's name, not its value
@@ -44,7 +44,7 @@ const defaultDevFile = devcluster.InfoFileNormal
 // AddSessionFlags adds the global flags that select a cluster and the output format.
 func AddSessionFlags(root *cobra.Command) {
 	f := root.PersistentFlags()
-	f.String("data", "", "data directory of a local parley serve or parley dev, to read addresses and tokens from ($"+envData+"; default "+serve.PackagedData+" if it is readable, or else the only one in the working directory)")
+	f.String("data", "", "data directory of a local parley serve or parley dev, to read addresses and tokens from ($"+EnvData+"; default "+serve.PackagedData+" if it is readable, or else the only one in the working directory)")
 	f.String("dev-file", "", "dev.json file to read addresses and tokens from ($"+EnvDev+"; default "+defaultDevFile+" if it exists)")
 	f.StringSlice("control", nil, "comma-separated control plane URLs ($"+EnvControl+")")
 	f.String("token", "", "operator token, @FILE to read it from a file, or - for standard input ($"+EnvToken+")")
@@ -67,7 +67,7 @@ type Session struct {
 // there is none.
 func InfoFile(cmd *cobra.Command) (string, error) {
 	file := Setting(cmd, "dev-file", EnvDev)
-	if dir := Setting(cmd, "data", envData); dir != "" && (file == "" || cmd.Flags().Changed("data")) {
+	if dir := Setting(cmd, "data", EnvData); dir != "" && (file == "" || cmd.Flags().Changed("data")) {
 		return infoFileIn(dir)
 	}
 	if file != "" {

@@ -22,18 +22,22 @@ const (
 	pinLen    = 20
 	// MaxAddrs is the most addresses that a token holds.
 	MaxAddrs = 5
-	maxLen   = 400
+	// MaxAddrLen is the length of the longest address that a token holds.
+	MaxAddrLen = textFlag - 1
+	// textFlag is set in the length of an address that has a DNS name.
+	textFlag = 0x80
+	maxLen   = 1200
 )
 
 // Token is a decoded join token.
 type Token struct {
 	secret [secretLen]byte
 	pin    [pinLen]byte
-	Addrs  []netip.AddrPort // of the control nodes' API
+	Addrs  []string // host:port of the control nodes' API
 }
 
 // New returns a token with a random secret. It keeps the first MaxAddrs addresses.
-func New(ca *x509.Certificate, addrs []netip.AddrPort) Token {
+func New(ca *x509.Certificate, addrs []string) Token {
 	t := Token{pin: pinOf(ca), Addrs: addrs[:min(len(addrs), MaxAddrs)]}
 	_, _ = rand.Read(t.secret[:]) // crypto/rand's Read never fails
 	return t
@@ -43,6 +47,12 @@ func New(ca *x509.Certificate, addrs []netip.AddrPort) Token {
 func pinOf(ca *x509.Certificate) [pinLen]byte {
 	sum := sha256.Sum256(ca.RawSubjectPublicKeyInfo)
 	return [pinLen]byte(sum[:])
+}
+
+// Pin identifies a CA as a token does.
+func Pin(ca *x509.Certificate) string {
+	pin := pinOf(ca)
+	return hex.EncodeToString(pin[:])
 }
 
 // Pins reports whether the token belongs to the cluster with the given CA.
@@ -59,8 +69,12 @@ func encoding() *base32.Encoding {
 func (t Token) Encode() string {
 	b := append(t.secret[:], t.pin[:]...)
 	for _, a := range t.Addrs {
-		raw, _ := a.MarshalBinary()                   // never fails
-		b = append(append(b, byte(len(raw))), raw...) //nolint:gosec // an address has at most 18 bytes
+		raw, flag := []byte(a), textFlag
+		if ip, err := netip.ParseAddrPort(a); err == nil {
+			raw, _ = ip.MarshalBinary() // never fails
+			flag = 0
+		}
+		b = append(append(b, byte(flag|len(raw))), raw...) //nolint:gosec // see MaxAddrLen
 	}
 	return prefix + encoding().EncodeToString(binary.BigEndian.AppendUint32(b, crc32.ChecksumIEEE(b)))
 }
@@ -83,12 +97,15 @@ func Parse(text string) (t Token, err error) {
 	}
 	t.secret, t.pin = [secretLen]byte(b), [pinLen]byte(b[secretLen:])
 	for rest := b[secretLen+pinLen : len(b)-crc32.Size]; len(rest) > 0; {
-		var a netip.AddrPort
-		end := 1 + int(rest[0])
-		if end > len(rest) || a.UnmarshalBinary(rest[1:end]) != nil || !a.IsValid() {
+		end := 1 + int(rest[0]&^textFlag)
+		if end > len(rest) {
 			return Token{}, mistyped
 		}
-		t.Addrs, rest = append(t.Addrs, a), rest[end:]
+		addr := string(rest[1:end])
+		if ip := new(netip.AddrPort); rest[0]&textFlag == 0 && ip.UnmarshalBinary(rest[1:end]) == nil {
+			addr = ip.String()
+		}
+		t.Addrs, rest = append(t.Addrs, addr), rest[end:]
 	}
 	if t.Encode() != text { // compares the checksum, and the unused bits of the last character
 		return Token{}, mistyped

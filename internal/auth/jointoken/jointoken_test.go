@@ -2,7 +2,6 @@ package jointoken_test
 
 import (
 	"crypto/x509"
-	"net/netip"
 	"slices"
 	"strings"
 	"testing"
@@ -12,7 +11,7 @@ import (
 
 func example() (jointoken.Token, *x509.Certificate) {
 	ca := &x509.Certificate{RawSubjectPublicKeyInfo: []byte("key")}
-	return jointoken.New(ca, []netip.AddrPort{netip.MustParseAddrPort("10.0.0.1:8413"), netip.MustParseAddrPort("[fd00::2]:9003")}), ca
+	return jointoken.New(ca, []string{"10.0.0.1:8413", "[fd00::2]:9003", "chat-3.example.com:8413"}), ca
 }
 
 func TestParse_AcceptsATokenAsItIsCopied(t *testing.T) {

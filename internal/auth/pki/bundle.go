@@ -184,14 +184,14 @@ func (b *Bundle) Public() *tls.Config {
 // trusted CA. The certificate request names that CA, because a browser that receives a request
 // without names asks its user to choose from all installed certificates.
 //
-// It accepts a revoked certificate, even from a CA that was replaced, so that its machine can learn of its removal. The server must
-// call CheckNotRevoked for each request.
+// It accepts a revoked certificate, even from a CA that was replaced, so that its machine can learn of its removal. It does not verify
+// an agent's certificate at all. For each request, the server must call CheckNotRevoked, and compare an agent's key with its record.
 func (b *Bundle) Open() *tls.Config {
 	c := b.Public()
 	c.NextProtos = []string{"h2", "http/1.1"} // net/http adds these only to its own copy of c
 	c.ClientAuth = tls.RequestClientCert
 	c.VerifyConnection = func(cs tls.ConnectionState) error {
-		if len(cs.PeerCertificates) == 0 {
+		if len(cs.PeerCertificates) == 0 || isAgent(cs) {
 			return nil
 		}
 		err := b.CheckTrusted(cs)
@@ -219,6 +219,26 @@ func (b *Bundle) Client(want ...Role) *tls.Config {
 			return b.verifyPeer(cs, x509.ExtKeyUsageServerAuth, want)
 		},
 	}
+}
+
+// AgentClient is like Client for agents. It accepts any certificate, even an expired one, for which isMember confirms the key.
+func (b *Bundle) AgentClient(isMember func(name string, key []byte) bool) *tls.Config {
+	c := b.Client()
+	c.VerifyConnection = func(cs tls.ConnectionState) error {
+		if id, _ := PeerIdentity(cs); id.Role != RoleAgent || !isMember(id.Name, PeerKey(cs)) {
+			return problem.New(problem.Unauthentic, "the peer does not have the key of a member of the cluster")
+		}
+		return nil
+	}
+	return c
+}
+
+// PeerKey returns the public key in a peer's certificate, in the format of Key.Public. The handshake has proved that the peer has it.
+func PeerKey(cs tls.ConnectionState) []byte { return cs.PeerCertificates[0].RawSubjectPublicKeyInfo }
+
+func isAgent(cs tls.ConnectionState) bool {
+	id, _ := PeerIdentity(cs) // zero without a valid identity
+	return id.Role == RoleAgent
 }
 
 // CheckTrusted returns an error unless a client's certificate is valid and from a trusted CA.

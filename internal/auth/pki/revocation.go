@@ -150,7 +150,7 @@ func (b *Bundle) CheckNotRevoked(cs tls.ConnectionState) error {
 		return nil
 	case set.machines[id.Name]:
 		return problem.New(problem.Unauthentic, "the certificate of %s %s was revoked, because its machine was removed from the cluster; "+
-			"join with an empty data directory and a new token", id.Role, id.Name)
+			"move its data directory aside, and join with a new token", id.Role, id.Name)
 	default:
 		return b.checkIssueTime(cs.PeerCertificates[0], id)
 	}

@@ -87,7 +87,7 @@ func (c *stoppingConn) Close() error {
 }
 
 // WatchHTTP returns an http.Server.ConnState hook that watches the server's connections. It skips one whose certificate was
-// already revoked, because only a server with the config of Open accepts that, and such a server checks each request.
+// already revoked or is an agent's, because only a server with the config of Open accepts those, and it checks each request.
 func (b *Bundle) WatchHTTP() func(net.Conn, http.ConnState) {
 	var stops sync.Map // by connection; net/http reports the states of one connection in order
 	return func(conn net.Conn, state http.ConnState) {
@@ -98,7 +98,7 @@ func (b *Bundle) WatchHTTP() func(net.Conn, http.ConnState) {
 			if stop, ok := stops.LoadAndDelete(conn); ok {
 				stop.(func())()
 			}
-		case !watched && b.CheckNotRevoked(secured.ConnectionState()) == nil:
+		case !watched && !isAgent(secured.ConnectionState()) && b.CheckNotRevoked(secured.ConnectionState()) == nil:
 			stops.Store(conn, b.Watch(secured.ConnectionState(), func() { _ = secured.NetConn().Close() }))
 		}
 	}

@@ -45,6 +45,25 @@ func (n *Network) ChangeSourceAddress(ctx context.Context, m *Machine) (string, 
 	return next, m.nft(ctx, "add element inet faults former { "+former+" }")
 }
 
+// Renumber replaces the address of a machine that has only one, as a DHCP server can.
+func (n *Network) Renumber(ctx context.Context, m *Machine) error {
+	number, err := n.number(m)
+	if err != nil {
+		return err
+	}
+	next := n.address(number, 1)
+	if err := m.ip(ctx, "address flush dev eth0 scope global\n"+n.addAddress(next)); err != nil {
+		return err
+	}
+	m.IP, m.sources = next, []string{next}
+	return nil
+}
+
+// DropLargePackets makes a machine discard the packets that exceed a size, without telling their sender.
+func (*Network) DropLargePackets(ctx context.Context, m *Machine, size int) error {
+	return m.nft(ctx, fmt.Sprintf("add rule inet faults loss meta length > %d drop", size))
+}
+
 func (m *Machine) source() string { return m.sources[len(m.sources)-1] }
 
 // updateRoutes gives each machine a route to every other, with its source address and the path's MTU.

@@ -1504,6 +1504,7 @@ export interface JoinToken {
   usedBy?: string
   scope?: JoinScope
   members?: string[]
+  problem?: string
 }
 
 export interface JoinScope {

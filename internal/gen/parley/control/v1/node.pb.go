@@ -690,7 +690,9 @@ type JoinToken struct {
 	UsedBy string     `protobuf:"bytes,4,opt,name=used_by,json=usedBy,proto3" json:"used_by,omitempty"`
 	Scope  *JoinScope `protobuf:"bytes,5,opt,name=scope,proto3" json:"scope,omitempty"`
 	// The current members that have joined with a token for several machines, sorted by name.
-	Members       []string `protobuf:"bytes,6,rep,name=members,proto3" json:"members,omitempty"`
+	Members []string `protobuf:"bytes,6,rep,name=members,proto3" json:"members,omitempty"`
+	// Why machines can no longer join with the token, although it is neither used nor expired.
+	Problem       string `protobuf:"bytes,7,opt,name=problem,proto3" json:"problem,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -767,6 +769,13 @@ func (x *JoinToken) GetMembers() []string {
 	return nil
 }
 
+func (x *JoinToken) GetProblem() string {
+	if x != nil {
+		return x.Problem
+	}
+	return ""
+}
+
 // JoinScope limits what a token admits. The machine chooses what is empty.
 type JoinScope struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
@@ -775,8 +784,8 @@ type JoinScope struct {
 	Roles []string `protobuf:"bytes,2,rep,name=roles,proto3" json:"roles,omitempty"`
 	// The cell that the machines run. It need not exist yet; they wait for it. Without roles, it implies cell.
 	Cell string `protobuf:"bytes,3,opt,name=cell,proto3" json:"cell,omitempty"`
-	// If positive, the token is for a scaling group: it admits this many machines at a time, up to 1,000, and a new
-	// one replaces one that is down. Otherwise it admits one machine, once.
+	// If positive, the token is for a scaling group: it admits this many machines at a time, up to 1,000. If the group is
+	// full, a new one replaces one that is down. Otherwise it admits one machine, once.
 	Machines      int32 `protobuf:"varint,4,opt,name=machines,proto3" json:"machines,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1196,7 +1205,7 @@ const file_parley_control_v1_node_proto_rawDesc = "" +
 	"\x04done\x18\x01 \x01(\v2\x17.parley.control.v1.DoneR\x04done\x12+\n" +
 	"\x04node\x18\x02 \x01(\v2\x17.parley.control.v1.NodeR\x04node\x12\x16\n" +
 	"\x06voters\x18\x03 \x03(\tR\x06voters\x12\x1a\n" +
-	"\bwarnings\x18\x04 \x03(\tR\bwarnings\"\xc0\x01\n" +
+	"\bwarnings\x18\x04 \x03(\tR\bwarnings\"\xda\x01\n" +
 	"\tJoinToken\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x1d\n" +
 	"\n" +
@@ -1205,7 +1214,8 @@ const file_parley_control_v1_node_proto_rawDesc = "" +
 	"expires_us\x18\x03 \x01(\x03R\texpiresUs\x12\x17\n" +
 	"\aused_by\x18\x04 \x01(\tR\x06usedBy\x122\n" +
 	"\x05scope\x18\x05 \x01(\v2\x1c.parley.control.v1.JoinScopeR\x05scope\x12\x18\n" +
-	"\amembers\x18\x06 \x03(\tR\amembers\"i\n" +
+	"\amembers\x18\x06 \x03(\tR\amembers\x12\x18\n" +
+	"\aproblem\x18\a \x01(\tR\aproblem\"i\n" +
 	"\tJoinScope\x12\x16\n" +
 	"\x06region\x18\x01 \x01(\tR\x06region\x12\x14\n" +
 	"\x05roles\x18\x02 \x03(\tR\x05roles\x12\x12\n" +

@@ -184,7 +184,7 @@ func (x *Certificates) GetByRole() map[string][]byte {
 	return nil
 }
 
-type RenewCertificatesRequest struct {
+type CertificateRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// In PKIX format.
 	PublicKey     []byte `protobuf:"bytes,1,opt,name=public_key,json=publicKey,proto3" json:"public_key,omitempty"`
@@ -193,20 +193,20 @@ type RenewCertificatesRequest struct {
 	sizeCache     protoimpl.SizeCache
 }
 
-func (x *RenewCertificatesRequest) Reset() {
-	*x = RenewCertificatesRequest{}
+func (x *CertificateRequest) Reset() {
+	*x = CertificateRequest{}
 	mi := &file_parley_machine_v1_machine_proto_msgTypes[3]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
 
-func (x *RenewCertificatesRequest) String() string {
+func (x *CertificateRequest) String() string {
 	return protoimpl.X.MessageStringOf(x)
 }
 
-func (*RenewCertificatesRequest) ProtoMessage() {}
+func (*CertificateRequest) ProtoMessage() {}
 
-func (x *RenewCertificatesRequest) ProtoReflect() protoreflect.Message {
+func (x *CertificateRequest) ProtoReflect() protoreflect.Message {
 	mi := &file_parley_machine_v1_machine_proto_msgTypes[3]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
@@ -218,67 +218,23 @@ func (x *RenewCertificatesRequest) ProtoReflect() protoreflect.Message {
 	return mi.MessageOf(x)
 }
 
-// Deprecated: Use RenewCertificatesRequest.ProtoReflect.Descriptor instead.
-func (*RenewCertificatesRequest) Descriptor() ([]byte, []int) {
+// Deprecated: Use CertificateRequest.ProtoReflect.Descriptor instead.
+func (*CertificateRequest) Descriptor() ([]byte, []int) {
 	return file_parley_machine_v1_machine_proto_rawDescGZIP(), []int{3}
 }
 
-func (x *RenewCertificatesRequest) GetPublicKey() []byte {
+func (x *CertificateRequest) GetPublicKey() []byte {
 	if x != nil {
 		return x.PublicKey
 	}
 	return nil
 }
 
-func (x *RenewCertificatesRequest) GetLifetimeUs() int64 {
+func (x *CertificateRequest) GetLifetimeUs() int64 {
 	if x != nil {
 		return x.LifetimeUs
 	}
 	return 0
-}
-
-type RenewCertificatesResponse struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Certificates  *Certificates          `protobuf:"bytes,1,opt,name=certificates,proto3" json:"certificates,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
-}
-
-func (x *RenewCertificatesResponse) Reset() {
-	*x = RenewCertificatesResponse{}
-	mi := &file_parley_machine_v1_machine_proto_msgTypes[4]
-	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-	ms.StoreMessageInfo(mi)
-}
-
-func (x *RenewCertificatesResponse) String() string {
-	return protoimpl.X.MessageStringOf(x)
-}
-
-func (*RenewCertificatesResponse) ProtoMessage() {}
-
-func (x *RenewCertificatesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_machine_v1_machine_proto_msgTypes[4]
-	if x != nil {
-		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-		if ms.LoadMessageInfo() == nil {
-			ms.StoreMessageInfo(mi)
-		}
-		return ms
-	}
-	return mi.MessageOf(x)
-}
-
-// Deprecated: Use RenewCertificatesResponse.ProtoReflect.Descriptor instead.
-func (*RenewCertificatesResponse) Descriptor() ([]byte, []int) {
-	return file_parley_machine_v1_machine_proto_rawDescGZIP(), []int{4}
-}
-
-func (x *RenewCertificatesResponse) GetCertificates() *Certificates {
-	if x != nil {
-		return x.Certificates
-	}
-	return nil
 }
 
 type BeginRestartRequest struct {
@@ -291,7 +247,7 @@ type BeginRestartRequest struct {
 
 func (x *BeginRestartRequest) Reset() {
 	*x = BeginRestartRequest{}
-	mi := &file_parley_machine_v1_machine_proto_msgTypes[5]
+	mi := &file_parley_machine_v1_machine_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -303,7 +259,7 @@ func (x *BeginRestartRequest) String() string {
 func (*BeginRestartRequest) ProtoMessage() {}
 
 func (x *BeginRestartRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_machine_v1_machine_proto_msgTypes[5]
+	mi := &file_parley_machine_v1_machine_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -316,7 +272,7 @@ func (x *BeginRestartRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BeginRestartRequest.ProtoReflect.Descriptor instead.
 func (*BeginRestartRequest) Descriptor() ([]byte, []int) {
-	return file_parley_machine_v1_machine_proto_rawDescGZIP(), []int{5}
+	return file_parley_machine_v1_machine_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *BeginRestartRequest) GetStoresVersion() uint64 {
@@ -336,7 +292,7 @@ type BeginRestartResponse struct {
 
 func (x *BeginRestartResponse) Reset() {
 	*x = BeginRestartResponse{}
-	mi := &file_parley_machine_v1_machine_proto_msgTypes[6]
+	mi := &file_parley_machine_v1_machine_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -348,7 +304,7 @@ func (x *BeginRestartResponse) String() string {
 func (*BeginRestartResponse) ProtoMessage() {}
 
 func (x *BeginRestartResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_machine_v1_machine_proto_msgTypes[6]
+	mi := &file_parley_machine_v1_machine_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -361,7 +317,7 @@ func (x *BeginRestartResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BeginRestartResponse.ProtoReflect.Descriptor instead.
 func (*BeginRestartResponse) Descriptor() ([]byte, []int) {
-	return file_parley_machine_v1_machine_proto_rawDescGZIP(), []int{6}
+	return file_parley_machine_v1_machine_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *BeginRestartResponse) GetWait() string {
@@ -372,14 +328,16 @@ func (x *BeginRestartResponse) GetWait() string {
 }
 
 type GetAgentStatusRequest struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The address of the calling control node.
+	ControlAddr   string `protobuf:"bytes,1,opt,name=control_addr,json=controlAddr,proto3" json:"control_addr,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *GetAgentStatusRequest) Reset() {
 	*x = GetAgentStatusRequest{}
-	mi := &file_parley_machine_v1_machine_proto_msgTypes[7]
+	mi := &file_parley_machine_v1_machine_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -391,7 +349,7 @@ func (x *GetAgentStatusRequest) String() string {
 func (*GetAgentStatusRequest) ProtoMessage() {}
 
 func (x *GetAgentStatusRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_machine_v1_machine_proto_msgTypes[7]
+	mi := &file_parley_machine_v1_machine_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -404,7 +362,14 @@ func (x *GetAgentStatusRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetAgentStatusRequest.ProtoReflect.Descriptor instead.
 func (*GetAgentStatusRequest) Descriptor() ([]byte, []int) {
-	return file_parley_machine_v1_machine_proto_rawDescGZIP(), []int{7}
+	return file_parley_machine_v1_machine_proto_rawDescGZIP(), []int{6}
+}
+
+func (x *GetAgentStatusRequest) GetControlAddr() string {
+	if x != nil {
+		return x.ControlAddr
+	}
+	return ""
 }
 
 type GetAgentStatusResponse struct {
@@ -413,14 +378,17 @@ type GetAgentStatusResponse struct {
 	// Why the agent does not serve; empty if it does.
 	NotReady string `protobuf:"bytes,2,opt,name=not_ready,json=notReady,proto3" json:"not_ready,omitempty"`
 	// As in DescribeResponse.
-	Authorities   []byte `protobuf:"bytes,3,opt,name=authorities,proto3" json:"authorities,omitempty"`
+	Authorities []byte `protobuf:"bytes,3,opt,name=authorities,proto3" json:"authorities,omitempty"`
+	Starting    bool   `protobuf:"varint,4,opt,name=starting,proto3" json:"starting,omitempty"`
+	// Why its own requests reach no control node; empty if they do.
+	NoContact     string `protobuf:"bytes,5,opt,name=no_contact,json=noContact,proto3" json:"no_contact,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *GetAgentStatusResponse) Reset() {
 	*x = GetAgentStatusResponse{}
-	mi := &file_parley_machine_v1_machine_proto_msgTypes[8]
+	mi := &file_parley_machine_v1_machine_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -432,7 +400,7 @@ func (x *GetAgentStatusResponse) String() string {
 func (*GetAgentStatusResponse) ProtoMessage() {}
 
 func (x *GetAgentStatusResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_machine_v1_machine_proto_msgTypes[8]
+	mi := &file_parley_machine_v1_machine_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -445,7 +413,7 @@ func (x *GetAgentStatusResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetAgentStatusResponse.ProtoReflect.Descriptor instead.
 func (*GetAgentStatusResponse) Descriptor() ([]byte, []int) {
-	return file_parley_machine_v1_machine_proto_rawDescGZIP(), []int{8}
+	return file_parley_machine_v1_machine_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *GetAgentStatusResponse) GetName() string {
@@ -469,6 +437,20 @@ func (x *GetAgentStatusResponse) GetAuthorities() []byte {
 	return nil
 }
 
+func (x *GetAgentStatusResponse) GetStarting() bool {
+	if x != nil {
+		return x.Starting
+	}
+	return false
+}
+
+func (x *GetAgentStatusResponse) GetNoContact() string {
+	if x != nil {
+		return x.NoContact
+	}
+	return ""
+}
+
 type CheckStoresRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// As in the shared values.
@@ -479,7 +461,7 @@ type CheckStoresRequest struct {
 
 func (x *CheckStoresRequest) Reset() {
 	*x = CheckStoresRequest{}
-	mi := &file_parley_machine_v1_machine_proto_msgTypes[9]
+	mi := &file_parley_machine_v1_machine_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -491,7 +473,7 @@ func (x *CheckStoresRequest) String() string {
 func (*CheckStoresRequest) ProtoMessage() {}
 
 func (x *CheckStoresRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_machine_v1_machine_proto_msgTypes[9]
+	mi := &file_parley_machine_v1_machine_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -504,7 +486,7 @@ func (x *CheckStoresRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckStoresRequest.ProtoReflect.Descriptor instead.
 func (*CheckStoresRequest) Descriptor() ([]byte, []int) {
-	return file_parley_machine_v1_machine_proto_rawDescGZIP(), []int{9}
+	return file_parley_machine_v1_machine_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *CheckStoresRequest) GetStores() []byte {
@@ -523,7 +505,7 @@ type CheckStoresResponse struct {
 
 func (x *CheckStoresResponse) Reset() {
 	*x = CheckStoresResponse{}
-	mi := &file_parley_machine_v1_machine_proto_msgTypes[10]
+	mi := &file_parley_machine_v1_machine_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -535,7 +517,7 @@ func (x *CheckStoresResponse) String() string {
 func (*CheckStoresResponse) ProtoMessage() {}
 
 func (x *CheckStoresResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_machine_v1_machine_proto_msgTypes[10]
+	mi := &file_parley_machine_v1_machine_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -548,7 +530,7 @@ func (x *CheckStoresResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckStoresResponse.ProtoReflect.Descriptor instead.
 func (*CheckStoresResponse) Descriptor() ([]byte, []int) {
-	return file_parley_machine_v1_machine_proto_rawDescGZIP(), []int{10}
+	return file_parley_machine_v1_machine_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *CheckStoresResponse) GetWarnings() []string {
@@ -556,78 +538,6 @@ func (x *CheckStoresResponse) GetWarnings() []string {
 		return x.Warnings
 	}
 	return nil
-}
-
-type RefreshCertificatesRequest struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
-}
-
-func (x *RefreshCertificatesRequest) Reset() {
-	*x = RefreshCertificatesRequest{}
-	mi := &file_parley_machine_v1_machine_proto_msgTypes[11]
-	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-	ms.StoreMessageInfo(mi)
-}
-
-func (x *RefreshCertificatesRequest) String() string {
-	return protoimpl.X.MessageStringOf(x)
-}
-
-func (*RefreshCertificatesRequest) ProtoMessage() {}
-
-func (x *RefreshCertificatesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_machine_v1_machine_proto_msgTypes[11]
-	if x != nil {
-		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-		if ms.LoadMessageInfo() == nil {
-			ms.StoreMessageInfo(mi)
-		}
-		return ms
-	}
-	return mi.MessageOf(x)
-}
-
-// Deprecated: Use RefreshCertificatesRequest.ProtoReflect.Descriptor instead.
-func (*RefreshCertificatesRequest) Descriptor() ([]byte, []int) {
-	return file_parley_machine_v1_machine_proto_rawDescGZIP(), []int{11}
-}
-
-type RefreshCertificatesResponse struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
-}
-
-func (x *RefreshCertificatesResponse) Reset() {
-	*x = RefreshCertificatesResponse{}
-	mi := &file_parley_machine_v1_machine_proto_msgTypes[12]
-	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-	ms.StoreMessageInfo(mi)
-}
-
-func (x *RefreshCertificatesResponse) String() string {
-	return protoimpl.X.MessageStringOf(x)
-}
-
-func (*RefreshCertificatesResponse) ProtoMessage() {}
-
-func (x *RefreshCertificatesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_machine_v1_machine_proto_msgTypes[12]
-	if x != nil {
-		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-		if ms.LoadMessageInfo() == nil {
-			ms.StoreMessageInfo(mi)
-		}
-		return ms
-	}
-	return mi.MessageOf(x)
-}
-
-// Deprecated: Use RefreshCertificatesResponse.ProtoReflect.Descriptor instead.
-func (*RefreshCertificatesResponse) Descriptor() ([]byte, []int) {
-	return file_parley_machine_v1_machine_proto_rawDescGZIP(), []int{12}
 }
 
 type Machine struct {
@@ -667,7 +577,7 @@ type Machine struct {
 
 func (x *Machine) Reset() {
 	*x = Machine{}
-	mi := &file_parley_machine_v1_machine_proto_msgTypes[13]
+	mi := &file_parley_machine_v1_machine_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -679,7 +589,7 @@ func (x *Machine) String() string {
 func (*Machine) ProtoMessage() {}
 
 func (x *Machine) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_machine_v1_machine_proto_msgTypes[13]
+	mi := &file_parley_machine_v1_machine_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -692,7 +602,7 @@ func (x *Machine) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Machine.ProtoReflect.Descriptor instead.
 func (*Machine) Descriptor() ([]byte, []int) {
-	return file_parley_machine_v1_machine_proto_rawDescGZIP(), []int{13}
+	return file_parley_machine_v1_machine_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *Machine) GetName() string {
@@ -852,7 +762,7 @@ type GetAuthorityRequest struct {
 
 func (x *GetAuthorityRequest) Reset() {
 	*x = GetAuthorityRequest{}
-	mi := &file_parley_machine_v1_machine_proto_msgTypes[14]
+	mi := &file_parley_machine_v1_machine_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -864,7 +774,7 @@ func (x *GetAuthorityRequest) String() string {
 func (*GetAuthorityRequest) ProtoMessage() {}
 
 func (x *GetAuthorityRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_machine_v1_machine_proto_msgTypes[14]
+	mi := &file_parley_machine_v1_machine_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -877,7 +787,7 @@ func (x *GetAuthorityRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetAuthorityRequest.ProtoReflect.Descriptor instead.
 func (*GetAuthorityRequest) Descriptor() ([]byte, []int) {
-	return file_parley_machine_v1_machine_proto_rawDescGZIP(), []int{14}
+	return file_parley_machine_v1_machine_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *GetAuthorityRequest) GetExpectedMachine() string {
@@ -898,7 +808,7 @@ type GetAuthorityResponse struct {
 
 func (x *GetAuthorityResponse) Reset() {
 	*x = GetAuthorityResponse{}
-	mi := &file_parley_machine_v1_machine_proto_msgTypes[15]
+	mi := &file_parley_machine_v1_machine_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -910,7 +820,7 @@ func (x *GetAuthorityResponse) String() string {
 func (*GetAuthorityResponse) ProtoMessage() {}
 
 func (x *GetAuthorityResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_machine_v1_machine_proto_msgTypes[15]
+	mi := &file_parley_machine_v1_machine_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -923,7 +833,7 @@ func (x *GetAuthorityResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetAuthorityResponse.ProtoReflect.Descriptor instead.
 func (*GetAuthorityResponse) Descriptor() ([]byte, []int) {
-	return file_parley_machine_v1_machine_proto_rawDescGZIP(), []int{15}
+	return file_parley_machine_v1_machine_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *GetAuthorityResponse) GetCertificate() []byte {
@@ -952,14 +862,14 @@ type JoinRequest struct {
 	// The machine's clock.
 	NowUs int64 `protobuf:"varint,5,opt,name=now_us,json=nowUs,proto3" json:"now_us,omitempty"`
 	// Set by an agent, which has no operator token.
-	Certificates  *RenewCertificatesRequest `protobuf:"bytes,6,opt,name=certificates,proto3" json:"certificates,omitempty"`
+	Certificates  *CertificateRequest `protobuf:"bytes,6,opt,name=certificates,proto3" json:"certificates,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *JoinRequest) Reset() {
 	*x = JoinRequest{}
-	mi := &file_parley_machine_v1_machine_proto_msgTypes[16]
+	mi := &file_parley_machine_v1_machine_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -971,7 +881,7 @@ func (x *JoinRequest) String() string {
 func (*JoinRequest) ProtoMessage() {}
 
 func (x *JoinRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_machine_v1_machine_proto_msgTypes[16]
+	mi := &file_parley_machine_v1_machine_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -984,7 +894,7 @@ func (x *JoinRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JoinRequest.ProtoReflect.Descriptor instead.
 func (*JoinRequest) Descriptor() ([]byte, []int) {
-	return file_parley_machine_v1_machine_proto_rawDescGZIP(), []int{16}
+	return file_parley_machine_v1_machine_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *JoinRequest) GetDryRun() bool {
@@ -1022,7 +932,7 @@ func (x *JoinRequest) GetNowUs() int64 {
 	return 0
 }
 
-func (x *JoinRequest) GetCertificates() *RenewCertificatesRequest {
+func (x *JoinRequest) GetCertificates() *CertificateRequest {
 	if x != nil {
 		return x.Certificates
 	}
@@ -1050,7 +960,7 @@ type JoinResponse struct {
 
 func (x *JoinResponse) Reset() {
 	*x = JoinResponse{}
-	mi := &file_parley_machine_v1_machine_proto_msgTypes[17]
+	mi := &file_parley_machine_v1_machine_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1062,7 +972,7 @@ func (x *JoinResponse) String() string {
 func (*JoinResponse) ProtoMessage() {}
 
 func (x *JoinResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_machine_v1_machine_proto_msgTypes[17]
+	mi := &file_parley_machine_v1_machine_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1075,7 +985,7 @@ func (x *JoinResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JoinResponse.ProtoReflect.Descriptor instead.
 func (*JoinResponse) Descriptor() ([]byte, []int) {
-	return file_parley_machine_v1_machine_proto_rawDescGZIP(), []int{17}
+	return file_parley_machine_v1_machine_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *JoinResponse) GetMachine() *Machine {
@@ -1143,7 +1053,7 @@ type AnnounceRequest struct {
 
 func (x *AnnounceRequest) Reset() {
 	*x = AnnounceRequest{}
-	mi := &file_parley_machine_v1_machine_proto_msgTypes[18]
+	mi := &file_parley_machine_v1_machine_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1155,7 +1065,7 @@ func (x *AnnounceRequest) String() string {
 func (*AnnounceRequest) ProtoMessage() {}
 
 func (x *AnnounceRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_machine_v1_machine_proto_msgTypes[18]
+	mi := &file_parley_machine_v1_machine_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1168,7 +1078,7 @@ func (x *AnnounceRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AnnounceRequest.ProtoReflect.Descriptor instead.
 func (*AnnounceRequest) Descriptor() ([]byte, []int) {
-	return file_parley_machine_v1_machine_proto_rawDescGZIP(), []int{18}
+	return file_parley_machine_v1_machine_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *AnnounceRequest) GetMachine() *Machine {
@@ -1184,13 +1094,15 @@ type AnnounceResponse struct {
 	CheckpointStore string `protobuf:"bytes,1,opt,name=checkpoint_store,json=checkpointStore,proto3" json:"checkpoint_store,omitempty"`
 	CheckpointRun   int32  `protobuf:"varint,2,opt,name=checkpoint_run,json=checkpointRun,proto3" json:"checkpoint_run,omitempty"`
 	CheckpointSeq   int64  `protobuf:"varint,3,opt,name=checkpoint_seq,json=checkpointSeq,proto3" json:"checkpoint_seq,omitempty"`
-	unknownFields   protoimpl.UnknownFields
-	sizeCache       protoimpl.SizeCache
+	// The cluster had another address for the machine.
+	Moved         bool `protobuf:"varint,4,opt,name=moved,proto3" json:"moved,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *AnnounceResponse) Reset() {
 	*x = AnnounceResponse{}
-	mi := &file_parley_machine_v1_machine_proto_msgTypes[19]
+	mi := &file_parley_machine_v1_machine_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1202,7 +1114,7 @@ func (x *AnnounceResponse) String() string {
 func (*AnnounceResponse) ProtoMessage() {}
 
 func (x *AnnounceResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_machine_v1_machine_proto_msgTypes[19]
+	mi := &file_parley_machine_v1_machine_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1215,7 +1127,7 @@ func (x *AnnounceResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AnnounceResponse.ProtoReflect.Descriptor instead.
 func (*AnnounceResponse) Descriptor() ([]byte, []int) {
-	return file_parley_machine_v1_machine_proto_rawDescGZIP(), []int{19}
+	return file_parley_machine_v1_machine_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *AnnounceResponse) GetCheckpointStore() string {
@@ -1239,17 +1151,27 @@ func (x *AnnounceResponse) GetCheckpointSeq() int64 {
 	return 0
 }
 
+func (x *AnnounceResponse) GetMoved() bool {
+	if x != nil {
+		return x.Moved
+	}
+	return false
+}
+
 type DescribeRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// If this differs from the node's revocations_version, the response has the revoked names. Empty omits them.
 	RevocationsVersion string `protobuf:"bytes,1,opt,name=revocations_version,json=revocationsVersion,proto3" json:"revocations_version,omitempty"`
-	unknownFields      protoimpl.UnknownFields
-	sizeCache          protoimpl.SizeCache
+	// Set by an agent. It gets new certificates unless authorities equals that of the response.
+	Certificates  *CertificateRequest `protobuf:"bytes,2,opt,name=certificates,proto3" json:"certificates,omitempty"`
+	Authorities   []byte              `protobuf:"bytes,3,opt,name=authorities,proto3" json:"authorities,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *DescribeRequest) Reset() {
 	*x = DescribeRequest{}
-	mi := &file_parley_machine_v1_machine_proto_msgTypes[20]
+	mi := &file_parley_machine_v1_machine_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1261,7 +1183,7 @@ func (x *DescribeRequest) String() string {
 func (*DescribeRequest) ProtoMessage() {}
 
 func (x *DescribeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_machine_v1_machine_proto_msgTypes[20]
+	mi := &file_parley_machine_v1_machine_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1274,7 +1196,7 @@ func (x *DescribeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DescribeRequest.ProtoReflect.Descriptor instead.
 func (*DescribeRequest) Descriptor() ([]byte, []int) {
-	return file_parley_machine_v1_machine_proto_rawDescGZIP(), []int{20}
+	return file_parley_machine_v1_machine_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *DescribeRequest) GetRevocationsVersion() string {
@@ -1282,6 +1204,20 @@ func (x *DescribeRequest) GetRevocationsVersion() string {
 		return x.RevocationsVersion
 	}
 	return ""
+}
+
+func (x *DescribeRequest) GetCertificates() *CertificateRequest {
+	if x != nil {
+		return x.Certificates
+	}
+	return nil
+}
+
+func (x *DescribeRequest) GetAuthorities() []byte {
+	if x != nil {
+		return x.Authorities
+	}
+	return nil
 }
 
 type DescribeResponse struct {
@@ -1308,14 +1244,19 @@ type DescribeResponse struct {
 	// The names in the certificates of all removed machines.
 	Revoked []string `protobuf:"bytes,12,rep,name=revoked,proto3" json:"revoked,omitempty"`
 	// The machines with which the others exchange nothing over UDP. It is empty if that is most of them.
-	CutOff        []string `protobuf:"bytes,13,rep,name=cut_off,json=cutOff,proto3" json:"cut_off,omitempty"`
+	CutOff       []string      `protobuf:"bytes,13,rep,name=cut_off,json=cutOff,proto3" json:"cut_off,omitempty"`
+	Certificates *Certificates `protobuf:"bytes,14,opt,name=certificates,proto3" json:"certificates,omitempty"`
+	// The machine that responds has not started all of its roles yet.
+	Starting bool `protobuf:"varint,15,opt,name=starting,proto3" json:"starting,omitempty"`
+	// The calling agent was removed only because it was absent from its scaling group, so it may join again.
+	MayRejoin     bool `protobuf:"varint,16,opt,name=may_rejoin,json=mayRejoin,proto3" json:"may_rejoin,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *DescribeResponse) Reset() {
 	*x = DescribeResponse{}
-	mi := &file_parley_machine_v1_machine_proto_msgTypes[21]
+	mi := &file_parley_machine_v1_machine_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1327,7 +1268,7 @@ func (x *DescribeResponse) String() string {
 func (*DescribeResponse) ProtoMessage() {}
 
 func (x *DescribeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_machine_v1_machine_proto_msgTypes[21]
+	mi := &file_parley_machine_v1_machine_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1340,7 +1281,7 @@ func (x *DescribeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DescribeResponse.ProtoReflect.Descriptor instead.
 func (*DescribeResponse) Descriptor() ([]byte, []int) {
-	return file_parley_machine_v1_machine_proto_rawDescGZIP(), []int{21}
+	return file_parley_machine_v1_machine_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *DescribeResponse) GetControlId() string {
@@ -1434,6 +1375,27 @@ func (x *DescribeResponse) GetCutOff() []string {
 	return nil
 }
 
+func (x *DescribeResponse) GetCertificates() *Certificates {
+	if x != nil {
+		return x.Certificates
+	}
+	return nil
+}
+
+func (x *DescribeResponse) GetStarting() bool {
+	if x != nil {
+		return x.Starting
+	}
+	return false
+}
+
+func (x *DescribeResponse) GetMayRejoin() bool {
+	if x != nil {
+		return x.MayRejoin
+	}
+	return false
+}
+
 type RotateAuthorityRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Start a rotation, or finish one that waits only for separate processes.
@@ -1446,7 +1408,7 @@ type RotateAuthorityRequest struct {
 
 func (x *RotateAuthorityRequest) Reset() {
 	*x = RotateAuthorityRequest{}
-	mi := &file_parley_machine_v1_machine_proto_msgTypes[22]
+	mi := &file_parley_machine_v1_machine_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1458,7 +1420,7 @@ func (x *RotateAuthorityRequest) String() string {
 func (*RotateAuthorityRequest) ProtoMessage() {}
 
 func (x *RotateAuthorityRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_machine_v1_machine_proto_msgTypes[22]
+	mi := &file_parley_machine_v1_machine_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1471,7 +1433,7 @@ func (x *RotateAuthorityRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RotateAuthorityRequest.ProtoReflect.Descriptor instead.
 func (*RotateAuthorityRequest) Descriptor() ([]byte, []int) {
-	return file_parley_machine_v1_machine_proto_rawDescGZIP(), []int{22}
+	return file_parley_machine_v1_machine_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *RotateAuthorityRequest) GetStart() bool {
@@ -1503,7 +1465,7 @@ type RotateAuthorityResponse struct {
 
 func (x *RotateAuthorityResponse) Reset() {
 	*x = RotateAuthorityResponse{}
-	mi := &file_parley_machine_v1_machine_proto_msgTypes[23]
+	mi := &file_parley_machine_v1_machine_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1515,7 +1477,7 @@ func (x *RotateAuthorityResponse) String() string {
 func (*RotateAuthorityResponse) ProtoMessage() {}
 
 func (x *RotateAuthorityResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_machine_v1_machine_proto_msgTypes[23]
+	mi := &file_parley_machine_v1_machine_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1528,7 +1490,7 @@ func (x *RotateAuthorityResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RotateAuthorityResponse.ProtoReflect.Descriptor instead.
 func (*RotateAuthorityResponse) Descriptor() ([]byte, []int) {
-	return file_parley_machine_v1_machine_proto_rawDescGZIP(), []int{23}
+	return file_parley_machine_v1_machine_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *RotateAuthorityResponse) GetRunning() bool {
@@ -1567,7 +1529,7 @@ type ConfirmErasureRequest struct {
 
 func (x *ConfirmErasureRequest) Reset() {
 	*x = ConfirmErasureRequest{}
-	mi := &file_parley_machine_v1_machine_proto_msgTypes[24]
+	mi := &file_parley_machine_v1_machine_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1579,7 +1541,7 @@ func (x *ConfirmErasureRequest) String() string {
 func (*ConfirmErasureRequest) ProtoMessage() {}
 
 func (x *ConfirmErasureRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_machine_v1_machine_proto_msgTypes[24]
+	mi := &file_parley_machine_v1_machine_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1592,7 +1554,7 @@ func (x *ConfirmErasureRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConfirmErasureRequest.ProtoReflect.Descriptor instead.
 func (*ConfirmErasureRequest) Descriptor() ([]byte, []int) {
-	return file_parley_machine_v1_machine_proto_rawDescGZIP(), []int{24}
+	return file_parley_machine_v1_machine_proto_rawDescGZIP(), []int{21}
 }
 
 type ConfirmErasureResponse struct {
@@ -1603,7 +1565,7 @@ type ConfirmErasureResponse struct {
 
 func (x *ConfirmErasureResponse) Reset() {
 	*x = ConfirmErasureResponse{}
-	mi := &file_parley_machine_v1_machine_proto_msgTypes[25]
+	mi := &file_parley_machine_v1_machine_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1615,7 +1577,7 @@ func (x *ConfirmErasureResponse) String() string {
 func (*ConfirmErasureResponse) ProtoMessage() {}
 
 func (x *ConfirmErasureResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_machine_v1_machine_proto_msgTypes[25]
+	mi := &file_parley_machine_v1_machine_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1628,7 +1590,7 @@ func (x *ConfirmErasureResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConfirmErasureResponse.ProtoReflect.Descriptor instead.
 func (*ConfirmErasureResponse) Descriptor() ([]byte, []int) {
-	return file_parley_machine_v1_machine_proto_rawDescGZIP(), []int{25}
+	return file_parley_machine_v1_machine_proto_rawDescGZIP(), []int{22}
 }
 
 type SetAuthorityRequest struct {
@@ -1645,7 +1607,7 @@ type SetAuthorityRequest struct {
 
 func (x *SetAuthorityRequest) Reset() {
 	*x = SetAuthorityRequest{}
-	mi := &file_parley_machine_v1_machine_proto_msgTypes[26]
+	mi := &file_parley_machine_v1_machine_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1657,7 +1619,7 @@ func (x *SetAuthorityRequest) String() string {
 func (*SetAuthorityRequest) ProtoMessage() {}
 
 func (x *SetAuthorityRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_machine_v1_machine_proto_msgTypes[26]
+	mi := &file_parley_machine_v1_machine_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1670,7 +1632,7 @@ func (x *SetAuthorityRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetAuthorityRequest.ProtoReflect.Descriptor instead.
 func (*SetAuthorityRequest) Descriptor() ([]byte, []int) {
-	return file_parley_machine_v1_machine_proto_rawDescGZIP(), []int{26}
+	return file_parley_machine_v1_machine_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *SetAuthorityRequest) GetAuthorities() []byte {
@@ -1702,7 +1664,7 @@ type SetAuthorityResponse struct {
 
 func (x *SetAuthorityResponse) Reset() {
 	*x = SetAuthorityResponse{}
-	mi := &file_parley_machine_v1_machine_proto_msgTypes[27]
+	mi := &file_parley_machine_v1_machine_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1714,7 +1676,7 @@ func (x *SetAuthorityResponse) String() string {
 func (*SetAuthorityResponse) ProtoMessage() {}
 
 func (x *SetAuthorityResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_machine_v1_machine_proto_msgTypes[27]
+	mi := &file_parley_machine_v1_machine_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1727,7 +1689,7 @@ func (x *SetAuthorityResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetAuthorityResponse.ProtoReflect.Descriptor instead.
 func (*SetAuthorityResponse) Descriptor() ([]byte, []int) {
-	return file_parley_machine_v1_machine_proto_rawDescGZIP(), []int{27}
+	return file_parley_machine_v1_machine_proto_rawDescGZIP(), []int{24}
 }
 
 type HandOverRequest struct {
@@ -1741,7 +1703,7 @@ type HandOverRequest struct {
 
 func (x *HandOverRequest) Reset() {
 	*x = HandOverRequest{}
-	mi := &file_parley_machine_v1_machine_proto_msgTypes[28]
+	mi := &file_parley_machine_v1_machine_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1753,7 +1715,7 @@ func (x *HandOverRequest) String() string {
 func (*HandOverRequest) ProtoMessage() {}
 
 func (x *HandOverRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_machine_v1_machine_proto_msgTypes[28]
+	mi := &file_parley_machine_v1_machine_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1766,7 +1728,7 @@ func (x *HandOverRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HandOverRequest.ProtoReflect.Descriptor instead.
 func (*HandOverRequest) Descriptor() ([]byte, []int) {
-	return file_parley_machine_v1_machine_proto_rawDescGZIP(), []int{28}
+	return file_parley_machine_v1_machine_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *HandOverRequest) GetName() string {
@@ -1795,7 +1757,7 @@ type HandOverResponse struct {
 
 func (x *HandOverResponse) Reset() {
 	*x = HandOverResponse{}
-	mi := &file_parley_machine_v1_machine_proto_msgTypes[29]
+	mi := &file_parley_machine_v1_machine_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1807,7 +1769,7 @@ func (x *HandOverResponse) String() string {
 func (*HandOverResponse) ProtoMessage() {}
 
 func (x *HandOverResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_machine_v1_machine_proto_msgTypes[29]
+	mi := &file_parley_machine_v1_machine_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1820,7 +1782,7 @@ func (x *HandOverResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HandOverResponse.ProtoReflect.Descriptor instead.
 func (*HandOverResponse) Descriptor() ([]byte, []int) {
-	return file_parley_machine_v1_machine_proto_rawDescGZIP(), []int{29}
+	return file_parley_machine_v1_machine_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *HandOverResponse) GetPending() int32 {
@@ -1846,7 +1808,7 @@ type RecoverRequest struct {
 
 func (x *RecoverRequest) Reset() {
 	*x = RecoverRequest{}
-	mi := &file_parley_machine_v1_machine_proto_msgTypes[30]
+	mi := &file_parley_machine_v1_machine_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1858,7 +1820,7 @@ func (x *RecoverRequest) String() string {
 func (*RecoverRequest) ProtoMessage() {}
 
 func (x *RecoverRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_machine_v1_machine_proto_msgTypes[30]
+	mi := &file_parley_machine_v1_machine_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1871,7 +1833,7 @@ func (x *RecoverRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RecoverRequest.ProtoReflect.Descriptor instead.
 func (*RecoverRequest) Descriptor() ([]byte, []int) {
-	return file_parley_machine_v1_machine_proto_rawDescGZIP(), []int{30}
+	return file_parley_machine_v1_machine_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *RecoverRequest) GetDryRun() bool {
@@ -1889,7 +1851,7 @@ type RecoverResponse struct {
 
 func (x *RecoverResponse) Reset() {
 	*x = RecoverResponse{}
-	mi := &file_parley_machine_v1_machine_proto_msgTypes[31]
+	mi := &file_parley_machine_v1_machine_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1901,7 +1863,7 @@ func (x *RecoverResponse) String() string {
 func (*RecoverResponse) ProtoMessage() {}
 
 func (x *RecoverResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_machine_v1_machine_proto_msgTypes[31]
+	mi := &file_parley_machine_v1_machine_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1914,7 +1876,7 @@ func (x *RecoverResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RecoverResponse.ProtoReflect.Descriptor instead.
 func (*RecoverResponse) Descriptor() ([]byte, []int) {
-	return file_parley_machine_v1_machine_proto_rawDescGZIP(), []int{31}
+	return file_parley_machine_v1_machine_proto_rawDescGZIP(), []int{28}
 }
 
 type SharedValue struct {
@@ -1929,7 +1891,7 @@ type SharedValue struct {
 
 func (x *SharedValue) Reset() {
 	*x = SharedValue{}
-	mi := &file_parley_machine_v1_machine_proto_msgTypes[32]
+	mi := &file_parley_machine_v1_machine_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1941,7 +1903,7 @@ func (x *SharedValue) String() string {
 func (*SharedValue) ProtoMessage() {}
 
 func (x *SharedValue) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_machine_v1_machine_proto_msgTypes[32]
+	mi := &file_parley_machine_v1_machine_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1954,7 +1916,7 @@ func (x *SharedValue) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SharedValue.ProtoReflect.Descriptor instead.
 func (*SharedValue) Descriptor() ([]byte, []int) {
-	return file_parley_machine_v1_machine_proto_rawDescGZIP(), []int{32}
+	return file_parley_machine_v1_machine_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *SharedValue) GetKey() string {
@@ -1995,7 +1957,7 @@ type GetSharedRequest struct {
 
 func (x *GetSharedRequest) Reset() {
 	*x = GetSharedRequest{}
-	mi := &file_parley_machine_v1_machine_proto_msgTypes[33]
+	mi := &file_parley_machine_v1_machine_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2007,7 +1969,7 @@ func (x *GetSharedRequest) String() string {
 func (*GetSharedRequest) ProtoMessage() {}
 
 func (x *GetSharedRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_machine_v1_machine_proto_msgTypes[33]
+	mi := &file_parley_machine_v1_machine_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2020,7 +1982,7 @@ func (x *GetSharedRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetSharedRequest.ProtoReflect.Descriptor instead.
 func (*GetSharedRequest) Descriptor() ([]byte, []int) {
-	return file_parley_machine_v1_machine_proto_rawDescGZIP(), []int{33}
+	return file_parley_machine_v1_machine_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *GetSharedRequest) GetPrefix() string {
@@ -2040,7 +2002,7 @@ type GetSharedResponse struct {
 
 func (x *GetSharedResponse) Reset() {
 	*x = GetSharedResponse{}
-	mi := &file_parley_machine_v1_machine_proto_msgTypes[34]
+	mi := &file_parley_machine_v1_machine_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2052,7 +2014,7 @@ func (x *GetSharedResponse) String() string {
 func (*GetSharedResponse) ProtoMessage() {}
 
 func (x *GetSharedResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_machine_v1_machine_proto_msgTypes[34]
+	mi := &file_parley_machine_v1_machine_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2065,7 +2027,7 @@ func (x *GetSharedResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetSharedResponse.ProtoReflect.Descriptor instead.
 func (*GetSharedResponse) Descriptor() ([]byte, []int) {
-	return file_parley_machine_v1_machine_proto_rawDescGZIP(), []int{34}
+	return file_parley_machine_v1_machine_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *GetSharedResponse) GetValues() []*SharedValue {
@@ -2087,7 +2049,7 @@ type PutSharedRequest struct {
 
 func (x *PutSharedRequest) Reset() {
 	*x = PutSharedRequest{}
-	mi := &file_parley_machine_v1_machine_proto_msgTypes[35]
+	mi := &file_parley_machine_v1_machine_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2099,7 +2061,7 @@ func (x *PutSharedRequest) String() string {
 func (*PutSharedRequest) ProtoMessage() {}
 
 func (x *PutSharedRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_machine_v1_machine_proto_msgTypes[35]
+	mi := &file_parley_machine_v1_machine_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2112,7 +2074,7 @@ func (x *PutSharedRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutSharedRequest.ProtoReflect.Descriptor instead.
 func (*PutSharedRequest) Descriptor() ([]byte, []int) {
-	return file_parley_machine_v1_machine_proto_rawDescGZIP(), []int{35}
+	return file_parley_machine_v1_machine_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *PutSharedRequest) GetChanges() []*SharedChange {
@@ -2138,7 +2100,7 @@ type PutSharedResponse struct {
 
 func (x *PutSharedResponse) Reset() {
 	*x = PutSharedResponse{}
-	mi := &file_parley_machine_v1_machine_proto_msgTypes[36]
+	mi := &file_parley_machine_v1_machine_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2150,7 +2112,7 @@ func (x *PutSharedResponse) String() string {
 func (*PutSharedResponse) ProtoMessage() {}
 
 func (x *PutSharedResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_machine_v1_machine_proto_msgTypes[36]
+	mi := &file_parley_machine_v1_machine_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2163,7 +2125,7 @@ func (x *PutSharedResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutSharedResponse.ProtoReflect.Descriptor instead.
 func (*PutSharedResponse) Descriptor() ([]byte, []int) {
-	return file_parley_machine_v1_machine_proto_rawDescGZIP(), []int{36}
+	return file_parley_machine_v1_machine_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *PutSharedResponse) GetVersion() uint64 {
@@ -2189,7 +2151,7 @@ type SharedChange struct {
 
 func (x *SharedChange) Reset() {
 	*x = SharedChange{}
-	mi := &file_parley_machine_v1_machine_proto_msgTypes[37]
+	mi := &file_parley_machine_v1_machine_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2201,7 +2163,7 @@ func (x *SharedChange) String() string {
 func (*SharedChange) ProtoMessage() {}
 
 func (x *SharedChange) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_machine_v1_machine_proto_msgTypes[37]
+	mi := &file_parley_machine_v1_machine_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2214,7 +2176,7 @@ func (x *SharedChange) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SharedChange.ProtoReflect.Descriptor instead.
 func (*SharedChange) Descriptor() ([]byte, []int) {
-	return file_parley_machine_v1_machine_proto_rawDescGZIP(), []int{37}
+	return file_parley_machine_v1_machine_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *SharedChange) GetKey() string {
@@ -2268,29 +2230,29 @@ const file_parley_machine_v1_machine_proto_rawDesc = "" +
 	"\aby_role\x18\x02 \x03(\v2+.parley.machine.v1.Certificates.ByRoleEntryR\x06byRole\x1a9\n" +
 	"\vByRoleEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\fR\x05value:\x028\x01\"Z\n" +
-	"\x18RenewCertificatesRequest\x12\x1d\n" +
+	"\x05value\x18\x02 \x01(\fR\x05value:\x028\x01\"T\n" +
+	"\x12CertificateRequest\x12\x1d\n" +
 	"\n" +
 	"public_key\x18\x01 \x01(\fR\tpublicKey\x12\x1f\n" +
 	"\vlifetime_us\x18\x02 \x01(\x03R\n" +
-	"lifetimeUs\"`\n" +
-	"\x19RenewCertificatesResponse\x12C\n" +
-	"\fcertificates\x18\x01 \x01(\v2\x1f.parley.machine.v1.CertificatesR\fcertificates\"<\n" +
+	"lifetimeUs\"<\n" +
 	"\x13BeginRestartRequest\x12%\n" +
 	"\x0estores_version\x18\x01 \x01(\x04R\rstoresVersion\"*\n" +
 	"\x14BeginRestartResponse\x12\x12\n" +
-	"\x04wait\x18\x01 \x01(\tR\x04wait\"\x17\n" +
-	"\x15GetAgentStatusRequest\"k\n" +
+	"\x04wait\x18\x01 \x01(\tR\x04wait\":\n" +
+	"\x15GetAgentStatusRequest\x12!\n" +
+	"\fcontrol_addr\x18\x01 \x01(\tR\vcontrolAddr\"\xa6\x01\n" +
 	"\x16GetAgentStatusResponse\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x1b\n" +
 	"\tnot_ready\x18\x02 \x01(\tR\bnotReady\x12 \n" +
-	"\vauthorities\x18\x03 \x01(\fR\vauthorities\",\n" +
+	"\vauthorities\x18\x03 \x01(\fR\vauthorities\x12\x1a\n" +
+	"\bstarting\x18\x04 \x01(\bR\bstarting\x12\x1d\n" +
+	"\n" +
+	"no_contact\x18\x05 \x01(\tR\tnoContact\",\n" +
 	"\x12CheckStoresRequest\x12\x16\n" +
 	"\x06stores\x18\x01 \x01(\fR\x06stores\"1\n" +
 	"\x13CheckStoresResponse\x12\x1a\n" +
-	"\bwarnings\x18\x01 \x03(\tR\bwarnings\"\x1c\n" +
-	"\x1aRefreshCertificatesRequest\"\x1d\n" +
-	"\x1bRefreshCertificatesResponse\"\xf5\x04\n" +
+	"\bwarnings\x18\x01 \x03(\tR\bwarnings\"\xf5\x04\n" +
 	"\aMachine\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x16\n" +
 	"\x06region\x18\x02 \x01(\tR\x06region\x12\x1d\n" +
@@ -2321,14 +2283,14 @@ const file_parley_machine_v1_machine_proto_rawDesc = "" +
 	"\x10expected_machine\x18\x01 \x01(\tR\x0fexpectedMachine\"N\n" +
 	"\x14GetAuthorityResponse\x12 \n" +
 	"\vcertificate\x18\x01 \x01(\fR\vcertificate\x12\x14\n" +
-	"\x05chain\x18\x02 \x01(\fR\x05chain\"\x8c\x02\n" +
+	"\x05chain\x18\x02 \x01(\fR\x05chain\"\x86\x02\n" +
 	"\vJoinRequest\x12\x17\n" +
 	"\adry_run\x18\x01 \x01(\bR\x06dryRun\x12\x16\n" +
 	"\x06secret\x18\x02 \x01(\tR\x06secret\x124\n" +
 	"\amachine\x18\x03 \x01(\v2\x1a.parley.machine.v1.MachineR\amachine\x12.\n" +
 	"\x13operator_token_hash\x18\x04 \x01(\tR\x11operatorTokenHash\x12\x15\n" +
-	"\x06now_us\x18\x05 \x01(\x03R\x05nowUs\x12O\n" +
-	"\fcertificates\x18\x06 \x01(\v2+.parley.machine.v1.RenewCertificatesRequestR\fcertificates\"\x9b\x03\n" +
+	"\x06now_us\x18\x05 \x01(\x03R\x05nowUs\x12I\n" +
+	"\fcertificates\x18\x06 \x01(\v2%.parley.machine.v1.CertificateRequestR\fcertificates\"\x9b\x03\n" +
 	"\fJoinResponse\x124\n" +
 	"\amachine\x18\x01 \x01(\v2\x1a.parley.machine.v1.MachineR\amachine\x120\n" +
 	"\x05peers\x18\x02 \x03(\v2\x1a.parley.machine.v1.MachineR\x05peers\x12:\n" +
@@ -2339,13 +2301,16 @@ const file_parley_machine_v1_machine_proto_rawDesc = "" +
 	"\vauthorities\x18\a \x01(\fR\vauthorities\x12'\n" +
 	"\x0fauthority_chain\x18\b \x01(\fR\x0eauthorityChain\"G\n" +
 	"\x0fAnnounceRequest\x124\n" +
-	"\amachine\x18\x01 \x01(\v2\x1a.parley.machine.v1.MachineR\amachine\"\x8b\x01\n" +
+	"\amachine\x18\x01 \x01(\v2\x1a.parley.machine.v1.MachineR\amachine\"\xa1\x01\n" +
 	"\x10AnnounceResponse\x12)\n" +
 	"\x10checkpoint_store\x18\x01 \x01(\tR\x0fcheckpointStore\x12%\n" +
 	"\x0echeckpoint_run\x18\x02 \x01(\x05R\rcheckpointRun\x12%\n" +
-	"\x0echeckpoint_seq\x18\x03 \x01(\x03R\rcheckpointSeq\"B\n" +
+	"\x0echeckpoint_seq\x18\x03 \x01(\x03R\rcheckpointSeq\x12\x14\n" +
+	"\x05moved\x18\x04 \x01(\bR\x05moved\"\xaf\x01\n" +
 	"\x0fDescribeRequest\x12/\n" +
-	"\x13revocations_version\x18\x01 \x01(\tR\x12revocationsVersion\"\xd3\x03\n" +
+	"\x13revocations_version\x18\x01 \x01(\tR\x12revocationsVersion\x12I\n" +
+	"\fcertificates\x18\x02 \x01(\v2%.parley.machine.v1.CertificateRequestR\fcertificates\x12 \n" +
+	"\vauthorities\x18\x03 \x01(\fR\vauthorities\"\xd3\x04\n" +
 	"\x10DescribeResponse\x12\x1d\n" +
 	"\n" +
 	"control_id\x18\x01 \x01(\tR\tcontrolId\x126\n" +
@@ -2362,7 +2327,11 @@ const file_parley_machine_v1_machine_proto_rawDesc = "" +
 	" \x01(\x04R\rstoresVersion\x12/\n" +
 	"\x13revocations_version\x18\v \x01(\tR\x12revocationsVersion\x12\x18\n" +
 	"\arevoked\x18\f \x03(\tR\arevoked\x12\x17\n" +
-	"\acut_off\x18\r \x03(\tR\x06cutOff\"G\n" +
+	"\acut_off\x18\r \x03(\tR\x06cutOff\x12C\n" +
+	"\fcertificates\x18\x0e \x01(\v2\x1f.parley.machine.v1.CertificatesR\fcertificates\x12\x1a\n" +
+	"\bstarting\x18\x0f \x01(\bR\bstarting\x12\x1d\n" +
+	"\n" +
+	"may_rejoin\x18\x10 \x01(\bR\tmayRejoin\"G\n" +
 	"\x16RotateAuthorityRequest\x12\x14\n" +
 	"\x05start\x18\x01 \x01(\bR\x05start\x12\x17\n" +
 	"\adry_run\x18\x02 \x01(\bR\x06dryRun\"\x8a\x01\n" +
@@ -2412,7 +2381,7 @@ const file_parley_machine_v1_machine_proto_rawDesc = "" +
 	"\vJoinService\x12_\n" +
 	"\fGetAuthority\x12&.parley.machine.v1.GetAuthorityRequest\x1a'.parley.machine.v1.GetAuthorityResponse\x12G\n" +
 	"\x04Join\x12\x1e.parley.machine.v1.JoinRequest\x1a\x1f.parley.machine.v1.JoinResponse\x12_\n" +
-	"\fResolveRoles\x12&.parley.machine.v1.ResolveRolesRequest\x1a'.parley.machine.v1.ResolveRolesResponse2\x94\b\n" +
+	"\fResolveRoles\x12&.parley.machine.v1.ResolveRolesRequest\x1a'.parley.machine.v1.ResolveRolesResponse2\xa4\a\n" +
 	"\x0eMachineService\x12S\n" +
 	"\bAnnounce\x12\".parley.machine.v1.AnnounceRequest\x1a#.parley.machine.v1.AnnounceResponse\x12S\n" +
 	"\bDescribe\x12\".parley.machine.v1.DescribeRequest\x1a#.parley.machine.v1.DescribeResponse\x12S\n" +
@@ -2422,13 +2391,11 @@ const file_parley_machine_v1_machine_proto_rawDesc = "" +
 	"\fSetAuthority\x12&.parley.machine.v1.SetAuthorityRequest\x1a'.parley.machine.v1.SetAuthorityResponse\x12e\n" +
 	"\x0eConfirmErasure\x12(.parley.machine.v1.ConfirmErasureRequest\x1a).parley.machine.v1.ConfirmErasureResponse\x12V\n" +
 	"\tGetShared\x12#.parley.machine.v1.GetSharedRequest\x1a$.parley.machine.v1.GetSharedResponse\x12V\n" +
-	"\tPutShared\x12#.parley.machine.v1.PutSharedRequest\x1a$.parley.machine.v1.PutSharedResponse\x12n\n" +
-	"\x11RenewCertificates\x12+.parley.machine.v1.RenewCertificatesRequest\x1a,.parley.machine.v1.RenewCertificatesResponse\x12_\n" +
-	"\fBeginRestart\x12&.parley.machine.v1.BeginRestartRequest\x1a'.parley.machine.v1.BeginRestartResponse2\xc9\x02\n" +
+	"\tPutShared\x12#.parley.machine.v1.PutSharedRequest\x1a$.parley.machine.v1.PutSharedResponse\x12_\n" +
+	"\fBeginRestart\x12&.parley.machine.v1.BeginRestartRequest\x1a'.parley.machine.v1.BeginRestartResponse2\xd3\x01\n" +
 	"\fAgentService\x12e\n" +
 	"\x0eGetAgentStatus\x12(.parley.machine.v1.GetAgentStatusRequest\x1a).parley.machine.v1.GetAgentStatusResponse\x12\\\n" +
-	"\vCheckStores\x12%.parley.machine.v1.CheckStoresRequest\x1a&.parley.machine.v1.CheckStoresResponse\x12t\n" +
-	"\x13RefreshCertificates\x12-.parley.machine.v1.RefreshCertificatesRequest\x1a..parley.machine.v1.RefreshCertificatesResponseB1Z/parley/internal/gen/parley/machine/v1;machinev1b\x06proto3"
+	"\vCheckStores\x12%.parley.machine.v1.CheckStoresRequest\x1a&.parley.machine.v1.CheckStoresResponseB1Z/parley/internal/gen/parley/machine/v1;machinev1b\x06proto3"
 
 var (
 	file_parley_machine_v1_machine_proto_rawDescOnce sync.Once
@@ -2442,102 +2409,96 @@ func file_parley_machine_v1_machine_proto_rawDescGZIP() []byte {
 	return file_parley_machine_v1_machine_proto_rawDescData
 }
 
-var file_parley_machine_v1_machine_proto_msgTypes = make([]protoimpl.MessageInfo, 39)
+var file_parley_machine_v1_machine_proto_msgTypes = make([]protoimpl.MessageInfo, 36)
 var file_parley_machine_v1_machine_proto_goTypes = []any{
-	(*ResolveRolesRequest)(nil),         // 0: parley.machine.v1.ResolveRolesRequest
-	(*ResolveRolesResponse)(nil),        // 1: parley.machine.v1.ResolveRolesResponse
-	(*Certificates)(nil),                // 2: parley.machine.v1.Certificates
-	(*RenewCertificatesRequest)(nil),    // 3: parley.machine.v1.RenewCertificatesRequest
-	(*RenewCertificatesResponse)(nil),   // 4: parley.machine.v1.RenewCertificatesResponse
-	(*BeginRestartRequest)(nil),         // 5: parley.machine.v1.BeginRestartRequest
-	(*BeginRestartResponse)(nil),        // 6: parley.machine.v1.BeginRestartResponse
-	(*GetAgentStatusRequest)(nil),       // 7: parley.machine.v1.GetAgentStatusRequest
-	(*GetAgentStatusResponse)(nil),      // 8: parley.machine.v1.GetAgentStatusResponse
-	(*CheckStoresRequest)(nil),          // 9: parley.machine.v1.CheckStoresRequest
-	(*CheckStoresResponse)(nil),         // 10: parley.machine.v1.CheckStoresResponse
-	(*RefreshCertificatesRequest)(nil),  // 11: parley.machine.v1.RefreshCertificatesRequest
-	(*RefreshCertificatesResponse)(nil), // 12: parley.machine.v1.RefreshCertificatesResponse
-	(*Machine)(nil),                     // 13: parley.machine.v1.Machine
-	(*GetAuthorityRequest)(nil),         // 14: parley.machine.v1.GetAuthorityRequest
-	(*GetAuthorityResponse)(nil),        // 15: parley.machine.v1.GetAuthorityResponse
-	(*JoinRequest)(nil),                 // 16: parley.machine.v1.JoinRequest
-	(*JoinResponse)(nil),                // 17: parley.machine.v1.JoinResponse
-	(*AnnounceRequest)(nil),             // 18: parley.machine.v1.AnnounceRequest
-	(*AnnounceResponse)(nil),            // 19: parley.machine.v1.AnnounceResponse
-	(*DescribeRequest)(nil),             // 20: parley.machine.v1.DescribeRequest
-	(*DescribeResponse)(nil),            // 21: parley.machine.v1.DescribeResponse
-	(*RotateAuthorityRequest)(nil),      // 22: parley.machine.v1.RotateAuthorityRequest
-	(*RotateAuthorityResponse)(nil),     // 23: parley.machine.v1.RotateAuthorityResponse
-	(*ConfirmErasureRequest)(nil),       // 24: parley.machine.v1.ConfirmErasureRequest
-	(*ConfirmErasureResponse)(nil),      // 25: parley.machine.v1.ConfirmErasureResponse
-	(*SetAuthorityRequest)(nil),         // 26: parley.machine.v1.SetAuthorityRequest
-	(*SetAuthorityResponse)(nil),        // 27: parley.machine.v1.SetAuthorityResponse
-	(*HandOverRequest)(nil),             // 28: parley.machine.v1.HandOverRequest
-	(*HandOverResponse)(nil),            // 29: parley.machine.v1.HandOverResponse
-	(*RecoverRequest)(nil),              // 30: parley.machine.v1.RecoverRequest
-	(*RecoverResponse)(nil),             // 31: parley.machine.v1.RecoverResponse
-	(*SharedValue)(nil),                 // 32: parley.machine.v1.SharedValue
-	(*GetSharedRequest)(nil),            // 33: parley.machine.v1.GetSharedRequest
-	(*GetSharedResponse)(nil),           // 34: parley.machine.v1.GetSharedResponse
-	(*PutSharedRequest)(nil),            // 35: parley.machine.v1.PutSharedRequest
-	(*PutSharedResponse)(nil),           // 36: parley.machine.v1.PutSharedResponse
-	(*SharedChange)(nil),                // 37: parley.machine.v1.SharedChange
-	nil,                                 // 38: parley.machine.v1.Certificates.ByRoleEntry
+	(*ResolveRolesRequest)(nil),     // 0: parley.machine.v1.ResolveRolesRequest
+	(*ResolveRolesResponse)(nil),    // 1: parley.machine.v1.ResolveRolesResponse
+	(*Certificates)(nil),            // 2: parley.machine.v1.Certificates
+	(*CertificateRequest)(nil),      // 3: parley.machine.v1.CertificateRequest
+	(*BeginRestartRequest)(nil),     // 4: parley.machine.v1.BeginRestartRequest
+	(*BeginRestartResponse)(nil),    // 5: parley.machine.v1.BeginRestartResponse
+	(*GetAgentStatusRequest)(nil),   // 6: parley.machine.v1.GetAgentStatusRequest
+	(*GetAgentStatusResponse)(nil),  // 7: parley.machine.v1.GetAgentStatusResponse
+	(*CheckStoresRequest)(nil),      // 8: parley.machine.v1.CheckStoresRequest
+	(*CheckStoresResponse)(nil),     // 9: parley.machine.v1.CheckStoresResponse
+	(*Machine)(nil),                 // 10: parley.machine.v1.Machine
+	(*GetAuthorityRequest)(nil),     // 11: parley.machine.v1.GetAuthorityRequest
+	(*GetAuthorityResponse)(nil),    // 12: parley.machine.v1.GetAuthorityResponse
+	(*JoinRequest)(nil),             // 13: parley.machine.v1.JoinRequest
+	(*JoinResponse)(nil),            // 14: parley.machine.v1.JoinResponse
+	(*AnnounceRequest)(nil),         // 15: parley.machine.v1.AnnounceRequest
+	(*AnnounceResponse)(nil),        // 16: parley.machine.v1.AnnounceResponse
+	(*DescribeRequest)(nil),         // 17: parley.machine.v1.DescribeRequest
+	(*DescribeResponse)(nil),        // 18: parley.machine.v1.DescribeResponse
+	(*RotateAuthorityRequest)(nil),  // 19: parley.machine.v1.RotateAuthorityRequest
+	(*RotateAuthorityResponse)(nil), // 20: parley.machine.v1.RotateAuthorityResponse
+	(*ConfirmErasureRequest)(nil),   // 21: parley.machine.v1.ConfirmErasureRequest
+	(*ConfirmErasureResponse)(nil),  // 22: parley.machine.v1.ConfirmErasureResponse
+	(*SetAuthorityRequest)(nil),     // 23: parley.machine.v1.SetAuthorityRequest
+	(*SetAuthorityResponse)(nil),    // 24: parley.machine.v1.SetAuthorityResponse
+	(*HandOverRequest)(nil),         // 25: parley.machine.v1.HandOverRequest
+	(*HandOverResponse)(nil),        // 26: parley.machine.v1.HandOverResponse
+	(*RecoverRequest)(nil),          // 27: parley.machine.v1.RecoverRequest
+	(*RecoverResponse)(nil),         // 28: parley.machine.v1.RecoverResponse
+	(*SharedValue)(nil),             // 29: parley.machine.v1.SharedValue
+	(*GetSharedRequest)(nil),        // 30: parley.machine.v1.GetSharedRequest
+	(*GetSharedResponse)(nil),       // 31: parley.machine.v1.GetSharedResponse
+	(*PutSharedRequest)(nil),        // 32: parley.machine.v1.PutSharedRequest
+	(*PutSharedResponse)(nil),       // 33: parley.machine.v1.PutSharedResponse
+	(*SharedChange)(nil),            // 34: parley.machine.v1.SharedChange
+	nil,                             // 35: parley.machine.v1.Certificates.ByRoleEntry
 }
 var file_parley_machine_v1_machine_proto_depIdxs = []int32{
-	13, // 0: parley.machine.v1.ResolveRolesRequest.machine:type_name -> parley.machine.v1.Machine
-	13, // 1: parley.machine.v1.ResolveRolesResponse.machine:type_name -> parley.machine.v1.Machine
-	38, // 2: parley.machine.v1.Certificates.by_role:type_name -> parley.machine.v1.Certificates.ByRoleEntry
-	2,  // 3: parley.machine.v1.RenewCertificatesResponse.certificates:type_name -> parley.machine.v1.Certificates
-	13, // 4: parley.machine.v1.JoinRequest.machine:type_name -> parley.machine.v1.Machine
-	3,  // 5: parley.machine.v1.JoinRequest.certificates:type_name -> parley.machine.v1.RenewCertificatesRequest
-	13, // 6: parley.machine.v1.JoinResponse.machine:type_name -> parley.machine.v1.Machine
-	13, // 7: parley.machine.v1.JoinResponse.peers:type_name -> parley.machine.v1.Machine
-	32, // 8: parley.machine.v1.JoinResponse.settings:type_name -> parley.machine.v1.SharedValue
-	2,  // 9: parley.machine.v1.JoinResponse.certificates:type_name -> parley.machine.v1.Certificates
-	13, // 10: parley.machine.v1.AnnounceRequest.machine:type_name -> parley.machine.v1.Machine
-	13, // 11: parley.machine.v1.DescribeResponse.machines:type_name -> parley.machine.v1.Machine
-	32, // 12: parley.machine.v1.GetSharedResponse.values:type_name -> parley.machine.v1.SharedValue
-	37, // 13: parley.machine.v1.PutSharedRequest.changes:type_name -> parley.machine.v1.SharedChange
-	14, // 14: parley.machine.v1.JoinService.GetAuthority:input_type -> parley.machine.v1.GetAuthorityRequest
-	16, // 15: parley.machine.v1.JoinService.Join:input_type -> parley.machine.v1.JoinRequest
-	0,  // 16: parley.machine.v1.JoinService.ResolveRoles:input_type -> parley.machine.v1.ResolveRolesRequest
-	18, // 17: parley.machine.v1.MachineService.Announce:input_type -> parley.machine.v1.AnnounceRequest
-	20, // 18: parley.machine.v1.MachineService.Describe:input_type -> parley.machine.v1.DescribeRequest
-	28, // 19: parley.machine.v1.MachineService.HandOver:input_type -> parley.machine.v1.HandOverRequest
-	30, // 20: parley.machine.v1.MachineService.Recover:input_type -> parley.machine.v1.RecoverRequest
-	22, // 21: parley.machine.v1.MachineService.RotateAuthority:input_type -> parley.machine.v1.RotateAuthorityRequest
-	26, // 22: parley.machine.v1.MachineService.SetAuthority:input_type -> parley.machine.v1.SetAuthorityRequest
-	24, // 23: parley.machine.v1.MachineService.ConfirmErasure:input_type -> parley.machine.v1.ConfirmErasureRequest
-	33, // 24: parley.machine.v1.MachineService.GetShared:input_type -> parley.machine.v1.GetSharedRequest
-	35, // 25: parley.machine.v1.MachineService.PutShared:input_type -> parley.machine.v1.PutSharedRequest
-	3,  // 26: parley.machine.v1.MachineService.RenewCertificates:input_type -> parley.machine.v1.RenewCertificatesRequest
-	5,  // 27: parley.machine.v1.MachineService.BeginRestart:input_type -> parley.machine.v1.BeginRestartRequest
-	7,  // 28: parley.machine.v1.AgentService.GetAgentStatus:input_type -> parley.machine.v1.GetAgentStatusRequest
-	9,  // 29: parley.machine.v1.AgentService.CheckStores:input_type -> parley.machine.v1.CheckStoresRequest
-	11, // 30: parley.machine.v1.AgentService.RefreshCertificates:input_type -> parley.machine.v1.RefreshCertificatesRequest
-	15, // 31: parley.machine.v1.JoinService.GetAuthority:output_type -> parley.machine.v1.GetAuthorityResponse
-	17, // 32: parley.machine.v1.JoinService.Join:output_type -> parley.machine.v1.JoinResponse
-	1,  // 33: parley.machine.v1.JoinService.ResolveRoles:output_type -> parley.machine.v1.ResolveRolesResponse
-	19, // 34: parley.machine.v1.MachineService.Announce:output_type -> parley.machine.v1.AnnounceResponse
-	21, // 35: parley.machine.v1.MachineService.Describe:output_type -> parley.machine.v1.DescribeResponse
-	29, // 36: parley.machine.v1.MachineService.HandOver:output_type -> parley.machine.v1.HandOverResponse
-	31, // 37: parley.machine.v1.MachineService.Recover:output_type -> parley.machine.v1.RecoverResponse
-	23, // 38: parley.machine.v1.MachineService.RotateAuthority:output_type -> parley.machine.v1.RotateAuthorityResponse
-	27, // 39: parley.machine.v1.MachineService.SetAuthority:output_type -> parley.machine.v1.SetAuthorityResponse
-	25, // 40: parley.machine.v1.MachineService.ConfirmErasure:output_type -> parley.machine.v1.ConfirmErasureResponse
-	34, // 41: parley.machine.v1.MachineService.GetShared:output_type -> parley.machine.v1.GetSharedResponse
-	36, // 42: parley.machine.v1.MachineService.PutShared:output_type -> parley.machine.v1.PutSharedResponse
-	4,  // 43: parley.machine.v1.MachineService.RenewCertificates:output_type -> parley.machine.v1.RenewCertificatesResponse
-	6,  // 44: parley.machine.v1.MachineService.BeginRestart:output_type -> parley.machine.v1.BeginRestartResponse
-	8,  // 45: parley.machine.v1.AgentService.GetAgentStatus:output_type -> parley.machine.v1.GetAgentStatusResponse
-	10, // 46: parley.machine.v1.AgentService.CheckStores:output_type -> parley.machine.v1.CheckStoresResponse
-	12, // 47: parley.machine.v1.AgentService.RefreshCertificates:output_type -> parley.machine.v1.RefreshCertificatesResponse
-	31, // [31:48] is the sub-list for method output_type
-	14, // [14:31] is the sub-list for method input_type
-	14, // [14:14] is the sub-list for extension type_name
-	14, // [14:14] is the sub-list for extension extendee
-	0,  // [0:14] is the sub-list for field type_name
+	10, // 0: parley.machine.v1.ResolveRolesRequest.machine:type_name -> parley.machine.v1.Machine
+	10, // 1: parley.machine.v1.ResolveRolesResponse.machine:type_name -> parley.machine.v1.Machine
+	35, // 2: parley.machine.v1.Certificates.by_role:type_name -> parley.machine.v1.Certificates.ByRoleEntry
+	10, // 3: parley.machine.v1.JoinRequest.machine:type_name -> parley.machine.v1.Machine
+	3,  // 4: parley.machine.v1.JoinRequest.certificates:type_name -> parley.machine.v1.CertificateRequest
+	10, // 5: parley.machine.v1.JoinResponse.machine:type_name -> parley.machine.v1.Machine
+	10, // 6: parley.machine.v1.JoinResponse.peers:type_name -> parley.machine.v1.Machine
+	29, // 7: parley.machine.v1.JoinResponse.settings:type_name -> parley.machine.v1.SharedValue
+	2,  // 8: parley.machine.v1.JoinResponse.certificates:type_name -> parley.machine.v1.Certificates
+	10, // 9: parley.machine.v1.AnnounceRequest.machine:type_name -> parley.machine.v1.Machine
+	3,  // 10: parley.machine.v1.DescribeRequest.certificates:type_name -> parley.machine.v1.CertificateRequest
+	10, // 11: parley.machine.v1.DescribeResponse.machines:type_name -> parley.machine.v1.Machine
+	2,  // 12: parley.machine.v1.DescribeResponse.certificates:type_name -> parley.machine.v1.Certificates
+	29, // 13: parley.machine.v1.GetSharedResponse.values:type_name -> parley.machine.v1.SharedValue
+	34, // 14: parley.machine.v1.PutSharedRequest.changes:type_name -> parley.machine.v1.SharedChange
+	11, // 15: parley.machine.v1.JoinService.GetAuthority:input_type -> parley.machine.v1.GetAuthorityRequest
+	13, // 16: parley.machine.v1.JoinService.Join:input_type -> parley.machine.v1.JoinRequest
+	0,  // 17: parley.machine.v1.JoinService.ResolveRoles:input_type -> parley.machine.v1.ResolveRolesRequest
+	15, // 18: parley.machine.v1.MachineService.Announce:input_type -> parley.machine.v1.AnnounceRequest
+	17, // 19: parley.machine.v1.MachineService.Describe:input_type -> parley.machine.v1.DescribeRequest
+	25, // 20: parley.machine.v1.MachineService.HandOver:input_type -> parley.machine.v1.HandOverRequest
+	27, // 21: parley.machine.v1.MachineService.Recover:input_type -> parley.machine.v1.RecoverRequest
+	19, // 22: parley.machine.v1.MachineService.RotateAuthority:input_type -> parley.machine.v1.RotateAuthorityRequest
+	23, // 23: parley.machine.v1.MachineService.SetAuthority:input_type -> parley.machine.v1.SetAuthorityRequest
+	21, // 24: parley.machine.v1.MachineService.ConfirmErasure:input_type -> parley.machine.v1.ConfirmErasureRequest
+	30, // 25: parley.machine.v1.MachineService.GetShared:input_type -> parley.machine.v1.GetSharedRequest
+	32, // 26: parley.machine.v1.MachineService.PutShared:input_type -> parley.machine.v1.PutSharedRequest
+	4,  // 27: parley.machine.v1.MachineService.BeginRestart:input_type -> parley.machine.v1.BeginRestartRequest
+	6,  // 28: parley.machine.v1.AgentService.GetAgentStatus:input_type -> parley.machine.v1.GetAgentStatusRequest
+	8,  // 29: parley.machine.v1.AgentService.CheckStores:input_type -> parley.machine.v1.CheckStoresRequest
+	12, // 30: parley.machine.v1.JoinService.GetAuthority:output_type -> parley.machine.v1.GetAuthorityResponse
+	14, // 31: parley.machine.v1.JoinService.Join:output_type -> parley.machine.v1.JoinResponse
+	1,  // 32: parley.machine.v1.JoinService.ResolveRoles:output_type -> parley.machine.v1.ResolveRolesResponse
+	16, // 33: parley.machine.v1.MachineService.Announce:output_type -> parley.machine.v1.AnnounceResponse
+	18, // 34: parley.machine.v1.MachineService.Describe:output_type -> parley.machine.v1.DescribeResponse
+	26, // 35: parley.machine.v1.MachineService.HandOver:output_type -> parley.machine.v1.HandOverResponse
+	28, // 36: parley.machine.v1.MachineService.Recover:output_type -> parley.machine.v1.RecoverResponse
+	20, // 37: parley.machine.v1.MachineService.RotateAuthority:output_type -> parley.machine.v1.RotateAuthorityResponse
+	24, // 38: parley.machine.v1.MachineService.SetAuthority:output_type -> parley.machine.v1.SetAuthorityResponse
+	22, // 39: parley.machine.v1.MachineService.ConfirmErasure:output_type -> parley.machine.v1.ConfirmErasureResponse
+	31, // 40: parley.machine.v1.MachineService.GetShared:output_type -> parley.machine.v1.GetSharedResponse
+	33, // 41: parley.machine.v1.MachineService.PutShared:output_type -> parley.machine.v1.PutSharedResponse
+	5,  // 42: parley.machine.v1.MachineService.BeginRestart:output_type -> parley.machine.v1.BeginRestartResponse
+	7,  // 43: parley.machine.v1.AgentService.GetAgentStatus:output_type -> parley.machine.v1.GetAgentStatusResponse
+	9,  // 44: parley.machine.v1.AgentService.CheckStores:output_type -> parley.machine.v1.CheckStoresResponse
+	30, // [30:45] is the sub-list for method output_type
+	15, // [15:30] is the sub-list for method input_type
+	15, // [15:15] is the sub-list for extension type_name
+	15, // [15:15] is the sub-list for extension extendee
+	0,  // [0:15] is the sub-list for field type_name
 }
 
 func init() { file_parley_machine_v1_machine_proto_init() }
@@ -2545,14 +2506,14 @@ func file_parley_machine_v1_machine_proto_init() {
 	if File_parley_machine_v1_machine_proto != nil {
 		return
 	}
-	file_parley_machine_v1_machine_proto_msgTypes[37].OneofWrappers = []any{}
+	file_parley_machine_v1_machine_proto_msgTypes[34].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_parley_machine_v1_machine_proto_rawDesc), len(file_parley_machine_v1_machine_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   39,
+			NumMessages:   36,
 			NumExtensions: 0,
 			NumServices:   3,
 		},

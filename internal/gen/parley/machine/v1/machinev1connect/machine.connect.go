@@ -71,9 +71,6 @@ const (
 	// MachineServicePutSharedProcedure is the fully-qualified name of the MachineService's PutShared
 	// RPC.
 	MachineServicePutSharedProcedure = "/parley.machine.v1.MachineService/PutShared"
-	// MachineServiceRenewCertificatesProcedure is the fully-qualified name of the MachineService's
-	// RenewCertificates RPC.
-	MachineServiceRenewCertificatesProcedure = "/parley.machine.v1.MachineService/RenewCertificates"
 	// MachineServiceBeginRestartProcedure is the fully-qualified name of the MachineService's
 	// BeginRestart RPC.
 	MachineServiceBeginRestartProcedure = "/parley.machine.v1.MachineService/BeginRestart"
@@ -83,9 +80,6 @@ const (
 	// AgentServiceCheckStoresProcedure is the fully-qualified name of the AgentService's CheckStores
 	// RPC.
 	AgentServiceCheckStoresProcedure = "/parley.machine.v1.AgentService/CheckStores"
-	// AgentServiceRefreshCertificatesProcedure is the fully-qualified name of the AgentService's
-	// RefreshCertificates RPC.
-	AgentServiceRefreshCertificatesProcedure = "/parley.machine.v1.AgentService/RefreshCertificates"
 )
 
 // JoinServiceClient is a client for the parley.machine.v1.JoinService service.
@@ -233,7 +227,8 @@ type MachineServiceClient interface {
 	// Announce records that a machine is running, and its addresses. The first call of a new machine
 	// completes its join.
 	Announce(context.Context, *v1.AnnounceRequest) (*v1.AnnounceResponse, error)
-	// Describe returns what the receiving node knows about the cluster, even without a leader.
+	// Describe returns what the receiving node knows about the cluster, even without a leader. It also gives an agent
+	// new certificates.
 	Describe(context.Context, *v1.DescribeRequest) (*v1.DescribeResponse, error)
 	// HandOver starts moving a machine's workspaces to their standbys. Call it until nothing is pending.
 	HandOver(context.Context, *v1.HandOverRequest) (*v1.HandOverResponse, error)
@@ -248,8 +243,6 @@ type MachineServiceClient interface {
 	// The machines keep settings, the ACME state and locks in a small key-value store.
 	GetShared(context.Context, *v1.GetSharedRequest) (*v1.GetSharedResponse, error)
 	PutShared(context.Context, *v1.PutSharedRequest) (*v1.PutSharedResponse, error)
-	// RenewCertificates issues new certificates for the calling agent's key.
-	RenewCertificates(context.Context, *v1.RenewCertificatesRequest) (*v1.RenewCertificatesResponse, error)
 	// BeginRestart lets the calling replica restart, once its cell can do without it.
 	BeginRestart(context.Context, *v1.BeginRestartRequest) (*v1.BeginRestartResponse, error)
 }
@@ -319,12 +312,6 @@ func NewMachineServiceClient(httpClient connect.HTTPClient, baseURL string, opts
 			connect.WithSchema(machineServiceMethods.ByName("PutShared")),
 			connect.WithClientOptions(opts...),
 		),
-		renewCertificates: connect.NewClient[v1.RenewCertificatesRequest, v1.RenewCertificatesResponse](
-			httpClient,
-			baseURL+MachineServiceRenewCertificatesProcedure,
-			connect.WithSchema(machineServiceMethods.ByName("RenewCertificates")),
-			connect.WithClientOptions(opts...),
-		),
 		beginRestart: connect.NewClient[v1.BeginRestartRequest, v1.BeginRestartResponse](
 			httpClient,
 			baseURL+MachineServiceBeginRestartProcedure,
@@ -336,17 +323,16 @@ func NewMachineServiceClient(httpClient connect.HTTPClient, baseURL string, opts
 
 // machineServiceClient implements MachineServiceClient.
 type machineServiceClient struct {
-	announce          *connect.Client[v1.AnnounceRequest, v1.AnnounceResponse]
-	describe          *connect.Client[v1.DescribeRequest, v1.DescribeResponse]
-	handOver          *connect.Client[v1.HandOverRequest, v1.HandOverResponse]
-	recover           *connect.Client[v1.RecoverRequest, v1.RecoverResponse]
-	rotateAuthority   *connect.Client[v1.RotateAuthorityRequest, v1.RotateAuthorityResponse]
-	setAuthority      *connect.Client[v1.SetAuthorityRequest, v1.SetAuthorityResponse]
-	confirmErasure    *connect.Client[v1.ConfirmErasureRequest, v1.ConfirmErasureResponse]
-	getShared         *connect.Client[v1.GetSharedRequest, v1.GetSharedResponse]
-	putShared         *connect.Client[v1.PutSharedRequest, v1.PutSharedResponse]
-	renewCertificates *connect.Client[v1.RenewCertificatesRequest, v1.RenewCertificatesResponse]
-	beginRestart      *connect.Client[v1.BeginRestartRequest, v1.BeginRestartResponse]
+	announce        *connect.Client[v1.AnnounceRequest, v1.AnnounceResponse]
+	describe        *connect.Client[v1.DescribeRequest, v1.DescribeResponse]
+	handOver        *connect.Client[v1.HandOverRequest, v1.HandOverResponse]
+	recover         *connect.Client[v1.RecoverRequest, v1.RecoverResponse]
+	rotateAuthority *connect.Client[v1.RotateAuthorityRequest, v1.RotateAuthorityResponse]
+	setAuthority    *connect.Client[v1.SetAuthorityRequest, v1.SetAuthorityResponse]
+	confirmErasure  *connect.Client[v1.ConfirmErasureRequest, v1.ConfirmErasureResponse]
+	getShared       *connect.Client[v1.GetSharedRequest, v1.GetSharedResponse]
+	putShared       *connect.Client[v1.PutSharedRequest, v1.PutSharedResponse]
+	beginRestart    *connect.Client[v1.BeginRestartRequest, v1.BeginRestartResponse]
 }
 
 // Announce calls parley.machine.v1.MachineService.Announce.
@@ -430,15 +416,6 @@ func (c *machineServiceClient) PutShared(ctx context.Context, req *v1.PutSharedR
 	return nil, err
 }
 
-// RenewCertificates calls parley.machine.v1.MachineService.RenewCertificates.
-func (c *machineServiceClient) RenewCertificates(ctx context.Context, req *v1.RenewCertificatesRequest) (*v1.RenewCertificatesResponse, error) {
-	response, err := c.renewCertificates.CallUnary(ctx, connect.NewRequest(req))
-	if response != nil {
-		return response.Msg, err
-	}
-	return nil, err
-}
-
 // BeginRestart calls parley.machine.v1.MachineService.BeginRestart.
 func (c *machineServiceClient) BeginRestart(ctx context.Context, req *v1.BeginRestartRequest) (*v1.BeginRestartResponse, error) {
 	response, err := c.beginRestart.CallUnary(ctx, connect.NewRequest(req))
@@ -453,7 +430,8 @@ type MachineServiceHandler interface {
 	// Announce records that a machine is running, and its addresses. The first call of a new machine
 	// completes its join.
 	Announce(context.Context, *v1.AnnounceRequest) (*v1.AnnounceResponse, error)
-	// Describe returns what the receiving node knows about the cluster, even without a leader.
+	// Describe returns what the receiving node knows about the cluster, even without a leader. It also gives an agent
+	// new certificates.
 	Describe(context.Context, *v1.DescribeRequest) (*v1.DescribeResponse, error)
 	// HandOver starts moving a machine's workspaces to their standbys. Call it until nothing is pending.
 	HandOver(context.Context, *v1.HandOverRequest) (*v1.HandOverResponse, error)
@@ -468,8 +446,6 @@ type MachineServiceHandler interface {
 	// The machines keep settings, the ACME state and locks in a small key-value store.
 	GetShared(context.Context, *v1.GetSharedRequest) (*v1.GetSharedResponse, error)
 	PutShared(context.Context, *v1.PutSharedRequest) (*v1.PutSharedResponse, error)
-	// RenewCertificates issues new certificates for the calling agent's key.
-	RenewCertificates(context.Context, *v1.RenewCertificatesRequest) (*v1.RenewCertificatesResponse, error)
 	// BeginRestart lets the calling replica restart, once its cell can do without it.
 	BeginRestart(context.Context, *v1.BeginRestartRequest) (*v1.BeginRestartResponse, error)
 }
@@ -535,12 +511,6 @@ func NewMachineServiceHandler(svc MachineServiceHandler, opts ...connect.Handler
 		connect.WithSchema(machineServiceMethods.ByName("PutShared")),
 		connect.WithHandlerOptions(opts...),
 	)
-	machineServiceRenewCertificatesHandler := connect.NewUnaryHandlerSimple(
-		MachineServiceRenewCertificatesProcedure,
-		svc.RenewCertificates,
-		connect.WithSchema(machineServiceMethods.ByName("RenewCertificates")),
-		connect.WithHandlerOptions(opts...),
-	)
 	machineServiceBeginRestartHandler := connect.NewUnaryHandlerSimple(
 		MachineServiceBeginRestartProcedure,
 		svc.BeginRestart,
@@ -567,8 +537,6 @@ func NewMachineServiceHandler(svc MachineServiceHandler, opts ...connect.Handler
 			machineServiceGetSharedHandler.ServeHTTP(w, r)
 		case MachineServicePutSharedProcedure:
 			machineServicePutSharedHandler.ServeHTTP(w, r)
-		case MachineServiceRenewCertificatesProcedure:
-			machineServiceRenewCertificatesHandler.ServeHTTP(w, r)
 		case MachineServiceBeginRestartProcedure:
 			machineServiceBeginRestartHandler.ServeHTTP(w, r)
 		default:
@@ -616,22 +584,16 @@ func (UnimplementedMachineServiceHandler) PutShared(context.Context, *v1.PutShar
 	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("parley.machine.v1.MachineService.PutShared is not implemented"))
 }
 
-func (UnimplementedMachineServiceHandler) RenewCertificates(context.Context, *v1.RenewCertificatesRequest) (*v1.RenewCertificatesResponse, error) {
-	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("parley.machine.v1.MachineService.RenewCertificates is not implemented"))
-}
-
 func (UnimplementedMachineServiceHandler) BeginRestart(context.Context, *v1.BeginRestartRequest) (*v1.BeginRestartResponse, error) {
 	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("parley.machine.v1.MachineService.BeginRestart is not implemented"))
 }
 
 // AgentServiceClient is a client for the parley.machine.v1.AgentService service.
 type AgentServiceClient interface {
-	// GetAgentStatus shows that the agent is running.
+	// GetAgentStatus shows that the agent is running, and tells it where the caller is.
 	GetAgentStatus(context.Context, *v1.GetAgentStatusRequest) (*v1.GetAgentStatusResponse, error)
 	// CheckStores verifies a new configuration of the agent's cell against the engines, and changes nothing.
 	CheckStores(context.Context, *v1.CheckStoresRequest) (*v1.CheckStoresResponse, error)
-	// RefreshCertificates makes the agent renew its certificates now, and trust the CAs that the leader trusts.
-	RefreshCertificates(context.Context, *v1.RefreshCertificatesRequest) (*v1.RefreshCertificatesResponse, error)
 }
 
 // NewAgentServiceClient constructs a client for the parley.machine.v1.AgentService service. By
@@ -657,20 +619,13 @@ func NewAgentServiceClient(httpClient connect.HTTPClient, baseURL string, opts .
 			connect.WithSchema(agentServiceMethods.ByName("CheckStores")),
 			connect.WithClientOptions(opts...),
 		),
-		refreshCertificates: connect.NewClient[v1.RefreshCertificatesRequest, v1.RefreshCertificatesResponse](
-			httpClient,
-			baseURL+AgentServiceRefreshCertificatesProcedure,
-			connect.WithSchema(agentServiceMethods.ByName("RefreshCertificates")),
-			connect.WithClientOptions(opts...),
-		),
 	}
 }
 
 // agentServiceClient implements AgentServiceClient.
 type agentServiceClient struct {
-	getAgentStatus      *connect.Client[v1.GetAgentStatusRequest, v1.GetAgentStatusResponse]
-	checkStores         *connect.Client[v1.CheckStoresRequest, v1.CheckStoresResponse]
-	refreshCertificates *connect.Client[v1.RefreshCertificatesRequest, v1.RefreshCertificatesResponse]
+	getAgentStatus *connect.Client[v1.GetAgentStatusRequest, v1.GetAgentStatusResponse]
+	checkStores    *connect.Client[v1.CheckStoresRequest, v1.CheckStoresResponse]
 }
 
 // GetAgentStatus calls parley.machine.v1.AgentService.GetAgentStatus.
@@ -691,23 +646,12 @@ func (c *agentServiceClient) CheckStores(ctx context.Context, req *v1.CheckStore
 	return nil, err
 }
 
-// RefreshCertificates calls parley.machine.v1.AgentService.RefreshCertificates.
-func (c *agentServiceClient) RefreshCertificates(ctx context.Context, req *v1.RefreshCertificatesRequest) (*v1.RefreshCertificatesResponse, error) {
-	response, err := c.refreshCertificates.CallUnary(ctx, connect.NewRequest(req))
-	if response != nil {
-		return response.Msg, err
-	}
-	return nil, err
-}
-
 // AgentServiceHandler is an implementation of the parley.machine.v1.AgentService service.
 type AgentServiceHandler interface {
-	// GetAgentStatus shows that the agent is running.
+	// GetAgentStatus shows that the agent is running, and tells it where the caller is.
 	GetAgentStatus(context.Context, *v1.GetAgentStatusRequest) (*v1.GetAgentStatusResponse, error)
 	// CheckStores verifies a new configuration of the agent's cell against the engines, and changes nothing.
 	CheckStores(context.Context, *v1.CheckStoresRequest) (*v1.CheckStoresResponse, error)
-	// RefreshCertificates makes the agent renew its certificates now, and trust the CAs that the leader trusts.
-	RefreshCertificates(context.Context, *v1.RefreshCertificatesRequest) (*v1.RefreshCertificatesResponse, error)
 }
 
 // NewAgentServiceHandler builds an HTTP handler from the service implementation. It returns the
@@ -729,20 +673,12 @@ func NewAgentServiceHandler(svc AgentServiceHandler, opts ...connect.HandlerOpti
 		connect.WithSchema(agentServiceMethods.ByName("CheckStores")),
 		connect.WithHandlerOptions(opts...),
 	)
-	agentServiceRefreshCertificatesHandler := connect.NewUnaryHandlerSimple(
-		AgentServiceRefreshCertificatesProcedure,
-		svc.RefreshCertificates,
-		connect.WithSchema(agentServiceMethods.ByName("RefreshCertificates")),
-		connect.WithHandlerOptions(opts...),
-	)
 	return "/parley.machine.v1.AgentService/", http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		switch r.URL.Path {
 		case AgentServiceGetAgentStatusProcedure:
 			agentServiceGetAgentStatusHandler.ServeHTTP(w, r)
 		case AgentServiceCheckStoresProcedure:
 			agentServiceCheckStoresHandler.ServeHTTP(w, r)
-		case AgentServiceRefreshCertificatesProcedure:
-			agentServiceRefreshCertificatesHandler.ServeHTTP(w, r)
 		default:
 			http.NotFound(w, r)
 		}
@@ -758,8 +694,4 @@ func (UnimplementedAgentServiceHandler) GetAgentStatus(context.Context, *v1.GetA
 
 func (UnimplementedAgentServiceHandler) CheckStores(context.Context, *v1.CheckStoresRequest) (*v1.CheckStoresResponse, error) {
 	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("parley.machine.v1.AgentService.CheckStores is not implemented"))
-}
-
-func (UnimplementedAgentServiceHandler) RefreshCertificates(context.Context, *v1.RefreshCertificatesRequest) (*v1.RefreshCertificatesResponse, error) {
-	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("parley.machine.v1.AgentService.RefreshCertificates is not implemented"))
 }

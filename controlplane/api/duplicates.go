@@ -1,0 +1,45 @@
+package api
+
+import (
+	"context"
+	"fmt"
+	"strings"
+	"time"
+
+	"parley/controlplane/node"
+	"parley/controlplane/state"
+	"parley/internal/problem"
+)
+
+// duplicateNotice is how long the status names a machine whose data directory has run twice.
+const duplicateNotice = 24 * time.Hour
+
+// checkSoleProcess refuses an agent's new address while a process with its identity may serve at the recorded one. An Invalid error
+// makes the caller stop. A process that is still starting does not cause that, because it may turn out to have an outdated copy.
+func (a *Server) checkSoleProcess(ctx context.Context, recorded, announced state.Machine) error {
+	other := a.n.ProbeAgent(ctx, recorded.ControlAddr)
+	switch responds := other.GetName() == recorded.Name; {
+	case responds && !other.GetStarting():
+		record := []state.SharedChange{{Key: state.DuplicatePrefix + recorded.Name, Value: []byte(announced.Address)}}
+		if _, _, err := a.n.Propose(state.PutShared, node.CallerInfo{}, record); err != nil {
+			return err
+		}
+		return problem.New(problem.Invalid, "machine %s is running at %s", recorded.Name, recorded.Address)
+	case responds, recorded.HasCell() && !recorded.Stopping && !a.lead.IsDown(recorded.Name):
+		return problem.New(problem.Unavailable, "machine %s may still run at %s", recorded.Name, recorded.Address)
+	default:
+		return nil
+	}
+}
+
+// duplicateFindings names the machines whose data directories have run twice.
+func (a *Server) duplicateFindings(survey node.MachineSurvey) (findings []string) {
+	for _, v := range a.n.SharedValues(state.DuplicatePrefix) {
+		m, err := survey.Find(strings.TrimPrefix(v.GetKey(), state.DuplicatePrefix))
+		if at := time.UnixMicro(v.GetModifiedUs()); err == nil && a.n.Deps.Now().Sub(at) < duplicateNotice {
+			findings = append(findings, fmt.Sprintf("machine %s has a duplicate: a process with a copy of its data directory ran at %s, "+
+				"and was stopped at %s; keep that one from starting again", m.Name, v.GetValue(), at.UTC().Format(time.RFC3339)))
+		}
+	}
+	return findings
+}
