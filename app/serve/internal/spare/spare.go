@@ -11,6 +11,7 @@ import (
 	"net/url"
 	"os"
 	"path/filepath"
+	"strings"
 	"time"
 
 	"parley/internal/disk"
@@ -26,7 +27,7 @@ const (
 	minAge = 2 * time.Second
 )
 
-// Files is the set of files below Root that match one of the Patterns.
+// Files is the set of files below Root that match one of the Patterns, except those in Dir.
 type Files struct {
 	Root     string
 	Patterns []string
@@ -42,6 +43,9 @@ func (f Files) Check() (restored []string, errs error) {
 	for _, pattern := range f.Patterns {
 		names, _ := fs.Glob(os.DirFS(f.Root), pattern) // fails only for a malformed pattern
 		for _, name := range names {
+			if strings.HasPrefix(name, Dir+"/") { // a pattern such as */*.key also matches the copies
+				continue
+			}
 			info, err := os.Lstat(filepath.Join(f.Root, name))
 			if err != nil || !info.Mode().IsRegular() || info.Size() > maxFileBytes {
 				continue

@@ -55,3 +55,18 @@ func TestCheck(t *testing.T) {
 		})
 	}
 }
+
+func TestCheck_KeepsOneCopyOfEachFile(t *testing.T) {
+	const copyName = "main-1%2Fsecrets.key"
+	files := spare.Files{Root: t.TempDir(), Patterns: []string{"*/*.key"}}
+	saved := time.Now().Add(-time.Hour)
+	write(t, filepath.Join(files.Root, "main-1", "secrets.key"), "key", saved)
+	for _, name := range []string{copyName, "spare%2Fmain-1%252Fsecrets.key", "spare%2Fspare%252Fmain-1%25252Fsecrets.key"} {
+		write(t, filepath.Join(files.Root, spare.Dir, name), "from release 0.3.0", saved)
+	}
+	_, err := files.Check()
+	testutil.Must(t, err)
+	if copies, err := os.ReadDir(filepath.Join(files.Root, spare.Dir)); err != nil || len(copies) != 1 || copies[0].Name() != copyName {
+		t.Errorf("the copies are %v (%v), want only %s", copies, err, copyName)
+	}
+}
