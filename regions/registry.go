@@ -249,9 +249,9 @@ func (r *Registry) awaitLoaded(ctx context.Context, loaded <-chan struct{}) {
 }
 
 // dial creates an etcd client without waiting for a connection. gRPC detects a dead connection
-// within 12 s; type client detects it sooner.
+// within 12 s; type client detects it sooner. By default, gRPC would follow HTTPS_PROXY.
 func dial(endpoints []string, conf *tls.Config, via network.Network, extra ...grpc.DialOption) (*clientv3.Client, error) {
-	opts := []grpc.DialOption{grpc.WithConnectParams(grpc.ConnectParams{
+	opts := []grpc.DialOption{grpc.WithNoProxy(), grpc.WithConnectParams(grpc.ConnectParams{
 		Backoff:           backoff.Config{BaseDelay: 100 * time.Millisecond, Multiplier: 1.6, Jitter: 0.2, MaxDelay: maxDialBackoff},
 		MinConnectTimeout: callTimeout,
 	})}
