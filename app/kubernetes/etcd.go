@@ -20,6 +20,7 @@ import (
 
 	"parley/internal/auth/pki"
 	"parley/internal/problem"
+	"parley/internal/server/settings"
 )
 
 const (
@@ -48,8 +49,10 @@ func (c etcdConfig) joinedFile() string { return filepath.Clean(c.DataDir) + ".m
 func PrepareEtcd(ctx context.Context, template []byte, identity *pki.Bundle, log *slog.Logger) ([]byte, error) {
 	var c etcdConfig
 	all := map[string]any{}
-	if err := errors.Join(yaml.Unmarshal(template, &c), yaml.Unmarshal(template, &all)); err != nil {
-		return nil, problem.Wrap(err, problem.Invalid, "cannot parse etcd's config file: %v", err)
+	for _, into := range []any{&c, &all} {
+		if err := settings.Unmarshal("cannot parse etcd's config file", string(template), into); err != nil {
+			return nil, err
+		}
 	}
 	pod, err := c.inspect()
 	if err != nil {

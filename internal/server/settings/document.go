@@ -27,7 +27,7 @@ func parseDocument(text []byte) (ast.Node, error) {
 	}
 	for _, doc := range file.Docs {
 		if doc.Body != nil && doc.Body.Type() != ast.DirectiveType {
-			return doc.Body, nil
+			return doc.Body, checkAliases(doc.Body)
 		}
 	}
 	return nil, nil

@@ -130,7 +130,21 @@ func loadFile(file string, into any) error {
 // Parse is like Load for the text of a file, which field names in errors. They quote no line of the text,
 // because it may hold secrets.
 func Parse(field, text string, into any) error {
-	err := decode([]byte(text), into)
+	return fieldError(field, text, decode([]byte(text), into))
+}
+
+// Unmarshal is like Parse for text that is not a complete config struct: it ignores unknown keys, and into may be a map.
+// Use it in place of yaml.Unmarshal, which has no memory limit.
+func Unmarshal(field, text string, into any) error {
+	root, err := parseDocument([]byte(text))
+	if err == nil && root != nil {
+		err = yaml.NodeToValue(root, into)
+	}
+	return fieldError(field, text, err)
+}
+
+// fieldError explains a YAML error in text without quoting a line. It returns nil if err is nil.
+func fieldError(field, text string, err error) error {
 	if err == nil {
 		return nil
 	}

@@ -9,9 +9,8 @@ import (
 	"path/filepath"
 	"strings"
 
-	"github.com/goccy/go-yaml"
-
 	"parley/internal/problem"
+	"parley/internal/server/settings"
 )
 
 // MaxBytes limits the text together with its files, because every control node keeps them in memory.
@@ -35,7 +34,9 @@ func Attach(text, dir string) (File, error) {
 		return out, err
 	}
 	var root any
-	_ = yaml.Unmarshal([]byte(text), &root) // the control plane explains syntax errors
+	if err := settings.Unmarshal("stores", text, &root); err != nil {
+		return out, err
+	}
 	for _, name := range namedFiles(root) {
 		content, err := readLimited(name, dir)
 		switch {
