@@ -1,11 +1,7 @@
 package edge
 
 import (
-	"net"
 	"net/http"
-	"net/netip"
-	"slices"
-	"strings"
 	"sync"
 	"time"
 
@@ -160,33 +156,6 @@ const (
 	authFailureWarning warning = iota
 	proxyHeaderWarning
 )
-
-// inRanges reports whether one of the ranges contains ip.
-func inRanges(ranges []netip.Prefix, ip netip.Addr) bool {
-	ip = ip.Unmap().WithZone("")
-	return slices.ContainsFunc(ranges, func(p netip.Prefix) bool { return p.Contains(ip) })
-}
-
-// clientIP returns the client's address. It starts from the connection's peer, which a PROXY
-// protocol header may have named, and follows X-Forwarded-For through trusted proxies.
-func (e *Edge) clientIP(r *http.Request) string {
-	host, _, err := net.SplitHostPort(r.RemoteAddr)
-	if err != nil {
-		host = r.RemoteAddr
-	}
-	hops := strings.Split(strings.Join(r.Header.Values("X-Forwarded-For"), ","), ",")
-	for _, hop := range slices.Backward(hops) {
-		ip, err := netip.ParseAddr(host)
-		if err != nil || !inRanges(e.cfg.Proxies, ip) {
-			break
-		}
-		if hop = strings.TrimSpace(hop); hop == "" {
-			break
-		}
-		host = hop
-	}
-	return host
-}
 
 // limitAuthFailure counts an authentication failure against the client's address. It returns a rate
 // limit error instead of err once the limit is exceeded.

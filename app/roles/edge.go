@@ -128,12 +128,17 @@ func parsePrefixes(list []string) (out []netip.Prefix) {
 	return out
 }
 
-// parsePrefix parses an IP address or CIDR range.
+// parsePrefix parses an IP address or CIDR range. It converts an IPv4-mapped one to IPv4, as the edge does with its peers.
 func parsePrefix(s string) (netip.Prefix, error) {
 	if ip, err := netip.ParseAddr(s); err == nil {
-		return netip.PrefixFrom(ip, ip.BitLen()), nil
+		return netip.PrefixFrom(ip.Unmap(), ip.Unmap().BitLen()), nil
 	}
-	return netip.ParsePrefix(s)
+	const mappedBits = 96
+	p, err := netip.ParsePrefix(s)
+	if p.Addr().Is4In6() && p.Bits() >= mappedBits {
+		p = netip.PrefixFrom(p.Addr().Unmap(), p.Bits()-mappedBits)
+	}
+	return p, err
 }
 
 // RunEdge runs an edge until ctx is done.
