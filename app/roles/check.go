@@ -20,6 +20,7 @@ import (
 	"parley/cell/driver/kafka"
 	"parley/internal/auth/pki"
 	"parley/internal/problem"
+	"parley/internal/server/datadir"
 	"parley/internal/server/settings"
 	"parley/internal/textfile"
 	"parley/regions"
@@ -32,7 +33,7 @@ func (c Control) Check(context.Context) error {
 	}
 	_, identity := c.identity(pki.RoleControl)
 	_, token := c.bootstrapToken()
-	err := errors.Join(identity, token, checkDir("dir", c.Dir, c.dirOwner()))
+	err := errors.Join(identity, token, checkDataDir(c.Dir, c.dirOwner()))
 	if c.Snapshots.Dir != "" && !c.Snapshots.Disabled {
 		err = errors.Join(err, checkDir("snapshots.dir", c.Snapshots.Dir, c.dirOwner()))
 	}
@@ -53,7 +54,7 @@ func (c Edge) Check(ctx context.Context) error {
 		err = errors.Join(err, withSection("public_cert_dir", public))
 	}
 	_, proxy := c.Outbound.Load(nil)
-	return errors.Join(err, proxy, checkDir("dir", c.Dir, c.dirOwner()))
+	return errors.Join(err, proxy, checkDataDir(c.Dir, c.dirOwner()))
 }
 
 // Check is like Inspect, but discards the warnings.
@@ -77,7 +78,7 @@ func (c Cell) Inspect(ctx context.Context) (warnings []string, err error) {
 		err = checkEtcd(ctx, c.Etcd, identity)
 	}
 	warnings, engines := c.inspectStores(ctx)
-	return warnings, errors.Join(err, checkDir("dir", c.Dir, c.dirOwner()), c.CheckServices(ctx), engines)
+	return warnings, errors.Join(err, checkDataDir(c.Dir, c.dirOwner()), c.CheckServices(ctx), engines)
 }
 
 // CheckChange verifies that a process with the configuration c can replace one that runs with the configuration running.
@@ -268,6 +269,15 @@ func unwrapPathError(err error) error {
 		return p.Err
 	}
 	return err
+}
+
+// checkDataDir returns an error if node cannot use dir as its data directory. Unlike a start, it accepts root, because a
+// deployment script may run the check on behalf of the service's user.
+func checkDataDir(dir, node string) error {
+	if err := datadir.Check("dir", dir); err != nil {
+		return err
+	}
+	return checkDir("dir", dir, node)
 }
 
 // checkDir returns an error if node cannot write to dir, whose config key is key.

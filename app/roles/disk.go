@@ -11,20 +11,24 @@ import (
 	"golang.org/x/sys/unix"
 
 	"parley/internal/problem"
+	"parley/internal/server/datadir"
 	"parley/internal/transport/link"
 )
 
 // Own creates dir and locks it exclusively for this process and node until release is called.
 func Own(dir, node string) (release func(), err error) {
 	if err := os.MkdirAll(dir, 0o700); err != nil {
-		return nil, problem.Wrap(err, problem.Internal, "cannot create directory %s", dir)
+		return nil, problem.Wrap(err, problem.Internal, "cannot create directory %s: %v", dir, unwrapPathError(err))
 	}
 	return lock(dir, node)
 }
 
-// lockPrivateDir is like Own, but also restricts file permissions, because a role's files contain
-// messages and keys.
+// lockPrivateDir is like Own, but first checks that this user can use dir. It also restricts file permissions, because a
+// role's files contain messages and keys.
 func lockPrivateDir(dir, node string, log *slog.Logger) (release func(), err error) {
+	if err := errors.Join(datadir.CheckRoot("dir", dir), datadir.Check("dir", dir)); err != nil {
+		return nil, err
+	}
 	if release, err = Own(dir, node); err != nil {
 		return nil, err
 	}
@@ -76,7 +80,7 @@ func lock(dir, node string) (unlock func(), err error) {
 	file := filepath.Join(dir, ownerFile)
 	f, err := os.OpenFile(file, os.O_CREATE|os.O_RDWR, 0o600)
 	if err != nil {
-		return nil, problem.Wrap(err, problem.Internal, "dir: cannot write %s", file)
+		return nil, problem.Wrap(err, problem.Internal, "dir: cannot write %s: %v", file, unwrapPathError(err))
 	}
 	defer func() {
 		if err != nil {
@@ -88,13 +92,13 @@ func lock(dir, node string) (unlock func(), err error) {
 	}
 	b, err := os.ReadFile(file)
 	if err != nil {
-		return nil, problem.Wrap(err, problem.Internal, "dir: cannot read %s", file)
+		return nil, problem.Wrap(err, problem.Internal, "dir: cannot read %s: %v", file, unwrapPathError(err))
 	}
 	switch owner := ownerName(b); owner {
 	case node:
 	case "":
 		if _, err := f.WriteString(node + "\n"); err != nil {
-			return nil, problem.Wrap(err, problem.Internal, "dir: cannot write %s", file)
+			return nil, problem.Wrap(err, problem.Internal, "dir: cannot write %s: %v", file, unwrapPathError(err))
 		}
 	default:
 		return nil, wrongOwnerError(dir, owner, node)

@@ -11,6 +11,7 @@ import (
 	"parley/app/devcluster"
 	"parley/app/oneprocess"
 	"parley/internal/problem"
+	"parley/internal/server/datadir"
 )
 
 // Files in the data directory.
@@ -30,14 +31,14 @@ type state struct {
 	Addresses addresses `json:"addresses"`
 }
 
-// checkDataDir refuses a directory that belongs to another kind of Parley process.
+// checkDataDir refuses a directory that belongs to another kind of Parley process, or that this user must not or cannot use.
 func checkDataDir(dir string) error {
 	for file, user := range map[string]string{devcluster.InfoFile: "`parley dev`", "owner": "a single role"} {
 		if _, err := os.Stat(filepath.Join(dir, file)); err == nil {
 			return problem.Field("data", "%s is the data directory of %s; use an empty directory", dir, user)
 		}
 	}
-	return nil
+	return errors.Join(datadir.CheckRoot("data", dir), datadir.Check("data", dir))
 }
 
 // readJSON decodes a file of the data directory into v. It leaves v unchanged if there is no file.
@@ -46,6 +47,11 @@ func (c Config) readJSON(name string, v any) error {
 	b, err := os.ReadFile(file)
 	if err == nil {
 		err = json.Unmarshal(b, v)
+	}
+	if errors.Is(err, fs.ErrPermission) {
+		if cause := datadir.Check("data", c.Data); cause != nil {
+			return cause
+		}
 	}
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return problem.Wrap(err, problem.Invalid, "cannot read %s: %v; check its owner, or delete it to have it created again", file, err)

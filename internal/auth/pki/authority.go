@@ -57,11 +57,11 @@ func OpenAuthority(dir string) (*Authority, error) {
 		return makeAuthority(dir)
 	}
 	if err != nil {
-		return nil, problem.Wrap(err, problem.Internal, "cannot read the CA certificate in %s", dir)
+		return nil, problem.Wrap(err, problem.Internal, "cannot read the CA certificate in %s: %v", dir, err)
 	}
 	keyPEM, err := textfile.ReadCredential(filepath.Join(dir, caKeyFile))
 	if err != nil {
-		return nil, problem.Wrap(err, problem.Internal, "cannot read the CA key in %s", dir)
+		return nil, problem.Wrap(err, problem.Internal, "cannot read the CA key in %s: %v", dir, err)
 	}
 	cert, err := parseCert(certPEM)
 	if err != nil {
@@ -251,7 +251,7 @@ type file struct {
 
 func writeFiles(dir string, files ...file) error {
 	if err := os.MkdirAll(dir, 0o700); err != nil {
-		return problem.Wrap(err, problem.Internal, "cannot create directory %s", dir)
+		return problem.Wrap(err, problem.Internal, "cannot create directory %s: %v", dir, err)
 	}
 	for _, f := range files {
 		if err := disk.Replace(filepath.Join(dir, f.name), f.data, f.mode); err != nil {
