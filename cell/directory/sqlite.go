@@ -60,6 +60,9 @@ func OpenSQLite(ctx context.Context, cfg SQLiteConfig, now func() time.Time, log
 	// synchronous(FULL) makes acknowledged writes survive a power failure. secure_delete
 	// overwrites deleted rows with zeros.
 	dsn := "file:" + uriPathEscaper.Replace(file) + "?_pragma=journal_mode(WAL)&_pragma=synchronous(FULL)&_pragma=secure_delete(ON)&_pragma=busy_timeout(5000)&_txlock=immediate"
+	if !hasTempDir() {
+		dsn += "&_pragma=temp_store(MEMORY)"
+	}
 	d := (&Directory{engine: sqliteEngine{cfg.OnDamage}, now: now, log: log}).initCoalescers()
 	d.sessionLists = newSessionLists(d, cfg.ListCacheBytes)
 	var err error

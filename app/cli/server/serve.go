@@ -22,6 +22,9 @@ func serveCommand(version string) *cobra.Command {
 			"smtp: mail.example.com:587\nsmtp_user: parley\nsmtp_password_file: /etc/parley/smtp-password",
 		run: func(ctx context.Context, ready func(), c serve.Config, log *slog.Logger) error {
 			c.Build, c.JoinInArguments = version, cmd.Flags().Changed("join")
+			if err := serve.EnsureTempDir(c.Data); err != nil {
+				return err
+			}
 			return serve.Run(ctx, c, log, func(s serve.Started) {
 				ready()
 				printStarted(cmd.OutOrStdout(), cmdutil.ProgramName(cmd), c.Data, s)
