@@ -156,5 +156,6 @@ func TestGuide_HostATeam(t *testing.T) {
 				t.Errorf("healthz over plain HTTP: %d %s", status, body)
 			}
 		}},
+		{Block: "tar -tzf", Elsewhere: "it changes the system as root; TestHostATeam_CopiesAndRestoresTheData in test/docs runs it"},
 	})
 }
