@@ -100,7 +100,8 @@ func (c checker) checkCreate() error {
 	return problem.Field(c.key, "cannot create %s: %s", c.dir, cause)
 }
 
-const readOnly = "is on a read-only file system; choose another directory, mount it writable, or add it to the systemd unit's ReadWritePaths"
+const readOnly = "is on a read-only file system; " +
+	"choose another directory, mount it writable, or add it to the systemd unit's ReadWritePaths"
 
 // walk checks at most budget entries below dir, and returns their number. The subdirectories share the budget, so that a large
 // one cannot hide the others.
