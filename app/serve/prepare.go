@@ -185,7 +185,7 @@ func (s *server) close() {
 // Check verifies the files, directories and buckets that the configuration names, without changing any
 // data. For a member of a cluster, these include the cluster's settings as the machine last saw them.
 func (c Config) Check(ctx context.Context) error {
-	if err := c.Validate(); err != nil {
+	if err := cmp.Or(c.Validate(), checkDataDir(c.Data)); err != nil {
 		return err
 	}
 	id, found, err := c.loadIdentity()
@@ -196,7 +196,7 @@ func (c Config) Check(ctx context.Context) error {
 		return c.errRemoved(id)
 	case !found && c.Join != "":
 		_, err := c.joinToken()
-		return errors.Join(err, checkDataDir(c.Data), c.checkJoinerAddress(ctx))
+		return errors.Join(err, c.checkJoinerAddress(ctx))
 	}
 	if c, err = c.withIdentity(ctx, id); err != nil {
 		return err
@@ -233,14 +233,14 @@ func (c Config) checkResolved(ctx context.Context, id identity) error {
 	return errors.Join(c.checkOwnFiles(), c.withShortKeys(c.cell(id, placeholderAddresses()).CheckServices(ctx)))
 }
 
-// checkOwnFiles verifies the data directory and the public certificate's files. Startup checks no more,
+// checkOwnFiles verifies the public certificate's files. Startup checks no more,
 // because chat must start while a bucket is unavailable.
 func (c Config) checkOwnFiles() error {
 	if c.Witness {
 		return nil
 	}
 	_, err := c.acmeRoots()
-	errs := []error{checkDataDir(c.Data), err}
+	errs := []error{err}
 	if c.PublicCerts != "" && c.runs(machinerole.Edge) {
 		errs = append(errs, c.checkPublicCert())
 	}

@@ -9,12 +9,12 @@ import (
 	"path/filepath"
 	"slices"
 
-	"github.com/goccy/go-yaml"
 	"golang.org/x/sys/unix"
 
 	"parley/chaos/scenario"
 	"parley/internal/disk"
 	"parley/internal/problem"
+	"parley/internal/server/settings"
 	"parley/internal/textfile"
 )
 
@@ -73,7 +73,7 @@ func (p Process) dataDir() (string, error) {
 	if err != nil {
 		return "", err
 	}
-	if yaml.Unmarshal(b, &config) != nil { // the error would quote the file, which may hold secrets
+	if settings.Unmarshal("config", string(b), &config) != nil { // the error would quote the file, which may hold secrets
 		return "", fmt.Errorf("%s is not a valid config file", p.Config)
 	}
 	if config.usesEngines() {

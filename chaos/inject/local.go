@@ -14,11 +14,10 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/goccy/go-yaml"
-
 	"parley/chaos/canary"
 	"parley/chaos/scenario"
 	"parley/internal/problem"
+	"parley/internal/server/settings"
 	"parley/internal/sleep"
 	"parley/internal/testkit/process"
 	"parley/internal/textfile"
@@ -170,7 +169,7 @@ func (p Process) runs(n Node) bool {
 		return p.Runs(n)
 	}
 	var config struct{ ID, Name string }
-	if b, err := textfile.Read(p.Config); err != nil || yaml.Unmarshal(b, &config) != nil || len(p.Args) < 2 {
+	if b, err := textfile.Read(p.Config); err != nil || settings.Unmarshal("config", string(b), &config) != nil || len(p.Args) < 2 {
 		return false
 	}
 	if n.Role == scenario.RoleEtcd {

@@ -6,9 +6,8 @@ import (
 	"fmt"
 	"path/filepath"
 
-	"github.com/goccy/go-yaml"
-
 	"parley/chaos/scenario"
+	"parley/internal/server/settings"
 	"parley/internal/textfile"
 )
 
@@ -47,7 +46,7 @@ func (p Process) dataSetting() string {
 func (p Process) identity() (id machineIdentity, dir string, _ error) {
 	if dir = p.dataSetting(); dir == "" {
 		var config struct{ Data string }
-		if b, err := textfile.Read(p.Config); err != nil || yaml.Unmarshal(b, &config) != nil { // the error could quote a secret
+		if b, err := textfile.Read(p.Config); err != nil || settings.Unmarshal("config", string(b), &config) != nil { // the error could quote a secret
 			return id, "", fmt.Errorf("%s is not a readable config file", p.Config)
 		}
 		dir = config.Data
