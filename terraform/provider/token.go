@@ -2,14 +2,13 @@ package provider
 
 import (
 	"context"
-	"os"
-	"path/filepath"
 	"slices"
 	"time"
 
 	"github.com/hashicorp/terraform-plugin-framework-timeouts/resource/timeouts"
 	"github.com/hashicorp/terraform-plugin-framework-validators/setvalidator"
 	"github.com/hashicorp/terraform-plugin-framework-validators/stringvalidator"
+	"github.com/hashicorp/terraform-plugin-framework/diag"
 	"github.com/hashicorp/terraform-plugin-framework/path"
 	"github.com/hashicorp/terraform-plugin-framework/resource"
 	"github.com/hashicorp/terraform-plugin-framework/resource/schema"
@@ -60,11 +59,14 @@ func (*operatorToken) Schema(ctx context.Context, _ resource.SchemaRequest, r *r
 			},
 			"ends": schema.StringAttribute{
 				Optional: true, PlanModifiers: replace, Validators: []validator.String{timestampValidator{}},
-				MarkdownDescription: "Expiry time, such as `2030-01-01T00:00:00Z`. Default: never expires.",
+				MarkdownDescription: "Expiry time, such as `2030-01-01T00:00:00Z`. Default: never expires. " +
+					"Plans warn in the last third of the token's lifetime, for at most 30 days, and after it has expired.",
 			},
 			"secret_file": schema.StringAttribute{
-				Required:            true,
-				MarkdownDescription: "File that the secret is written to when the token is created, readable only by its owner. Changing the path later only updates the state; it does not move the file.",
+				Required: true,
+				MarkdownDescription: "File that the secret is written to when the token is created, readable only by its owner. " +
+					"An existing file is replaced atomically, and only once the new token exists. " +
+					"Changing the path later only updates the state; it does not move the file.",
 			},
 			"timeouts": timeouts.Attributes(ctx, timeoutOptions(defaultTimeout, defaultTimeout, defaultTimeout)),
 		},
@@ -100,39 +102,25 @@ func (s *operatorToken) Create(ctx context.Context, q resource.CreateRequest, r 
 	if r.Diagnostics.HasError() || !s.configured(&r.Diagnostics) {
 		return
 	}
-	file, err := createSecretFile(plan.SecretFile.ValueString()) // create the file first, so that a bad path cannot lose the secret
-	if err != nil {
-		r.Diagnostics.AddAttributeError(path.Root("secret_file"), "Cannot create the secret file for token "+want.GetName(), err.Error())
-		return
+	var createErr error
+	err := replaceSecretFile(plan.SecretFile.ValueString(), func() (string, error) {
+		var created *controlv1.CreateOperatorTokenResponse
+		if created, createErr = createToken(ctx, s.control, want); createErr != nil {
+			return "", createErr
+		}
+		plan.ID = types.StringValue(created.GetOperatorToken().GetId())
+		r.Diagnostics.Append(r.State.Set(ctx, plan)...)
+		return created.GetSecret(), nil
+	})
+	switch at := path.Root("secret_file"); {
+	case createErr != nil:
+		addError(&r.Diagnostics, "Cannot create operator token "+want.GetName(), createErr)
+	case err != nil && plan.ID.IsUnknown():
+		r.Diagnostics.AddAttributeError(at, "Cannot create the secret file for token "+want.GetName(), err.Error())
+	case err != nil: // the error taints the resource
+		r.Diagnostics.AddAttributeError(at, "Failed to save the secret of token "+want.GetName(),
+			err.Error()+". The next apply replaces the token.")
 	}
-	created, err := createToken(ctx, s.control, want)
-	if err != nil {
-		_ = file.Close() // nothing was written
-		_ = os.Remove(file.Name())
-		addError(&r.Diagnostics, "Cannot create operator token "+want.GetName(), err)
-		return
-	}
-	plan.ID = types.StringValue(created.GetOperatorToken().GetId())
-	r.Diagnostics.Append(r.State.Set(ctx, plan)...)
-	_, err = file.WriteString(created.GetSecret() + "\n")
-	if closeErr := file.Close(); err == nil {
-		err = closeErr
-	}
-	if err != nil { // the error taints the resource, so the next apply replaces it
-		r.Diagnostics.AddAttributeError(path.Root("secret_file"), "Failed to save the secret of token "+want.GetName(), err.Error()+". The next apply replaces the token.")
-	}
-}
-
-func createSecretFile(name string) (*os.File, error) {
-	const owner = 0o600
-	if err := os.MkdirAll(filepath.Dir(name), 0o700); err != nil {
-		return nil, err
-	}
-	f, err := os.OpenFile(name, os.O_CREATE|os.O_WRONLY|os.O_TRUNC, owner)
-	if err != nil {
-		return nil, err
-	}
-	return f, f.Chmod(owner) // an existing file may have broader permissions
 }
 
 // createToken creates an operator token. If a response is lost, so is the secret, and it revokes
@@ -212,7 +200,24 @@ func (s *operatorToken) Read(ctx context.Context, q resource.ReadRequest, r *res
 			state.Ends = types.StringValue(time.UnixMicro(current.GetEndsUs()).UTC().Format(time.RFC3339))
 		}
 	}
+	warnOfExpiry(&r.Diagnostics, current, time.Now())
 	r.Diagnostics.Append(r.State.Set(ctx, state)...)
+}
+
+// warnOfExpiry adds a warning if a token has expired or expires soon. The control plane still lists an expired token.
+func warnOfExpiry(d *diag.Diagnostics, t *controlv1.OperatorToken, now time.Time) {
+	const remedy = " To get a new token, set ends to a later time and apply. Then give its service the new secret."
+	name := "Operator token " + t.GetName()
+	expires := time.UnixMicro(t.GetEndsUs())
+	lifetime := expires.Sub(time.UnixMicro(t.GetCreatedUs()))
+	at := expires.UTC().Format(time.RFC3339)
+	switch {
+	case t.GetEndsUs() == 0:
+	case !now.Before(expires):
+		d.AddAttributeWarning(path.Root("ends"), name+" has expired", "The control plane has refused it since "+at+"."+remedy)
+	case expires.Sub(now) < min(lifetime/3, maxExpiryWarning):
+		d.AddAttributeWarning(path.Root("ends"), name+" expires soon", "The control plane refuses it after "+at+"."+remedy)
+	}
 }
 
 // Update implements resource.Resource. Only secret_file and timeouts can change in place, and
