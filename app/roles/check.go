@@ -22,6 +22,7 @@ import (
 	"parley/internal/problem"
 	"parley/internal/server/datadir"
 	"parley/internal/server/settings"
+	"parley/internal/server/storesfile"
 	"parley/internal/textfile"
 	"parley/regions"
 )
@@ -85,7 +86,7 @@ func (c Cell) Inspect(ctx context.Context) (warnings []string, err error) {
 // It checks the services and the databases, but not etcd, the certificates or the data directory. Like a starting process,
 // it tolerates an unavailable Kafka, Redis or Elasticsearch with a warning, unless c changes the settings of that database.
 // It refuses a configuration that would open other data. If running has no ID, this is a first start, and every database
-// must pass.
+// must pass. If only outages fail the check, the error is marked for storesfile.IsOutage.
 func (c Cell) CheckChange(ctx context.Context, running Cell) (warnings []string, err error) {
 	if err := c.Validate(); err != nil {
 		return nil, err
@@ -98,7 +99,7 @@ func (c Cell) CheckChange(ctx context.Context, running Cell) (warnings []string,
 	} else {
 		warnings, err = c.inspectChange(ctx, running)
 	}
-	return warnings, errors.Join(err, c.CheckServices(ctx))
+	return warnings, storesfile.MarkOutage(errors.Join(err, c.CheckServices(ctx)))
 }
 
 // inspectChange compares the stores of c with those of running, and checks them.

@@ -13,6 +13,7 @@ import (
 	"parley/cell/directory"
 	"parley/cell/store/storeowner"
 	"parley/internal/problem"
+	"parley/internal/server/storesfile"
 	"parley/internal/testkit/testutil"
 	"parley/internal/topology"
 )
@@ -122,7 +123,7 @@ func TestCheckChange_ToleratesAnUnchangedOptionalEngine(t *testing.T) {
 	if warnings, err := c.CheckChange(t.Context(), running); err != nil || !strings.Contains(fmt.Sprint(warnings), "stores.elasticsearch") {
 		t.Errorf("with the same settings: %q, %v; want only a warning", warnings, err)
 	}
-	if _, err := c.CheckChange(t.Context(), Cell{}); !problem.Is(err, problem.Unavailable) {
+	if _, err := c.CheckChange(t.Context(), Cell{}); !problem.Is(err, problem.Unavailable) || !storesfile.IsOutage(err.Error()) {
 		t.Errorf("at the first start: %v; want Unavailable", err)
 	}
 	c.Stores.Elasticsearch.Shards = 2

@@ -184,12 +184,12 @@ func (s *cell) Update(ctx context.Context, q resource.UpdateRequest, r *resource
 		addError(&r.Diagnostics, "Cannot set cell "+id+" to "+plan.DesiredState.ValueString(), err)
 		return
 	}
-	if err := s.updateStores(ctx, id, stores); err != nil {
+	rollout, cancelRollout := withTimeout(ctx, &r.Diagnostics, plan.Timeouts.Update, rolloutTimeout)
+	defer cancelRollout()
+	if err := s.updateStores(rollout, id, stores); err != nil {
 		addError(&r.Diagnostics, "Cannot update the stores of cell "+id, err)
 		return
 	}
-	rollout, cancelRollout := withTimeout(ctx, &r.Diagnostics, plan.Timeouts.Update, rolloutTimeout)
-	defer cancelRollout()
 	if err := s.awaitReplicas(rollout, &plan); err != nil { // the state keeps the previous stores
 		addError(&r.Diagnostics, "The replicas of cell "+id+" are not ready", err)
 		return

@@ -11,6 +11,7 @@ import (
 	"github.com/hashicorp/terraform-plugin-framework/types"
 	"github.com/hashicorp/terraform-plugin-log/tflog"
 
+	"parley/internal/backoff"
 	controlv1 "parley/internal/gen/parley/control/v1"
 	"parley/internal/operator"
 	"parley/internal/problem"
@@ -23,6 +24,9 @@ const (
 	rolloutTimeout = 30 * time.Minute
 	// storesCheckTimeout limits a dry run, in which a replica contacts every engine.
 	storesCheckTimeout = 2 * time.Minute
+	// firstStartGrace is how long the replicas of a new cell may report an error other than an outage. They retry after any error,
+	// and the same apply may still be creating the engines' users. It covers a replica's delay, check and start.
+	firstStartGrace = 3 * time.Minute
 )
 
 // storesRequest reads the files that m.Stores names. It returns nil if Terraform does not manage the cell's stores.
@@ -66,8 +70,11 @@ func (s *cell) planNewStores(ctx context.Context, d *diag.Diagnostics, plan cell
 }
 
 func invalidStores(err error) bool {
-	return err != nil && operator.KindOf(err) == problem.Invalid && errorAttribute(err) == "stores"
+	return err != nil && operator.KindOf(err) == problem.Invalid && errorAttribute(err) == "stores" && !isOutage(err)
 }
+
+// isOutage reports whether a replica's check of the stores has failed only because an engine is unavailable.
+func isOutage(err error) bool { return err != nil && storesfile.IsOutage(err.Error()) }
 
 // planReplicas plans an update if a replica is missing, or if the replicas do not run the configured stores.
 func (s *cell) planReplicas(ctx context.Context, r *resource.ModifyPlanResponse, prior, plan cellModel) {
@@ -142,18 +149,32 @@ func (s *cell) updateReplicas(ctx context.Context, prior, plan cellModel) error 
 }
 
 // updateStores sends the stores. The control plane starts a rollout only if they have changed, or if the last one failed.
+// While an engine is unavailable, updateStores retries until ctx is done.
 func (s *cell) updateStores(ctx context.Context, id string, stores *controlv1.CellStores) error {
 	if stores == nil {
 		return nil
 	}
-	return retry(ctx, func() error {
-		_, err := s.control.UpdateCell(ctx, &controlv1.UpdateCellRequest{Id: id, Stores: stores})
-		return err
-	}, idempotent)
+	var outage error
+	for delays := backoff.New(minBackoff, maxBackoff); ; {
+		err := retry(ctx, func() error {
+			_, err := s.control.UpdateCell(ctx, &controlv1.UpdateCellRequest{Id: id, Stores: stores})
+			return err
+		}, idempotent)
+		switch {
+		case isOutage(err):
+			outage = err
+			tflog.Info(ctx, "waiting for cell", map[string]any{"cell": id, "reason": errorMessage(err)})
+		case err == nil || outage == nil || ctx.Err() == nil:
+			return err
+		}
+		if delays.Sleep(ctx) != nil {
+			return outage
+		}
+	}
 }
 
 // awaitReplicas waits until the planned replicas are ready and run the latest stores, and sets the attributes that
-// describe them. It fails as soon as the rollout stops.
+// describe them. It fails early if a replica reports an error that its retries will not fix.
 func (s *cell) awaitReplicas(ctx context.Context, plan *cellModel) error {
 	id := plan.ID.ValueString()
 	if plan.Stores.IsNull() && plan.Replicas.IsNull() {
@@ -163,13 +184,17 @@ func (s *cell) awaitReplicas(ctx context.Context, plan *cellModel) error {
 	}
 	plan.setReplicaStatus(nil)
 	reason := ""
+	var failingSince time.Time // the last poll without an error other than an outage
 	err := poll(ctx, func() (bool, error) {
 		current, err := s.get(ctx, id)
 		if err != nil {
 			return false, err
 		}
 		plan.setReplicaStatus(current)
-		if reason, err = pendingReplicas(current, *plan); reason != "" {
+		if cause := current.GetStoresError(); cause == "" || storesfile.IsOutage(cause) || failingSince.IsZero() {
+			failingSince = time.Now()
+		}
+		if reason, err = pendingReplicas(current, *plan, time.Since(failingSince)); reason != "" {
 			tflog.Info(ctx, "waiting for cell", map[string]any{"cell": id, "reason": reason})
 		}
 		return err == nil && reason == "", err
@@ -181,11 +206,15 @@ func (s *cell) awaitReplicas(ctx context.Context, plan *cellModel) error {
 }
 
 // pendingReplicas returns what the apply must still wait for, or "". An error means that waiting cannot help.
-func pendingReplicas(c *controlv1.Cell, plan cellModel) (reason string, err error) {
+// failingFor is the age of the cell's stores error.
+func pendingReplicas(c *controlv1.Cell, plan cellModel, failingFor time.Duration) (reason string, err error) {
+	mayRecover := storesfile.IsOutage(c.GetStoresError()) || c.GetAppliedStoresVersion() == 0 && failingFor < firstStartGrace
 	managed := !plan.Stores.IsNull()
 	switch {
 	case managed && c.GetStoresVersion() == 0:
 		return "", problem.New(problem.Unsupported, "the control plane does not support the stores attribute; upgrade it and apply again")
+	case managed && c.GetStoresError() != "" && mayRecover:
+		return "the replicas retry the stores after an error: " + c.GetStoresError(), nil
 	case managed && c.GetStoresError() != "":
 		return "", problem.Field("stores", "the rollout has stopped: %s\nCorrect or revert the stores, and apply again", c.GetStoresError())
 	case c.GetReadyReplicas() < replicasOf(plan):

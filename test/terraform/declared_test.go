@@ -225,6 +225,7 @@ func TestDeclaredCell(t *testing.T) {
 	p, m := startDeclaredPlane(t)
 	example := m.load(t, "stores.yaml")
 	m.edit(t, "main", `  cell           =`, "  edge_settings = { listen = \":8080\" }\n  cell =")
+	m.edit(t, "main", "replicas = var.replicas }", `replicas = var.replicas, timeout = "10s" }`) // a new cell's errors are retried
 	m.write(t, "outputs", `output "user_data" {
   value     = { cell = module.eu.cell_user_data, edge = module.eu.edge_user_data, us = module.us.edge_user_data }
   sensitive = true

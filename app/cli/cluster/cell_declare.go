@@ -122,6 +122,10 @@ func waitForRollout(cmd *cobra.Command, c controlv1connect.ControlServiceClient,
 		switch {
 		case cell.GetStoresVersion() != version:
 			return nil, problem.New(problem.Conflict, "another update of cell %s has replaced this one", id)
+		case storesfile.IsOutage(cell.GetStoresError()) && time.Now().After(deadline):
+			return nil, problem.New(problem.Unavailable, "the rollout has not finished after %s; it continues once this error ends: %s",
+				timeout, cell.GetStoresError())
+		case storesfile.IsOutage(cell.GetStoresError()): // the replica retries
 		case cell.GetStoresError() != "":
 			return nil, problem.New(problem.Conflict, "the rollout stopped at %s; the other replicas keep their version, so correct the file "+
 				"and run the command again", cell.GetStoresError())
