@@ -63,16 +63,23 @@ type Workspace struct {
 
 	ID     string
 	People []swarm.Person
+
+	seedToken string
 }
 
 // ErrTaken means that another workspace has the canary's slug.
 var ErrTaken = errors.New("another workspace has this slug")
 
-// Create creates a canary with its users and channels. It retries transient errors until ctx is done. The
-// caller must call Remove even if Create fails.
+// Create creates a canary with its users and channels. It retries transient errors until ctx is done. It fails
+// early if no edge responds. The caller must call Remove even if Create fails.
 func Create(ctx context.Context, c Cluster, s Spec) (*Workspace, error) {
 	w := &Workspace{Identity: s.Identity}
-	for _, step := range []func(context.Context, Cluster, Spec) error{w.place, w.unpin, w.seed} {
+	edges, err := c.respondingFirst(ctx, s.Edges)
+	if err != nil {
+		return nil, fmt.Errorf("create canary workspace %s in cell %s: %w", s.Slug, s.Cell, err)
+	}
+	seed := func(ctx context.Context, c Cluster, s Spec) error { return w.seed(ctx, c, s, edges) }
+	for _, step := range []func(context.Context, Cluster, Spec) error{w.place, w.unpin, seed, w.issueUserTokens} {
 		if err := Retry(ctx, transient, func() error { return step(ctx, c, s) }); err != nil {
 			return nil, fmt.Errorf("create canary workspace %s in cell %s: %w", s.Slug, s.Cell, err)
 		}
@@ -118,21 +125,28 @@ func (w *Workspace) unpin(ctx context.Context, c Cluster, s Spec) error {
 	return err
 }
 
-// seed creates the users and channels. It is idempotent.
-func (w *Workspace) seed(ctx context.Context, c Cluster, s Spec) error {
-	token, err := w.Token(ctx, c, "", time.Hour)
-	if err != nil {
-		return err
+// seed creates the users and channels through the first of the edges that works. It is idempotent, and issues only one token.
+func (w *Workspace) seed(ctx context.Context, c Cluster, s Spec, edges []string) (err error) {
+	if w.seedToken == "" {
+		if w.seedToken, err = w.Token(ctx, c, "", time.Hour); err != nil {
+			return err
+		}
 	}
-	for _, edge := range s.Edges {
-		if w.People, err = seedThrough(ctx, c.ClientConfig(edge, token), s); err == nil || !transient(err) {
+	for _, edge := range edges {
+		if w.People, err = seedThrough(ctx, c.ClientConfig(edge, w.seedToken), s); err == nil || !transient(err) {
 			break
 		}
 	}
+	return err
+}
+
+// issueUserTokens issues a token for each user that has none.
+func (w *Workspace) issueUserTokens(ctx context.Context, c Cluster, s Spec) (err error) {
 	for i := 0; i < len(w.People) && err == nil; i++ {
-		p := &w.People[i]
-		p.Workspace = topology.WorkspaceID(w.ID)
-		p.Token, err = w.Token(ctx, c, p.User, s.TokenTTL)
+		if p := &w.People[i]; p.Token == "" {
+			p.Workspace = topology.WorkspaceID(w.ID)
+			p.Token, err = w.Token(ctx, c, p.User, s.TokenTTL)
+		}
 	}
 	return err
 }
