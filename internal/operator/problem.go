@@ -82,5 +82,5 @@ func KindOf(err error) problem.Kind {
 // applied.
 func Silent(err error) bool {
 	var e *connect.Error
-	return errors.As(err, &e) && e.Meta().Get(HeaderKind) == "" && KindOf(err) == problem.Unavailable
+	return errors.As(err, &e) && !connect.IsWireError(e) && e.Meta().Get(HeaderKind) == "" && KindOf(err) == problem.Unavailable
 }

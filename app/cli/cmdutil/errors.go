@@ -55,34 +55,52 @@ func ExitCode(err error) int {
 	}
 }
 
-// FormatError returns the user-facing message of err.
+// FormatError returns the user-facing message of err. It keeps what outer errors add to the message of their cause.
 func FormatError(err error) string {
-	if call, ok := errors.AsType[*connect.Error](err); ok {
-		if operator.Silent(err) {
-			return "cannot reach any control plane node: " + call.Message()
+	switch e := err.(type) { //nolint:errorlint // each level of the chain is formatted in turn
+	case *connect.Error:
+		return formatCall(e)
+	case *problem.Error: // Msg describes the cause, which is only for logs
+		if id := operator.RequestOf(e); id != "" && !strings.Contains(e.Msg, id) {
+			return e.Msg + "\nrequest " + id
 		}
-		if id := operator.RequestOf(err); id != "" {
-			return call.Message() + "\nrequest " + id
+		return e.Msg
+	case interface{ Unwrap() []error }:
+		return formatCauses(err, e.Unwrap()...)
+	case interface{ Unwrap() error }:
+		return formatCauses(err, e.Unwrap())
+	default:
+		return err.Error()
+	}
+}
+
+// formatCauses returns the text of err, with that of each cause replaced by its user-facing message.
+func formatCauses(err error, causes ...error) string {
+	var b strings.Builder
+	rest := err.Error()
+	for _, cause := range causes {
+		if cause == nil {
+			continue
 		}
-		if call.Code() == connect.CodeUnimplemented { // no handler ran, so the control plane lacks the RPC
-			return "the control plane's version does not support this command; upgrade it first: " + call.Message()
+		if before, after, found := strings.Cut(rest, cause.Error()); found {
+			b.WriteString(before + FormatError(cause))
+			rest = after
 		}
+	}
+	return b.String() + rest
+}
+
+func formatCall(call *connect.Error) string {
+	switch id := operator.RequestOf(call); {
+	case operator.Silent(call):
+		return "cannot reach any control plane node: " + call.Message()
+	case id != "":
+		return call.Message() + "\nrequest " + id
+	case call.Code() == connect.CodeUnimplemented: // no handler ran, so the control plane lacks the RPC
+		return "the control plane's version does not support this command; upgrade it first: " + call.Message()
+	default:
 		return call.Message()
 	}
-	if p, ok := err.(*problem.Error); ok { //nolint:errorlint // the wrapped cause is only for logs
-		return p.Msg
-	}
-	if several, ok := err.(interface{ Unwrap() []error }); ok {
-		var lines []string
-		for _, e := range several.Unwrap() {
-			lines = append(lines, FormatError(e))
-		}
-		return strings.Join(lines, "\n")
-	}
-	if p, ok := errors.AsType[*problem.Error](err); ok && err.Error() == p.Error() {
-		return p.Msg
-	}
-	return err.Error()
 }
 
 // UnhealthyError reports that a health check ran successfully and found a problem.
