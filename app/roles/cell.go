@@ -499,7 +499,7 @@ func (w *cell) wireServices() error {
 			return err
 		}
 	}
-	deps.Lost = &recovery.LostReader{Directory: w.cached.Directory, Channels: w.servers, Log: source, Rewound: rewound}
+	deps.Lost = &recovery.LostReader{Directory: w.cached.Directory, Channels: w.servers, Log: source, History: w.history, Rewound: rewound}
 	deps.Restores = w.wireRestores(moves.Target(), deps.Previews)
 	w.wireScheduler(&deps)
 	w.wireErasure(&deps, marks)

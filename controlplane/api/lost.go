@@ -22,7 +22,7 @@ import (
 	"parley/regions"
 )
 
-// ExportLostChanges streams the changes that a retained copy has and the primary lacks.
+// ExportLostChanges streams the changes that the primary lacks and that any cell has retained or rewound.
 func (a *Server) ExportLostChanges(ctx context.Context, r *controlv1.ExportLostChangesRequest, to *connect.ServerStream[controlv1.ExportLostChangesResponse]) error {
 	err := a.n.Linearizable()
 	if err != nil {
@@ -36,26 +36,28 @@ func (a *Server) ExportLostChanges(ctx context.Context, r *controlv1.ExportLostC
 	if err != nil {
 		return err
 	}
-	copies, err := exportableCopies(w, a.replication(w.ID), replaced, r.GetCell())
+	copies, notRetained := exportableCopies(w, a.replication(w.ID), replaced, r.GetCell())
+	if notRetained != nil && len(copies) > 0 {
+		return notRetained
+	}
 	requests := link.NewRequests(a.n.Deps.Identity.Client(pki.RoleGateway), a.n.Deps.Net)
 	defer func() { _ = requests.Close() }() // no requests are in flight
 	cells := leader.NewMoveOrders(requests, func() map[topology.CellID][]regions.Gateway {
 		_, gateways, _, _ := a.lead.LiveEndpoints()
 		return gateways
 	})
-	run := (*lost.Export).Run
-	if err != nil {
-		if len(copies) > 0 {
-			return err
-		}
-		cell := a.findRewound(ctx, cells, w, r.GetCell())
-		if cell == "" {
-			return err
-		}
-		copies, run = []state.FormerCopy{{Cell: cell}}, (*lost.Export).RunRewound
+	rewound, warnings := lost.FindRewound(ctx, a.cellsWithCopy(w, r.GetCell()), func(cell string) lost.Copy {
+		return cells.LostCopy(w.ID, cell, 0)
+	})
+	if len(copies)+len(rewound) == 0 {
+		return notRetained
 	}
-	totals := &controlv1.ExportLostChangesResponse{Cell: copies[0].Cell}
-	note := state.NoteBody{Action: "workspace.export_lost", Object: w.ID + " from " + copies[0].Cell}
+	totals := &controlv1.ExportLostChangesResponse{Warnings: warnings}
+	for _, f := range copies {
+		totals.RetainedCells = distinct(append(totals.RetainedCells, f.Cell))
+	}
+	from := distinct(slices.Concat(totals.GetRetainedCells(), rewound))
+	note := state.NoteBody{Action: "workspace.export_lost", Object: w.ID + " from " + strings.Join(from, ", ")}
 	if totals.AuditId, _, err = a.n.Propose(state.Note, callerOf(ctx), note); err != nil {
 		return err
 	}
@@ -69,30 +71,38 @@ func (a *Server) ExportLostChanges(ctx context.Context, r *controlv1.ExportLostC
 			return to.Send(totals)
 		},
 	}
-	err = export.Emit(nil, 0)
+	read := func(f state.FormerCopy, run func(context.Context) error) error {
+		totals.Cell, export.Retained, export.Since = f.Cell, cells.LostCopy(w.ID, f.Cell, f.Generation), f.Loss.From
+		if err := export.Emit(nil, totals.GetChannels()); err != nil {
+			return err
+		}
+		return run(ctx)
+	}
 	for i := 0; i < len(copies) && err == nil; i++ {
-		export.Retained, export.Since = cells.LostCopy(w.ID, copies[i].Cell, copies[i].Generation), copies[i].Loss.From
-		err = run(&export, ctx)
+		err = read(copies[i], export.Run)
+	}
+	for i := 0; i < len(rewound) && err == nil; i++ {
+		err = read(state.FormerCopy{Cell: rewound[i]}, export.RunRewound)
 	}
 	return err
 }
 
-// findRewound returns a cell that keeps changes which it removed from its copy to become the standby, or "". If only is
-// set, it asks no other cell.
-func (a *Server) findRewound(ctx context.Context, cells *leader.MoveOrders, w state.Workspace, only string) string {
-	var copies []*controlv1.WorkspaceCopy
-	a.n.FSM.Read(func(s *state.State) { copies = recordedCopies(s, w) })
-	for _, c := range copies {
-		if cell := c.GetCell(); only == "" || only == cell {
-			if page, _ := cells.LostCopy(w.ID, cell, 0)(ctx, cellapi.LostRewound, cellapi.LostRequest{}); len(page.Changes) > 0 {
-				return cell
+func distinct(cells []string) []string { return slices.Compact(slices.Sorted(slices.Values(cells))) }
+
+// cellsWithCopy returns the cells that have a copy of a workspace. If only is set, it returns no other cell.
+func (a *Server) cellsWithCopy(w state.Workspace, only string) (cells []string) {
+	a.n.FSM.Read(func(s *state.State) {
+		for _, c := range recordedCopies(s, w) {
+			if only == "" || only == c.GetCell() {
+				cells = append(cells, c.GetCell())
 			}
 		}
-	}
-	return ""
+	})
+	return cells
 }
 
-// exportableCopies returns a workspace's retained copies in a cell. The cell may be omitted if only one has any.
+// exportableCopies returns a workspace's retained copies in a cell, or in all cells if cell is empty. It returns an error if there
+// are none, or if one cannot be compared yet.
 func exportableCopies(
 	w state.Workspace, r state.Replication, replaced []state.FormerCopy, cell string,
 ) (found []state.FormerCopy, err error) {
@@ -105,14 +115,14 @@ func exportableCopies(
 			found = append(found, f)
 		}
 	}
-	switch {
+	switch untold := slices.IndexFunc(found, func(f state.FormerCopy) bool { return !f.Told }); {
 	case len(retaining) == 0:
 		err = problem.New(problem.NotFound, "workspace %s has no retained copy, and no running cell has discarded unacknowledged changes in the last week", w.Slug)
-	case len(found) == 0, cell == "" && len(retaining) > 1:
+	case len(found) == 0:
 		err = problem.Field("cell", "must be a cell that retains a copy of workspace %s: %s", w.Slug, strings.Join(retaining, ", "))
-	case !found[0].Told:
+	case untold >= 0:
 		err = problem.New(problem.Conflict, "cell %s has not confirmed that it no longer serves workspace %s, so its copy may still change; start the cell or restore its network, and try again",
-			found[0].Cell, w.Slug)
+			found[untold].Cell, w.Slug)
 	case r.Opening():
 		err = problem.New(problem.Conflict, "cell %s has not opened workspace %s yet; try again when it has", w.Cell, w.Slug)
 	}
@@ -125,12 +135,16 @@ func encodeLost(out *controlv1.ExportLostChangesResponse, changes []cellapi.Lost
 	e := json.NewEncoder(&b)
 	e.SetEscapeHTML(false)
 	for i := range changes {
+		changes[i].Cell = out.GetCell()
 		if err := e.Encode(&changes[i]); err != nil {
 			return err
 		}
-		if changes[i].Type == chat.TypeMessage {
+		switch {
+		case changes[i].RetriedAs != "":
+			out.RetriedMessages++
+		case changes[i].Type == chat.TypeMessage:
 			out.Messages++
-		} else {
+		default:
 			out.OtherChanges++
 		}
 	}

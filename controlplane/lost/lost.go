@@ -54,7 +54,7 @@ func (e *Export) RunRewound(ctx context.Context) error {
 		if err != nil || len(page.Changes) == 0 {
 			return err
 		}
-		if err := e.Emit(page.Changes, 0); err != nil {
+		if err := e.emitMarked(ctx, page.Changes); err != nil {
 			return err
 		}
 		in.Before += int64(len(page.Changes))
@@ -149,12 +149,37 @@ func (e *Export) exportRange(ctx context.Context, want cellapi.CopyRange, missin
 				return err
 			}
 		}
-		if err := e.Emit(page.Changes, e.channels); err != nil {
+		if err := e.emitMarked(ctx, page.Changes); err != nil {
 			return err
 		}
 		want.After = page.Next
 	}
 	return nil
+}
+
+// emitMarked marks the posts that the primary has from a retry, and emits the changes.
+func (e *Export) emitMarked(ctx context.Context, changes []cellapi.LostChange) error {
+	for page := range slices.Chunk(changes, cellapi.LostPage) {
+		var posts []*cellapi.LostChange
+		var in cellapi.LostRequest
+		for i := range page {
+			if c := &page[i]; c.ClientMsgID != "" && !c.ChannelMissing {
+				posts = append(posts, c)
+				in.Posts = append(in.Posts, cellapi.PostKey{Channel: c.ChannelID, Author: c.AuthorID, ClientMsgID: c.ClientMsgID})
+			}
+		}
+		if len(posts) == 0 {
+			continue
+		}
+		out, err := e.Primary(ctx, cellapi.LostDeleted, in)
+		if err != nil {
+			return err
+		}
+		for i := range min(len(posts), len(out.Retries)) { // a cell of the previous release sends none
+			posts[i].RetriedAs = out.Retries[i]
+		}
+	}
+	return e.Emit(changes, e.channels)
 }
 
 // omitDeleted removes the text of lost edits whose message has since been deleted in the primary.

@@ -3,7 +3,9 @@ package cluster
 import (
 	"fmt"
 	"io"
+	"slices"
 	"strconv"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -18,12 +20,12 @@ const lostProgressInterval = 2 * time.Second
 func workspaceExportLost() *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "export-lost WORKSPACE", Short: "Export the messages that a forced failover or a restore has lost", Args: cmdutil.ExactArgs("WORKSPACE"),
-		Long: "Compare the copy that a workspace's former primary retains with the current primary, and write the\n" +
-			"changes that only the retained copy has to a file, one JSON object per line. The file includes private\n" +
-			"channels and direct messages, so the export is recorded in `parley audit`. It changes neither copy.",
+		Long: "Write the changes that a workspace's former primaries have and its current primary lacks to a file, one\n" +
+			"JSON object per line. A post that its client has sent again is marked with retried_as. The file includes\n" +
+			"private channels and direct messages, so the export is recorded in `parley audit`. It changes no copy.",
 		Example: "  parley workspace export-lost acme --to acme-lost.jsonl",
 	}
-	cell := cmd.Flags().String("cell", "", "cell that retains the copy (default: the only one)")
+	cell := cmd.Flags().String("cell", "", "only cell to read (default: all)")
 	to := cmd.Flags().String("to", "", "file to write")
 	cmd.RunE = cmdutil.WithControl(func(cmd *cobra.Command, c controlv1connect.ControlServiceClient, args []string) error {
 		if *to == "" {
@@ -39,22 +41,50 @@ func workspaceExportLost() *cobra.Command {
 		if err != nil {
 			return err
 		}
-		t := cmdutil.Table{Head: []string{"CELL", "CHANNELS COMPARED", "LOST MESSAGES", "OTHER CHANGES", "FILE"}}
-		t.Add(out.Cell, strconv.FormatInt(out.Channels, 10), strconv.FormatInt(out.Messages, 10), strconv.FormatInt(out.OtherChanges, 10), out.File)
-		fmt.Fprintf(cmd.ErrOrStderr(), "when you no longer need the copy, run: parley workspace discard-copy %s --cell %s\n", args[0], out.Cell)
-		return cmdutil.ShowJSON(cmd, out, t)
+		out.advise(cmd.ErrOrStderr(), args[0])
+		return cmdutil.ShowJSON(cmd, out, out.table())
 	})
 	return cmd
 }
 
 // lostExport is the JSON output of `parley workspace export-lost`.
 type lostExport struct {
-	File         string `json:"file"`
-	Cell         string `json:"cell"`
-	AuditID      string `json:"audit_id"`
-	Channels     int64  `json:"channels"`
-	Messages     int64  `json:"messages"`
-	OtherChanges int64  `json:"other_changes"`
+	File            string   `json:"file"`
+	Cell            string   `json:"cell"` // the first of Cells
+	Cells           []string `json:"cells"`
+	RetainedCells   []string `json:"retained_cells,omitempty"`
+	AuditID         string   `json:"audit_id"`
+	Channels        int64    `json:"channels"`
+	Messages        int64    `json:"messages"`
+	OtherChanges    int64    `json:"other_changes"`
+	RetriedMessages int64    `json:"retried_messages"`
+	Warnings        []string `json:"warnings,omitempty"`
+}
+
+func (e *lostExport) table() cmdutil.Table {
+	t := cmdutil.Table{Head: []string{"CELLS", "CHANNELS COMPARED", "LOST MESSAGES", "RETRIED MESSAGES", "OTHER CHANGES", "FILE"}}
+	number := func(n int64) string { return strconv.FormatInt(n, 10) }
+	t.Add(strings.Join(e.Cells, ", "), number(e.Channels), number(e.Messages), number(e.RetriedMessages), number(e.OtherChanges), e.File)
+	return t
+}
+
+// advise prints the warnings, and the command that discards each retained copy.
+func (e *lostExport) advise(w io.Writer, workspace string) {
+	for _, warning := range e.Warnings {
+		fmt.Fprintln(w, "warning:", warning)
+	}
+	for _, cell := range e.RetainedCells {
+		fmt.Fprintf(w, "when you no longer need the copy, run: parley workspace discard-copy %s --cell %s\n", workspace, cell)
+	}
+}
+
+// update takes the totals from a message of the stream.
+func (e *lostExport) update(m *controlv1.ExportLostChangesResponse) {
+	if !slices.Contains(e.Cells, m.GetCell()) {
+		e.Cells = append(e.Cells, m.GetCell())
+	}
+	e.Cell, e.RetainedCells, e.AuditID, e.Warnings = e.Cells[0], m.GetRetainedCells(), m.GetAuditId(), m.GetWarnings()
+	e.Channels, e.Messages, e.RetriedMessages, e.OtherChanges = m.GetChannels(), m.GetMessages(), m.GetRetriedMessages(), m.GetOtherChanges()
 }
 
 func (e *lostExport) receive(cmd *cobra.Command, c controlv1connect.ControlServiceClient, r *controlv1.ExportLostChangesRequest, w io.Writer) error {
@@ -69,7 +99,7 @@ func (e *lostExport) receive(cmd *cobra.Command, c controlv1connect.ControlServi
 		if _, err := w.Write(m.GetLines()); err != nil {
 			return err
 		}
-		e.Cell, e.AuditID, e.Channels, e.Messages, e.OtherChanges = m.GetCell(), m.GetAuditId(), m.GetChannels(), m.GetMessages(), m.GetOtherChanges()
+		e.update(m)
 		if time.Since(reportedAt) >= lostProgressInterval {
 			reportedAt = time.Now()
 			fmt.Fprintf(cmd.ErrOrStderr(), "%d channels compared, %d lost messages so far\n", e.Channels, e.Messages)

@@ -5,9 +5,11 @@ import (
 	"encoding/json"
 	"net/http"
 	"slices"
+	"time"
 
 	"parley/cell/change"
 	"parley/cell/directory"
+	"parley/cell/store/history"
 	"parley/internal/auth/pki"
 	"parley/internal/problem"
 	"parley/internal/topology"
@@ -25,6 +27,7 @@ type LostReader struct {
 	Directory *directory.Directory
 	Channels  Channels
 	Log       Log
+	History   history.Store
 	Rewound   *Rewound
 }
 
@@ -61,8 +64,8 @@ func (l *LostReader) serve(w http.ResponseWriter, r *http.Request) (out cellapi.
 // Read runs one of the operations at cellapi.PathLost.
 func (l *LostReader) Read(ctx context.Context, ws topology.WorkspaceID, operation string, in cellapi.LostRequest) (out cellapi.LostResponse, err error) {
 	p := topology.Place{Workspace: ws, Generation: in.Generation}
-	if len(in.Ranges) > cellapi.LostPage || len(in.Messages) > cellapi.LostPage {
-		return out, problem.Field("body", "must have at most %d ranges or messages", cellapi.LostPage)
+	if max(len(in.Ranges), len(in.Messages), len(in.Posts)) > cellapi.LostPage {
+		return out, problem.Field("body", "must have at most %d ranges, messages or posts", cellapi.LostPage)
 	}
 	if operation == cellapi.LostRewound && l.Rewound != nil {
 		out.Changes, err = l.Rewound.read(ws, in.Before)
@@ -76,7 +79,9 @@ func (l *LostReader) Read(ctx context.Context, ws topology.WorkspaceID, operatio
 	case operation == cellapi.LostStamps:
 		out.Stamps, err = l.stamps(ctx, p, in.Ranges)
 	case operation == cellapi.LostDeleted:
-		out.Deleted, err = l.deleted(ctx, topology.ChannelRef{Place: p, Channel: in.Channel}, in.Messages)
+		if out.Deleted, err = l.deleted(ctx, topology.ChannelRef{Place: p, Channel: in.Channel}, in.Messages); err == nil {
+			out.Retries, err = l.retries(ctx, p, in.Posts)
+		}
 	case operation == cellapi.LostHeads:
 		out.Heads, err = l.heads(ctx, p, in.Channel)
 	case operation == cellapi.LostChanges && len(in.Ranges) == 1:
@@ -174,6 +179,29 @@ func (l *LostReader) deleted(ctx context.Context, ch topology.ChannelRef, ids []
 		}
 		if err == nil && m.IsDeleted() {
 			out = append(out, id)
+		}
+	}
+	return out, nil
+}
+
+// retries returns the message that the cell has for each post, or "". It finds one only within history.Window.
+func (l *LostReader) retries(ctx context.Context, p topology.Place, posts []cellapi.PostKey) ([]topology.MessageID, error) {
+	out := make([]topology.MessageID, len(posts))
+	for i, post := range posts {
+		ch := topology.ChannelRef{Place: p, Channel: post.Channel}
+		first, found, err := l.History.Deduped(ctx, ch, post.Author, post.ClientMsgID, time.Now())
+		if err != nil {
+			return nil, err
+		}
+		if !found {
+			continue
+		}
+		cs, err := l.Log.ReadChanges(ctx, p, cellapi.CopyRange{Channel: post.Channel, After: first.Rev - 1, UpTo: first.Rev})
+		if err != nil {
+			return nil, err
+		}
+		if len(cs) > 0 && cs[0].Kind.IsPost() { // any kind of change may have the key
+			out[i] = cs[0].ID
 		}
 	}
 	return out, nil

@@ -88,6 +88,8 @@ func describe(c *change.Change, row directory.Channel, names userNames) cellapi.
 		line.Channel, line.Participants = "", names.of(row.Participants.IDs()...)
 	}
 	switch {
+	case c.Kind.IsPost():
+		line.ClientMsgID = c.ClientMsgID
 	case c.Kind.Amends() && c.Target != nil:
 		line.MessageID, line.ThreadRoot = c.Target.ID, c.Target.Root
 	case c.Kind.ChangesMembers():

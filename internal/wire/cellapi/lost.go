@@ -14,7 +14,7 @@ func PathLost(id topology.WorkspaceID, operation string) string {
 // The operations at PathLost. LostHeads, LostChanges and LostAudit need a retained copy.
 const (
 	LostStamps  = "stamps"  // Ranges to Stamps
-	LostDeleted = "deleted" // Channel and Messages to Deleted
+	LostDeleted = "deleted" // Channel and Messages to Deleted, and Posts to Retries
 	LostHeads   = "heads"   // Channel, the last of the previous page, to Heads; empty at the end
 	LostChanges = "changes" // one of Ranges to Changes and Next
 	LostAudit   = "audit"   // Since and Before to Changes and Before, newest first; empty at the end
@@ -30,8 +30,16 @@ type LostRequest struct {
 	Ranges     []CopyRange          `json:"ranges,omitempty"`
 	Channel    topology.ChannelID   `json:"channel,omitempty"`
 	Messages   []topology.MessageID `json:"messages,omitempty"`
+	Posts      []PostKey            `json:"posts,omitempty"`
 	Since      int64                `json:"since,omitempty"` // µs
 	Before     int64                `json:"before,omitempty"`
+}
+
+// PostKey identifies a post across its retries.
+type PostKey struct {
+	Channel     topology.ChannelID `json:"channel"`
+	Author      topology.UserID    `json:"author"`
+	ClientMsgID string             `json:"client_msg_id"`
 }
 
 // LostResponse is a response from PathLost.
@@ -39,6 +47,7 @@ type LostResponse struct {
 	Heads   []CopyHead           `json:"heads,omitempty"`
 	Stamps  []ChannelStamps      `json:"stamps,omitempty"` // one per range
 	Deleted []topology.MessageID `json:"deleted,omitempty"`
+	Retries []topology.MessageID `json:"retries,omitempty"` // one per post; "" if the cell does not have it
 	Changes []LostChange         `json:"changes,omitempty"`
 	Next    topology.Rev         `json:"next,omitempty"` // the last rev that Changes covers
 	Before  int64                `json:"before,omitempty"`
@@ -59,6 +68,7 @@ type ChannelStamps struct {
 type LostChange struct {
 	Type string         `json:"type"`
 	TS   chat.Timestamp `json:"ts"`
+	Cell string         `json:"cell,omitempty"` // that has the change
 
 	ChannelID      topology.ChannelID `json:"channel_id,omitempty"`
 	Channel        string             `json:"channel,omitempty"` // empty for a direct conversation
@@ -75,6 +85,9 @@ type LostChange struct {
 	Deleted    bool               `json:"deleted,omitempty"` // the message has been deleted, so Text and Files are omitted
 	Emoji      string             `json:"emoji,omitempty"`
 	Users      []string           `json:"users,omitempty"` // who joined or left
+
+	ClientMsgID string             `json:"client_msg_id,omitempty"` // of a post
+	RetriedAs   topology.MessageID `json:"retried_as,omitempty"`    // the primary's message from a retry of this post
 
 	Action string `json:"action,omitempty"` // of an audit entry, whose detail is in Text
 	Target string `json:"target,omitempty"`

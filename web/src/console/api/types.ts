@@ -1430,6 +1430,9 @@ export interface ExportLostChangesResponse {
   channels?: Digits
   messages?: Digits
   otherChanges?: Digits
+  retriedMessages?: Digits
+  retainedCells?: string[]
+  warnings?: string[]
 }
 
 export interface Node {

@@ -25,7 +25,7 @@ type ExportLostChangesRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Slug or ID.
 	Workspace string `protobuf:"bytes,1,opt,name=workspace,proto3" json:"workspace,omitempty"`
-	// The cell that retains a copy. It may be empty if there is only one.
+	// The only cell to read. If empty, all cells that have a copy are read.
 	Cell          string `protobuf:"bytes,2,opt,name=cell,proto3" json:"cell,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -79,13 +79,19 @@ type ExportLostChangesResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Whole lines, each with one change as a JSON object. Empty in a message that only reports progress.
 	Lines []byte `protobuf:"bytes,1,opt,name=lines,proto3" json:"lines,omitempty"`
-	// The cell whose copy is read.
+	// The cell that is being read.
 	Cell    string `protobuf:"bytes,2,opt,name=cell,proto3" json:"cell,omitempty"`
 	AuditId string `protobuf:"bytes,3,opt,name=audit_id,json=auditId,proto3" json:"audit_id,omitempty"`
 	// Totals so far: the channels compared, the lost messages and replies, and all other lines.
-	Channels      int64 `protobuf:"varint,4,opt,name=channels,proto3" json:"channels,omitempty"`
-	Messages      int64 `protobuf:"varint,5,opt,name=messages,proto3" json:"messages,omitempty"`
-	OtherChanges  int64 `protobuf:"varint,6,opt,name=other_changes,json=otherChanges,proto3" json:"other_changes,omitempty"`
+	Channels     int64 `protobuf:"varint,4,opt,name=channels,proto3" json:"channels,omitempty"`
+	Messages     int64 `protobuf:"varint,5,opt,name=messages,proto3" json:"messages,omitempty"`
+	OtherChanges int64 `protobuf:"varint,6,opt,name=other_changes,json=otherChanges,proto3" json:"other_changes,omitempty"`
+	// Total of the posts that the primary has from a retry. They are not counted in messages.
+	RetriedMessages int64 `protobuf:"varint,7,opt,name=retried_messages,json=retriedMessages,proto3" json:"retried_messages,omitempty"`
+	// The cells of this export that retain a copy until an operator discards it.
+	RetainedCells []string `protobuf:"bytes,8,rep,name=retained_cells,json=retainedCells,proto3" json:"retained_cells,omitempty"`
+	// One for each cell that could not be read.
+	Warnings      []string `protobuf:"bytes,9,rep,name=warnings,proto3" json:"warnings,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -162,6 +168,27 @@ func (x *ExportLostChangesResponse) GetOtherChanges() int64 {
 	return 0
 }
 
+func (x *ExportLostChangesResponse) GetRetriedMessages() int64 {
+	if x != nil {
+		return x.RetriedMessages
+	}
+	return 0
+}
+
+func (x *ExportLostChangesResponse) GetRetainedCells() []string {
+	if x != nil {
+		return x.RetainedCells
+	}
+	return nil
+}
+
+func (x *ExportLostChangesResponse) GetWarnings() []string {
+	if x != nil {
+		return x.Warnings
+	}
+	return nil
+}
+
 var File_parley_control_v1_lost_proto protoreflect.FileDescriptor
 
 const file_parley_control_v1_lost_proto_rawDesc = "" +
@@ -169,14 +196,17 @@ const file_parley_control_v1_lost_proto_rawDesc = "" +
 	"\x1cparley/control/v1/lost.proto\x12\x11parley.control.v1\"L\n" +
 	"\x18ExportLostChangesRequest\x12\x1c\n" +
 	"\tworkspace\x18\x01 \x01(\tR\tworkspace\x12\x12\n" +
-	"\x04cell\x18\x02 \x01(\tR\x04cell\"\xbd\x01\n" +
+	"\x04cell\x18\x02 \x01(\tR\x04cell\"\xab\x02\n" +
 	"\x19ExportLostChangesResponse\x12\x14\n" +
 	"\x05lines\x18\x01 \x01(\fR\x05lines\x12\x12\n" +
 	"\x04cell\x18\x02 \x01(\tR\x04cell\x12\x19\n" +
 	"\baudit_id\x18\x03 \x01(\tR\aauditId\x12\x1a\n" +
 	"\bchannels\x18\x04 \x01(\x03R\bchannels\x12\x1a\n" +
 	"\bmessages\x18\x05 \x01(\x03R\bmessages\x12#\n" +
-	"\rother_changes\x18\x06 \x01(\x03R\fotherChangesB1Z/parley/internal/gen/parley/control/v1;controlv1b\x06proto3"
+	"\rother_changes\x18\x06 \x01(\x03R\fotherChanges\x12)\n" +
+	"\x10retried_messages\x18\a \x01(\x03R\x0fretriedMessages\x12%\n" +
+	"\x0eretained_cells\x18\b \x03(\tR\rretainedCells\x12\x1a\n" +
+	"\bwarnings\x18\t \x03(\tR\bwarningsB1Z/parley/internal/gen/parley/control/v1;controlv1b\x06proto3"
 
 var (
 	file_parley_control_v1_lost_proto_rawDescOnce sync.Once
