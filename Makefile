@@ -230,7 +230,7 @@ test-operations: build etcd ## Follow the manual's procedures on real processes 
 
 .PHONY: test-adoption
 test-adoption: build ## Test parley serve, sign-in, export and the Slack API with outside programs (SHORT=1 skips the slow tests; PARLEY_BIN=/usr/bin/parley; RUN=pattern)
-	$(TEST) -tags e2e $(TWO_CLUSTERS) -timeout 45m $(if $(RUN),-run '$(RUN)') ./test/adoption
+	$(TEST) -tags e2e $(TWO_CLUSTERS) -timeout 45m $(if $(RUN),-run '$(RUN)') ./test/adoption $(if $(SEEDS),-seeds $(SEEDS))
 
 # Drills need a parley binary with failpoints, and an etcd binary.
 .PHONY: drill-binaries

@@ -22,6 +22,9 @@ import (
 // witnesses have compared their checkpoints with its own.
 const probation = 10 * time.Second
 
+// formerAddrInterval is how often a control machine that has moved looks for its original.
+const formerAddrInterval = 5 * time.Second
+
 // errDuplicate is the cause of the errors that stop one of two processes with the same identity.
 var errDuplicate = errors.New("another process has this machine's identity")
 
@@ -61,15 +64,36 @@ func (s *server) checkNotCloned(ctx context.Context, addr string) error {
 	if other.GetControlId() != s.id.ControlID || other.GetStarting() && s.started.Load() { // it may have an outdated copy
 		return nil
 	}
-	s.reportDuplicate(ctx, addr)
+	s.reportDuplicate(ctx, addr, s.advertised(0))
 	return s.errDuplicate(addr)
 }
 
-// reportDuplicate tells the cluster, through the control node at addr, that this process stops as a duplicate.
-func (s *server) reportDuplicate(ctx context.Context, addr string) {
+// checkFormerAddr looks for the original of a control machine that has moved. If that is the only voter, each of the two is the
+// leader of its own Raft log, and no other machine can choose. The process that has started later stops.
+func (m *member) checkFormerAddr(ctx context.Context, local *machinev1.DescribeResponse) error {
+	addr := m.current().FormerAddr
+	if addr == "" || addr == m.state.Addresses.controlAPI() || local == nil || time.Since(m.formerChecked) < formerAddrInterval {
+		return nil
+	}
+	m.formerChecked = time.Now()
+	switch other := m.describe(ctx, addr); {
+	case other.GetControlId() != m.id.ControlID || other.GetLogId() != local.GetLogId() || !other.GetHasLeader() || !local.GetHasLeader():
+		return nil
+	case other.GetStartedUs() < local.GetStartedUs():
+		m.reportDuplicate(ctx, addr, m.advertised(0))
+		return m.errDuplicate(addr)
+	default:
+		m.reportDuplicate(ctx, m.state.Addresses.Control, peer{ControlAddr: addr}.firstAddress())
+		_, _, _ = m.callDescribe(ctx, addr, &machinev1.DescribeRequest{DuplicateOf: m.advertised(0)}) // the next check repeats it
+		return nil
+	}
+}
+
+// reportDuplicate tells the cluster, through the control node at addr, where a duplicate of this machine has stopped.
+func (s *server) reportDuplicate(ctx context.Context, addr, stopped string) {
 	ctx, cancel := context.WithTimeout(ctx, describeTimeout)
 	defer cancel()
-	record := &machinev1.SharedChange{Key: controlstate.DuplicatePrefix + s.id.Name, Value: []byte(s.advertised(0))}
+	record := &machinev1.SharedChange{Key: controlstate.DuplicatePrefix + s.id.Name, Value: []byte(stopped)}
 	request := &machinev1.PutSharedRequest{Changes: []*machinev1.SharedChange{record}}
 	if _, err := machinev1connect.NewMachineServiceClient(s.web, "https://"+addr).PutShared(ctx, request); err != nil {
 		s.log.Warn("failed to report the duplicate to the cluster", "err", describeFailure(err))
@@ -105,7 +129,7 @@ func (s *server) mayDeclareRollback(ctx context.Context) bool {
 		return true
 	}
 	if i := slices.IndexFunc(views, (*machinev1.DescribeResponse).GetHasLeader); i >= 0 {
-		s.reportDuplicate(ctx, peers[i].ControlAddr)
+		s.reportDuplicate(ctx, peers[i].ControlAddr, s.advertised(0))
 	}
 	s.stop(refusal)
 	return false

@@ -44,6 +44,9 @@ type identity struct {
 	// Unverified means that the cluster has known the machine at another address, and its stores may lack what it did there.
 	Unverified bool `json:"unverified,omitempty"`
 
+	// FormerAddr is the address of its control node before it last moved.
+	FormerAddr string `json:"former_addr,omitempty"`
+
 	// The cluster as this machine last saw it.
 	Advertise   string `json:"advertise,omitempty"`
 	ClusterPort int    `json:"cluster_port,omitempty"`

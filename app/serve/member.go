@@ -220,6 +220,8 @@ type member struct {
 	moved     bool // the cluster had another address for it
 	unlocked  bool // the restart lock of a previous run was released
 	nextPeer  int
+	// formerChecked is when the machine last looked for its original at its former address.
+	formerChecked time.Time
 }
 
 // runMember is ready once the machine has announced itself. If the cluster has no leader, it is ready
@@ -268,7 +270,11 @@ func (s *server) runMember(ctx context.Context, ready func()) error {
 // verify checks the local view and, in turn, that of one other machine. A removed machine and one that a
 // recovery has left behind receive no entries, so only another machine can tell them.
 func (m *member) verify(ctx context.Context, local *machinev1.DescribeResponse) error {
+	m.storeFirstPeers(local)
 	if err := m.checkView(ctx, local); err != nil {
+		return err
+	}
+	if err := m.checkFormerAddr(ctx, local); err != nil {
 		return err
 	}
 	m.applyRevocations(local)
@@ -288,6 +294,16 @@ func (m *member) verify(ctx context.Context, local *machinev1.DescribeResponse) 
 		m.writerSeen.Store(new(time.Now()))
 	}
 	return m.checkView(ctx, view)
+}
+
+// storeFirstPeers stores the peers of a machine that has had none, even without a leader. They may have removed it already.
+func (m *member) storeFirstPeers(local *machinev1.DescribeResponse) {
+	if len(m.current().Peers) > 0 || len(m.id.peersAmong(local.GetMachines())) == 0 {
+		return
+	}
+	if err := m.updateIdentity(func(id *identity) { *id = id.withMachines(local.GetMachines()) }); err != nil {
+		m.log.Debug("failed to store the peers; retrying", "err", err)
+	}
 }
 
 func (m *member) update(ctx context.Context, view *machinev1.DescribeResponse) error {
@@ -311,6 +327,9 @@ func (m *member) update(ctx context.Context, view *machinev1.DescribeResponse) e
 	}
 	if err := m.updateIdentity(func(id *identity) {
 		id.Joining, id.Advertise, id.ClusterPort = false, m.Advertise, m.ClusterPort
+		if m.hasMoved() && !m.isAgent() {
+			id.FormerAddr = m.id.lastControlAddr()
+		}
 		id.Unverified = m.onProbation() || m.moved && !m.started.Load()
 		if !m.isAgent() {
 			id.LogID = view.GetLogId()

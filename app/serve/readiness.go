@@ -57,6 +57,7 @@ func (s *server) whyUnfit(ctx context.Context) error {
 	case s.isAgent():
 		return cell.CheckWritable()
 	case len(s.current().Peers) == 0 || cell == nil:
+		s.peerSeen.Store(new(time.Now())) // a first peer gets time to respond
 		return s.checkNotWiped(ctx)
 	}
 	if seen := s.writerSeen.Load(); seen != nil && time.Since(*seen) < standby.LeaseDuration/2+time.Duration(len(s.current().Peers))*memberInterval {

@@ -85,6 +85,9 @@ func (r *replica) update(change func(*replicaState)) error {
 func (r *replica) failStart(cause error) error {
 	r.log.Error("the cell cannot start with the new version of its stores", "err", summarize(cause))
 	return r.update(func(s *replicaState) {
+		if s.Version == 0 { // it has no version to return to, so it tries again
+			cause = storesfile.MarkOutage(cause)
+		}
 		s.Failed, s.Error, s.FailedAt, s.FailedStart = s.Next.Version, summarize(cause), time.Now(), true
 		s.Next, s.Trying = versionedStores{}, false
 	})

@@ -52,7 +52,8 @@ func (a *Server) forwardToLeader(next http.Handler) http.Handler {
 			return
 		}
 		members := a.n.Members()
-		if _, ok := members.Find(a.n.Config.ID); !ok {
+		// A machine learns of its own removal with Describe.
+		if _, ok := members.Find(a.n.Config.ID); !ok && r.URL.Path != machinev1connect.MachineServiceDescribeProcedure {
 			a.writeError(w, r, problem.New(problem.Unavailable, "node %s is not a member of the cluster; try another node", a.n.Config.ID))
 			return
 		}

@@ -79,7 +79,7 @@ func (a *Server) addMachineHealth(out *controlv1.GetHealthResponse, survey node.
 				"and let it join with another data directory and a new token", m.Name, m.Address))
 		case health == node.MachineDown && m.Group != "" && m.Stopping:
 			out.Warnings = append(out.Warnings, fmt.Sprintf("machine %s of a scaling group was stopped or replaced, and will be removed "+
-				"unless it starts again", m.Name))
+				"unless it starts again. If it runs at another address, run `%s` there", m.Name, addressesCommand(survey)))
 		case health == node.MachineDown:
 			problems = append(problems, fmt.Sprintf("machine %s at %s is down; start it. If it runs at another address, run `%s` there. "+
 				"If it is lost, run: parley node remove %[1]s", m.Name, m.Address, addressesCommand(survey)))

@@ -133,7 +133,7 @@ func (m machineAPI) Describe(ctx context.Context, r *machinev1.DescribeRequest) 
 	local := m.n.Local.Cluster()
 	out := &machinev1.DescribeResponse{
 		ControlId: m.n.Config.ID, LogId: local.LogID, ReplacesLogId: local.Replaces, HasLeader: m.n.CheckMachineHasLeader() == nil,
-		Authorities: m.n.Deps.Identity.CAPEM(),
+		Authorities: m.n.Deps.Identity.CAPEM(), StartedUs: m.n.StartedAt().UnixMicro(),
 	}
 	var agent state.Machine
 	m.n.FSM.Read(func(s *state.State) {
@@ -150,6 +150,9 @@ func (m machineAPI) Describe(ctx context.Context, r *machinev1.DescribeRequest) 
 	own := m.n.Config.Machine
 	if out.Starting = own.Started != nil && !own.Started(); own.CanWrite != nil && !own.CanWrite() {
 		setResponseHeader(ctx, machinerole.HeaderCannotWrite, "1")
+	}
+	if addr := r.GetDuplicateOf(); addr != "" && own.Duplicate != nil && requestHeader(ctx).Get(headerAgent) == "" {
+		own.Duplicate(addr)
 	}
 	var err error
 	out.Certificates, err = m.renewCertificates(agent, r, out.GetAuthorities())

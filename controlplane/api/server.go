@@ -290,7 +290,8 @@ func connectError(err error) error {
 	if err == nil {
 		return nil
 	}
-	if _, ok := errors.AsType[*connect.Error](err); ok {
+	_, called := errors.AsType[*connect.Error](err)
+	if outer, explained := errors.AsType[*problem.Error](err); called && (!explained || !wrapsCallError(outer)) {
 		return err
 	}
 	e := connect.NewError(operator.Code(problem.KindOf(err)), errors.New(problem.Show(err)))
@@ -300,6 +301,12 @@ func connectError(err error) error {
 		e.Meta().Set(operator.HeaderField, p.Field)
 	}
 	return e
+}
+
+// wrapsCallError reports whether p explains the failure of a call to another process, whose error must not replace it.
+func wrapsCallError(p *problem.Error) bool {
+	_, wraps := errors.AsType[*connect.Error](p)
+	return wraps
 }
 
 // parsePage returns the start token and size of the requested page.

@@ -105,6 +105,8 @@ type MachineConfig struct {
 	Expected func(machine string)
 	// CheckFit, if set, returns why the machine fails its readiness check.
 	CheckFit func() error
+	// Duplicate, if set, is told that an older process with this node's ID runs at an address.
+	Duplicate func(addr string)
 	// Started, if set, reports whether all of the machine's roles have started.
 	Started func() bool
 	// CanWrite, if set, reports whether the machine has a cell that can write.

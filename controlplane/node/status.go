@@ -71,6 +71,9 @@ const (
 	PeerBytesMax = 1 << 20
 )
 
+// StartedAt returns when Run has started the node.
+func (n *Node) StartedAt() time.Time { return n.startedAt }
+
 // Status returns the status that this node reports to its peers.
 func (n *Node) Status() Status {
 	_, leader := n.Raft.LeaderWithID()

@@ -55,7 +55,8 @@ func joinScopeAttributes() map[string]schema.Attribute {
 			Optional: true, PlanModifiers: []planmodifier.Int64{int64planmodifier.RequiresReplace()},
 			Validators: []validator.Int64{int64validator.Between(1, maxTokenMachines)},
 			MarkdownDescription: "Makes this a token for a scaling group, which admits this many machines at a time, up to 1,000. " +
-				"A new machine replaces one that is down. Plans warn in the last third of the token's lifetime, " +
+				"If all places are taken, a new machine replaces one that is down. " +
+				"Plans warn in the last third of the token's lifetime, " +
 				"at most 30 days before it expires. A change replaces the token.",
 		},
 	}

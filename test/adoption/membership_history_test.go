@@ -236,7 +236,7 @@ func (h *faultHistory) recover() {
 	for _, key := range slices.Sorted(maps.Keys(h.machines)) {
 		h.ensureLaunched(key)
 	}
-	advice := regexp.MustCompile("machine (\\S+) at \\S+ is down;[^`]*`parley (node addresses [^`]+)`")
+	advice := regexp.MustCompile("machine (\\S+) (?:at \\S+ is down|of a scaling group)[^`]*`\\S*parley (node addresses [^`]+)`")
 	for began := time.Now(); ; testutil.Must(h.t, sleep.For(h.t.Context(), time.Second)) {
 		r := h.machines[controlKey].Run("status")
 		if r.Code == 0 && h.post() {

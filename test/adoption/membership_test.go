@@ -4,12 +4,19 @@ package adoption_test
 
 import (
 	"maps"
+	"net/http"
 	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
 	"time"
 
+	"connectrpc.com/connect"
+
+	"parley/internal/auth/pki"
+	machinev1 "parley/internal/gen/parley/machine/v1"
+	"parley/internal/gen/parley/machine/v1/machinev1connect"
 	"parley/internal/sleep"
 	"parley/internal/testkit/testcluster"
 	"parley/internal/testkit/testutil"
@@ -120,7 +127,7 @@ func TestMembership_AbsentAgentsFollowANewControlMachineAndCA(t *testing.T) {
 	for _, m := range []fleetMachine{cell, edge, moved, removed} {
 		m.launch()
 	}
-	b.awaitOutput("run `parley node addresses main-3="+b.Machine.IP+":8410` there", "status")
+	b.awaitOutput("parley node addresses main-3="+b.Machine.IP+":8410` there", "status")
 	for _, m := range []fleetMachine{moved, removed} {
 		m.Parley("node", "addresses", "main-3="+b.Machine.IP)
 	}
@@ -186,6 +193,69 @@ func TestMembership_AnOriginalStopsOnceItsCopyHasTakenOver(t *testing.T) {
 	control.Eventually("status")
 }
 
+func TestMembership_OfTwoCopiesOfTheOnlyVoterTheLaterOneStops(t *testing.T) {
+	t.Parallel()
+	const refusal = "is a copy of the data directory of machine main-1"
+	w, original, _ := newSoleCopy(t)
+	w.post(original.client("acme", "ann"), 3)
+	clone := w.twinOf(original)
+	testutil.Must(t, original.Pause())
+	original.copyPausedDataTo(clone)
+	clone.start()
+	testutil.Must(t, original.Continue())
+	clone.awaitExit(refusal)
+	original.awaitOutput("machine main-1 has a duplicate", "status")
+	original.Parley("node", "wait", "--timeout", "2m")
+	w.verify(original)
+
+	original.kill()
+	moved := w.twinOf(original)
+	original.copyPausedDataTo(moved)
+	moved.start()
+	original.launch()
+	original.awaitExit(refusal)
+	moved.Parley("node", "wait", "--timeout", "2m")
+}
+
+func TestMembership_AControlCopyYieldsToTheOriginal(t *testing.T) {
+	t.Parallel()
+	w := newTrio(t)
+	w.third.becomeLeader()
+	w.third.Eventually("workspace", "update", "acme", "--standby", "none")
+	clone := w.twinOf(w.primary)
+	w.primary.copyDataTo(clone)
+	w.post(w.third.client("acme", "ann"), 3)
+	testutil.Must(t, sleep.For(t.Context(), 3*time.Second)) // until the leader has recorded the checkpoint
+	testutil.Must(t, w.primary.Pause())
+	clone.refused(2, "is an outdated copy")
+	testutil.Must(t, w.primary.Continue())
+	w.third.Parley("node", "wait", "--timeout", "2m")
+	w.third.awaitOutput("machine main-1 has a duplicate", "status")
+	w.verify(w.third)
+	testutil.Must(t, w.primary.Alive())
+}
+
+func TestMembership_ACertificateWithAnotherKeyIsRefused(t *testing.T) {
+	t.Parallel()
+	f := newFleet(t)
+	a := f.first()
+	f.joinWith(a, "--roles", "edge")
+	for _, caDir := range []string{t.TempDir(), filepath.Join(a.DataDir, "ca")} {
+		claimed := pki.Identity{Role: pki.RoleAgent, Region: "main", Name: "edge-main-1"}
+		trust := valueOf(valueOf(pki.OpenAuthority(caDir)).Issue(claimed, nil)).Client()
+		trust.VerifyConnection = nil // the server is this test's own
+		web := &http.Client{Transport: &http.Transport{TLSClientConfig: trust, DisableKeepAlives: true}}
+		machines := machinev1connect.NewMachineServiceClient(web, "https://"+a.Machine.IP+":8413")
+		_, describeErr := machines.Describe(t.Context(), &machinev1.DescribeRequest{})
+		_, settingsErr := machines.GetShared(t.Context(), &machinev1.GetSharedRequest{})
+		for _, err := range []error{describeErr, settingsErr} {
+			if connect.CodeOf(err) != connect.CodeUnauthenticated {
+				t.Errorf("got %v", err)
+			}
+		}
+	}
+}
+
 func TestMembership_AScalingGroupKeepsItsSize(t *testing.T) {
 	t.Parallel()
 	f := newFleet(t)
@@ -233,6 +303,8 @@ func TestMembership_AMachineFollowsItsAddress(t *testing.T) {
 	a.awaitOutput(detecting.Machine.IP+":8410", "node", "list")
 	a.Parley("node", "wait", "--timeout", "2m")
 
+	testutil.Must(t, f.network.BlockInbound(t.Context(), []*testcluster.Machine{fixed.Machine}, []*testcluster.Machine{a.Machine}))
+	a.awaitOutput("machine main-3 reaches no control machine", "status")
 	testutil.Must(t, f.network.Renumber(t.Context(), fixed.Machine))
 	workload.Until(t, "the log names the cause", func() bool { return strings.Contains(fixed.Output(), "is not an address of this machine") })
 	fixed.refused(5, "is not an address of this machine", "--check-config")

@@ -22,7 +22,7 @@ func nodeToken() *cobra.Command {
 		Long: "Print a token for `parley serve --join`. It admits one machine, and gives full access to the cluster\n" +
 			"until it is used or has expired, so treat it like a password.\n\n" +
 			"A token with --roles or --cell gives only what those need. With --machines it serves a scaling group:\n" +
-			"it admits that many machines at a time, and a new one replaces one that is down.",
+			"it admits that many machines at a time, and a new one replaces one that is down if all places are taken.",
 		Example: "  parley node token\n  parley node token --ttl 24h -o json\n  parley node token --roles edge --region us --machines 10 --ttl 8760h\n" +
 			"  parley node token --cell large --machines 3",
 	}

@@ -1163,8 +1163,10 @@ type DescribeRequest struct {
 	// If this differs from the node's revocations_version, the response has the revoked names. Empty omits them.
 	RevocationsVersion string `protobuf:"bytes,1,opt,name=revocations_version,json=revocationsVersion,proto3" json:"revocations_version,omitempty"`
 	// Set by an agent. It gets new certificates unless authorities equals that of the response.
-	Certificates  *CertificateRequest `protobuf:"bytes,2,opt,name=certificates,proto3" json:"certificates,omitempty"`
-	Authorities   []byte              `protobuf:"bytes,3,opt,name=authorities,proto3" json:"authorities,omitempty"`
+	Certificates *CertificateRequest `protobuf:"bytes,2,opt,name=certificates,proto3" json:"certificates,omitempty"`
+	Authorities  []byte              `protobuf:"bytes,3,opt,name=authorities,proto3" json:"authorities,omitempty"`
+	// Set by an older process with the receiver's own identity: the address at which it runs. The receiver stops.
+	DuplicateOf   string `protobuf:"bytes,4,opt,name=duplicate_of,json=duplicateOf,proto3" json:"duplicate_of,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1220,6 +1222,13 @@ func (x *DescribeRequest) GetAuthorities() []byte {
 	return nil
 }
 
+func (x *DescribeRequest) GetDuplicateOf() string {
+	if x != nil {
+		return x.DuplicateOf
+	}
+	return ""
+}
+
 type DescribeResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The control node that responds.
@@ -1249,7 +1258,9 @@ type DescribeResponse struct {
 	// The machine that responds has not started all of its roles yet.
 	Starting bool `protobuf:"varint,15,opt,name=starting,proto3" json:"starting,omitempty"`
 	// The calling agent was removed only because it was absent from its scaling group, so it may join again.
-	MayRejoin     bool `protobuf:"varint,16,opt,name=may_rejoin,json=mayRejoin,proto3" json:"may_rejoin,omitempty"`
+	MayRejoin bool `protobuf:"varint,16,opt,name=may_rejoin,json=mayRejoin,proto3" json:"may_rejoin,omitempty"`
+	// When the control node has started.
+	StartedUs     int64 `protobuf:"varint,17,opt,name=started_us,json=startedUs,proto3" json:"started_us,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1394,6 +1405,13 @@ func (x *DescribeResponse) GetMayRejoin() bool {
 		return x.MayRejoin
 	}
 	return false
+}
+
+func (x *DescribeResponse) GetStartedUs() int64 {
+	if x != nil {
+		return x.StartedUs
+	}
+	return 0
 }
 
 type RotateAuthorityRequest struct {
@@ -2306,11 +2324,12 @@ const file_parley_machine_v1_machine_proto_rawDesc = "" +
 	"\x10checkpoint_store\x18\x01 \x01(\tR\x0fcheckpointStore\x12%\n" +
 	"\x0echeckpoint_run\x18\x02 \x01(\x05R\rcheckpointRun\x12%\n" +
 	"\x0echeckpoint_seq\x18\x03 \x01(\x03R\rcheckpointSeq\x12\x14\n" +
-	"\x05moved\x18\x04 \x01(\bR\x05moved\"\xaf\x01\n" +
+	"\x05moved\x18\x04 \x01(\bR\x05moved\"\xd2\x01\n" +
 	"\x0fDescribeRequest\x12/\n" +
 	"\x13revocations_version\x18\x01 \x01(\tR\x12revocationsVersion\x12I\n" +
 	"\fcertificates\x18\x02 \x01(\v2%.parley.machine.v1.CertificateRequestR\fcertificates\x12 \n" +
-	"\vauthorities\x18\x03 \x01(\fR\vauthorities\"\xd3\x04\n" +
+	"\vauthorities\x18\x03 \x01(\fR\vauthorities\x12!\n" +
+	"\fduplicate_of\x18\x04 \x01(\tR\vduplicateOf\"\xf2\x04\n" +
 	"\x10DescribeResponse\x12\x1d\n" +
 	"\n" +
 	"control_id\x18\x01 \x01(\tR\tcontrolId\x126\n" +
@@ -2331,7 +2350,9 @@ const file_parley_machine_v1_machine_proto_rawDesc = "" +
 	"\fcertificates\x18\x0e \x01(\v2\x1f.parley.machine.v1.CertificatesR\fcertificates\x12\x1a\n" +
 	"\bstarting\x18\x0f \x01(\bR\bstarting\x12\x1d\n" +
 	"\n" +
-	"may_rejoin\x18\x10 \x01(\bR\tmayRejoin\"G\n" +
+	"may_rejoin\x18\x10 \x01(\bR\tmayRejoin\x12\x1d\n" +
+	"\n" +
+	"started_us\x18\x11 \x01(\x03R\tstartedUs\"G\n" +
 	"\x16RotateAuthorityRequest\x12\x14\n" +
 	"\x05start\x18\x01 \x01(\bR\x05start\x12\x17\n" +
 	"\adry_run\x18\x02 \x01(\bR\x06dryRun\"\x8a\x01\n" +
