@@ -86,8 +86,9 @@ type Cell struct {
 	// Recorded, if set, returns the checkpoint that the control plane has recorded for this cell. The cell verifies it
 	// before it serves.
 	Recorded func() cellapi.Checkpoint `yaml:"-"`
-	// MayDeclareRollback sets checkpoint.Config.MayDeclare.
+	// MayDeclareRollback and Sole set MayDeclare and Sole in checkpoint.Config.
 	MayDeclareRollback func(context.Context) bool `yaml:"-"`
+	Sole               func() bool                `yaml:"-"`
 	// Joined means that the process belongs to a machine, whose cluster shares the backup destination.
 	Joined bool `yaml:"-"`
 	// OnStart, if set, receives the component that knows whether the cell can write.

@@ -42,7 +42,7 @@ func (w *cell) openCheckpoints(ctx context.Context) (err error) {
 func (w *cell) checkpointConfig() checkpoint.Config {
 	log, _ := w.messages.(checkpoint.Store) // openCheckpoints has checked the type
 	cfg := checkpoint.Config{
-		Directory: w.directory, Log: log, StoreID: string(w.storeID), Logger: w.log, MayDeclare: w.MayDeclareRollback,
+		Directory: w.directory, Log: log, StoreID: string(w.storeID), Logger: w.log, MayDeclare: w.MayDeclareRollback, Sole: w.Sole,
 		PreviousStart: time.UnixMilli(int64(w.previousRun)), //nolint:gosec // it is a time
 		Intact:        func(ctx context.Context) bool { return w.readStoreID(ctx, "") == w.storeID },
 	}
@@ -118,7 +118,7 @@ func (w *cell) publishCheckpoint(ctx context.Context) error {
 		return err
 	}
 	claim := w.checkpoints.Claim(etcdWitness, "")
-	if len(claim.Sent) == 0 {
+	if len(claim.Sent) == 0 || !w.checkpoints.MayPublish() {
 		return nil
 	}
 	return w.registry.PutCheckpoint(limited, w.ID, w.storeID, w.name(), checkpoint.Checkpoint{Run: claim.Run, Seq: claim.Sent[len(claim.Sent)-1]})

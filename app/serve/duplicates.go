@@ -10,6 +10,7 @@ import (
 	"time"
 
 	controlstate "parley/controlplane/state"
+	"parley/internal/auth/machinerole"
 	machinev1 "parley/internal/gen/parley/machine/v1"
 	"parley/internal/gen/parley/machine/v1/machinev1connect"
 	"parley/internal/problem"
@@ -22,11 +23,17 @@ import (
 // witnesses have compared their checkpoints with its own.
 const probation = 10 * time.Second
 
+// soleFor is how long a check shows that no copy has taken over. The cluster accepts one only after a longer silence.
+const soleFor = 3 * time.Second
+
 // formerAddrInterval is how often a control machine that has moved looks for its original.
 const formerAddrInterval = 5 * time.Second
 
 // errDuplicate is the cause of the errors that stop one of two processes with the same identity.
 var errDuplicate = errors.New("another process has this machine's identity")
+
+// errDisplaced makes Run start the machine again. It then waits until the cluster has accepted or refused it.
+var errDisplaced = errors.New("the cluster has recorded another process in this one's place")
 
 func (s *server) errDuplicate(running string) error {
 	return problem.Wrap(errDuplicate, problem.Invalid, "%s is a copy of the data directory of machine %s, which is running at %s. "+
@@ -54,6 +61,31 @@ func (s *server) onProbation() bool {
 	return (s.hasMoved() || s.current().Unverified) && (since == nil || time.Since(*since) < probation)
 }
 
+// hasOwnCell reports whether the machine's data directory has workspaces.
+func (s *server) hasOwnCell() bool { return s.runs(machinerole.Cell) && s.id.Cell == "" }
+
+// isSole implements roles.Cell.Sole.
+func (s *server) isSole() bool {
+	at := s.verified.Load()
+	return at != nil && time.Since(*at) < soleFor
+}
+
+// checkNotDisplaced stops the roles of a machine with a cell if a view shows that a copy has announced itself. That one may still
+// turn out to be outdated, so the machine starts again.
+func (m *member) checkNotDisplaced(view *machinev1.DescribeResponse) error {
+	recorded := recordOf(view, m.id.Name)
+	switch {
+	case recorded == nil || !view.GetHasLeader() || !m.hasOwnCell():
+	case recorded.GetControlAddr() == m.state.Addresses.controlAPI():
+		m.confirmed = true
+	case m.confirmed:
+		m.verified.Store(nil)
+		m.log.Warn("a copy of this machine has started elsewhere; pausing until the cluster has chosen one", "address", recorded.GetAddress())
+		return errors.Join(errDisplaced, m.updateIdentity(func(id *identity) { id.Unverified = true }))
+	}
+	return nil
+}
+
 // checkNotCloned returns an error if a control machine with this one's identity runs at another address. The leader checks
 // an agent when that announces itself.
 func (s *server) checkNotCloned(ctx context.Context, addr string) error {
@@ -61,11 +93,16 @@ func (s *server) checkNotCloned(ctx context.Context, addr string) error {
 		return nil
 	}
 	other := s.describe(ctx, addr)
-	if other.GetControlId() != s.id.ControlID || other.GetStarting() && s.started.Load() { // it may have an outdated copy
+	if !s.isTwin(other) || other.GetStarting() && (s.started.Load() || s.id.Unverified) { // it may be outdated
 		return nil
 	}
 	s.reportDuplicate(ctx, addr, s.advertised(0))
 	return s.errDuplicate(addr)
+}
+
+// isTwin reports whether a response is from another process with this control machine's identity.
+func (s *server) isTwin(other *machinev1.DescribeResponse) bool {
+	return other.GetControlId() == s.id.ControlID && other.GetControlAddr() != s.state.Addresses.controlAPI()
 }
 
 // checkFormerAddr looks for the original of a control machine that has moved. If that is the only voter, each of the two is the
@@ -77,7 +114,7 @@ func (m *member) checkFormerAddr(ctx context.Context, local *machinev1.DescribeR
 	}
 	m.formerChecked = time.Now()
 	switch other := m.describe(ctx, addr); {
-	case other.GetControlId() != m.id.ControlID || other.GetLogId() != local.GetLogId() || !other.GetHasLeader() || !local.GetHasLeader():
+	case !m.isTwin(other) || other.GetLogId() != local.GetLogId() || !other.GetHasLeader() || !local.GetHasLeader():
 		return nil
 	case other.GetStartedUs() < local.GetStartedUs():
 		m.reportDuplicate(ctx, addr, m.advertised(0))

@@ -1,6 +1,7 @@
 package serve
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -217,6 +218,7 @@ func (s *server) discardControlData() error {
 type member struct {
 	settingsSync
 	announced bool
+	confirmed bool // a view has had its address
 	moved     bool // the cluster had another address for it
 	unlocked  bool // the restart lock of a previous run was released
 	nextPeer  int
@@ -233,20 +235,22 @@ func (s *server) runMember(ctx context.Context, ready func()) error {
 		}
 	}
 	ready = sync.OnceFunc(ready)
-	mayBeCopy := s.hasMoved() && s.runs(machinerole.Cell) && s.replica == nil
+	mayBeCopy := s.onProbation() && s.hasOwnCell()
 	optional := len(s.id.Peers) > 0 && !s.id.Joining && !mayBeCopy
 	if mayBeCopy {
-		s.log.Info("this machine has a new address, so it starts once the cluster has accepted that")
+		s.log.Info("this machine was known at another address, so it starts once the cluster has accepted it")
 	}
 	if optional {
 		defer time.AfterFunc(quorumWait, ready).Stop()
 	}
 	m := &member{server: s}
 	for began := time.Now(); ; {
+		round := time.Now()
 		view := s.view(ctx)
 		if err := m.verify(ctx, view); err != nil {
 			return err
 		}
+		s.verified.Store(&round)
 		err, delay := m.update(ctx, view), memberInterval
 		switch {
 		case errors.Is(err, errDuplicate):
@@ -271,8 +275,11 @@ func (s *server) runMember(ctx context.Context, ready func()) error {
 // recovery has left behind receive no entries, so only another machine can tell them.
 func (m *member) verify(ctx context.Context, local *machinev1.DescribeResponse) error {
 	m.storeFirstPeers(local)
-	if err := m.checkView(ctx, local); err != nil {
+	if err := cmp.Or(m.checkNotDisplaced(local), m.checkView(ctx, local)); err != nil {
 		return err
+	}
+	if m.started.Load() && m.current().Unverified && !m.onProbation() {
+		_ = m.updateIdentity(func(id *identity) { id.Unverified = false }) // the next round tries again
 	}
 	if err := m.checkFormerAddr(ctx, local); err != nil {
 		return err
@@ -293,7 +300,7 @@ func (m *member) verify(ctx context.Context, local *machinev1.DescribeResponse) 
 	if canWrite {
 		m.writerSeen.Store(new(time.Now()))
 	}
-	return m.checkView(ctx, view)
+	return cmp.Or(m.checkNotDisplaced(view), m.checkView(ctx, view))
 }
 
 // storeFirstPeers stores the peers of a machine that has had none, even without a leader. They may have removed it already.
@@ -319,7 +326,7 @@ func (m *member) update(ctx context.Context, view *machinev1.DescribeResponse) e
 	recorded := recordOf(view, m.id.Name)
 	if !m.announced || !proto.Equal(recorded, want) {
 		err := m.announce(ctx, want)
-		if m.isAgent() && operator.KindOf(err) == problem.Invalid && recorded.GetControlAddr() != want.GetControlAddr() {
+		if operator.KindOf(err) == problem.Invalid && recorded != nil && recorded.GetControlAddr() != want.GetControlAddr() {
 			return m.errDuplicate(recorded.GetAddress())
 		} else if err != nil {
 			return err

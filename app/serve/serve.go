@@ -84,7 +84,8 @@ type server struct {
 	stop               context.CancelCauseFunc
 	started, stopping  atomic.Bool
 	startedAt          atomic.Pointer[time.Time]
-	addressLost        atomic.Pointer[error] // nil while the machine has its advertised address
+	verified           atomic.Pointer[time.Time] // when the latest check began that found no other process in the machine's place
+	addressLost        atomic.Pointer[error]     // nil while the machine has its advertised address
 	runningEdge        atomic.Pointer[edge.Edge]
 	runningCell        atomic.Pointer[standby.Manager]
 	recorded           atomic.Pointer[cellapi.Checkpoint] // from the first announcement
@@ -130,7 +131,7 @@ func Run(ctx context.Context, c Config, log *slog.Logger, ready func(Started)) e
 // prepareRestart handles the reason why a run has ended. It returns nil if the machine must start again.
 func (s *server) prepareRestart(ctx context.Context, cause error) error {
 	switch {
-	case errors.Is(cause, errNewSettings), errors.Is(cause, errNewAddress):
+	case errors.Is(cause, errNewSettings), errors.Is(cause, errNewAddress), errors.Is(cause, errDisplaced):
 		return nil
 	case errors.Is(cause, node.ErrDamaged) && s.started.Load(): // the start repairs it
 		return nil
@@ -295,7 +296,7 @@ func (s *server) runCell(ctx context.Context, ready func(), c roles.Cell) error 
 	c.Monitor, c.Net.Offer, c.OnStart = &s.monitor, &s.inProcess, s.runningCell.Store
 	c.Identity, c.OnEvacuation = s.certs.bundles[s.id.Name], s.cellEvacuated.Store
 	if c.MoreEtcd = s.moreEtcd(); s.id.Member && s.replica == nil {
-		c.MayDeclareRollback = s.mayDeclareRollback
+		c.MayDeclareRollback, c.Sole = s.mayDeclareRollback, s.isSole
 	}
 	c.Recorded = func() cellapi.Checkpoint { return *cmp.Or(s.recorded.Load(), &cellapi.Checkpoint{}) }
 	return roles.RunCell(ctx, ready, c, s.log)

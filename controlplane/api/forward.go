@@ -47,13 +47,13 @@ func clientAddr(r *http.Request) string {
 // forwardToLeader proxies the requests that this node cannot serve to the leader.
 func (a *Server) forwardToLeader(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		if err := a.n.Local.Check(); err != nil { // its state is empty or out of date, even for stale reads
+		describes := r.URL.Path == machinev1connect.MachineServiceDescribeProcedure         // that is how a machine learns of its removal
+		if err := a.n.Local.Check(); err != nil && (!describes || !a.n.Local.IsRemoved()) { // its state is empty or out of date, even for stale reads
 			a.writeError(w, r, problem.New(problem.Unavailable, "node %s cannot serve requests: %s", a.n.Config.ID, problem.Show(err)))
 			return
 		}
 		members := a.n.Members()
-		// A machine learns of its own removal with Describe.
-		if _, ok := members.Find(a.n.Config.ID); !ok && r.URL.Path != machinev1connect.MachineServiceDescribeProcedure {
+		if _, ok := members.Find(a.n.Config.ID); !ok && !describes {
 			a.writeError(w, r, problem.New(problem.Unavailable, "node %s is not a member of the cluster; try another node", a.n.Config.ID))
 			return
 		}

@@ -77,15 +77,10 @@ func (m machineAPI) Announce(ctx context.Context, r *machinev1.AnnounceRequest) 
 	if err := m.n.Linearizable(); err != nil {
 		return nil, err
 	}
-	agent, err := m.callingAgent(ctx, cmp.Or(row.Name, "?"))
-	if err != nil {
+	if _, err := m.callingAgent(ctx, cmp.Or(row.Name, "?")); err != nil {
 		return nil, err
 	}
-	moved := false
-	m.n.FSM.Read(func(s *state.State) {
-		moved = len(s.Machines) > 1 && s.Machines[row.Name].ControlAddr != row.ControlAddr
-	})
-	index, err := m.recordAnnouncement(ctx, agent, row)
+	index, moved, err := m.recordAnnouncement(ctx, row)
 	if err != nil {
 		return nil, err
 	}
@@ -101,21 +96,23 @@ func (m machineAPI) Announce(ctx context.Context, r *machinev1.AnnounceRequest) 
 	return &machinev1.AnnounceResponse{CheckpointStore: c.Store, CheckpointRun: c.Run, CheckpointSeq: c.Seq, Moved: moved}, nil
 }
 
-// recordAnnouncement stores a machine's report. Of two copies of an agent that announce new addresses, the second one sees the first.
-func (m machineAPI) recordAnnouncement(ctx context.Context, agent, row state.Machine) (index uint64, err error) {
-	if agent.IsAgent() && agent.ControlAddr != row.ControlAddr {
-		lock, _ := m.moving.LoadOrStore(agent.Name, new(sync.Mutex))
-		lock.(*sync.Mutex).Lock()
-		defer lock.(*sync.Mutex).Unlock()
-		m.n.FSM.Read(func(s *state.State) { agent = s.Machines[agent.Name] })
-		if agent.ControlAddr != row.ControlAddr {
-			if err := m.checkSoleProcess(ctx, agent, row); err != nil {
-				return 0, err
-			}
+// recordAnnouncement stores a machine's report. Of two copies that announce new addresses, the second one sees the first.
+func (m machineAPI) recordAnnouncement(ctx context.Context, row state.Machine) (index uint64, moved bool, err error) {
+	lock, _ := m.announcing.LoadOrStore(row.Name, new(sync.Mutex))
+	lock.(*sync.Mutex).Lock()
+	defer lock.(*sync.Mutex).Unlock()
+	var recorded state.Machine
+	m.n.FSM.Read(func(s *state.State) {
+		recorded = s.Machines[row.Name]
+		moved = len(s.Machines) > 1 && recorded.Name != "" && recorded.ControlAddr != row.ControlAddr
+	})
+	if moved {
+		if err := m.checkSoleProcess(ctx, recorded, row); err != nil {
+			return 0, moved, err
 		}
 	}
 	_, index, err = m.n.Propose(state.AnnounceMachine, node.CallerInfo{Actor: "machine " + row.Name}, row)
-	return index, err
+	return index, moved, err
 }
 
 // Describe implements MachineService.
@@ -133,7 +130,7 @@ func (m machineAPI) Describe(ctx context.Context, r *machinev1.DescribeRequest) 
 	local := m.n.Local.Cluster()
 	out := &machinev1.DescribeResponse{
 		ControlId: m.n.Config.ID, LogId: local.LogID, ReplacesLogId: local.Replaces, HasLeader: m.n.CheckMachineHasLeader() == nil,
-		Authorities: m.n.Deps.Identity.CAPEM(), StartedUs: m.n.StartedAt().UnixMicro(),
+		Authorities: m.n.Deps.Identity.CAPEM(), StartedUs: m.n.StartedAt().UnixMicro(), ControlAddr: m.n.Config.APIAddr,
 	}
 	var agent state.Machine
 	m.n.FSM.Read(func(s *state.State) {

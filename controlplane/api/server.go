@@ -51,16 +51,16 @@ const (
 
 // Server serves the control API.
 type Server struct {
-	n        *node.Node
-	lead     *leader.Leader
-	errors   *connect.ErrorWriter
-	scopes   map[string]state.Scope // by RPC name
-	stopping chan struct{}          // closed at shutdown to end open streams
-	plans    planCache
-	batches  batchList
-	backups  backupSessions
-	moving   sync.Map     // by agent: a *sync.Mutex that serializes the changes of its address
-	service  http.Handler // ControlService, wrapped in authentication and authorization
+	n          *node.Node
+	lead       *leader.Leader
+	errors     *connect.ErrorWriter
+	scopes     map[string]state.Scope // by RPC name
+	stopping   chan struct{}          // closed at shutdown to end open streams
+	plans      planCache
+	batches    batchList
+	backups    backupSessions
+	announcing sync.Map     // by machine: a *sync.Mutex that serializes its announcements
+	service    http.Handler // ControlService, wrapped in authentication and authorization
 }
 
 // New returns the API server of a node. It performs no I/O.

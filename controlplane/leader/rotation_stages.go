@@ -5,7 +5,6 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"net/http"
 	"slices"
 	"strings"
 	"time"
@@ -14,7 +13,6 @@ import (
 	"parley/controlplane/state"
 	"parley/internal/auth/pki"
 	machinev1 "parley/internal/gen/parley/machine/v1"
-	"parley/internal/gen/parley/machine/v1/machinev1connect"
 )
 
 // The machines first trust the new CA too, then get certificates from it, and then stop trusting the others. A stage begins only
@@ -97,7 +95,7 @@ func (l *Leader) setAuthority(ctx context.Context, m MachineTrust, request *mach
 	case m.IsAgent() && m.Build != l.n.Config.Machine.Build: // release 0.3.0 does not follow the CAs
 		return &RotationWait{Upgrade: true, Reason: "it waits for machine " + m.Name + " to be upgraded"}
 	case !m.IsAgent():
-		if _, err := l.machineClient(m.Machine).SetAuthority(ctx, request); err != nil {
+		if _, err := l.n.MachineClient(m.Machine).SetAuthority(ctx, request); err != nil {
 			failure = err.Error()
 		}
 	}
@@ -127,7 +125,7 @@ func (l *Leader) surveyAuthorities(ctx context.Context, skip func(state.Machine)
 		}
 		ctx, cancel := context.WithTimeout(ctx, node.ProbeTimeout)
 		defer cancel()
-		r, err := l.machineClient(m).Describe(ctx, &machinev1.DescribeRequest{})
+		r, err := l.n.MachineClient(m).Describe(ctx, &machinev1.DescribeRequest{})
 		switch {
 		case err != nil || r.GetControlId() != m.Control:
 			return MachineTrust{}, &RotationWait{Reason: "it waits for machine " + m.Name + ", which must be started or removed"}
@@ -138,11 +136,6 @@ func (l *Leader) surveyAuthorities(ctx context.Context, skip func(state.Machine)
 		}
 	})
 	return all, cmp.Or(errs...)
-}
-
-//nolint:ireturn // the generated client is an interface
-func (l *Leader) machineClient(m state.Machine) machinev1connect.MachineServiceClient {
-	return machinev1connect.NewMachineServiceClient(&http.Client{Transport: l.n.PeerHTTP}, "https://"+m.ControlAddr)
 }
 
 // SeparateProcesses names the parts of the cluster that run on none of its machines. Only an operator can give them certificates.

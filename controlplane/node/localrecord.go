@@ -137,3 +137,9 @@ func (m *LocalMembership) Cluster() state.Cluster {
 	r, _ := m.get()
 	return r.Cluster
 }
+
+// IsRemoved reports whether the node has found that it is no longer a member.
+func (m *LocalMembership) IsRemoved() bool {
+	_, p := m.get()
+	return p == phaseRemoved
+}

@@ -126,6 +126,11 @@ func (n *Node) Survey(ctx context.Context, machines []state.Machine) MachineSurv
 	return out
 }
 
+// MachineClient returns a client for the control node of a machine.
+func (n *Node) MachineClient(m state.Machine) machinev1connect.MachineServiceClient { //nolint:ireturn // as in AgentClient
+	return machinev1connect.NewMachineServiceClient(&http.Client{Transport: n.PeerHTTP}, "https://"+m.ControlAddr)
+}
+
 // AgentClient returns a client for the agent at addr.
 func (n *Node) AgentClient(addr string) machinev1connect.AgentServiceClient { //nolint:ireturn // the generated client is an interface
 	const maxResponse = 1 << 20

@@ -2,6 +2,7 @@ package state_test
 
 import (
 	"slices"
+	"strings"
 	"testing"
 
 	"parley/controlplane/state"
@@ -60,6 +61,24 @@ func TestMachines_JoinUsesATokenOnce(t *testing.T) {
 	s.refuses("already used", state.JoinMachine, state.JoinBody{Token: "J3", Machine: second})
 	if got := s.Registries(); len(got) != 2 || got[0].Key != "eu" || got[1].Key != "eu/eu-2" || !slices.Equal(got[1].Etcd, []string{"10.0.0.2:0"}) {
 		t.Errorf("got the registries %+v", got)
+	}
+}
+
+func TestMachines_ATokenStopsLeadingToTheCluster(t *testing.T) {
+	t.Parallel()
+	s, pins := newMachines(t), []string{"new", "old"}
+	for want, token := range map[string]state.JoinToken{
+		"":                            {Pin: "old", Addrs: []string{"10.0.0.9:3", "10.0.0.1:3"}},
+		"no control machine is left":  {Pin: "new", Addrs: []string{"10.0.0.9:3"}},
+		"the CA has been rotated too": {Pin: "older", Addrs: []string{"10.0.0.1:3"}},
+	} {
+		token.Expires = 2
+		if got := s.JoinTokenProblem(token, pins, 1); !strings.HasPrefix(got, want) || (got == "") != (want == "") {
+			t.Errorf("%+v: got %q", token, got)
+		}
+	}
+	if got := s.JoinTokenProblem(state.JoinToken{Expires: 2}, pins, 1); got != "" {
+		t.Errorf("a token of release 0.3.0: got %q", got)
 	}
 }
 

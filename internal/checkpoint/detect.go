@@ -155,6 +155,7 @@ func (w *Writer) declare(ctx context.Context, f finding) error {
 	case w.cfg.Intact != nil && !w.cfg.Intact(ctx):
 		return problem.New(problem.Unavailable, "the cell's directory or message log is unavailable or was wiped")
 	case w.cfg.MayDeclare != nil && !w.cfg.MayDeclare(ctx):
+		w.cfg.Logger.Warn("the cell's stores lack what a copy of them has", "evidence", f.evidence, "missing", time.UnixMicro(f.missing).UTC())
 	default:
 		values := map[int32]int64{rollbackKey: max(f.missing, time.Now().UnixMicro()), fromKey: f.from}
 		if f.directoryOnly {

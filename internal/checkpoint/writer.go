@@ -27,6 +27,8 @@ type Config struct {
 	Intact func(context.Context) bool
 	// MayDeclare, if set, is asked before a rollback is declared. If it refuses, the run ends and the stores stay as they are.
 	MayDeclare func(context.Context) bool
+	// Sole, if set, reports whether the process has recently found that no copy of its stores has replaced it.
+	Sole func() bool
 	// PreviousStart is when a process last started with these stores. If they have no checkpoints, that was
 	// an earlier release, and a rollback before then was the operator's way back to that release.
 	PreviousStart time.Time
@@ -93,6 +95,10 @@ func newWriter(cfg Config, run int32) *Writer {
 		recording: lane{busy: make(chan struct{}, 1)}, counts: Counts{}, unrecorded: Counts{countingKey: 1}, unverified: Counts{},
 	}
 }
+
+// MayPublish reports whether the run may give a checkpoint to a witness that admits any. A copy that has replaced
+// this process would lack it.
+func (w *Writer) MayPublish() bool { return w.cfg.Sole == nil || w.cfg.Sole() }
 
 // Err returns ErrReopen once the run must end.
 func (w *Writer) Err() error {

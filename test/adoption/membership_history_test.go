@@ -192,7 +192,11 @@ func (h *faultHistory) replaceControl() {
 
 func (h *faultHistory) rotateCA() {
 	h.t.Log("rotating the CA")
-	h.ensureLaunched(controlKey).Eventually("node", "rotate-ca")
+	cli := h.ensureLaunched(controlKey).LocalCLI().WithTimeout(20 * time.Second) // it waits for a machine that serves but is cut off
+	workload.Until(h.t, "the rotation has begun", func() bool {
+		r, _ := cli.Run(h.t.Context(), "node", "rotate-ca") // the cluster continues without the command
+		return strings.Contains(r.Output(), "rotating the CA")
+	})
 }
 
 // startCopy starts a copy of an agent's directory at another address, while the original runs or hangs. One of the two must stop.
@@ -217,7 +221,7 @@ func (h *faultHistory) startCopy() {
 	}
 	clone.launch()
 	if hangs {
-		testutil.Must(h.t, sleep.For(h.t.Context(), time.Duration(h.random.IntN(8000))*time.Millisecond))
+		testutil.Must(h.t, sleep.For(h.t.Context(), time.Duration(h.random.IntN(6000))*time.Millisecond))
 		h.post()
 		testutil.Must(h.t, original.Continue())
 	}

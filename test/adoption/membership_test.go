@@ -183,7 +183,7 @@ func TestMembership_AnOriginalStopsOnceItsCopyHasTakenOver(t *testing.T) {
 	clone.start()
 	w.post(ann, 3)
 	testutil.Must(t, cell.Continue())
-	cell.awaitExit("is a copy of the data directory of machine main-2")
+	cell.awaitExit("copy of the data directory of machine main-2")
 	w.post(ann, 1)
 
 	clone.kill()
@@ -285,6 +285,27 @@ func TestMembership_AScalingGroupKeepsItsSize(t *testing.T) {
 	requireEdges("edge-main-3", "edge-main-4")
 	a.Parley("node", "remove", "edge-main-3")
 	third.awaitExit("was removed from its cluster")
+}
+
+func TestMembership_AMachineChangesFromItsIPAddressToItsName(t *testing.T) {
+	t.Parallel()
+	f := newNetworkFleet(t)
+	a := f.add("main")
+	b := f.addOn(a.Machine, "")
+	a.Set(testcluster.Settings{"url": a.URL(), "advertise": "127.0.0.1"})
+	a.start()
+	a.Eventually("workspace", "create", "--slug", "acme", "--region", "main")
+	b.Set(testcluster.Settings{"join": a.token("--roles", "cell"), "advertise": "127.0.0.1", "cluster_port": 8420, "admin": "127.0.0.1:9401"})
+	b.launch()
+	a.awaitProtected()
+	for _, m := range []fleetMachine{b, a} {
+		testutil.Must(t, m.Stop())
+		m.Config["advertise"] = "localhost"
+		m.launch()
+	}
+	a.awaitOutput("localhost:8410", "node", "list")
+	a.awaitOutput("localhost:8420", "node", "list")
+	a.Parley("node", "wait", "--timeout", "2m")
 }
 
 func TestMembership_AMachineFollowsItsAddress(t *testing.T) {

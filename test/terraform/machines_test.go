@@ -9,13 +9,16 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/goccy/go-yaml"
 
+	"parley/internal/sleep"
 	"parley/internal/testkit/testcluster"
 	"parley/internal/testkit/testcluster/clustertest"
 	"parley/internal/testkit/testutil"
 	"parley/test/internal/cloudinit"
+	"parley/test/workload"
 )
 
 const machineWorkspaces = `
@@ -255,4 +258,40 @@ func TestMachineResource(t *testing.T) {
 	m.edit(t, "override", "third ", "# third ")
 	expectInOutput(t, m.apply(t), "3 destroyed")
 	m.Fails("not found", "node", "drain", "main-3")
+}
+
+func TestPlansWarnOfTokensThatNoLongerWork(t *testing.T) {
+	t.Parallel()
+	m := startMachines(t)
+	m.drop(t, "main", "membership", "override")
+	m.write(t, "tokens", `terraform {
+  required_providers {
+    parley = { source = "parley.internal/parley/parley" }
+  }
+}
+
+resource "parley_join_token" "edges" {
+  roles    = ["edge"]
+  machines = 2
+}
+
+resource "parley_operator_token" "monitor" {
+  name        = "monitor"
+  scopes      = ["read"]
+  ends        = "`+time.Now().Add(time.Minute).UTC().Format(time.RFC3339)+`"
+  secret_file = "monitor.token"
+}`)
+	m.apply(t)
+
+	first := m.cluster.Nodes()[0]
+	testutil.Must(t, first.Stop())
+	first.Config["advertise"] = m.subnet + ".11"
+	testutil.Must(t, first.Start(t.Context()))
+	m.env = append(m.env, "PARLEY_CONTROL=https://"+m.subnet+".11:8413")
+	var plan string
+	workload.Until(t, "a plan warns that the operator token has expired", func() bool {
+		plan, _ = m.run(t, "plan", "-no-color") // the output has any error
+		return strings.Contains(plan, "Operator token monitor has expired") || sleep.For(t.Context(), 5*time.Second) != nil
+	})
+	expectInOutput(t, plan, "A join token no longer leads to the cluster")
 }

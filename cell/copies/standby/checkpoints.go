@@ -86,7 +86,7 @@ func (s *Sender) VerifyRecorded(ctx context.Context, recorded cellapi.Checkpoint
 			return latest, problem.Wrap(err, problem.Unavailable, "the cell cannot show that it has its recorded checkpoint: %s", problem.Show(err))
 		}
 	}
-	if c := own.Claim(controlPlaneWitness, ""); len(c.Sent) > 0 {
+	if c := own.Claim(controlPlaneWitness, ""); len(c.Sent) > 0 && own.MayPublish() {
 		latest = cellapi.Checkpoint{Store: c.Store, Run: c.Run, Seq: c.Sent[len(c.Sent)-1]}
 	}
 	return latest, nil

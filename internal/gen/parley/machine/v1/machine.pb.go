@@ -381,7 +381,9 @@ type GetAgentStatusResponse struct {
 	Authorities []byte `protobuf:"bytes,3,opt,name=authorities,proto3" json:"authorities,omitempty"`
 	Starting    bool   `protobuf:"varint,4,opt,name=starting,proto3" json:"starting,omitempty"`
 	// Why its own requests reach no control node; empty if they do.
-	NoContact     string `protobuf:"bytes,5,opt,name=no_contact,json=noContact,proto3" json:"no_contact,omitempty"`
+	NoContact string `protobuf:"bytes,5,opt,name=no_contact,json=noContact,proto3" json:"no_contact,omitempty"`
+	// As in DescribeResponse.
+	ControlAddr   string `protobuf:"bytes,6,opt,name=control_addr,json=controlAddr,proto3" json:"control_addr,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -447,6 +449,13 @@ func (x *GetAgentStatusResponse) GetStarting() bool {
 func (x *GetAgentStatusResponse) GetNoContact() string {
 	if x != nil {
 		return x.NoContact
+	}
+	return ""
+}
+
+func (x *GetAgentStatusResponse) GetControlAddr() string {
+	if x != nil {
+		return x.ControlAddr
 	}
 	return ""
 }
@@ -1260,7 +1269,9 @@ type DescribeResponse struct {
 	// The calling agent was removed only because it was absent from its scaling group, so it may join again.
 	MayRejoin bool `protobuf:"varint,16,opt,name=may_rejoin,json=mayRejoin,proto3" json:"may_rejoin,omitempty"`
 	// When the control node has started.
-	StartedUs     int64 `protobuf:"varint,17,opt,name=started_us,json=startedUs,proto3" json:"started_us,omitempty"`
+	StartedUs int64 `protobuf:"varint,17,opt,name=started_us,json=startedUs,proto3" json:"started_us,omitempty"`
+	// The address that it advertises, which may differ from the one that the caller has used.
+	ControlAddr   string `protobuf:"bytes,18,opt,name=control_addr,json=controlAddr,proto3" json:"control_addr,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1412,6 +1423,13 @@ func (x *DescribeResponse) GetStartedUs() int64 {
 		return x.StartedUs
 	}
 	return 0
+}
+
+func (x *DescribeResponse) GetControlAddr() string {
+	if x != nil {
+		return x.ControlAddr
+	}
+	return ""
 }
 
 type RotateAuthorityRequest struct {
@@ -2259,14 +2277,15 @@ const file_parley_machine_v1_machine_proto_rawDesc = "" +
 	"\x14BeginRestartResponse\x12\x12\n" +
 	"\x04wait\x18\x01 \x01(\tR\x04wait\":\n" +
 	"\x15GetAgentStatusRequest\x12!\n" +
-	"\fcontrol_addr\x18\x01 \x01(\tR\vcontrolAddr\"\xa6\x01\n" +
+	"\fcontrol_addr\x18\x01 \x01(\tR\vcontrolAddr\"\xc9\x01\n" +
 	"\x16GetAgentStatusResponse\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x1b\n" +
 	"\tnot_ready\x18\x02 \x01(\tR\bnotReady\x12 \n" +
 	"\vauthorities\x18\x03 \x01(\fR\vauthorities\x12\x1a\n" +
 	"\bstarting\x18\x04 \x01(\bR\bstarting\x12\x1d\n" +
 	"\n" +
-	"no_contact\x18\x05 \x01(\tR\tnoContact\",\n" +
+	"no_contact\x18\x05 \x01(\tR\tnoContact\x12!\n" +
+	"\fcontrol_addr\x18\x06 \x01(\tR\vcontrolAddr\",\n" +
 	"\x12CheckStoresRequest\x12\x16\n" +
 	"\x06stores\x18\x01 \x01(\fR\x06stores\"1\n" +
 	"\x13CheckStoresResponse\x12\x1a\n" +
@@ -2329,7 +2348,7 @@ const file_parley_machine_v1_machine_proto_rawDesc = "" +
 	"\x13revocations_version\x18\x01 \x01(\tR\x12revocationsVersion\x12I\n" +
 	"\fcertificates\x18\x02 \x01(\v2%.parley.machine.v1.CertificateRequestR\fcertificates\x12 \n" +
 	"\vauthorities\x18\x03 \x01(\fR\vauthorities\x12!\n" +
-	"\fduplicate_of\x18\x04 \x01(\tR\vduplicateOf\"\xf2\x04\n" +
+	"\fduplicate_of\x18\x04 \x01(\tR\vduplicateOf\"\x95\x05\n" +
 	"\x10DescribeResponse\x12\x1d\n" +
 	"\n" +
 	"control_id\x18\x01 \x01(\tR\tcontrolId\x126\n" +
@@ -2352,7 +2371,8 @@ const file_parley_machine_v1_machine_proto_rawDesc = "" +
 	"\n" +
 	"may_rejoin\x18\x10 \x01(\bR\tmayRejoin\x12\x1d\n" +
 	"\n" +
-	"started_us\x18\x11 \x01(\x03R\tstartedUs\"G\n" +
+	"started_us\x18\x11 \x01(\x03R\tstartedUs\x12!\n" +
+	"\fcontrol_addr\x18\x12 \x01(\tR\vcontrolAddr\"G\n" +
 	"\x16RotateAuthorityRequest\x12\x14\n" +
 	"\x05start\x18\x01 \x01(\bR\x05start\x12\x17\n" +
 	"\adry_run\x18\x02 \x01(\bR\x06dryRun\"\x8a\x01\n" +
