@@ -17,9 +17,6 @@ import (
 	"parley/internal/topology"
 )
 
-// maxClockSkew is how far ahead the clock of the machine that has issued a certificate may be.
-const maxClockSkew = time.Minute
-
 // issuer issues and renews the internal certificates. On an agent, it installs those that the cluster has issued.
 type issuer struct {
 	Config
@@ -81,7 +78,7 @@ func (i *issuer) reloading(role oneprocess.Runner) oneprocess.Runner {
 // intervals, so it also recovers from a suspended machine or a corrected clock.
 func (i *issuer) run(ctx context.Context, ready func()) error {
 	ready()
-	tick := time.NewTicker(min(i.CertLifetime/10, time.Minute))
+	tick := time.NewTicker(i.interval())
 	defer tick.Stop()
 	for {
 		select {
@@ -98,12 +95,15 @@ func (i *issuer) run(ctx context.Context, ready func()) error {
 	}
 }
 
+// interval returns the least time between two renewals. With a wrong clock, one is always due.
+func (i *issuer) interval() time.Duration { return min(i.CertLifetime/10, time.Minute) }
+
 // due reports whether a certificate has passed half of its lifetime.
 func (i *issuer) due() bool {
 	return slices.ContainsFunc(slices.Collect(maps.Values(i.bundles)), func(b *pki.Bundle) bool {
 		expiry, _ := b.Ends()
 		left := time.Until(expiry)
-		return left <= i.CertLifetime/2 || left > i.CertLifetime+maxClockSkew
+		return left <= i.CertLifetime/2 || left > i.CertLifetime
 	})
 }
 

@@ -28,8 +28,9 @@ const (
 // and any certificates that are due. It goes to one control node, and to the next when that fails.
 type controlNodes struct {
 	server *server
-	// certified holds the CAs of the control node that has issued the certificates. Only describe uses it.
+	// certified holds the CAs of the control node that has issued the certificates at the time renewed. Only describe uses them.
 	certified []byte
+	renewed   time.Time
 
 	mu       sync.Mutex
 	current  string
@@ -101,7 +102,7 @@ func (c *controlNodes) Do(r *http.Request) (*http.Response, error) {
 func (c *controlNodes) describe(ctx context.Context) *machinev1.DescribeResponse {
 	s, addr := c.server, c.addr()
 	request := s.describeRequest()
-	if request.Certificates = s.certificateRequest(s.key); !s.certs.due() {
+	if request.Certificates = s.certificateRequest(s.key); time.Since(c.renewed) < s.certs.interval() || !s.certs.due() {
 		request.Authorities = c.certified
 	}
 	view, _, err := s.callDescribe(ctx, addr, request)
@@ -125,7 +126,7 @@ func (c *controlNodes) install(issued *machinev1.Certificates, authorities []byt
 	if !bytes.Equal(c.certified, authorities) {
 		s.log.Info("received the cluster's current CAs")
 	}
-	c.certified = authorities
+	c.certified, c.renewed = authorities, time.Now()
 }
 
 // record notes the outcome of a request, and logs the beginning and the end of a long loss of contact.

@@ -48,7 +48,7 @@ func clientAddr(r *http.Request) string {
 func (a *Server) forwardToLeader(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		describes := r.URL.Path == machinev1connect.MachineServiceDescribeProcedure         // that is how a machine learns of its removal
-		if err := a.n.Local.Check(); err != nil && (!describes || !a.n.Local.IsRemoved()) { // its state is empty or out of date, even for stale reads
+		if err := a.n.Local.Check(); err != nil && (!describes || !a.n.Local.IsRemoved()) { // its state is empty or out of date
 			a.writeError(w, r, problem.New(problem.Unavailable, "node %s cannot serve requests: %s", a.n.Config.ID, problem.Show(err)))
 			return
 		}

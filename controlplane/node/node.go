@@ -97,7 +97,8 @@ func New(cfg Config, deps Deps) (*Node, error) {
 		Config: cfg, Deps: deps, Log: deps.Log.With("node", cfg.ID), FSM: NewFSM(), Stall: newStall(), Metrics: newMetrics(),
 		memberAdded: make(chan struct{}, 1),
 	}
-	n.PeerHTTP, n.AgentHTTP = n.newTransport(n.Deps.Identity.Client(pki.RoleControl)), n.newTransport(n.Deps.Identity.AgentClient(n.IsAgentKey))
+	n.PeerHTTP = n.newTransport(n.Deps.Identity.Client(pki.RoleControl))
+	n.AgentHTTP = n.newTransport(n.Deps.Identity.AgentClient(n.IsAgentKey))
 	n.confirmations = newConfirmations()
 	return n, nil
 }

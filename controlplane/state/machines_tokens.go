@@ -109,8 +109,8 @@ func (s *State) checkScope(t JoinToken, m Machine, vacated string) error {
 	case resolved.Region != m.Region || resolved.Roles != m.Roles || resolved.Cell != m.Cell:
 		return problem.Field("join", "the token fixes this machine's region, roles or cell; run the version of Parley that the cluster runs")
 	case t.Machines > 0 && vacated == "" && len(s.GroupOf(t.ID)) >= t.Machines:
-		return problem.New(problem.Conflict, "join: this token admits %d machine(s) at a time, and they are running; stop one, or use another token",
-			t.Machines)
+		return problem.New(problem.Conflict,
+			"join: this token admits %d machine(s) at a time, and they are running; stop one, or use another token", t.Machines)
 	default:
 		return nil
 	}

@@ -57,7 +57,9 @@ func TestMembership_RandomHistories(t *testing.T) {
 		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
 			t.Parallel()
 			h := newHistory(t, seed)
-			faults := []func(){h.stopOne, h.stopOne, h.startOne, h.outlastCertificates, h.moveOne, h.moveOne, h.replaceControl, h.rotateCA, h.startCopy}
+			faults := []func(){
+				h.stopOne, h.stopOne, h.startOne, h.outlastCertificates, h.moveOne, h.moveOne, h.replaceControl, h.rotateCA, h.startCopy,
+			}
 			for range historySteps {
 				faults[h.random.IntN(len(faults))]()
 				h.post()
