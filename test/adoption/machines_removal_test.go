@@ -134,7 +134,7 @@ func TestRemoval_ReplacesTheKeysOfALostMachine(t *testing.T) {
 	w := newTrio(t)
 	a, b, lost := w.primary, w.standby, w.third
 	seeded := a.Parley(append(workload.SeedArgs("acme"), "-o", "json")...).Stdout
-	down, earlierJoin, old := w.joinWith(a, "--roles", "edge"), a.token(), a.authorities()
+	down, earlierJoin, old := w.joinWith(a, "--roles", "control,edge"), a.token(), a.authorities()
 	var workspace struct{ ID topology.WorkspaceID }
 	a.Decode(&workspace, "workspace", "show", "acme")
 	users, admin := workload.Start(t, []byte(seeded), a.URL(), b.URL()), a.serviceToken()
