@@ -59,10 +59,16 @@ func errNoControl(dir string) error {
 
 // CheckHasControl returns an error if a data directory belongs to a machine without the control role.
 func CheckHasControl(dir string) error {
-	if id, _, err := (Config{Data: dir}).loadIdentity(); err == nil && !id.Roles.Has(machinerole.Control) {
+	if IsAgentDir(dir) {
 		return errNoControl(dir)
 	}
 	return nil
+}
+
+// IsAgentDir reports whether a data directory belongs to a machine without the control role.
+func IsAgentDir(dir string) bool {
+	id, _, err := (Config{Data: dir}).loadIdentity()
+	return err == nil && !id.Roles.Has(machinerole.Control)
 }
 
 // Close closes the idle connections.

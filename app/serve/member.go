@@ -332,23 +332,8 @@ func (m *member) update(ctx context.Context, view *machinev1.DescribeResponse) e
 			return err
 		}
 	}
-	if err := m.updateIdentity(func(id *identity) {
-		id.Joining, id.Advertise, id.ClusterPort = false, m.Advertise, m.ClusterPort
-		if m.hasMoved() && !m.isAgent() {
-			id.FormerAddr = m.id.lastControlAddr()
-		}
-		id.Unverified = m.onProbation() || m.moved && !m.started.Load()
-		if !m.isAgent() {
-			id.LogID = view.GetLogId()
-		}
-		if m.isAgent() || proto.Equal(recorded, want) { // its own control node has caught up
-			*id = id.withMachines(view.GetMachines())
-		}
-	}); err != nil {
+	if err := m.storeView(view, proto.Equal(recorded, want)); err != nil {
 		return err
-	}
-	if m.isAgent() {
-		m.deleteGivenAddrs()
 	}
 	if started && !m.unlocked && !m.restart {
 		m.unlocked = true
@@ -359,6 +344,28 @@ func (m *member) update(ctx context.Context, view *machinev1.DescribeResponse) e
 	}
 	locked, err := m.replica.follow(ctx, view.GetStoresVersion())
 	m.unlocked = m.unlocked && !locked
+	return err
+}
+
+// storeView stores what the machine must know of its cluster at the next start. hasRecord means that the view has the machine's
+// latest announcement, which shows that its own control node has caught up.
+func (m *member) storeView(view *machinev1.DescribeResponse, hasRecord bool) error {
+	err := m.updateIdentity(func(id *identity) {
+		id.Joining, id.Advertise, id.ClusterPort = false, m.Advertise, m.ClusterPort
+		id.Unverified = m.onProbation() || m.moved && !m.started.Load()
+		if m.isAgent() || hasRecord {
+			*id = id.withMachines(view.GetMachines())
+		}
+		if m.isAgent() {
+			return
+		}
+		if id.LogID = view.GetLogId(); m.hasMoved() {
+			id.FormerAddr = m.id.lastControlAddr()
+		}
+	})
+	if err == nil && m.isAgent() {
+		m.deleteGivenAddrs()
+	}
 	return err
 }
 

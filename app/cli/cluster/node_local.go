@@ -43,7 +43,7 @@ func localDataDir(cmd *cobra.Command) (string, error) {
 
 // machineDataDir is like localDataDir, but also accepts a machine without the control role.
 func machineDataDir(cmd *cobra.Command) (string, error) {
-	if dir := cmp.Or(cmdutil.Setting(cmd, "data", cmdutil.EnvData), serve.PackagedData); serve.CheckHasControl(dir) != nil {
+	if dir := cmp.Or(cmdutil.Setting(cmd, "data", cmdutil.EnvData), serve.PackagedData); serve.IsAgentDir(dir) {
 		return dir, nil
 	}
 	return localDataDir(cmd)

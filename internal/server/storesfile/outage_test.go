@@ -17,7 +17,9 @@ func TestMarkOutage_NeedsAllCausesToBeTemporary(t *testing.T) {
 		err  error
 		want bool
 	}{
-		{nil, false}, {slow, true}, {wrong, false},
+		{nil, false},
+		{slow, true},
+		{wrong, false},
 		{errors.Join(slow, context.DeadlineExceeded), true},
 		{errors.Join(slow, errors.Join(slow, wrong)), false},
 	} {
