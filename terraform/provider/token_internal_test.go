@@ -4,6 +4,7 @@ import (
 	"errors"
 	"os"
 	"path/filepath"
+	"strings"
 	"testing"
 	"time"
 
@@ -33,10 +34,11 @@ func TestWarnOfExpiry(t *testing.T) {
 		}
 		var d diag.Diagnostics
 		warnOfExpiry(&d, token, created.Add(c.age))
-		got := ""
+		var summaries []string
 		for _, warning := range d.Warnings() {
-			got += warning.Summary()
+			summaries = append(summaries, warning.Summary())
 		}
+		got := strings.Join(summaries, "")
 		if got != c.want {
 			t.Errorf("after %s of %s: got %q, want %q", c.age, c.lifetime, got, c.want)
 		}
