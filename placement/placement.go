@@ -80,6 +80,7 @@ func (l Load) Less(o Load) Load {
 type Cell struct {
 	ID     topology.CellID
 	Region topology.RegionID
+	Zone   string // within Region; "" if it is unknown, or the cell runs in several
 	State  CellState
 	// Silent is set if the cell has no recent load report. It may still be healthy, so it is
 	// eligible but ranks below all others.

@@ -20,7 +20,7 @@ const (
 
 // Node is a machine, or a process that belongs to none, with what is known about it apart from its paths.
 type Node struct {
-	Name, Region        string
+	Name, Region, Zone  string
 	Cell, Edge, Control string // the IDs of its roles
 	Leader              bool
 	Stopping            bool

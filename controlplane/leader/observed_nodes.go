@@ -92,7 +92,7 @@ func (l *Leader) ownReport(now time.Time) *cellapi.ProcessReport {
 func (set *nodeSet) addMachines(machines []state.Machine) (owners map[string]string) {
 	owners = map[string]string{}
 	for _, m := range machines {
-		n := &health.Node{Name: m.Name, Region: m.Region, Cell: m.Cell, Edge: m.Edge, Control: m.Control, Stopping: m.Stopping}
+		n := &health.Node{Name: m.Name, Region: m.Region, Zone: m.Zone, Cell: m.Cell, Edge: m.Edge, Control: m.Control, Stopping: m.Stopping}
 		if set.nodes[m.Name] = n; m.HasCell() {
 			n.Cell = m.Name
 		}

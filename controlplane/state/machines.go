@@ -71,6 +71,7 @@ type Machine struct {
 
 // MachineReport is the part of a machine's record that can change when it restarts.
 type MachineReport struct {
+	Zone          string   `json:"zone,omitempty"` // release 0.3.0 drops it, so no entry's result may depend on it
 	Hostname      string   `json:"hostname,omitempty"`
 	Address       string   `json:"address,omitempty"` // empty if it advertises none
 	EtcdAddr      string   `json:"etcd_addr,omitempty"`
