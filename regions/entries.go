@@ -13,6 +13,7 @@ import (
 type Gateway struct {
 	ID          topology.GatewayID   `json:"id"`
 	Cell        topology.CellID      `json:"cell"`
+	Zone        string               `json:"zone,omitempty"`
 	LinkAddr    string               `json:"link_addr"` // accepts QUIC links from edges
 	APIAddr     string               `json:"api_addr"`  // HTTP/3
 	Incarnation topology.Incarnation `json:"incarnation"`
@@ -34,6 +35,7 @@ type Server struct {
 type Edge struct {
 	ID     topology.EdgeID   `json:"id"`
 	Region topology.RegionID `json:"region"`
+	Zone   string            `json:"zone,omitempty"`
 	URL    string            `json:"url"`
 	// MachineURL reaches only this edge; empty if it has no name of its own.
 	MachineURL string `json:"machine_url,omitempty"`

@@ -553,7 +553,7 @@ func (w *cell) makeGateway(g Gateway) ([]lifecycle.Part, error) {
 	return []lifecycle.Part{
 		{Name: "links", Run: gw.Run, Drain: gw.Drain},
 		w.apiServer(g, w.handler),
-		w.gatewayRegistration(regions.Gateway{ID: g.ID, Cell: w.ID, LinkAddr: g.LinkAddr, APIAddr: g.APIAddr, Incarnation: run}),
+		w.gatewayRegistration(regions.Gateway{ID: g.ID, Cell: w.ID, Zone: w.Zone, LinkAddr: g.LinkAddr, APIAddr: g.APIAddr, Incarnation: run}),
 	}, nil
 }
 

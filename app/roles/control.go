@@ -96,7 +96,7 @@ func (c Control) dirOwner() string { return "control-plane node " + c.ID }
 
 func (c Control) nodeConfig() node.Config {
 	cfg := node.Config{
-		ID: c.ID, Site: c.Site, RaftAddr: c.RaftAddr, APIAddr: c.APIAddr, Dir: c.Dir, Election: c.Election, OneProcess: c.OneProcess,
+		ID: c.ID, Site: c.Site, Zone: c.Zone, RaftAddr: c.RaftAddr, APIAddr: c.APIAddr, Dir: c.Dir, Election: c.Election, OneProcess: c.OneProcess,
 		PlainHTTP: c.PlainHTTP, ManualJoin: c.ManualJoin, Snapshots: node.SnapshotSchedule(c.Snapshots),
 		FailoverAfter: c.FailoverAfter, ManualFailover: c.ManualFailover, Machine: c.Machine, BootstrapTokenTTL: c.BootstrapTokenTTL,
 	}

@@ -171,7 +171,7 @@ func RunEdge(ctx context.Context, ready func(), c Edge, log *slog.Logger) error 
 		c.OnStart(e)
 	}
 	register := untilDone(func(ctx context.Context) (func(), error) {
-		self := regions.Edge{ID: c.ID, Region: c.Region, URL: c.URL, MachineURL: c.MachineURL, RelayAddr: c.RelayAddr, Probes: true}
+		self := regions.Edge{ID: c.ID, Region: c.Region, Zone: c.Zone, URL: c.URL, MachineURL: c.MachineURL, RelayAddr: c.RelayAddr, Probes: true}
 		g, err := registry.RegisterEdge(ctx, self)
 		if err != nil {
 			return nil, err

@@ -19,6 +19,7 @@ import (
 	"parley/internal/server/admin"
 	"parley/internal/server/lifecycle"
 	"parley/internal/server/tracing"
+	"parley/internal/topology"
 	"parley/internal/transport/network"
 )
 
@@ -26,6 +27,7 @@ import (
 type Process struct {
 	Dir           string        `yaml:"dir" doc:"data directory (required)"`
 	CertDir       string        `yaml:"cert_dir" doc:"directory with this role's ca.pem, cert.pem and key.pem, or ca.crt, tls.crt and tls.key (required)"`
+	Zone          string        `yaml:"zone" doc:"availability zone of this process within its region, such as us-east-1a"`
 	Admin         string        `yaml:"admin" doc:"listen address (host:port) for health checks, readiness, metrics and profiles; empty disables the admin server"`
 	MetricsListen string        `yaml:"metrics_listen" doc:"listen address (host:port) of a read-only server for health checks, readiness and metrics, which other machines may reach; empty disables it"`
 	DrainMax      time.Duration `yaml:"drain_max" doc:"graceful shutdown timeout, 0 to 5m; a low value drops the remaining clients, and a high value slows down deployments"`
@@ -68,6 +70,7 @@ func (p Process) validate(f *validator) {
 	f.check(p.Dir != "", "dir", "is required")
 	f.check(p.CertDir != "", "cert_dir", "must be a directory with ca.pem, cert.pem and key.pem; create them with `parley pki issue`")
 	f.check(p.DrainMax >= 0 && p.DrainMax <= maxDrainTimeout, "drain_max", "must be between 0 and %s", maxDrainTimeout)
+	f.check(p.Zone == "" || topology.IsZoneName(p.Zone), "zone", "%.80q must consist of %s", p.Zone, topology.ZoneSyntax)
 	if p.Admin != "" {
 		f.addr("admin", p.Admin)
 	}

@@ -69,7 +69,9 @@ func (w *cell) wireRefusal(ctx context.Context, fault *storeFault, message strin
 		w.add(lifecycle.Part{Name: "links", Run: links.Run})
 		w.add(w.apiServer(g, handler))
 		// Draining makes edges prefer the gateways of the cell's other processes, if any can serve.
-		w.add(w.gatewayRegistration(regions.Gateway{ID: g.ID, Cell: w.ID, LinkAddr: g.LinkAddr, APIAddr: g.APIAddr, Incarnation: run, Draining: true}))
+		w.add(w.gatewayRegistration(regions.Gateway{
+			ID: g.ID, Cell: w.ID, Zone: w.Zone, LinkAddr: g.LinkAddr, APIAddr: g.APIAddr, Incarnation: run, Draining: true,
+		}))
 	}
 	if len(w.Servers)+len(w.Gateways) > 0 {
 		w.add(lifecycle.Part{Name: "load report", Run: func(ctx context.Context, ready func()) error {

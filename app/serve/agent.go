@@ -120,7 +120,7 @@ func (a agentAPI) GetAgentStatus(
 	a.controlNodes.calledBy(r.GetControlAddr())
 	out := &machinev1.GetAgentStatusResponse{
 		Name: a.id.Name, Authorities: a.certs.bundles[agentCertDir].CAPEM(), Starting: !a.started.Load(), NoContact: a.controlNodes.noContact(),
-		ControlAddr: a.state.Addresses.controlAPI(),
+		ControlAddr: a.state.Addresses.controlAPI(), Zone: a.id.Zone,
 	}
 	if err := a.checkServing(); err != nil {
 		out.NotReady = summarize(err)

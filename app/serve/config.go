@@ -21,6 +21,7 @@ import (
 	"parley/internal/netaddr"
 	"parley/internal/problem"
 	"parley/internal/server/settings"
+	"parley/internal/topology"
 	"parley/internal/transport/outbound"
 )
 
@@ -57,6 +58,7 @@ type Config struct {
 
 	Join          string        `yaml:"join" doc:"token from parley node token with which this machine joins a cluster, or @FILE to read it from a file; ignored once the machine has joined"`
 	Region        string        `yaml:"region" doc:"region of this machine, which cannot change after its first start; empty selects that of its token or cell, or main"`
+	Zone          string        `yaml:"zone" doc:"availability zone of this machine within its region, such as us-east-1a; empty keeps that of its last start or its token, and off removes it"`
 	Roles         []string      `yaml:"roles" doc:"jobs of a machine that joins: some of control, cell and edge, which cannot change later; defaults to those of its token, or to all. Without control, it holds no key of the cluster"`
 	Cell          string        `yaml:"cell" doc:"cell from parley cell create --stores that a joining machine runs as a replica, instead of a cell of its own; defaults to that of its token"`
 	Witness       bool          `yaml:"witness" doc:"join as a machine that only votes, and neither stores messages nor serves users"`
@@ -277,6 +279,7 @@ func (c Config) validateOwn(v *checker) {
 	v.check(c.CertLifetime >= minCertLifetime && c.CertLifetime <= pki.DefaultLifetime, "internal_cert_lifetime", "must be between 4s and 8760h")
 	v.check(c.Region == "" || regexp.MustCompile(`^[a-z0-9][a-z0-9-]{0,29}$`).MatchString(c.Region), "region", "%.80q must consist of 1 to 30 lowercase letters, digits and hyphens", c.Region)
 	v.check(c.Region != "control", "region", "control is reserved; choose another name")
+	v.check(c.Zone == "" || topology.IsZoneName(c.Zone), "zone", "%.80q must consist of %s", c.Zone, topology.ZoneSyntax)
 	joins := c.Join != "" || c.hasFile(settingsFile)
 	v.check(!c.Witness || joins, "witness", "requires join; start the first machine without it")
 	v.check(c.Cell == "" || joins, "cell", "requires join; start the first machine without it")
@@ -285,6 +288,14 @@ func (c Config) validateOwn(v *checker) {
 	if err != nil {
 		v.errs = append(v.errs, err)
 	}
+}
+
+// zoneOr returns the zone of a machine that has had the given one until now.
+func (c Config) zoneOr(previous string) string {
+	if c.Zone == off {
+		return ""
+	}
+	return cmp.Or(c.Zone, previous)
 }
 
 // roleSet returns the roles of a valid configuration.

@@ -33,6 +33,7 @@ type identity struct {
 
 	Roles machinerole.Set `json:"roles,omitempty"`
 	Cell  string          `json:"cell,omitempty"` // of which it is a replica
+	Zone  string          `json:"zone,omitempty"` // of its last start
 
 	// Member is set once the machine has advertised an address. Until then the control plane has no
 	// record of it, so that an earlier release can still read the data.

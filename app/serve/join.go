@@ -132,7 +132,7 @@ func (c Config) join(ctx context.Context, log *slog.Logger) error {
 	if err != nil {
 		return err
 	}
-	c.Roles, c.Cell = id.Roles.List(), id.Cell
+	c.Roles, c.Cell, c.Zone = id.Roles.List(), id.Cell, id.Zone
 	request, err := c.joinRequest(id, token)
 	if err != nil {
 		return err
@@ -161,10 +161,10 @@ func (c Config) join(ctx context.Context, log *slog.Logger) error {
 	return c.storeJoin(ca, token, admitted)
 }
 
-// resolveRoles returns the region, the roles and the cell that this machine gets with a token. It waits for a cell
+// resolveRoles returns the region, zone, roles and cell that this machine gets with a token. It waits for a cell
 // that is created together with its machines.
 func (c Config) resolveRoles(ctx context.Context, cluster machinev1connect.JoinServiceClient, token jointoken.Token, log *slog.Logger) (identity, error) {
-	asked := &machinev1.Machine{Region: c.Region, Roles: c.Roles, Cell: c.Cell, Witness: c.Witness}
+	asked := &machinev1.Machine{Region: c.Region, Zone: c.zoneOr(""), Roles: c.Roles, Cell: c.Cell, Witness: c.Witness}
 	for began, logged := time.Now(), false; ; logged = true {
 		r, err := callCluster(ctx, func(ctx context.Context) (*machinev1.ResolveRolesResponse, error) {
 			r, err := cluster.ResolveRoles(ctx, &machinev1.ResolveRolesRequest{Secret: token.Secret(), Machine: asked})
@@ -180,7 +180,7 @@ func (c Config) resolveRoles(ctx context.Context, cluster machinev1connect.JoinS
 		if err == nil {
 			m := r.GetMachine()
 			set, err := machinerole.Parse(m.GetRoles())
-			return identity{Region: cmp.Or(m.GetRegion(), defaultRegion), Witness: c.Witness, Roles: set, Cell: m.GetCell()}, err
+			return identity{Region: cmp.Or(m.GetRegion(), defaultRegion), Zone: m.GetZone(), Witness: c.Witness, Roles: set, Cell: m.GetCell()}, err
 		}
 		if !problem.Is(err, problem.Precond) || time.Since(began) > cellTimeout || sleep.For(ctx, time.Second) != nil {
 			return identity{}, err
@@ -217,7 +217,7 @@ func (c Config) storeJoin(ca *x509.Certificate, token jointoken.Token, r *machin
 	id := identity{
 		Name: m.GetName(), Region: m.GetRegion(), ControlID: m.GetControlId(), EdgeID: m.GetEdgeId(), Witness: m.GetWitness(),
 		Member: true, Joining: true, TokenHash: hashOf(token), Advertise: c.Advertise, ClusterPort: c.ClusterPort,
-		Roles: c.roleSet(), Cell: c.Cell,
+		Roles: c.roleSet(), Cell: c.Cell, Zone: c.Zone,
 	}
 	id = id.withMachines(r.GetPeers())
 	if c.isAgent() {

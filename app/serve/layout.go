@@ -169,7 +169,7 @@ func (c Config) certDir(name string) string { return filepath.Join(c.Data, "cert
 func (c Config) process(id identity, name string) roles.Process {
 	return roles.Process{
 		Dir: filepath.Join(c.Data, name), CertDir: c.certDir(name), DrainMax: drainTimeout, TraceEndpoint: c.TraceEndpoint,
-		EtcdPerMachine: id.Member && !c.isAgent(),
+		Zone: id.Zone, EtcdPerMachine: id.Member && !c.isAgent(),
 	}
 }
 

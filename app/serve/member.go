@@ -44,7 +44,7 @@ func (c Config) describeMachine(id identity, a addresses) *machinev1.Machine {
 	hostname, _ := os.Hostname() // it is only displayed
 	m := &machinev1.Machine{
 		Name: id.Name, Region: id.Region, ControlId: id.ControlID, EdgeId: id.EdgeID, Witness: id.Witness, Hostname: hostname,
-		ControlAddr: a.controlAPI(), Build: c.Build, Roles: id.Roles.List(), Cell: id.Cell,
+		ControlAddr: a.controlAPI(), Build: c.Build, Roles: id.Roles.List(), Cell: id.Cell, Zone: id.Zone,
 	}
 	if c.Advertise != "" {
 		m.Address = c.advertised(0)
@@ -324,7 +324,7 @@ func (m *member) update(ctx context.Context, view *machinev1.DescribeResponse) e
 		m.replica.describe(want)
 	}
 	recorded := recordOf(view, m.id.Name)
-	if !m.announced || !proto.Equal(recorded, want) {
+	if !m.announced || !isRecorded(recorded, want) {
 		err := m.announce(ctx, want)
 		if operator.KindOf(err) == problem.Invalid && recorded != nil && recorded.GetControlAddr() != want.GetControlAddr() {
 			return m.errDuplicate(recorded.GetAddress())
@@ -332,7 +332,7 @@ func (m *member) update(ctx context.Context, view *machinev1.DescribeResponse) e
 			return err
 		}
 	}
-	if err := m.storeView(view, proto.Equal(recorded, want)); err != nil {
+	if err := m.storeView(view, isRecorded(recorded, want)); err != nil {
 		return err
 	}
 	if started && !m.unlocked && !m.restart {
@@ -345,6 +345,14 @@ func (m *member) update(ctx context.Context, view *machinev1.DescribeResponse) e
 	locked, err := m.replica.follow(ctx, view.GetStoresVersion())
 	m.unlocked = m.unlocked && !locked
 	return err
+}
+
+// isRecorded reports whether the cluster's record matches a machine's description. It ignores the zone, because release 0.3.0
+// drops it from every announcement. The leader records it again after the upgrade.
+func isRecorded(recorded, want *machinev1.Machine) bool {
+	want = proto.CloneOf(want)
+	want.Zone = recorded.GetZone()
+	return proto.Equal(recorded, want)
 }
 
 // storeView stores what the machine must know of its cluster at the next start. hasRecord means that the view has the machine's

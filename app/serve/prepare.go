@@ -112,7 +112,7 @@ func (s *server) identify(ctx context.Context) error {
 	if s.Advertise == "" && s.ClusterPort != defaultClusterPort {
 		s.log.Warn("cluster_port has no effect without advertise; a single machine uses free loopback ports", "cluster_port", s.ClusterPort)
 	}
-	s.id.Member = id.Member || s.Advertise != ""
+	s.id.Member, s.id.Zone = id.Member || s.Advertise != "", s.zoneOr(id.Zone)
 	s.latest.Store(new(s.id))
 	return nil
 }

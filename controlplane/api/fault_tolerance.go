@@ -12,6 +12,7 @@ import (
 	"parley/controlplane/state"
 	"parley/internal/auth/machinerole"
 	controlv1 "parley/internal/gen/parley/control/v1"
+	"parley/internal/operator"
 	"parley/internal/topology"
 	"parley/regions"
 )
@@ -19,13 +20,16 @@ import (
 // component is a voter, a cell or an edge, and where it runs. machine is empty if that is unknown, and
 // so is the region of a voter without a site.
 type component struct {
+	name            string // of the machine or process; empty for a declared cell, whose replicas are machines
 	machine, region string
+	zones           []string // "" stands for a part without one
 	up, slow        bool
 }
 
 // layout is the input for the report on fault tolerance.
 type layout struct {
 	voters, edges []component
+	members       []component // all machines
 	cells         map[string]component
 	workspaces    []protectedWorkspace // sorted by slug
 	machines      []string             // that are running
@@ -38,13 +42,17 @@ type layout struct {
 // protectedWorkspace names the cells of a workspace. standby is empty unless it is ready.
 type protectedWorkspace struct{ slug, primary, standby string }
 
-// faultTolerance reports which machine or region can be lost. health, if set, has the verified state of
+// faultTolerance reports which machine, zone or region can be lost. health, if set, has the verified state of
 // the cells and edges. Otherwise they count as running if their machine does.
 func (a *Server) faultTolerance(survey node.MachineSurvey, health *controlv1.GetHealthResponse) *controlv1.FaultTolerance {
 	l := layout{cells: map[string]component{}, manual: a.n.Config.ManualFailover}
 	a.n.FSM.Read(func(s *state.State) {
 		for _, c := range s.Cells {
-			l.cells[c.ID] = component{region: c.Region, up: true}
+			cell := component{region: c.Region, zones: s.ZonesOfCell(c.ID), up: true}
+			if !c.Declared() {
+				cell.name = c.ID
+			}
+			l.cells[c.ID] = cell
 		}
 		for id, w := range s.Workspaces {
 			if b := s.Replication[id].Standby; w.State == state.WorkspaceActive && b.Ready() {
@@ -55,8 +63,10 @@ func (a *Server) faultTolerance(survey node.MachineSurvey, health *controlv1.Get
 		}
 	})
 	slices.SortFunc(l.workspaces, func(x, y protectedWorkspace) int { return strings.Compare(x.slug, y.slug) })
-	for _, c := range health.GetCells() {
-		l.cells[c.GetId()] = component{region: c.GetRegion(), up: c.GetHealth() == leader.ConditionHealthy}
+	for _, h := range health.GetCells() {
+		c := l.cells[h.GetId()]
+		c.region, c.up = h.GetRegion(), h.GetHealth() == leader.ConditionHealthy
+		l.cells[h.GetId()] = c
 	}
 	for cell, h := range a.lead.CellHealth() {
 		if c, ok := l.cells[cell]; ok && h.Report.Unwritable != "" { // it could not take over
@@ -64,10 +74,11 @@ func (a *Server) faultTolerance(survey node.MachineSurvey, health *controlv1.Get
 			l.cells[cell] = c
 		}
 	}
+	_, gateways, _, _ := a.lead.LiveEndpoints()
+	l.locateCells(survey, gateways)
 	switch {
 	case len(survey) > 0:
 		l.addMachines(survey, a.verdictsOf(survey))
-		_, gateways, _, _ := a.lead.LiveEndpoints()
 		l.addSeparateCells(survey, gateways, health)
 	case a.n.Config.Machine != nil:
 		return &controlv1.FaultTolerance{Summary: "No machine can be lost without an outage: Parley runs on one machine. For automatic failover, restart it with `--advertise` and " + node.GrowRemedy}
@@ -83,7 +94,7 @@ func (a *Server) faultTolerance(survey node.MachineSurvey, health *controlv1.Get
 // survives a loss.
 func (l *layout) addMachines(survey node.MachineSurvey, verdicts map[string]health.Status) {
 	for _, m := range survey {
-		c := component{machine: m.Name, region: m.Region, slow: verdicts[m.Name].Slow}
+		c := component{name: m.Name, machine: m.Name, region: m.Region, zones: []string{m.Zone}, slow: verdicts[m.Name].Slow}
 		c.up = m.Health() == node.MachineUp || c.slow && !m.Stopping
 		switch {
 		case m.Joining():
@@ -93,7 +104,7 @@ func (l *layout) addMachines(survey node.MachineSurvey, verdicts map[string]heal
 		default:
 			l.down = append(l.down, m.Name)
 		}
-		if m.Member.Voter {
+		if l.members = append(l.members, c); m.Member.Voter {
 			l.voters = append(l.voters, c)
 		}
 		if !m.IsAgent() {
@@ -141,10 +152,14 @@ func (l *layout) addSeparateCells(survey node.MachineSurvey, gateways map[topolo
 func (a *Server) addProcesses(l *layout, health *controlv1.GetHealthResponse) {
 	sites, unheard := a.n.Cluster().Sites, a.n.Contacts.All()
 	for _, m := range a.n.Members().Voters() {
-		l.voters = append(l.voters, component{region: sites[m.ID], up: unheard[m.ID] == 0})
+		c := component{name: m.ID, region: sites[m.ID], up: unheard[m.ID] == 0}
+		a.n.FSM.Read(func(s *state.State) { c.zones = []string{s.ZoneOfControl(m.ID)} })
+		l.voters = append(l.voters, c)
 	}
 	for _, e := range health.GetEdges() {
-		l.edges = append(l.edges, component{region: e.GetRegion(), up: e.GetHealth() == leader.ConditionHealthy})
+		l.edges = append(l.edges, component{
+			name: e.GetId(), region: e.GetRegion(), zones: []string{e.GetZone()}, up: e.GetHealth() == leader.ConditionHealthy,
+		})
 	}
 }
 
@@ -162,6 +177,7 @@ func (l *layout) report() *controlv1.FaultTolerance {
 	for _, name := range slices.Sorted(maps.Keys(names)) {
 		out.Regions = append(out.Regions, l.losing(name, func(c component) bool { return c.region == name || c.region == "" }))
 	}
+	l.addZones(out)
 	out.Summary = l.summarize(out)
 	return out
 }
@@ -246,11 +262,14 @@ func (l *layout) summarize(t *controlv1.FaultTolerance) string {
 	return strings.Join(sentences, " ")
 }
 
-// describeLosses says which machines and regions can be lost, and what users would notice.
+// describeLosses says which machines, zones and regions can be lost, and what users would notice.
 func (l *layout) describeLosses(t *controlv1.FaultTolerance) (sentences []string) {
 	var described []*controlv1.FailureDomain
 	if len(l.machines) > 0 {
 		sentences, described = append(sentences, describeDomains("machine", t.GetMachines())), append(described, t.GetMachines()...)
+	}
+	if zones := operator.LabeledZones(t); len(zones) > 0 {
+		sentences, described = append(sentences, describeDomains("zone", zones)), append(described, zones...)
 	}
 	if len(t.GetRegions()) > 1 || len(l.machines) == 0 {
 		sentences, described = append(sentences, describeDomains("region", t.GetRegions())), append(described, t.GetRegions()...)

@@ -79,6 +79,7 @@ func (a *Server) GetHealth(ctx context.Context, _ *controlv1.GetHealthRequest) (
 	if len(out.GetEdges()) == 0 && slices.ContainsFunc(regionRows, func(r state.Region) bool { return inUse[r.ID] }) {
 		out.Problems = append(out.Problems, "no edge is registered, so users cannot connect")
 	}
+	a.addCellZones(out)
 	a.addStorageHealth(ctx, out, loads)
 	a.addVerdicts(out, machines)
 	a.addMachineHealth(out, machines)
@@ -112,6 +113,15 @@ func machineURLWarnings(edges []regions.Edge) []string {
 	slices.Sort(shared)
 	return []string{"these edges have no URL of their own, so browsers cannot leave one that hangs or choose the nearest: " +
 		strings.Join(slices.Compact(shared), ", ") + "; give each a different machine_url"}
+}
+
+// addCellZones adds their zones to the cells of a report.
+func (a *Server) addCellZones(out *controlv1.GetHealthResponse) {
+	a.n.FSM.Read(func(s *state.State) {
+		for _, c := range out.GetCells() {
+			c.Zones = slices.DeleteFunc(slices.Clone(s.ZonesOfCell(c.GetId())), func(zone string) bool { return zone == "" })
+		}
+	})
 }
 
 // addStorageHealth adds damage, overdue scrubs and free space to a report that has the cells.

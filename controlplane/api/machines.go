@@ -13,6 +13,7 @@ import (
 	"parley/controlplane/state"
 	"parley/internal/auth/machinerole"
 	controlv1 "parley/internal/gen/parley/control/v1"
+	"parley/internal/operator"
 	"parley/internal/problem"
 )
 
@@ -50,7 +51,7 @@ func (a *Server) describeMachines(survey node.MachineSurvey) (out []*controlv1.N
 				roles = nil
 			}
 			out = append(out, &controlv1.Node{
-				Roles: roles, Cell: m.Cell, JoinTokenId: m.Group,
+				Roles: roles, Cell: m.Cell, JoinTokenId: m.Group, Zone: m.Zone,
 				Verdict: verdicts[m.Name].State, Cause: verdicts[m.Name].Cause, Evacuated: s.Health.IsEvacuated(m.Name),
 				Name: m.Name, Region: m.Region, Address: m.Address, Hostname: m.Hostname, Witness: m.Witness, ControlId: m.Control,
 				Voter: m.Member.Voter, Leader: m.Responds() && m.Status.Leads, Health: m.Health(), Drained: s.Cells[m.Name].State == state.CellCordoned,
@@ -64,6 +65,7 @@ func (a *Server) describeMachines(survey node.MachineSurvey) (out []*controlv1.N
 // addMachineHealth adds the machines and the fault tolerance to a report that has the cells and edges.
 func (a *Server) addMachineHealth(out *controlv1.GetHealthResponse, survey node.MachineSurvey) {
 	out.Nodes, out.FaultTolerance = a.describeMachines(survey), a.faultTolerance(survey, out)
+	out.Warnings = append(out.Warnings, operator.ZoneWarnings(out.GetFaultTolerance())...)
 	var problems, builds []string
 	if m := a.n.Config.Machine; m != nil && m.CheckFit != nil && len(survey) <= 1 { // nobody else would report it
 		if err := m.CheckFit(); err != nil {

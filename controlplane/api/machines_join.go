@@ -68,9 +68,9 @@ func (a *Server) CreateJoinToken(ctx context.Context, r *controlv1.CreateJoinTok
 		JoinScope: scope, Addrs: token.Addrs, Pin: jointoken.Pin(ca),
 	}
 	out := &controlv1.CreateJoinTokenResponse{JoinToken: joinTokenProto(row)}
-	entry := state.CreateScopedToken
-	if scope == (state.JoinScope{}) {
-		entry = state.CreateJoinToken
+	entry, err := a.joinTokenEntry(ctx, scope)
+	if err != nil {
+		return nil, err
 	}
 	if out.Done, err = a.mutate(ctx, r.GetMutation(), entry, row); err != nil {
 		return nil, err
@@ -81,12 +81,24 @@ func (a *Server) CreateJoinToken(ctx context.Context, r *controlv1.CreateJoinTok
 	return out, nil
 }
 
+// joinTokenEntry returns the entry type that creates a token. Release 0.3.0 would drop the zone of a scoped one.
+func (a *Server) joinTokenEntry(ctx context.Context, scope state.JoinScope) (state.Type, error) {
+	switch {
+	case scope.Zone != "":
+		return state.CreateZonalToken, a.n.CheckEntrySupport(ctx, state.CreateZonalToken)
+	case scope != state.JoinScope{}:
+		return state.CreateScopedToken, nil
+	default:
+		return state.CreateJoinToken, nil
+	}
+}
+
 func joinScopeOf(in *controlv1.JoinScope) (state.JoinScope, error) {
 	roles, err := machinerole.Parse(in.GetRoles())
 	if in.GetCell() != "" {
 		roles = cmp.Or(roles, machinerole.Cell)
 	}
-	return state.JoinScope{Region: in.GetRegion(), Roles: roles, Cell: in.GetCell(), Machines: int(in.GetMachines())}, err
+	return state.JoinScope{Region: in.GetRegion(), Zone: in.GetZone(), Roles: roles, Cell: in.GetCell(), Machines: int(in.GetMachines())}, err
 }
 
 // joinAddrs returns the addresses at which a new machine can find the cluster, running machines first.
@@ -129,7 +141,7 @@ func joinTokenProto(t state.JoinToken) *controlv1.JoinToken {
 	out := &controlv1.JoinToken{Id: t.ID, CreatedUs: t.Created, ExpiresUs: t.Expires, UsedBy: t.UsedBy}
 	if t.JoinScope != (state.JoinScope{}) {
 		machines := int32(t.Machines) //nolint:gosec // it came from an int32
-		out.Scope = &controlv1.JoinScope{Region: t.Region, Roles: t.Roles.List(), Cell: t.Cell, Machines: machines}
+		out.Scope = &controlv1.JoinScope{Region: t.Region, Zone: t.Zone, Roles: t.Roles.List(), Cell: t.Cell, Machines: machines}
 	}
 	return out
 }
@@ -233,6 +245,9 @@ func (m machineAPI) ResolveRoles(
 			row, err = s.Resolve(t, row)
 		}
 	})
+	if err == nil {
+		row.Zone, err = t.ResolveZone(row.Zone)
+	}
 	if err != nil {
 		return nil, err
 	}

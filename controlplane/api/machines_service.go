@@ -48,7 +48,7 @@ func machineRecord(m *machinev1.Machine) state.Machine {
 		Hostname: m.GetHostname(), Address: m.GetAddress(), EtcdAddr: m.GetEtcdAddr(), RaftAddr: m.GetRaftAddr(), ControlAddr: m.GetControlAddr(),
 		CellAddrs: m.GetCellAddrs(), Build: m.GetBuild(), SettingsError: m.GetSettingsError(),
 		ServerAddr: m.GetServerAddr(), StoresVersion: m.GetStoresVersion(), FailedStoresVersion: m.GetFailedStoresVersion(),
-		StoresError: m.GetStoresError(),
+		StoresError: m.GetStoresError(), Zone: m.GetZone(),
 	}
 }
 
@@ -65,7 +65,7 @@ func machineProto(m state.Machine) *machinev1.Machine {
 		Name: m.Name, Region: m.Region, ControlId: m.Control, EdgeId: m.Edge, Witness: m.Witness, Hostname: m.Hostname, Address: m.Address,
 		EtcdAddr: m.EtcdAddr, RaftAddr: m.RaftAddr, ControlAddr: m.ControlAddr, CellAddrs: m.CellAddrs, Build: m.Build, SettingsError: m.SettingsError,
 		Joining: m.Joining(), Stopping: m.Stopping, Roles: m.Roles.List(), Cell: m.Cell, ServerAddr: m.ServerAddr,
-		StoresVersion: m.StoresVersion, FailedStoresVersion: m.FailedStoresVersion, StoresError: m.StoresError,
+		StoresVersion: m.StoresVersion, FailedStoresVersion: m.FailedStoresVersion, StoresError: m.StoresError, Zone: m.Zone,
 	}
 }
 

@@ -6,6 +6,7 @@ import (
 	"net/http"
 
 	"parley/controlplane/node"
+	"parley/controlplane/state"
 	controlv1 "parley/internal/gen/parley/control/v1"
 )
 
@@ -46,6 +47,7 @@ func (a *Server) ListPeers(ctx context.Context, _ *controlv1.ListPeersRequest) (
 	for i, m := range members {
 		peer := peerProto(m, statuses[i], committed)
 		peer.Leader, peer.Site = m.ID == string(leader), cluster.Sites[m.ID]
+		a.n.FSM.Read(func(s *state.State) { peer.Zone = s.ZoneOfControl(m.ID) })
 		if peer.Machine = a.n.MachineOf(m.ID).Name; statuses[i].Peers != nil && peer.GetMachine() == "" {
 			peer.ConfigDifference = members.Difference(statuses[i].Peers)
 		}

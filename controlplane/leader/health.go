@@ -58,7 +58,7 @@ func (l *Leader) edgesIn(ctx context.Context, r state.Registry) []*controlv1.Edg
 
 func edgeHealth(edges []regions.Edge, health string) (out []*controlv1.EdgeHealth) {
 	for _, e := range edges {
-		out = append(out, &controlv1.EdgeHealth{Id: string(e.ID), Region: string(e.Region), Url: e.URL, Health: health})
+		out = append(out, &controlv1.EdgeHealth{Id: string(e.ID), Region: string(e.Region), Zone: e.Zone, Url: e.URL, Health: health})
 	}
 	return out
 }

@@ -31,6 +31,7 @@ func (l *Leader) watchMachines(ctx context.Context) {
 			changed, due = nil, time.After(machinePollInterval)
 			survey := l.n.SurveyMachines(ctx)
 			l.trackFailures(ctx, survey, downSince)
+			l.correctMachineZones(ctx, survey)
 			if err := l.maintainMachines(ctx, survey, downSince); err != nil && ctx.Err() == nil && !problem.Is(err, problem.Unavailable) {
 				l.n.Log.Warn("failed to update the machines' membership; retrying", "err", err)
 			}

@@ -40,9 +40,10 @@ func (l *Leader) observeNodes(o *observations, now time.Time) *nodeSet {
 	edges, gateways, _, _ := l.LiveEndpoints()
 	set := &nodeSet{observations: o, now: now, nodes: map[string]*health.Node{}, gateways: map[cellapi.GatewayRef]string{}, edges: edges}
 	var machines []state.Machine
+	var controlZones map[string]string
 	cells := map[topology.CellID]state.Cell{}
 	l.n.FSM.Read(func(s *state.State) {
-		machines = slices.DeleteFunc(s.SortedMachines(), state.Machine.Joining)
+		machines, controlZones = slices.DeleteFunc(s.SortedMachines(), state.Machine.Joining), s.Zones.Controls
 		for id := range gateways {
 			cells[id] = s.Cells[string(id)]
 		}
@@ -60,14 +61,14 @@ func (l *Leader) observeNodes(o *observations, now time.Time) *nodeSet {
 	listed := map[topology.EdgeID]bool{}
 	for _, e := range edges {
 		listed[e.ID] = true
-		set.addEdge(e, set.node(cmp.Or(owners["edge "+string(e.ID)], alone), "edge", string(e.ID), string(e.Region)))
+		set.addEdge(e, set.node(cmp.Or(owners["edge "+string(e.ID)], alone), "edge", string(e.ID), string(e.Region), e.Zone))
 	}
 	for _, m := range members {
 		owner := cmp.Or(owners["control "+m.ID], alone)
 		if owner == "" && len(machines) > 0 { // its machine is joining, or was removed
 			continue
 		}
-		n := set.node(owner, "control", m.ID, sites[m.ID])
+		n := set.node(owner, "control", m.ID, sites[m.ID], controlZones[m.ID])
 		if n.Control, n.Leader = m.ID, m.ID == l.n.Config.ID; n.Leader {
 			set.addReport(n, l.ownReport(now), now)
 			set.reports = append(set.reports, nodePaths{node: n.Name, paths: o.paths.Reports(now)})
@@ -113,14 +114,14 @@ func (set *nodeSet) addMachines(machines []state.Machine) (owners map[string]str
 }
 
 // node returns the node of a role: its owner, or else a new one.
-func (set *nodeSet) node(owner, role, id, region string) *health.Node {
+func (set *nodeSet) node(owner, role, id, region, zone string) *health.Node {
 	if n := set.nodes[owner]; n != nil {
 		return n
 	}
 	if set.nodes[id] != nil { // another role has the same ID
 		id = role + "/" + id
 	}
-	set.nodes[id] = &health.Node{Name: id, Region: region}
+	set.nodes[id] = &health.Node{Name: id, Region: region, Zone: zone}
 	return set.nodes[id]
 }
 
@@ -144,7 +145,10 @@ func (set *nodeSet) addCell(c state.Cell, gateways []regions.Gateway, load regio
 		default:
 			name = c.ID + "/" + r.process
 		}
-		n := set.node(name, "cell", name, c.Region)
+		n := set.node(name, "cell", name, c.Region, g.Zone)
+		if processes[n.Name] && n.Zone != g.Zone { // it stands for several processes until they have responded
+			n.Zone = ""
+		}
 		n.Cell, n.Lost, set.gateways[ref], processes[n.Name] = c.ID, load.StoreFault, n.Name, true
 		if len(load.UnhealthyEngines)+len(load.EngineErrors) > 0 {
 			n.EngineError = describeEngines(load)

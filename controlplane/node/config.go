@@ -52,6 +52,8 @@ type Config struct {
 	// Site is the region that the node runs in, or another name for a site outside all regions. It is
 	// optional, and tells the leader whether the quorum survives the loss of a region.
 	Site string
+	// Zone is the availability zone within Site. It is optional.
+	Zone string
 	// Peers lists this node, with the addresses that it advertises, and the nodes through which it
 	// finds its cluster. If all of them are empty, they become the voters of a new cluster, which
 	// requires 1, 3, 5 or 7 of them.

@@ -115,6 +115,7 @@ func (n *Node) Survey(ctx context.Context, machines []state.Machine) MachineSurv
 			case m.IsAgent():
 				r := n.ProbeAgent(ctx, m.ControlAddr)
 				out[i].Status.ID, out[i].NotReady, out[i].NoContact = r.GetName(), r.GetNotReady(), r.GetNoContact()
+				out[i].Status.Zone = r.GetZone()
 			case m.Control == n.Config.ID:
 				out[i].Status = n.fetchPeerStatus(ctx, n.Config.Self().APIURL)
 			default:

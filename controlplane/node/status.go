@@ -45,6 +45,7 @@ type Status struct {
 	Empty      bool          `json:"empty,omitempty"` // has no Raft state
 	DirID      string        `json:"dir_id,omitempty"`
 	Site       string        `json:"site,omitempty"`
+	Zone       string        `json:"zone,omitempty"`
 	Founders   []founder     `json:"founders,omitempty"`
 	Cluster    state.Cluster `json:"cluster,omitzero"`      // from the local record
 	HasCluster bool          `json:"has_cluster,omitempty"` // the replicated state has the cluster record too
@@ -80,7 +81,7 @@ func (n *Node) Status() Status {
 	c := Status{Health: HealthOK, Since: n.startedAt.UnixMicro(), Applied: n.Raft.AppliedIndex(), Committed: n.Raft.CommitIndex()}
 	r, p := n.Local.get()
 	c.ID, c.Peers, c.Empty, c.DirID, c.Founders = n.Config.ID, n.Config.Peers, p == phaseEmpty, r.DirID, r.Founders
-	c.Cluster, c.HasCluster = r.Cluster, n.Cluster().LogID != ""
+	c.Cluster, c.HasCluster, c.Zone = r.Cluster, n.Cluster().LogID != "", n.Config.Zone
 	c.LastEntry, c.Site, c.Rotating = n.LastEntry(), n.Config.Site, len(pki.SplitCertificates(n.Deps.Identity.CAPEM())) > 1
 	c.CertName, c.CertIssued = n.Deps.Identity.Identity().Name, n.Deps.Identity.Issued()
 	if m := n.Config.Machine; m != nil && m.Repaired != nil {

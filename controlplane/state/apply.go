@@ -406,6 +406,9 @@ func note(s *State, index uint64, at int64, b NoteBody) (string, error) {
 	if b.Health != nil {
 		s.recordHealth(*b.Health, index, at)
 	}
+	if b.Zones != nil {
+		s.recordZones(*b.Zones)
+	}
 	if b.Cluster != nil {
 		s.setCluster(*b.Cluster)
 	}

@@ -158,6 +158,8 @@ type (
 		Issued *IssuedBody `json:"issued,omitempty"`
 		// Health, if set, records verdicts and evacuations.
 		Health *HealthBody `json:"health,omitempty"`
+		// Zones, if set, records availability zones.
+		Zones *ZonesBody `json:"zones,omitempty"`
 		// Revoked records revocations of operator tokens that the state does not have.
 		Revoked token.Revocations `json:"revoked,omitempty"`
 	}

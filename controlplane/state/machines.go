@@ -25,6 +25,7 @@ const (
 
 	JoinWithRoles     Type = "node.join_with_roles"     // a join with roles or with a scoped token
 	CreateScopedToken Type = "join_token.create_scoped" //nolint:gosec // not a credential
+	CreateZonalToken  Type = "join_token.create_zonal"  //nolint:gosec // not a credential
 )
 
 func machineAppliers() map[Type]applier {
@@ -32,7 +33,7 @@ func machineAppliers() map[Type]applier {
 		JoinMachine: withBody(joinMachine), AnnounceMachine: withBody(announceMachine), StopMachine: withBody(stopMachine),
 		RemoveMachine: onceReconciled(withBody(removeMachine)), CreateJoinToken: withBody(createJoinToken), RevokeJoinToken: withBody(revokeJoinToken),
 		PutShared: withBody(putShared), DefaultStandby: onceReconciled(withBody(defaultStandby)),
-		JoinWithRoles: withBody(joinMachine), CreateScopedToken: withBody(createJoinToken),
+		JoinWithRoles: withBody(joinMachine), CreateScopedToken: withBody(createJoinToken), CreateZonalToken: withBody(createJoinToken),
 		DeclareCell: withBody(declareCell), ConfigureCell: withBody(updateCell),
 	}
 }

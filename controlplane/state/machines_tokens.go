@@ -9,6 +9,7 @@ import (
 
 	"parley/internal/auth/machinerole"
 	"parley/internal/problem"
+	"parley/internal/topology"
 )
 
 // JoinToken admits machines. Only a hash of its secret is stored.
@@ -27,6 +28,7 @@ type JoinToken struct {
 // JoinScope limits what a token admits. The machine chooses what is empty.
 type JoinScope struct {
 	Region string          `json:"region,omitempty"`
+	Zone   string          `json:"zone,omitempty"`
 	Roles  machinerole.Set `json:"roles,omitempty"`
 	Cell   string          `json:"cell,omitempty"`
 	// Machines, if positive, is how many members a scaling group can have at a time. Otherwise the token
@@ -43,6 +45,8 @@ func (c JoinScope) validate() error {
 		return problem.Field("machines", "a scaling group replaces its machines, so they cannot keep data; set the roles to edge, or name a cell")
 	case c.Region != "" && validName("region", c.Region) != nil:
 		return validName("region", c.Region)
+	case c.Zone != "" && !topology.IsZoneName(c.Zone):
+		return problem.Field("zone", "%.80q must consist of %s", c.Zone, topology.ZoneSyntax)
 	case c.Cell != "":
 		return cmp.Or(validName("cell", c.Cell), checkReplicaRoles(c.Roles))
 	default:
@@ -60,13 +64,7 @@ func checkReplicaRoles(roles machinerole.Set) error {
 // Resolve returns m with the region, roles and cell that it gets with token t. It returns a Precond error if
 // the token's cell has not been created yet.
 func (s *State) Resolve(t JoinToken, m Machine) (Machine, error) {
-	conflict := func(field, asked, fixed string) error {
-		if asked != "" && fixed != "" && asked != fixed {
-			return problem.Field(field, "the token fixes this setting to %s; remove it here, or use another token", fixed)
-		}
-		return nil
-	}
-	if err := cmp.Or(conflict("region", m.Region, t.Region), conflict("roles", string(m.Roles), string(t.Roles))); err != nil {
+	if err := cmp.Or(checkFixed("region", m.Region, t.Region), checkFixed("roles", string(m.Roles), string(t.Roles))); err != nil {
 		return m, err
 	}
 	switch {
@@ -83,6 +81,20 @@ func (s *State) Resolve(t JoinToken, m Machine) (Machine, error) {
 		m.Roles = ""
 	}
 	return m, nil
+}
+
+// ResolveZone returns the zone of a machine that asks for one, or for none, when it joins. Unlike Resolve, it is no
+// condition of the join, because the machine can change its zone by a restart.
+func (c JoinScope) ResolveZone(asked string) (string, error) {
+	return cmp.Or(asked, c.Zone), checkFixed("zone", asked, c.Zone)
+}
+
+// checkFixed returns an error if a machine asks for another value of a setting than its token fixes.
+func checkFixed(field, asked, fixed string) error {
+	if asked != "" && fixed != "" && asked != fixed {
+		return problem.Field(field, "the token fixes this setting to %s; remove it here, or use another token", fixed)
+	}
+	return nil
 }
 
 func (s *State) resolveReplica(t JoinToken, m Machine) (Machine, error) {

@@ -203,6 +203,7 @@ type State struct {
 	Verifications map[string]Verifications      `json:"verifications,omitempty"` // by workspace ID
 
 	Health Health `json:"health,omitzero"`
+	Zones  Zones  `json:"zones,omitzero"`
 
 	// Secondary indexes, built by buildIndexes and maintained by the appliers.
 	slugs          map[string]string   // slug → workspace id
@@ -307,7 +308,7 @@ func (s *State) Clone() *State {
 		Tokens: maps.Clone(s.Tokens), Keys: maps.Clone(s.Keys), Audits: slices.Clone(s.Audits),
 		slugs: maps.Clone(s.slugs), hashes: maps.Clone(s.hashes), creating: maps.Clone(s.creating), pendingDeletes: maps.Clone(s.pendingDeletes),
 		placed: maps.Clone(s.placed), groups: maps.Clone(s.groups), Moves: maps.Clone(s.Moves), latestMove: maps.Clone(s.latestMove), Policy: s.Policy,
-		Restore: s.Restore, Cluster: s.Cluster, Retired: s.Retired,
+		Restore: s.Restore, Cluster: s.Cluster, Retired: s.Retired, Zones: s.Zones,
 		Replication: maps.Clone(s.Replication), Restores: maps.Clone(s.Restores), activeMoves: maps.Clone(s.activeMoves),
 		Machines: maps.Clone(s.Machines), RemovedMachines: s.RemovedMachines, JoinTokens: maps.Clone(s.JoinTokens), Shared: maps.Clone(s.Shared),
 		RemovedEdges: s.RemovedEdges, MayRejoin: s.MayRejoin, RevokedTokens: s.RevokedTokens, RevokedAt: s.RevokedAt, Health: s.Health,

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"io"
 	"slices"
 	"strconv"
 	"strings"
@@ -55,6 +56,8 @@ func nodeList() *cobra.Command {
 			if summary := r.GetFaultTolerance().GetSummary(); summary != "" {
 				fmt.Fprintln(cmd.ErrOrStderr(), cmdutil.WithProgramName(cmd, summary))
 			}
+			explainLosses(cmd.ErrOrStderr(), "zone", operator.LabeledZones(r.GetFaultTolerance()))
+			printWarnings(cmd, operator.ZoneWarnings(r.GetFaultTolerance()))
 			return cmdutil.Show(cmd, r, nodeTable(r.GetNodes(), r.GetFaultTolerance()))
 		}),
 	}
@@ -64,7 +67,9 @@ func nodeTable(nodes []*controlv1.Node, tolerance *controlv1.FaultTolerance) cmd
 	t := cmdutil.Table{Head: []string{
 		"MACHINE", "REGION", "ADDRESS", "HOST", "HEALTH", "ROLE", "WORKSPACES", "STANDBYS", "CAN BE LOST", "VERSION",
 	}}
+	var zones []string
 	for _, n := range nodes {
+		zones = append(zones, n.GetZone())
 		role, health, safe := "non-voter", n.GetHealth(), "-"
 		switch {
 		case n.GetLeader():
@@ -97,26 +102,42 @@ func nodeTable(nodes []*controlv1.Node, tolerance *controlv1.FaultTolerance) cmd
 		t.Add(n.GetName(), n.GetRegion(), cmdutil.OrDash(n.GetAddress()), cmdutil.OrDash(n.GetHostname()), health, role,
 			strconv.Itoa(int(n.GetWorkspaces())), strconv.Itoa(int(n.GetStandbys())), safe, n.GetBuild())
 	}
+	return withZones(t, "REGION", zones)
+}
+
+// withZones adds a column with the zone of each row after the given column, unless no row has a zone.
+func withZones(t cmdutil.Table, after string, zones []string) cmdutil.Table {
+	if cmp.Or(zones...) == "" {
+		return t
+	}
+	column := slices.Index(t.Head, after) + 1
+	t.Head = slices.Insert(t.Head, column, "ZONE")
+	for i, zone := range zones {
+		t.Rows[i] = slices.Insert(t.Rows[i], column, cmdutil.OrDash(zone))
+	}
 	return t
 }
 
-// printFaultTolerance prints which machine or region can be lost, and why the others cannot.
+// printFaultTolerance prints which machine, zone or region can be lost, and why the others cannot.
 func printFaultTolerance(cmd *cobra.Command, t *controlv1.FaultTolerance) {
 	if t.GetSummary() == "" {
 		return
 	}
 	out := cmd.OutOrStdout()
 	fmt.Fprintln(out, cmdutil.WithProgramName(cmd, t.GetSummary()))
-	explain := func(kind string, all []*controlv1.FailureDomain) {
-		for _, d := range all {
-			if !d.GetCanBeLost() && len(all) > 1 {
-				cmdutil.Printf(out, "  Without %s %s, %s.\n", kind, d.GetName(), strings.Join(d.GetReasons(), ", and "))
-			}
+	explainLosses(out, "machine", t.GetMachines())
+	explainLosses(out, "zone", operator.LabeledZones(t))
+	explainLosses(out, "region", t.GetRegions())
+	fmt.Fprintln(out)
+}
+
+// explainLosses prints why each failure domain of one kind cannot be lost, unless there is only one.
+func explainLosses(out io.Writer, kind string, all []*controlv1.FailureDomain) {
+	for _, d := range all {
+		if !d.GetCanBeLost() && len(all) > 1 {
+			cmdutil.Printf(out, "  Without %s %s, %s.\n", kind, d.GetName(), strings.Join(d.GetReasons(), ", and "))
 		}
 	}
-	explain("machine", t.GetMachines())
-	explain("region", t.GetRegions())
-	fmt.Fprintln(out)
 }
 
 func nodeWait() *cobra.Command {

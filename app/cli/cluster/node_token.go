@@ -24,10 +24,11 @@ func nodeToken() *cobra.Command {
 			"A token with --roles or --cell gives only what those need. With --machines it serves a scaling group:\n" +
 			"it admits that many machines at a time, and a new one replaces one that is down if all places are taken.",
 		Example: "  parley node token\n  parley node token --ttl 24h -o json\n  parley node token --roles edge --region us --machines 10 --ttl 8760h\n" +
-			"  parley node token --cell large --machines 3",
+			"  parley node token --cell large --machines 3\n  parley node token --zone us-east-1b",
 	}
 	req := &controlv1.CreateJoinTokenRequest{Mutation: &controlv1.Mutation{}, Scope: &controlv1.JoinScope{}}
 	cmd.Flags().StringVar(&req.Scope.Region, "region", "", "admit machines only to this region")
+	cmd.Flags().StringVar(&req.Scope.Zone, "zone", "", "give the machines this availability zone, such as us-east-1a")
 	cmd.Flags().StringSliceVar(&req.Scope.Roles, "roles", nil, "admit machines only with these roles: some of control, cell and edge")
 	cmd.Flags().StringVar(&req.Scope.Cell, "cell", "", "admit machines only as replicas of this cell")
 	cmd.Flags().Int32Var(&req.Scope.Machines, "machines", 0, "admit this many edges or replicas at a time, instead of one machine once")
@@ -67,10 +68,16 @@ func nodeToken() *cobra.Command {
 func checkScopeSupported(cmd *cobra.Command, c controlv1connect.ControlServiceClient, req *controlv1.CreateJoinTokenRequest) error {
 	trial := &controlv1.CreateJoinTokenRequest{Mutation: &controlv1.Mutation{DryRun: true}, TtlSeconds: req.GetTtlSeconds(), Scope: req.GetScope()}
 	r, err := c.CreateJoinToken(cmd.Context(), trial)
-	if err == nil && r.GetJoinToken().GetScope() == nil {
+	switch scope := r.GetJoinToken().GetScope(); {
+	case err != nil:
+		return err
+	case scope.GetZone() != req.GetScope().GetZone():
+		return errUpgradeFirst("give a token a zone")
+	case scope == nil:
 		return errUpgradeFirst("limit a token")
+	default:
+		return nil
 	}
-	return err
 }
 
 func errUpgradeFirst(what string) error {
@@ -87,7 +94,9 @@ func nodeTokens() *cobra.Command {
 				return err
 			}
 			t := cmdutil.Table{Head: []string{"ID", "CREATED", "EXPIRES", "USED BY", "ROLES", "REGION", "CELL", "MACHINES"}}
+			var zones []string
 			for _, token := range r.GetJoinTokens() {
+				zones = append(zones, token.GetScope().GetZone())
 				scope, users := token.GetScope(), cmp.Or(token.GetUsedBy(), strings.Join(token.GetMembers(), ","))
 				t.Add(token.GetId(), cmdutil.FormatTime(token.GetCreatedUs()), cmdutil.FormatTime(token.GetExpiresUs()),
 					cmdutil.OrDash(users),
@@ -97,7 +106,7 @@ func nodeTokens() *cobra.Command {
 					fmt.Fprintf(cmd.ErrOrStderr(), "warning: no new machine can join with token %s: %s\n", token.GetId(), why)
 				}
 			}
-			return cmdutil.Show(cmd, r, t)
+			return cmdutil.Show(cmd, r, withZones(t, "REGION", zones))
 		}),
 	}
 }

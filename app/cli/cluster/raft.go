@@ -9,6 +9,7 @@ import (
 
 	"parley/app/cli/cmdutil"
 	"parley/app/internal/status"
+	"parley/internal/collect"
 	controlv1 "parley/internal/gen/parley/control/v1"
 	"parley/internal/gen/parley/control/v1/controlv1connect"
 )
@@ -88,7 +89,7 @@ func peerTable(peers []*controlv1.Peer) cmdutil.Table {
 			t.Rows[i] = append(t.Rows[i], cmdutil.OrDash(p.GetSite()))
 		}
 	}
-	return t
+	return withZones(t, t.Head[len(t.Head)-1], collect.Map(peers, (*controlv1.Peer).GetZone))
 }
 
 // checkPeerHealth returns an error if any node is unhealthy or there is no leader.

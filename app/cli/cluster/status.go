@@ -12,6 +12,7 @@ import (
 
 	"parley/app/cli/cmdutil"
 	"parley/app/internal/status"
+	"parley/internal/collect"
 	controlv1 "parley/internal/gen/parley/control/v1"
 	"parley/internal/gen/parley/control/v1/controlv1connect"
 )
@@ -26,7 +27,7 @@ const cellHealthHelp = "Health values of cells:\n\n" +
 func statusCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "status", Short: "Show the health of control nodes, cells, edges, etcd and workspaces", Args: cmdutil.ExactArgs(),
-		Long: "Say which single machine or region can be lost, with a wait of seconds. Then show the health of the\n" +
+		Long: "Say which single machine, zone or region can be lost, with a wait of seconds. Then show the health of the\n" +
 			"control nodes, the cells, the edges and each region's etcd, and list the workspaces that no cell\n" +
 			"serves. Exits with code 1 and a summary if anything is unhealthy, and with 5 if no control node\n" +
 			"responds. Without a leader, it shows only the machines and the control nodes.\n\n" +
@@ -108,6 +109,9 @@ func (s *statusOutput) tables() []cmdutil.Table {
 	for _, e := range s.health.GetEdges() {
 		edges.Add(e.GetId(), e.GetRegion(), e.GetHealth(), e.GetUrl())
 	}
+	cellZones := func(c *controlv1.CellHealth) string { return strings.Join(c.GetZones(), ",") }
+	cells = withZones(cells, "REGION", collect.Map(s.health.GetCells(), cellZones))
+	edges = withZones(edges, "REGION", collect.Map(s.health.GetEdges(), (*controlv1.EdgeHealth).GetZone))
 	all := []cmdutil.Table{node, peerTable(s.peers), etcdHealthTable(s.health.GetEtcd()), cells, edges, unservedTable(s.health)}
 	if nodes := s.health.GetNodes(); len(nodes) > 1 { // a machine's row covers its control node and its etcd
 		all = []cmdutil.Table{nodeTable(nodes, s.health.GetFaultTolerance()), cells, edges, unservedTable(s.health)}

@@ -50,6 +50,9 @@ func serveCommand(version string) *cobra.Command {
   # Add a machine to a cluster
   parley serve --data /srv/parley --join @join-token --advertise 10.0.0.2
 
+  # Add a machine in another availability zone
+  parley serve --data /srv/parley --join @join-token --zone us-east-1b
+
   # Add an edge in another region, and a replica of a cell on engines
   parley serve --data /srv/parley --join @join-token --roles edge --region us
   parley serve --data /srv/parley --join @join-token --cell large`

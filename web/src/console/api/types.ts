@@ -466,6 +466,7 @@ export interface Peer {
   configDifference?: string
   site?: string
   machine?: string
+  zone?: string
 }
 
 export interface AuditEntry {
@@ -1306,6 +1307,7 @@ export interface CellHealth {
   unserved?: number
   storeId?: string
   freeBytes?: Digits
+  zones?: string[]
 }
 
 export interface EdgeHealth {
@@ -1313,6 +1315,7 @@ export interface EdgeHealth {
   region?: string
   url?: string
   health?: string
+  zone?: string
 }
 
 export interface UnservedWorkspace {
@@ -1458,18 +1461,22 @@ export interface Node {
   verdict?: string
   cause?: string
   evacuated?: boolean
+  zone?: string
 }
 
 export interface FaultTolerance {
   summary?: string
   machines?: FailureDomain[]
   regions?: FailureDomain[]
+  zones?: FailureDomain[]
+  withoutZone?: string[]
 }
 
 export interface FailureDomain {
   name?: string
   canBeLost?: boolean
   reasons?: string[]
+  region?: string
 }
 
 export type ListNodesRequest = Record<string, never>
@@ -1515,6 +1522,7 @@ export interface JoinScope {
   roles?: string[]
   cell?: string
   machines?: number
+  zone?: string
 }
 
 export interface CreateJoinTokenRequest {

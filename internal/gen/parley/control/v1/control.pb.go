@@ -1462,7 +1462,9 @@ type Peer struct {
 	// The site from the node's config; empty if it has none.
 	Site string `protobuf:"bytes,11,opt,name=site,proto3" json:"site,omitempty"`
 	// Set if the node belongs to a machine of a `parley serve` cluster, which chooses its own voters.
-	Machine       string `protobuf:"bytes,12,opt,name=machine,proto3" json:"machine,omitempty"`
+	Machine string `protobuf:"bytes,12,opt,name=machine,proto3" json:"machine,omitempty"`
+	// Its availability zone within the site; empty if it has none.
+	Zone          string `protobuf:"bytes,13,opt,name=zone,proto3" json:"zone,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1577,6 +1579,13 @@ func (x *Peer) GetSite() string {
 func (x *Peer) GetMachine() string {
 	if x != nil {
 		return x.Machine
+	}
+	return ""
+}
+
+func (x *Peer) GetZone() string {
+	if x != nil {
+		return x.Zone
 	}
 	return ""
 }
@@ -8296,7 +8305,7 @@ const file_parley_control_v1_control_proto_rawDesc = "" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x127\n" +
 	"\bmutation\x18\x02 \x01(\v2\x1b.parley.control.v1.MutationR\bmutation\"E\n" +
 	"\x16DropSigningKeyResponse\x12+\n" +
-	"\x04done\x18\x01 \x01(\v2\x17.parley.control.v1.DoneR\x04done\"\xc2\x02\n" +
+	"\x04done\x18\x01 \x01(\v2\x17.parley.control.v1.DoneR\x04done\"\xd6\x02\n" +
 	"\x04Peer\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x18\n" +
 	"\aaddress\x18\x02 \x01(\tR\aaddress\x12\x17\n" +
@@ -8310,7 +8319,8 @@ const file_parley_control_v1_control_proto_rawDesc = "" +
 	"\x11config_difference\x18\n" +
 	" \x01(\tR\x10configDifference\x12\x12\n" +
 	"\x04site\x18\v \x01(\tR\x04site\x12\x18\n" +
-	"\amachine\x18\f \x01(\tR\amachine\"\xc8\x01\n" +
+	"\amachine\x18\f \x01(\tR\amachine\x12\x12\n" +
+	"\x04zone\x18\r \x01(\tR\x04zone\"\xc8\x01\n" +
 	"\n" +
 	"AuditEntry\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x13\n" +

@@ -227,7 +227,9 @@ type CellHealth struct {
 	Unserved   int32  `protobuf:"varint,6,opt,name=unserved,proto3" json:"unserved,omitempty"`
 	StoreId    string `protobuf:"bytes,7,opt,name=store_id,json=storeId,proto3" json:"store_id,omitempty"`
 	// Free space on the disk of its embedded stores; unset if unknown.
-	FreeBytes     *int64 `protobuf:"varint,8,opt,name=free_bytes,json=freeBytes,proto3,oneof" json:"free_bytes,omitempty"`
+	FreeBytes *int64 `protobuf:"varint,8,opt,name=free_bytes,json=freeBytes,proto3,oneof" json:"free_bytes,omitempty"`
+	// The availability zones of its processes, sorted.
+	Zones         []string `protobuf:"bytes,9,rep,name=zones,proto3" json:"zones,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -318,6 +320,13 @@ func (x *CellHealth) GetFreeBytes() int64 {
 	return 0
 }
 
+func (x *CellHealth) GetZones() []string {
+	if x != nil {
+		return x.Zones
+	}
+	return nil
+}
+
 type EdgeHealth struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
 	Id     string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
@@ -325,7 +334,9 @@ type EdgeHealth struct {
 	Url    string                 `protobuf:"bytes,3,opt,name=url,proto3" json:"url,omitempty"`
 	// healthy, degraded or down, as in its verdict. It is also down if it was one of the last to be
 	// registered in its region, and unknown if the region's etcd is unavailable.
-	Health        string `protobuf:"bytes,4,opt,name=health,proto3" json:"health,omitempty"`
+	Health string `protobuf:"bytes,4,opt,name=health,proto3" json:"health,omitempty"`
+	// Its availability zone within the region; empty if it has none.
+	Zone          string `protobuf:"bytes,5,opt,name=zone,proto3" json:"zone,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -384,6 +395,13 @@ func (x *EdgeHealth) GetUrl() string {
 func (x *EdgeHealth) GetHealth() string {
 	if x != nil {
 		return x.Health
+	}
+	return ""
+}
+
+func (x *EdgeHealth) GetZone() string {
+	if x != nil {
+		return x.Zone
 	}
 	return ""
 }
@@ -879,7 +897,7 @@ const file_parley_control_v1_health_proto_rawDesc = "" +
 	"\bverdicts\x18\v \x03(\v2 .parley.control.v1.HealthVerdictR\bverdicts\x12M\n" +
 	"\x10evacuation_pause\x18\f \x01(\v2\".parley.control.v1.EvacuationPauseR\x0fevacuationPause\x12:\n" +
 	"\awaiting\x18\r \x03(\v2 .parley.control.v1.WorkspaceWaitR\awaiting\x12\x16\n" +
-	"\x06locked\x18\x0e \x03(\tR\x06locked\"\xee\x01\n" +
+	"\x06locked\x18\x0e \x03(\tR\x06locked\"\x84\x02\n" +
 	"\n" +
 	"CellHealth\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x16\n" +
@@ -892,14 +910,16 @@ const file_parley_control_v1_health_proto_rawDesc = "" +
 	"\bunserved\x18\x06 \x01(\x05R\bunserved\x12\x19\n" +
 	"\bstore_id\x18\a \x01(\tR\astoreId\x12\"\n" +
 	"\n" +
-	"free_bytes\x18\b \x01(\x03H\x00R\tfreeBytes\x88\x01\x01B\r\n" +
-	"\v_free_bytes\"^\n" +
+	"free_bytes\x18\b \x01(\x03H\x00R\tfreeBytes\x88\x01\x01\x12\x14\n" +
+	"\x05zones\x18\t \x03(\tR\x05zonesB\r\n" +
+	"\v_free_bytes\"r\n" +
 	"\n" +
 	"EdgeHealth\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x16\n" +
 	"\x06region\x18\x02 \x01(\tR\x06region\x12\x10\n" +
 	"\x03url\x18\x03 \x01(\tR\x03url\x12\x16\n" +
-	"\x06health\x18\x04 \x01(\tR\x06health\"c\n" +
+	"\x06health\x18\x04 \x01(\tR\x06health\x12\x12\n" +
+	"\x04zone\x18\x05 \x01(\tR\x04zone\"c\n" +
 	"\x11UnservedWorkspace\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x12\n" +
 	"\x04slug\x18\x02 \x01(\tR\x04slug\x12\x12\n" +

@@ -55,9 +55,11 @@ type Node struct {
 	// The ID of the token with which it joined, if that admits several machines.
 	JoinTokenId string `protobuf:"bytes,19,opt,name=join_token_id,json=joinTokenId,proto3" json:"join_token_id,omitempty"`
 	// healthy, degraded or down; see HealthVerdict. Empty while it is joining.
-	Verdict       string `protobuf:"bytes,20,opt,name=verdict,proto3" json:"verdict,omitempty"`
-	Cause         string `protobuf:"bytes,21,opt,name=cause,proto3" json:"cause,omitempty"`
-	Evacuated     bool   `protobuf:"varint,22,opt,name=evacuated,proto3" json:"evacuated,omitempty"`
+	Verdict   string `protobuf:"bytes,20,opt,name=verdict,proto3" json:"verdict,omitempty"`
+	Cause     string `protobuf:"bytes,21,opt,name=cause,proto3" json:"cause,omitempty"`
+	Evacuated bool   `protobuf:"varint,22,opt,name=evacuated,proto3" json:"evacuated,omitempty"`
+	// Its availability zone within the region; empty if it has none.
+	Zone          string `protobuf:"bytes,23,opt,name=zone,proto3" json:"zone,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -246,14 +248,26 @@ func (x *Node) GetEvacuated() bool {
 	return false
 }
 
+func (x *Node) GetZone() string {
+	if x != nil {
+		return x.Zone
+	}
+	return ""
+}
+
 // FaultTolerance says which single failure would cause an outage now.
 type FaultTolerance struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The answer, in a few sentences.
 	Summary string `protobuf:"bytes,1,opt,name=summary,proto3" json:"summary,omitempty"`
 	// The running machines. Empty if the roles run as separate processes.
-	Machines      []*FailureDomain `protobuf:"bytes,2,rep,name=machines,proto3" json:"machines,omitempty"`
-	Regions       []*FailureDomain `protobuf:"bytes,3,rep,name=regions,proto3" json:"regions,omitempty"`
+	Machines []*FailureDomain `protobuf:"bytes,2,rep,name=machines,proto3" json:"machines,omitempty"`
+	Regions  []*FailureDomain `protobuf:"bytes,3,rep,name=regions,proto3" json:"regions,omitempty"`
+	// Sorted by region and name. Empty if nothing has a zone.
+	Zones []*FailureDomain `protobuf:"bytes,4,rep,name=zones,proto3" json:"zones,omitempty"`
+	// The machines and separate processes that have no zone although their region has zones, sorted. They count as lost
+	// with each of those.
+	WithoutZone   []string `protobuf:"bytes,5,rep,name=without_zone,json=withoutZone,proto3" json:"without_zone,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -309,13 +323,29 @@ func (x *FaultTolerance) GetRegions() []*FailureDomain {
 	return nil
 }
 
-// FailureDomain is a machine or a region.
+func (x *FaultTolerance) GetZones() []*FailureDomain {
+	if x != nil {
+		return x.Zones
+	}
+	return nil
+}
+
+func (x *FaultTolerance) GetWithoutZone() []string {
+	if x != nil {
+		return x.WithoutZone
+	}
+	return nil
+}
+
+// FailureDomain is a machine, a zone or a region.
 type FailureDomain struct {
 	state     protoimpl.MessageState `protogen:"open.v1"`
 	Name      string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
 	CanBeLost bool                   `protobuf:"varint,2,opt,name=can_be_lost,json=canBeLost,proto3" json:"can_be_lost,omitempty"`
 	// Why its loss would cause an outage.
-	Reasons       []string `protobuf:"bytes,3,rep,name=reasons,proto3" json:"reasons,omitempty"`
+	Reasons []string `protobuf:"bytes,3,rep,name=reasons,proto3" json:"reasons,omitempty"`
+	// Set for a zone, whose name is unique only within its region.
+	Region        string `protobuf:"bytes,4,opt,name=region,proto3" json:"region,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -369,6 +399,13 @@ func (x *FailureDomain) GetReasons() []string {
 		return x.Reasons
 	}
 	return nil
+}
+
+func (x *FailureDomain) GetRegion() string {
+	if x != nil {
+		return x.Region
+	}
+	return ""
 }
 
 type ListNodesRequest struct {
@@ -786,7 +823,9 @@ type JoinScope struct {
 	Cell string `protobuf:"bytes,3,opt,name=cell,proto3" json:"cell,omitempty"`
 	// If positive, the token is for a scaling group: it admits this many machines at a time, up to 1,000. If the group is
 	// full, a new one replaces one that is down. Otherwise it admits one machine, once.
-	Machines      int32 `protobuf:"varint,4,opt,name=machines,proto3" json:"machines,omitempty"`
+	Machines int32 `protobuf:"varint,4,opt,name=machines,proto3" json:"machines,omitempty"`
+	// The availability zone that the machines get when they join.
+	Zone          string `protobuf:"bytes,5,opt,name=zone,proto3" json:"zone,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -847,6 +886,13 @@ func (x *JoinScope) GetMachines() int32 {
 		return x.Machines
 	}
 	return 0
+}
+
+func (x *JoinScope) GetZone() string {
+	if x != nil {
+		return x.Zone
+	}
+	return ""
 }
 
 type CreateJoinTokenRequest struct {
@@ -1152,7 +1198,7 @@ var File_parley_control_v1_node_proto protoreflect.FileDescriptor
 
 const file_parley_control_v1_node_proto_rawDesc = "" +
 	"\n" +
-	"\x1cparley/control/v1/node.proto\x12\x11parley.control.v1\x1a\x1eparley/control/v1/common.proto\"\xcf\x04\n" +
+	"\x1cparley/control/v1/node.proto\x12\x11parley.control.v1\x1a\x1eparley/control/v1/common.proto\"\xe3\x04\n" +
 	"\x04Node\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x16\n" +
 	"\x06region\x18\x02 \x01(\tR\x06region\x12\x18\n" +
@@ -1180,15 +1226,19 @@ const file_parley_control_v1_node_proto_rawDesc = "" +
 	"\rjoin_token_id\x18\x13 \x01(\tR\vjoinTokenId\x12\x18\n" +
 	"\averdict\x18\x14 \x01(\tR\averdict\x12\x14\n" +
 	"\x05cause\x18\x15 \x01(\tR\x05cause\x12\x1c\n" +
-	"\tevacuated\x18\x16 \x01(\bR\tevacuated\"\xa4\x01\n" +
+	"\tevacuated\x18\x16 \x01(\bR\tevacuated\x12\x12\n" +
+	"\x04zone\x18\x17 \x01(\tR\x04zone\"\xff\x01\n" +
 	"\x0eFaultTolerance\x12\x18\n" +
 	"\asummary\x18\x01 \x01(\tR\asummary\x12<\n" +
 	"\bmachines\x18\x02 \x03(\v2 .parley.control.v1.FailureDomainR\bmachines\x12:\n" +
-	"\aregions\x18\x03 \x03(\v2 .parley.control.v1.FailureDomainR\aregions\"]\n" +
+	"\aregions\x18\x03 \x03(\v2 .parley.control.v1.FailureDomainR\aregions\x126\n" +
+	"\x05zones\x18\x04 \x03(\v2 .parley.control.v1.FailureDomainR\x05zones\x12!\n" +
+	"\fwithout_zone\x18\x05 \x03(\tR\vwithoutZone\"u\n" +
 	"\rFailureDomain\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x1e\n" +
 	"\vcan_be_lost\x18\x02 \x01(\bR\tcanBeLost\x12\x18\n" +
-	"\areasons\x18\x03 \x03(\tR\areasons\"\x12\n" +
+	"\areasons\x18\x03 \x03(\tR\areasons\x12\x16\n" +
+	"\x06region\x18\x04 \x01(\tR\x06region\"\x12\n" +
 	"\x10ListNodesRequest\"\x8e\x01\n" +
 	"\x11ListNodesResponse\x12-\n" +
 	"\x05nodes\x18\x01 \x03(\v2\x17.parley.control.v1.NodeR\x05nodes\x12J\n" +
@@ -1215,12 +1265,13 @@ const file_parley_control_v1_node_proto_rawDesc = "" +
 	"\aused_by\x18\x04 \x01(\tR\x06usedBy\x122\n" +
 	"\x05scope\x18\x05 \x01(\v2\x1c.parley.control.v1.JoinScopeR\x05scope\x12\x18\n" +
 	"\amembers\x18\x06 \x03(\tR\amembers\x12\x18\n" +
-	"\aproblem\x18\a \x01(\tR\aproblem\"i\n" +
+	"\aproblem\x18\a \x01(\tR\aproblem\"}\n" +
 	"\tJoinScope\x12\x16\n" +
 	"\x06region\x18\x01 \x01(\tR\x06region\x12\x14\n" +
 	"\x05roles\x18\x02 \x03(\tR\x05roles\x12\x12\n" +
 	"\x04cell\x18\x03 \x01(\tR\x04cell\x12\x1a\n" +
-	"\bmachines\x18\x04 \x01(\x05R\bmachines\"\xa6\x01\n" +
+	"\bmachines\x18\x04 \x01(\x05R\bmachines\x12\x12\n" +
+	"\x04zone\x18\x05 \x01(\tR\x04zone\"\xa6\x01\n" +
 	"\x16CreateJoinTokenRequest\x127\n" +
 	"\bmutation\x18\x01 \x01(\v2\x1b.parley.control.v1.MutationR\bmutation\x12\x1f\n" +
 	"\vttl_seconds\x18\x02 \x01(\x03R\n" +
@@ -1278,25 +1329,26 @@ var file_parley_control_v1_node_proto_goTypes = []any{
 var file_parley_control_v1_node_proto_depIdxs = []int32{
 	2,  // 0: parley.control.v1.FaultTolerance.machines:type_name -> parley.control.v1.FailureDomain
 	2,  // 1: parley.control.v1.FaultTolerance.regions:type_name -> parley.control.v1.FailureDomain
-	0,  // 2: parley.control.v1.ListNodesResponse.nodes:type_name -> parley.control.v1.Node
-	1,  // 3: parley.control.v1.ListNodesResponse.fault_tolerance:type_name -> parley.control.v1.FaultTolerance
-	0,  // 4: parley.control.v1.GetNodeResponse.node:type_name -> parley.control.v1.Node
-	17, // 5: parley.control.v1.RemoveNodeRequest.mutation:type_name -> parley.control.v1.Mutation
-	18, // 6: parley.control.v1.RemoveNodeResponse.done:type_name -> parley.control.v1.Done
-	0,  // 7: parley.control.v1.RemoveNodeResponse.node:type_name -> parley.control.v1.Node
-	10, // 8: parley.control.v1.JoinToken.scope:type_name -> parley.control.v1.JoinScope
-	17, // 9: parley.control.v1.CreateJoinTokenRequest.mutation:type_name -> parley.control.v1.Mutation
-	10, // 10: parley.control.v1.CreateJoinTokenRequest.scope:type_name -> parley.control.v1.JoinScope
-	18, // 11: parley.control.v1.CreateJoinTokenResponse.done:type_name -> parley.control.v1.Done
-	9,  // 12: parley.control.v1.CreateJoinTokenResponse.join_token:type_name -> parley.control.v1.JoinToken
-	9,  // 13: parley.control.v1.ListJoinTokensResponse.join_tokens:type_name -> parley.control.v1.JoinToken
-	17, // 14: parley.control.v1.RevokeJoinTokenRequest.mutation:type_name -> parley.control.v1.Mutation
-	18, // 15: parley.control.v1.RevokeJoinTokenResponse.done:type_name -> parley.control.v1.Done
-	16, // [16:16] is the sub-list for method output_type
-	16, // [16:16] is the sub-list for method input_type
-	16, // [16:16] is the sub-list for extension type_name
-	16, // [16:16] is the sub-list for extension extendee
-	0,  // [0:16] is the sub-list for field type_name
+	2,  // 2: parley.control.v1.FaultTolerance.zones:type_name -> parley.control.v1.FailureDomain
+	0,  // 3: parley.control.v1.ListNodesResponse.nodes:type_name -> parley.control.v1.Node
+	1,  // 4: parley.control.v1.ListNodesResponse.fault_tolerance:type_name -> parley.control.v1.FaultTolerance
+	0,  // 5: parley.control.v1.GetNodeResponse.node:type_name -> parley.control.v1.Node
+	17, // 6: parley.control.v1.RemoveNodeRequest.mutation:type_name -> parley.control.v1.Mutation
+	18, // 7: parley.control.v1.RemoveNodeResponse.done:type_name -> parley.control.v1.Done
+	0,  // 8: parley.control.v1.RemoveNodeResponse.node:type_name -> parley.control.v1.Node
+	10, // 9: parley.control.v1.JoinToken.scope:type_name -> parley.control.v1.JoinScope
+	17, // 10: parley.control.v1.CreateJoinTokenRequest.mutation:type_name -> parley.control.v1.Mutation
+	10, // 11: parley.control.v1.CreateJoinTokenRequest.scope:type_name -> parley.control.v1.JoinScope
+	18, // 12: parley.control.v1.CreateJoinTokenResponse.done:type_name -> parley.control.v1.Done
+	9,  // 13: parley.control.v1.CreateJoinTokenResponse.join_token:type_name -> parley.control.v1.JoinToken
+	9,  // 14: parley.control.v1.ListJoinTokensResponse.join_tokens:type_name -> parley.control.v1.JoinToken
+	17, // 15: parley.control.v1.RevokeJoinTokenRequest.mutation:type_name -> parley.control.v1.Mutation
+	18, // 16: parley.control.v1.RevokeJoinTokenResponse.done:type_name -> parley.control.v1.Done
+	17, // [17:17] is the sub-list for method output_type
+	17, // [17:17] is the sub-list for method input_type
+	17, // [17:17] is the sub-list for extension type_name
+	17, // [17:17] is the sub-list for extension extendee
+	0,  // [0:17] is the sub-list for field type_name
 }
 
 func init() { file_parley_control_v1_node_proto_init() }

@@ -27,7 +27,7 @@ const (
 type ResolveRolesRequest struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
 	Secret string                 `protobuf:"bytes,1,opt,name=secret,proto3" json:"secret,omitempty"`
-	// Its region, roles, cell and witness.
+	// Its region, zone, roles, cell and witness.
 	Machine       *Machine `protobuf:"bytes,2,opt,name=machine,proto3" json:"machine,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -384,6 +384,7 @@ type GetAgentStatusResponse struct {
 	NoContact string `protobuf:"bytes,5,opt,name=no_contact,json=noContact,proto3" json:"no_contact,omitempty"`
 	// As in DescribeResponse.
 	ControlAddr   string `protobuf:"bytes,6,opt,name=control_addr,json=controlAddr,proto3" json:"control_addr,omitempty"`
+	Zone          string `protobuf:"bytes,7,opt,name=zone,proto3" json:"zone,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -456,6 +457,13 @@ func (x *GetAgentStatusResponse) GetNoContact() string {
 func (x *GetAgentStatusResponse) GetControlAddr() string {
 	if x != nil {
 		return x.ControlAddr
+	}
+	return ""
+}
+
+func (x *GetAgentStatusResponse) GetZone() string {
+	if x != nil {
+		return x.Zone
 	}
 	return ""
 }
@@ -580,6 +588,7 @@ type Machine struct {
 	// A later version with which it has failed, and why.
 	FailedStoresVersion uint64 `protobuf:"varint,20,opt,name=failed_stores_version,json=failedStoresVersion,proto3" json:"failed_stores_version,omitempty"`
 	StoresError         string `protobuf:"bytes,21,opt,name=stores_error,json=storesError,proto3" json:"stores_error,omitempty"`
+	Zone                string `protobuf:"bytes,22,opt,name=zone,proto3" json:"zone,omitempty"`
 	unknownFields       protoimpl.UnknownFields
 	sizeCache           protoimpl.SizeCache
 }
@@ -757,6 +766,13 @@ func (x *Machine) GetFailedStoresVersion() uint64 {
 func (x *Machine) GetStoresError() string {
 	if x != nil {
 		return x.StoresError
+	}
+	return ""
+}
+
+func (x *Machine) GetZone() string {
+	if x != nil {
+		return x.Zone
 	}
 	return ""
 }
@@ -2277,7 +2293,7 @@ const file_parley_machine_v1_machine_proto_rawDesc = "" +
 	"\x14BeginRestartResponse\x12\x12\n" +
 	"\x04wait\x18\x01 \x01(\tR\x04wait\":\n" +
 	"\x15GetAgentStatusRequest\x12!\n" +
-	"\fcontrol_addr\x18\x01 \x01(\tR\vcontrolAddr\"\xc9\x01\n" +
+	"\fcontrol_addr\x18\x01 \x01(\tR\vcontrolAddr\"\xdd\x01\n" +
 	"\x16GetAgentStatusResponse\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x1b\n" +
 	"\tnot_ready\x18\x02 \x01(\tR\bnotReady\x12 \n" +
@@ -2285,11 +2301,12 @@ const file_parley_machine_v1_machine_proto_rawDesc = "" +
 	"\bstarting\x18\x04 \x01(\bR\bstarting\x12\x1d\n" +
 	"\n" +
 	"no_contact\x18\x05 \x01(\tR\tnoContact\x12!\n" +
-	"\fcontrol_addr\x18\x06 \x01(\tR\vcontrolAddr\",\n" +
+	"\fcontrol_addr\x18\x06 \x01(\tR\vcontrolAddr\x12\x12\n" +
+	"\x04zone\x18\a \x01(\tR\x04zone\",\n" +
 	"\x12CheckStoresRequest\x12\x16\n" +
 	"\x06stores\x18\x01 \x01(\fR\x06stores\"1\n" +
 	"\x13CheckStoresResponse\x12\x1a\n" +
-	"\bwarnings\x18\x01 \x03(\tR\bwarnings\"\xf5\x04\n" +
+	"\bwarnings\x18\x01 \x03(\tR\bwarnings\"\x89\x05\n" +
 	"\aMachine\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x16\n" +
 	"\x06region\x18\x02 \x01(\tR\x06region\x12\x1d\n" +
@@ -2315,7 +2332,8 @@ const file_parley_machine_v1_machine_proto_rawDesc = "" +
 	"serverAddr\x12%\n" +
 	"\x0estores_version\x18\x13 \x01(\x04R\rstoresVersion\x122\n" +
 	"\x15failed_stores_version\x18\x14 \x01(\x04R\x13failedStoresVersion\x12!\n" +
-	"\fstores_error\x18\x15 \x01(\tR\vstoresError\"@\n" +
+	"\fstores_error\x18\x15 \x01(\tR\vstoresError\x12\x12\n" +
+	"\x04zone\x18\x16 \x01(\tR\x04zone\"@\n" +
 	"\x13GetAuthorityRequest\x12)\n" +
 	"\x10expected_machine\x18\x01 \x01(\tR\x0fexpectedMachine\"N\n" +
 	"\x14GetAuthorityResponse\x12 \n" +
