@@ -24,9 +24,15 @@ func (s State) checkPair(a, b topology.CellID) (reasons []string) {
 	if slices.Contains(s.partnersOf(a), b) {
 		return nil
 	}
-	for _, id := range []topology.CellID{a, b} {
-		// Cells that are being drained do not count, so that their replacements can take over.
-		active := slices.DeleteFunc(s.partnersOf(id), func(p topology.CellID) bool { return s.cell(p).State != Active })
+	pair := []Cell{s.cell(a), s.cell(b)}
+	for i, c := range pair {
+		// Partners that are to be replaced do not count, so that their replacements can take over: cells that are being
+		// drained, and those in c's own zone if the new partner is outside it.
+		id, spreads := c.ID, pair[1-i].separationFrom(c) == otherZone
+		active := slices.DeleteFunc(s.partnersOf(id), func(p topology.CellID) bool {
+			partner := s.cell(p)
+			return partner.State != Active || spreads && c.SharesZone(partner)
+		})
 		if len(active) >= MaxPartners {
 			reasons = append(reasons, fmt.Sprintf("cell %s already replicates with %d cells %v, and the limit is %d", id, len(active), active, MaxPartners))
 		}

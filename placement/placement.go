@@ -82,6 +82,8 @@ type Cell struct {
 	Region topology.RegionID
 	Zone   string // within Region; "" if it is unknown, or the cell runs in several
 	State  CellState
+	// SpansZones is set if the cell runs in several zones.
+	SpansZones bool
 	// Silent is set if the cell has no recent load report. It may still be healthy, so it is
 	// eligible but ranks below all others.
 	Silent bool

@@ -21,12 +21,9 @@ type StandbyRequest struct {
 	SameRegion bool
 }
 
-// regionBonus makes any eligible cell in a preferred region rank above the others.
-const regionBonus = 1
-
 // DecideStandby picks the cell for a workspace's standby. It prefers a cell outside the primary's
-// region, unless SameRegion is set, and otherwise ranks cells as Decide does. With Only, it returns
-// only that cell's verdict.
+// region, unless SameRegion is set, then one outside the primary's zone, and otherwise ranks cells as
+// Decide does. With Only, it returns only that cell's verdict.
 func DecideStandby(s State, r StandbyRequest) Decision {
 	primary := s.cell(r.Primary)
 	var verdicts []Verdict
@@ -66,12 +63,21 @@ func evaluateStandby(s State, r StandbyRequest, primary, c Cell) Verdict {
 		v.Reasons = append(v.Reasons, s.Voters.Describe(primary.Region)+", so the control plane could not promote a standby in region "+string(c.Region))
 	}
 	if v.OK = len(v.Reasons) == 0; v.OK {
-		v.Score = score(added, c)
-		if (c.Region == primary.Region) == r.SameRegion {
-			v.Score += regionBonus
-		}
+		v.Score = score(added, c) + locationBonus(r, primary, c)
 	}
 	return v
+}
+
+// locationBonus ranks the cells by region and then by zone. Each step outweighs any difference in score.
+func locationBonus(r StandbyRequest, primary, c Cell) (bonus float64) {
+	regionBonus := 1.0
+	if primary.Zone != "" {
+		bonus, regionBonus = float64(c.separationFrom(primary)), float64(otherZone+1)
+	}
+	if (c.Region == primary.Region) == r.SameRegion {
+		bonus += regionBonus
+	}
+	return bonus
 }
 
 // cell returns the cell with the given ID, or a cell that has only the ID.
@@ -89,6 +95,7 @@ func (l Load) replicated() Load { return Load{PostsPerS: l.PostsPerS, BytesStore
 type StandbyGroup struct {
 	Primary     topology.CellID
 	Region      topology.RegionID // of Primary
+	Zone        string            // of Primary
 	Workspaces  int
 	Connections int // that a failover would bring to the cell
 }
@@ -124,7 +131,7 @@ func (c *Cell) changeGroup(primary Cell, workspaces, connections int) {
 	c.Standbys = slices.Clone(c.Standbys)
 	i, found := slices.BinarySearchFunc(c.Standbys, primary.ID, func(g StandbyGroup, id topology.CellID) int { return cmp.Compare(g.Primary, id) })
 	if !found {
-		c.Standbys = slices.Insert(c.Standbys, i, StandbyGroup{Primary: primary.ID, Region: primary.Region})
+		c.Standbys = slices.Insert(c.Standbys, i, StandbyGroup{Primary: primary.ID, Region: primary.Region, Zone: primary.Zone})
 	}
 	g := &c.Standbys[i]
 	g.Workspaces, g.Connections = g.Workspaces+workspaces, g.Connections+connections
@@ -134,12 +141,13 @@ func (c *Cell) changeGroup(primary Cell, workspaces, connections int) {
 }
 
 // Reserved returns the connections that c would take over in the worst single failure: the loss of
-// one cell, or of one other region.
+// one cell, of one other zone, or of one other region.
 func (c *Cell) Reserved() (worst int) {
 	for _, g := range c.Standbys {
 		lost := 0
 		for _, o := range c.Standbys {
-			if o.Primary == g.Primary || o.Region == g.Region && g.Region != c.Region {
+			inOtherZone := g.Zone != "" && g.Zone == o.Zone && g.Zone != c.Zone
+			if o.Primary == g.Primary || o.Region == g.Region && (g.Region != c.Region || inOtherZone) {
 				lost += o.Connections
 			}
 		}

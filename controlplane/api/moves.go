@@ -149,7 +149,8 @@ func (a *Server) destination(ctx context.Context, row state.Workspace, cell, reg
 			eligible = append(eligible, v)
 		}
 	}
-	rank := a.rankTargets(row, moved.HomeRegion)
+	var rank func(placement.Verdict) float64
+	a.n.FSM.Read(func(s *state.State) { rank = rankTargets(s, row, moved.HomeRegion) })
 	slices.SortStableFunc(eligible, func(x, y *placement.Verdict) int { return cmp.Compare(rank(*y), rank(*x)) })
 	target := a.chooseTarget(ctx, row, eligible, loads)
 	if d.Cell = topology.CellID(target.cell); d.Cell == "" {
@@ -164,18 +165,26 @@ func (a *Server) destination(ctx context.Context, row state.Workspace, cell, reg
 // rankTargets returns a function that ranks the eligible targets of a move into a region. Between
 // regions, the standby's cell comes first: the swap copies nothing and keeps a copy in each region.
 // Within a region it comes last, because a swap leaves the workspace's writes and data in the source.
-func (a *Server) rankTargets(w state.Workspace, region string) func(placement.Verdict) float64 {
-	const swapWeight = 10 // outweighs any difference in score
-	standby, bonus := a.replication(w.ID).Standby.Cell, float64(swapWeight)
-	if region == w.HomeRegion {
-		bonus = -swapWeight
+// A target that leaves both copies in one zone ranks below all others.
+func rankTargets(s *state.State, w state.Workspace, region string) func(placement.Verdict) float64 {
+	const swapWeight, zoneWeight = 10, 100 // each outweighs any difference in score
+	standby, bonuses := s.Replication[w.ID].Standby.Cell, map[topology.CellID]float64{}
+	if bonuses[topology.CellID(standby)] = swapWeight; region == w.HomeRegion {
+		bonuses[topology.CellID(standby)] = -swapWeight
 	}
-	return func(v placement.Verdict) float64 {
-		if string(v.Cell) == standby {
-			return v.Score + bonus
+	locate := func(id string) *placement.Cell {
+		return &placement.Cell{Region: topology.RegionID(s.Cells[id].Region), Zone: s.ZoneOfCell(id)}
+	}
+	for id := range s.Cells {
+		other := standby
+		if id == standby {
+			other = w.Cell
 		}
-		return v.Score
+		if locate(id).SharesZone(*locate(other)) {
+			bonuses[topology.CellID(id)] -= zoneWeight
+		}
 	}
+	return func(v placement.Verdict) float64 { return v.Score + bonuses[v.Cell] }
 }
 
 // explainRejection explains the decision for one cell, or for all cells if cell is empty.

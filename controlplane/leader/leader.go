@@ -162,6 +162,7 @@ func (l *Leader) start(ctx context.Context) (stop func()) {
 		tasks.Go(func() { l.watchMachines(ctx) })
 		tasks.Go(func() { l.watchZones(ctx) })
 		tasks.Go(func() { l.runDefaultStandbys(ctx) })
+		tasks.Go(func() { l.runZoneSpread(ctx) })
 		for _, run := range l.added {
 			tasks.Go(func() { run(ctx) })
 		}

@@ -88,7 +88,7 @@ func (l *Leader) PlacementState(cellLoad func(regions.Load) placement.Load) (in 
 			load, reported := loads[p.ID]
 			partial[p.Region] = partial[p.Region] || reported && !load.Whole
 			p.Load, p.Silent, p.Unseen = cellLoad(load), !reported, started[c.Region] && len(gateways[p.ID]) == 0
-			p.Cores, p.Zone = load.Cores, s.ZoneOfCell(c.ID)
+			p.Cores, p.Zone, p.SpansZones = load.Cores, s.ZoneOfCell(c.ID), s.SpansZones(c.ID)
 			p.Workspaces, p.Groups = s.PlacedIn(c.ID)
 			in.Cells = append(in.Cells, p)
 		}

@@ -137,7 +137,7 @@ func (l *Leader) CountStandbys(s *state.State, cells []placement.Cell) {
 	loads := l.newLoadEstimates(s)
 	for i := range cells {
 		for primary, ids := range loads.groups[string(cells[i].ID)] {
-			from := placement.Cell{ID: topology.CellID(primary), Region: topology.RegionID(s.Cells[primary].Region)}
+			from := placement.Cell{ID: topology.CellID(primary), Region: topology.RegionID(s.Cells[primary].Region), Zone: s.ZoneOfCell(primary)}
 			cells[i].CountStandbys(from, len(ids), loads.sum(primary, ids...))
 		}
 	}

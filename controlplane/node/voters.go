@@ -12,7 +12,7 @@ import (
 
 // VoterCandidate is the control node of a machine.
 type VoterCandidate struct {
-	id, region             string
+	id, region, zone       string
 	voter, leader, witness bool
 	// available means that it can start voting now or, for a voter, that it has not been down for long.
 	available bool
@@ -24,7 +24,7 @@ func (n *Node) VoterCandidates(survey MachineSurvey, lost func(name string) bool
 	for _, m := range survey {
 		if member, ok := members.Find(m.Control); ok && !m.Joining() {
 			out = append(out, VoterCandidate{
-				id: m.Control, region: m.Region, voter: member.Voter, leader: m.Control == n.Config.ID, witness: m.Witness,
+				id: m.Control, region: m.Region, zone: m.Zone, voter: member.Voter, leader: m.Control == n.Config.ID, witness: m.Witness,
 				available: member.Voter && !lost(m.Name) || !m.Stopping && n.hasCaughtUp(member, m.Status),
 			})
 		}
@@ -32,12 +32,12 @@ func (n *Node) VoterCandidates(survey MachineSurvey, lost func(name string) bool
 	return out
 }
 
-// ChooseVoters returns the IDs of one, three or five voters, spread over the regions. Two machines get
+// ChooseVoters returns the IDs of one, three or five voters, spread over the regions and then over their zones. Two machines get
 // one voter, because with two the loss of either machine would stop the control plane.
 func ChooseVoters(all []VoterCandidate) []string {
-	three, threeMost := spreadVoters(all, 3)
-	switch five, fiveMost := spreadVoters(all, 5); {
-	case five != nil && (fiveMost <= 2 || threeMost > 1): // five must not depend on a region unless three do too
+	three, threeSurvive := spreadVoters(all, 3)
+	switch five, fiveSurvive := spreadVoters(all, 5); {
+	case five != nil && fiveSurvive >= threeSurvive:
 		return five
 	case three != nil:
 		return three
@@ -49,25 +49,42 @@ func ChooseVoters(all []VoterCandidate) []string {
 	}).id}
 }
 
-// spreadVoters picks n voters, and returns the most that are in one region. It returns nil if there are
-// too few candidates.
-func spreadVoters(all []VoterCandidate, n int) (ids []string, most int) {
+// failureDomain is the largest kind of loss that a quorum survives, wherever it happens.
+type failureDomain int
+
+const (
+	oneMachine failureDomain = iota
+	oneZone
+	oneRegion
+)
+
+// spreadVoters picks n voters, or returns nil if there are too few candidates. The machines of a region that have no zone
+// count as one zone.
+func spreadVoters(all []VoterCandidate, n int) (ids []string, survives failureDomain) {
 	rest := slices.DeleteFunc(slices.Clone(all), func(c VoterCandidate) bool { return !c.available && !c.voter })
 	if len(rest) < n {
-		return nil, 0
+		return nil, oneMachine
 	}
-	inRegion := map[string]int{}
+	type zone struct{ region, name string }
+	inRegion, inZone, survives := map[string]int{}, map[zone]int{}, oneRegion
 	for range n {
 		best := slices.MinFunc(rest, func(a, b VoterCandidate) int {
 			return cmp.Or(Prefer(a.available, b.available), cmp.Compare(inRegion[a.region], inRegion[b.region]),
+				cmp.Compare(inZone[zone{a.region, a.zone}], inZone[zone{b.region, b.zone}]),
 				Prefer(a.witness, b.witness), Prefer(a.leader, b.leader), Prefer(a.voter, b.voter))
 		})
 		inRegion[best.region]++
-		ids, most = append(ids, best.id), max(most, inRegion[best.region])
+		inZone[zone{best.region, best.zone}]++
+		switch ids = append(ids, best.id); {
+		case inZone[zone{best.region, best.zone}] > n/2:
+			survives = oneMachine
+		case inRegion[best.region] > n/2:
+			survives = min(survives, oneZone)
+		}
 		rest = slices.DeleteFunc(rest, func(c VoterCandidate) bool { return c.id == best.id })
 	}
 	slices.Sort(ids)
-	return ids, most
+	return ids, survives
 }
 
 // Prefer orders true before false.
