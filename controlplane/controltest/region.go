@@ -156,6 +156,12 @@ type Cell struct {
 // Cell starts a gateway and registers it in the region's etcd.
 func (e *Etcd) Cell(id string) *Cell {
 	e.tb.Helper()
+	return e.CellInZone(id, "")
+}
+
+// CellInZone is like Cell, for a gateway in an availability zone.
+func (e *Etcd) CellInZone(id, zone string) *Cell {
+	e.tb.Helper()
 	who := pki.Identity{Region: topology.RegionID(e.Region), Cell: topology.CellID(id), Role: pki.RoleGateway, Name: id + "-g1"}
 	mux := http.NewServeMux()
 	cell := &Cell{Mux: mux, orders: map[string][]cellapi.Order{}}
@@ -168,7 +174,7 @@ func (e *Etcd) Cell(id string) *Cell {
 	ctx, cancel := context.WithCancel(context.Background())
 	e.tb.Cleanup(cancel)
 	_, err := cell.RegisterGateway(ctx, regions.Gateway{
-		ID: topology.GatewayID(id + "-g1"), Cell: topology.CellID(id), LinkAddr: addr, APIAddr: addr, Incarnation: 1,
+		ID: topology.GatewayID(id + "-g1"), Cell: topology.CellID(id), Zone: zone, LinkAddr: addr, APIAddr: addr, Incarnation: 1,
 	})
 	testutil.Must(e.tb, err)
 	return cell

@@ -1,11 +1,13 @@
 package leader
 
 import (
+	"maps"
 	"slices"
 	"strings"
 	"testing"
 	"time"
 
+	"parley/controlplane/health"
 	"parley/controlplane/state"
 	"parley/internal/topology"
 	"parley/internal/wire/cellapi"
@@ -40,6 +42,26 @@ func TestCellZones_FollowTheGatewaysButOutlastARestart(t *testing.T) {
 		s.Zones.Cells = zones.observe(s, map[topology.CellID][]regions.Gateway{"large": gateways}, now)
 		if got := strings.Join(s.ZonesOfCell("large"), ","); got != step.want {
 			t.Fatalf("step %d: got %q, want %q", i, got, step.want)
+		}
+	}
+}
+
+func TestNodeSet_GivesEachProcessOfACellItsZone(t *testing.T) {
+	gateways := []regions.Gateway{{ID: "g1", Zone: "a"}, {ID: "g2", Zone: "b"}}
+	for _, want := range []map[string]string{{"large": ""}, {"large/g1": "a", "large/g2": "b"}} {
+		set := &nodeSet{observations: newObservations(nil), nodes: map[string]*health.Node{}, gateways: map[cellapi.GatewayRef]string{}}
+		for _, g := range gateways {
+			if len(want) > 1 { // the gateways have named their processes
+				set.observations.gateways[cellapi.GatewayRef{Cell: "large", ID: g.ID}] = gatewayContact{process: string(g.ID)}
+			}
+		}
+		set.addCell(state.Cell{ID: "large"}, gateways, regions.Load{}, nil)
+		got := map[string]string{}
+		for name, n := range set.nodes {
+			got[name] = n.Zone
+		}
+		if !maps.Equal(got, want) {
+			t.Errorf("got %v, want %v", got, want)
 		}
 	}
 }

@@ -209,14 +209,16 @@ func TestMachines_UpgradeFromThePreviousReleaseOneAtATime(t *testing.T) {
 	seeded := w.third.Parley(append(workload.SeedArgs("acme"), "-o", "json")...).Stdout
 	w.upload(w.third.client("acme", "ann"))
 	users := workload.Start(t, []byte(seeded), w.primary.URL(), w.standby.URL(), w.third.URL())
-	for _, m := range w.all() {
+	for i, m := range w.all() {
 		testutil.Must(t, m.Stop())
-		m.Command[0] = current
+		m.Command[0], m.Config["zone"] = current, i+1 // the machines that are not upgraded yet drop the zone
 		m.start()
 		m.Parley("node", "wait")
 		users.AwaitPosts()
 	}
 	users.Verify()
+	w.third.Eventually("raft", "transfer-leader", "--to", "main-3")
+	w.third.awaitOutput("Any one zone can be lost.", "status")
 	w.third.Parley("scrub", "start")
 	w.verify(w.third)
 }
