@@ -38,7 +38,7 @@ cells:
   eu-2:
     replicas: 3
     secret: passwords
-    pod: {startupSeconds: 7200, serviceAccountName: parley-cells, labels: {example.com/identity: "true"}}
+    pod: {zone: "1", startupSeconds: 7200, serviceAccountName: parley-cells, labels: {example.com/identity: "true"}}
     settings:
       backup: {to: "s3://backups/parley", recipients: [age1fpg5tzjnnnwt3jspw7kqrggk7kxvfhv7usthtj78yxrs9l8jjv7q5ketwt], s3: {region: eu-west-1}}
       files: {dir: /tmp/files, quota_bytes: 107374182400}
@@ -99,7 +99,7 @@ func TestChartOptions(t *testing.T) {
 	n.run("kubectl", "create", "--dry-run=server", "--validate=strict", "--warnings-as-errors", "-f", "objects.yaml")
 }
 
-// TestChartFailoverSettings checks the control nodes' site and the edges' relay.
+// TestChartFailoverSettings checks the control nodes' site, the pods' zone and the edges' relay.
 func TestChartFailoverSettings(t *testing.T) {
 	n := newNamespace(t, "failover")
 	n.write("values.yaml", fmt.Sprintf(values, n.name))
@@ -107,7 +107,12 @@ func TestChartFailoverSettings(t *testing.T) {
 	for set, c := range map[string]struct{ has, lacks []string }{
 		"region=us":                     {has: []string{`{name: PARLEY_SITE, value: "us"}`, address, "{name: relay, containerPort: 8444, protocol: TCP}"}},
 		"control.settings.site=witness": {has: []string{"site: witness"}, lacks: []string{"PARLEY_SITE"}},
-		"edge.relay=false":              {lacks: []string{"RELAY", "8444"}},
+		"pod.zone=eu-west-1a": {
+			has:   []string{`{name: PARLEY_ZONE, value: "eu-west-1a"}`, `nodeSelector: {"topology.kubernetes.io/zone":"eu-west-1a"}`},
+			lacks: []string{"PARLEY_ZONE, valueFrom"},
+		},
+		"pod.zone=":        {has: []string{"PARLEY_ZONE, valueFrom"}, lacks: []string{"nodeSelector"}},
+		"edge.relay=false": {lacks: []string{"RELAY", "8444"}},
 		"networkPolicy.clusterFrom[0].ipBlock.cidr=10.0.0.0/8": {
 			has: []string{"[{port: 8444, protocol: TCP}]\n      from:"}, lacks: []string{"[{port: 8443, protocol: TCP}]\n      from:"},
 		},

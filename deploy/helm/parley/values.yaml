@@ -58,6 +58,9 @@ pod:
   # DoNotSchedule keeps a pod pending instead of running a quorum in one zone. It requires the label
   # topology.kubernetes.io/zone on the nodes.
   zoneSpread: ScheduleAnyway
+  # Runs the pods in this availability zone only. If empty, they are spread, and Parley learns each
+  # pod's zone from its node on Kubernetes 1.35 or later.
+  zone: ""
   # Time that a process may take to start, including data migrations.
   startupSeconds: 1800
   # Time for which a restarted pod must be ready before the next one restarts.

@@ -35,7 +35,11 @@ spec:
       annotations:
         {{- merge (dict "parley/config" (sha256sum $config)) .pod.annotations | toYaml | nindent 8 }}
     spec:
-      {{- include "parley.podSpec" (list $ .pod) | nindent 6 }}
+      {{- $pod := deepCopy .pod }}
+      {{- with .pod.zone }}
+      {{- $_ := set $pod "nodeSelector" (merge (dict "topology.kubernetes.io/zone" .) (default dict $pod.nodeSelector)) }}
+      {{- end }}
+      {{- include "parley.podSpec" (list $ $pod) | nindent 6 }}
       {{- with .pod.serviceAccountName }}
       serviceAccountName: {{ quote . }}
       {{- end }}
@@ -81,6 +85,12 @@ spec:
           env:
             - {name: POD_NAME, valueFrom: {fieldRef: {fieldPath: metadata.name}}}
             - {name: POD_INDEX, valueFrom: {fieldRef: {fieldPath: "metadata.labels['apps.kubernetes.io/pod-index']"}}}
+            {{- if and (not $etcd) .pod.zone }}
+            - {name: PARLEY_ZONE, value: {{ quote .pod.zone }}}
+            {{- else if not $etcd }}
+            {{- /* Kubernetes 1.35 and later copy this label from the node. Without it, the value is empty. */}}
+            - {name: PARLEY_ZONE, valueFrom: {fieldRef: {fieldPath: "metadata.labels['topology.kubernetes.io/zone']"}}}
+            {{- end }}
             {{- range $name, $value := .env }}
             - {name: {{ $name }}, value: {{ quote $value }}}
             {{- end }}
