@@ -40,6 +40,7 @@ type joinTokenModel struct {
 	TTL      types.String   `tfsdk:"ttl"`
 	Keepers  types.Map      `tfsdk:"keepers"`
 	Region   types.String   `tfsdk:"region"`
+	Zone     types.String   `tfsdk:"zone"`
 	Roles    types.Set      `tfsdk:"roles"`
 	Cell     types.String   `tfsdk:"cell"`
 	Machines types.Int64    `tfsdk:"machines"`
@@ -135,9 +136,9 @@ func (s *joinToken) Create(ctx context.Context, q resource.CreateRequest, r *res
 		return
 	}
 	row := created.GetJoinToken()
-	if scope != nil && row.GetScope() == nil { // the token would give full access; no client has its secret, and it expires
+	if scope != nil && row.GetScope() == nil || scope.GetZone() != row.GetScope().GetZone() { // no client has its secret, and it expires
 		r.Diagnostics.AddError("Cannot create a join token",
-			"The control plane does not support region, roles, cell and machines; upgrade it and apply again.")
+			"The control plane does not support the token's region, zone, roles, cell or machines; upgrade it and apply again.")
 		return
 	}
 	plan.ID, plan.Token = types.StringValue(row.GetId()), types.StringValue(created.GetToken())

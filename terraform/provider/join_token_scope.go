@@ -38,6 +38,11 @@ func joinScopeAttributes() map[string]schema.Attribute {
 			Optional: true, PlanModifiers: replace,
 			MarkdownDescription: "Region of the machines that join. If omitted, each machine chooses. A change replaces the token.",
 		},
+		"zone": schema.StringAttribute{
+			Optional: true, PlanModifiers: replace,
+			MarkdownDescription: "Availability zone of the machines that join, such as `us-east-1a`. If omitted, each machine chooses. " +
+				"A change replaces the token.",
+		},
 		"roles": schema.SetAttribute{
 			Optional: true, ElementType: types.StringType, PlanModifiers: []planmodifier.Set{setplanmodifier.RequiresReplace()},
 			Validators: []validator.Set{
@@ -81,11 +86,12 @@ func (*joinToken) ValidateConfig(ctx context.Context, q resource.ValidateConfigR
 
 // scope returns the token's scope, or nil if it has none.
 func (m joinTokenModel) scope(ctx context.Context, d *diag.Diagnostics) *controlv1.JoinScope {
-	if m.Region.IsNull() && m.Roles.IsNull() && m.Cell.IsNull() && m.Machines.IsNull() {
+	if m.Region.IsNull() && m.Zone.IsNull() && m.Roles.IsNull() && m.Cell.IsNull() && m.Machines.IsNull() {
 		return nil
 	}
 	return &controlv1.JoinScope{
 		Region:   m.Region.ValueString(),
+		Zone:     m.Zone.ValueString(),
 		Roles:    toStrings(ctx, d, m.Roles),
 		Cell:     m.Cell.ValueString(),
 		Machines: int32(min(m.Machines.ValueInt64(), maxTokenMachines)),

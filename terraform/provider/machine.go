@@ -33,6 +33,7 @@ type machine struct{ baseResource }
 type machineModel struct {
 	ID          types.String   `tfsdk:"id"`
 	JoinTokenID types.String   `tfsdk:"join_token_id"`
+	Zone        types.String   `tfsdk:"zone"`
 	MinMachines types.Int64    `tfsdk:"min_machines"`
 	Timeouts    timeouts.Value `tfsdk:"timeouts"`
 }
@@ -59,6 +60,10 @@ func (*machine) Schema(ctx context.Context, _ resource.SchemaRequest, r *resourc
 				Required: true, PlanModifiers: []planmodifier.String{stringplanmodifier.RequiresReplaceIf(unlessImported, "", "")},
 				MarkdownDescription: "ID of the `parley_join_token` with which the machine joins. A change replaces the machine. " +
 					"The cluster forgets a token a week after its expiry, so import a machine that joined earlier.",
+			},
+			"zone": schema.StringAttribute{
+				Computed: true, PlanModifiers: []planmodifier.String{stringplanmodifier.UseStateForUnknown()},
+				MarkdownDescription: "Availability zone that the machine has from its token or its `zone` setting. Empty if it has none.",
 			},
 			"min_machines": schema.Int64Attribute{
 				Optional: true, Computed: true, Default: int64default.StaticInt64(defaultMinMachines),
@@ -137,35 +142,36 @@ func (s *machine) Create(ctx context.Context, q resource.CreateRequest, r *resou
 	if r.Diagnostics.HasError() || !s.configured(&r.Diagnostics) {
 		return
 	}
-	name, err := s.awaitJoin(ctx, plan.JoinTokenID.ValueString())
+	n, err := s.awaitJoin(ctx, plan.JoinTokenID.ValueString())
 	if err != nil {
 		addError(&r.Diagnostics, "No machine has joined with token "+plan.JoinTokenID.ValueString(), err)
 		return
 	}
-	plan.ID = types.StringValue(name)
+	plan.ID, plan.Zone = types.StringValue(n.GetName()), types.StringValue(n.GetZone())
 	r.Diagnostics.Append(r.State.Set(ctx, plan)...)
 	if err := s.awaitSettled(ctx); err != nil { // an error would make Terraform taint and remove the machine
-		r.Diagnostics.AddWarning("The cluster has not settled since machine "+name+" joined", errorDetail(err))
+		r.Diagnostics.AddWarning("The cluster has not settled since machine "+n.GetName()+" joined", errorDetail(err))
 	}
 }
 
-// awaitJoin returns the name of the machine that has used a token.
-func (s *machine) awaitJoin(ctx context.Context, token string) (name string, err error) {
+// awaitJoin returns the machine that has used a token.
+func (s *machine) awaitJoin(ctx context.Context, token string) (n *controlv1.Node, err error) {
 	err = poll(ctx, func() (bool, error) {
 		list, err := s.control.ListJoinTokens(ctx, &controlv1.ListJoinTokensRequest{})
 		if err != nil {
 			return false, err
 		}
 		row, _ := byID(list.GetJoinTokens(), token)
-		if name = row.GetUsedBy(); name == "" && time.Now().UnixMicro() >= row.GetExpiresUs() {
+		name := row.GetUsedBy()
+		if name == "" && time.Now().UnixMicro() >= row.GetExpiresUs() {
 			return false, problem.New(problem.NotFound, "the token has expired or was deleted; replace it, or import the machine if it has joined")
 		} else if name == "" {
 			return false, nil
 		}
-		n, err := s.get(ctx, name)
+		n, err = s.get(ctx, name)
 		return err == nil && n.GetHealth() != "joining", err
 	})
-	return name, err
+	return n, err
 }
 
 // awaitSettled waits as `parley node wait` does.
@@ -199,12 +205,18 @@ func (s *machine) Read(ctx context.Context, q resource.ReadRequest, r *resource.
 	if r.Diagnostics.HasError() || !s.configured(&r.Diagnostics) {
 		return
 	}
-	switch list, err := s.control.listNodes(ctx); {
-	case err != nil:
+	list, err := s.control.listNodes(ctx)
+	if err != nil {
 		addError(&r.Diagnostics, "Cannot list machines", err)
-	case !slices.ContainsFunc(list.GetNodes(), func(n *controlv1.Node) bool { return n.GetName() == state.ID.ValueString() }):
-		r.State.RemoveResource(ctx)
+		return
 	}
+	i := slices.IndexFunc(list.GetNodes(), func(n *controlv1.Node) bool { return n.GetName() == state.ID.ValueString() })
+	if i < 0 {
+		r.State.RemoveResource(ctx)
+		return
+	}
+	state.Zone = types.StringValue(list.GetNodes()[i].GetZone())
+	r.Diagnostics.Append(r.State.Set(ctx, state)...)
 }
 
 // Update implements resource.Resource. No attribute that changes in place affects the cluster.

@@ -2,6 +2,7 @@ package provider
 
 import (
 	"context"
+	"path"
 
 	"github.com/hashicorp/terraform-plugin-framework/datasource"
 	"github.com/hashicorp/terraform-plugin-framework/datasource/schema"
@@ -17,11 +18,13 @@ type nodesModel struct {
 	Nodes          []machineRow    `tfsdk:"nodes"`
 	FaultTolerance string          `tfsdk:"fault_tolerance"`
 	Regions        map[string]bool `tfsdk:"region_can_be_lost"`
+	Zones          map[string]bool `tfsdk:"zone_can_be_lost"`
 }
 
 type machineRow struct {
 	Name      string `tfsdk:"name"`
 	Region    string `tfsdk:"region"`
+	Zone      string `tfsdk:"zone"`
 	Address   string `tfsdk:"address"`
 	Witness   bool   `tfsdk:"witness"`
 	Voter     bool   `tfsdk:"voter"`
@@ -46,9 +49,14 @@ func (*nodes) Schema(_ context.Context, _ datasource.SchemaRequest, r *datasourc
 		Attributes: map[string]schema.Attribute{
 			"fault_tolerance":    schema.StringAttribute{Computed: true, MarkdownDescription: "The summary that `parley node list` prints."},
 			"region_can_be_lost": schema.MapAttribute{Computed: true, ElementType: types.BoolType, MarkdownDescription: "Whether each region can be lost now. Users may then wait for several seconds."},
+			"zone_can_be_lost": schema.MapAttribute{
+				Computed: true, ElementType: types.BoolType,
+				MarkdownDescription: "Whether each availability zone can be lost now, by `REGION/ZONE`.",
+			},
 			"nodes": listAttribute("Machines, sorted by name. Empty unless the cluster was started with `advertise`.", map[string]schema.Attribute{
 				"name":        schema.StringAttribute{Computed: true, MarkdownDescription: "Name of the machine, and of its own cell."},
 				"region":      schema.StringAttribute{Computed: true, MarkdownDescription: "Region of the machine."},
+				"zone":        schema.StringAttribute{Computed: true, MarkdownDescription: "Availability zone of the machine. Empty if it has none."},
 				"address":     schema.StringAttribute{Computed: true, MarkdownDescription: "Advertised IP address and first cluster port, as `host:port`."},
 				"witness":     schema.BoolAttribute{Computed: true, MarkdownDescription: "Whether the machine runs only a control node."},
 				"voter":       schema.BoolAttribute{Computed: true, MarkdownDescription: "Whether the machine votes in leader elections."},
@@ -82,21 +90,23 @@ func (s *nodes) Read(ctx context.Context, _ datasource.ReadRequest, r *datasourc
 	}
 	tolerance := list.GetFaultTolerance()
 	out := nodesModel{Nodes: []machineRow{}, FaultTolerance: tolerance.GetSummary(), Regions: canBeLost(tolerance.GetRegions())}
+	out.Zones = canBeLost(tolerance.GetZones())
 	safe := canBeLost(tolerance.GetMachines())
 	for _, n := range list.GetNodes() {
 		out.Nodes = append(out.Nodes, machineRow{
 			Name: n.GetName(), Region: n.GetRegion(), Address: n.GetAddress(), Witness: n.GetWitness(), Voter: n.GetVoter(),
 			Health: n.GetHealth(), Build: n.GetBuild(), CanBeLost: safe[n.GetName()],
-			Roles: append([]string{}, n.GetRoles()...), Cell: n.GetCell(), JoinTokenID: n.GetJoinTokenId(),
+			Roles: append([]string{}, n.GetRoles()...), Cell: n.GetCell(), JoinTokenID: n.GetJoinTokenId(), Zone: n.GetZone(),
 		})
 	}
 	r.Diagnostics.Append(r.State.Set(ctx, out)...)
 }
 
+// canBeLost returns the verdict on each domain, by its name or, for a zone, by REGION/ZONE.
 func canBeLost(domains []*controlv1.FailureDomain) map[string]bool {
 	out := map[string]bool{}
 	for _, d := range domains {
-		out[d.GetName()] = d.GetCanBeLost()
+		out[path.Join(d.GetRegion(), d.GetName())] = d.GetCanBeLost()
 	}
 	return out
 }

@@ -224,10 +224,13 @@ func TestDeclaredCell(t *testing.T) {
 	t.Parallel()
 	p, m := startDeclaredPlane(t)
 	example := m.load(t, "stores.yaml")
-	m.edit(t, "main", `  cell           =`, "  edge_settings = { listen = \":8080\" }\n  cell =")
+	m.edit(t, "main", `  cell           =`, "  edge_settings = { listen = \":8080\" }\n  zones = [\"1\", \"2\"]\n  cell =")
 	m.edit(t, "main", "replicas = var.replicas }", `replicas = var.replicas, timeout = "10s" }`) // a new cell's errors are retried
 	m.write(t, "outputs", `output "user_data" {
-  value     = { cell = module.eu.cell_user_data, edge = module.eu.edge_user_data, us = module.us.edge_user_data }
+  value = merge(module.us.cell_user_data_by_zone, {
+    cell = module.eu.cell_user_data, edge = module.eu.edge_user_data, us = module.us.edge_user_data
+    cell-1 = module.eu.cell_user_data_by_zone["1"], edge-2 = module.eu.edge_user_data_by_zone["2"]
+  })
   sensitive = true
 }`)
 
@@ -293,15 +296,19 @@ func TestDeclaredCell(t *testing.T) {
 
 func checkUserData(t *testing.T, userData map[string]string) {
 	t.Helper()
-	for name, want := range map[string]struct{ token, listen string }{
+	for name, want := range map[string]struct{ token, listen, zone string }{
 		"cell": {token: "eu/[cell]/eu-1/64"}, "edge": {token: "eu/[edge]//64", listen: ":8080"}, "us": {token: "us/[edge]//64"},
+		"cell-1": {token: "eu/[cell]/eu-1/64", zone: "1"}, "edge-2": {token: "eu/[edge]//64", listen: ":8080", zone: "2"},
 	} {
 		config := cloudinit.Parse(t, userData[name])
-		var serve struct{ Join, Region, Listen string }
+		var serve struct{ Join, Region, Listen, Zone string }
 		testutil.Must(t, yaml.Unmarshal([]byte(config.Files[1].Content), &serve))
 		token := config.Files[0]
 		if token.Content != want.token || token.Permissions != "0400" || serve.Join != "@"+token.Path || serve.Listen != want.listen {
 			t.Errorf("the user data of %s is not for %+v:\n%s", name, want, userData[name])
+		}
+		if serve.Zone != want.zone {
+			t.Errorf("the user data of %s has the zone %q, want %q", name, serve.Zone, want.zone)
 		}
 		expectInOutput(t, config.Script(), "'--retry' '10'", "'--url' 'https://example.com/parley.deb'", "systemctl enable")
 	}

@@ -25,6 +25,7 @@ module "control" {
   source    = "%[1]s//controlplane/kubernetes"
   ca        = "ca"
   dir       = "control"
+  zones     = { control-2 = "zone-c" }
   image     = "registry.example/parley:1"
   namespace = "parley"
 }
@@ -38,6 +39,7 @@ module "ap" {
   etcd_image = "registry.example/etcd:3.6"
   url        = "https://ap.chat.example"
   tls_secret = "public"
+  zones      = ["zone-a", "zone-b"]
   namespace  = "parley"
 }
 
@@ -51,6 +53,7 @@ module "ap_1" {
   image     = "registry.example/parley:1"
   namespace = "parley"
   secret    = "cell-passwords"
+  zone      = "zone-d"
   settings  = { notifications = { public_url = "https://chat.example" } }
 }
 
@@ -84,6 +87,13 @@ func TestKubernetes(t *testing.T) {
 	for _, want := range []string{"cell-passwords", "/etc/parley-secrets", "https://chat.example"} {
 		if !strings.Contains(plan.Values.Outputs["manifests"].Value, want) {
 			t.Errorf("the cell's manifests do not contain %s", want)
+		}
+	}
+	for _, zone := range []string{"zone-a", "zone-b", "zone-c", "zone-d"} {
+		for _, want := range []string{`"topology.kubernetes.io/zone": "` + zone + `"`, `"value": "` + zone + `"`} {
+			if got := strings.Count(plan.Values.Outputs["manifests"].Value, want); got != 1 {
+				t.Errorf("the manifests contain %s %d times, want once", want, got)
+			}
 		}
 	}
 	pods := map[string]int{}

@@ -223,6 +223,7 @@ output "nodes" { value = join(" ", [for n in data.parley_nodes.now.nodes : "${n.
 func TestMachineResource(t *testing.T) {
 	t.Parallel()
 	m := startMachines(t)
+	m.edit(t, "override", `third  = {`, `third  = { zone = "1",`)
 	m.edit(t, "override", `, witness = true, region = "no"`, "")
 	m.drop(t, "membership")
 	m.apply(t)
@@ -232,7 +233,12 @@ func TestMachineResource(t *testing.T) {
 	m.write(t, "membership", string(membership))
 	m.Parley("workspace", "create", "--slug", "acme", "--region", "main", "--pin", "main-2")
 	m.Eventually("workspace", "update", "acme", "--pin", "")
-	expectInOutput(t, m.apply(t), "2 added", "[id=main-2]", "[id=main-3]")
+	m.write(t, "zones", `data "parley_nodes" "now" {}
+output "zones" {
+  value = "${parley_machine.machine["third"].zone} ${data.parley_nodes.now.nodes[2].zone} ${join(",", keys(data.parley_nodes.now.zone_can_be_lost))}"
+}`)
+	expectInOutput(t, m.apply(t), "2 added", "[id=main-2]", "[id=main-3]", `"1 1 main/1"`)
+	m.drop(t, "zones")
 
 	m.edit(t, "override", `.2" }`, `.2", generation = 2 }`)
 	m.edit(t, "override", `.3" }`, `.3", generation = 2 }`)

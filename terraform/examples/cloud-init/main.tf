@@ -25,6 +25,7 @@ variable "machines" {
   description = "The machines that join. Changing any value of a machine replaces it."
   type = map(object({
     region     = optional(string, "main")
+    zone       = optional(string) # such as us-east-1a
     advertise  = optional(string) # if omitted, the machine detects its address
     witness    = optional(bool, false)
     generation = optional(number, 1) # raise it to replace the machine
@@ -34,7 +35,8 @@ variable "machines" {
 
 resource "parley_join_token" "machine" {
   for_each = var.machines
-  keepers  = each.value
+  zone     = each.value.zone
+  keepers  = { for key, value in each.value : key => value if key != "zone" }
 }
 
 # Replace this resource with your cloud's instance, and `input` with its attribute for user data.

@@ -32,6 +32,7 @@ module "process" {
   storage   = var.storage
   requests  = var.requests
   secret    = var.secret
+  zone      = var.zone
 
   rollout_timeout = var.rollout_timeout
   config = yamlencode(merge(var.settings, {

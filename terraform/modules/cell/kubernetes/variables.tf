@@ -86,3 +86,9 @@ variable "rollout_timeout" {
   type        = string
   default     = "30m"
 }
+
+variable "zone" {
+  description = "Availability zone to run the cell in. If omitted, the scheduler chooses, and Parley learns the zone on Kubernetes 1.35 or later."
+  type        = string
+  default     = null
+}

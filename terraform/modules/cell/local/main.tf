@@ -13,7 +13,7 @@ terraform {
 
 locals {
   dir = abspath(var.dir)
-  config = yamlencode(merge(var.settings, {
+  config = yamlencode(merge(var.settings, var.zone == null ? {} : { zone = var.zone }, {
     id       = var.name
     region   = var.region
     dir      = "${local.dir}/data"

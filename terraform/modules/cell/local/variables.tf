@@ -51,3 +51,9 @@ variable "settings" {
   type        = any
   default     = {}
 }
+
+variable "zone" {
+  description = "Availability zone of the cell."
+  type        = string
+  default     = null
+}

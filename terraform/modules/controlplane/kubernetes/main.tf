@@ -42,6 +42,7 @@ module "node" {
   context    = var.context
   storage    = var.storage
   requests   = var.requests
+  zone       = lookup(var.zones, each.key, null)
   standalone = false
   config = yamlencode(merge(local.options[each.key], {
     id                   = each.key

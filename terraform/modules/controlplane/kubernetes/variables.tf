@@ -83,3 +83,15 @@ variable "manual_failover" {
   type        = bool
   default     = null
 }
+
+variable "zones" {
+  description = "Availability zone to run each node in, by name. If omitted, the scheduler chooses, and Parley learns the zone on Kubernetes 1.35 or later."
+  type        = map(string)
+  default     = {}
+  nullable    = false
+
+  validation {
+    condition     = alltrue([for name in keys(var.zones) : contains(var.nodes, name)])
+    error_message = "Each key of zones must be the name of a node."
+  }
+}

@@ -12,7 +12,9 @@ locals {
   }]
   # Unset options are omitted, because older releases reject their keys.
   options = { for name in keys(var.nodes) : name => {
-    for key, value in { site = lookup(var.sites, name, null), failover_after = var.failover_after, manual_failover = var.manual_failover } : key => value if value != null
+    for key, value in {
+      site = lookup(var.sites, name, null), zone = lookup(var.zones, name, null), failover_after = var.failover_after, manual_failover = var.manual_failover
+    } : key => value if value != null
   } }
   configs = { for name, at in var.nodes : name => yamlencode(merge(local.options[name], {
     id                   = name

@@ -64,3 +64,15 @@ variable "manual_failover" {
   type        = bool
   default     = null
 }
+
+variable "zones" {
+  description = "Availability zone of each node by name, within its site."
+  type        = map(string)
+  default     = {}
+  nullable    = false
+
+  validation {
+    condition     = alltrue([for name in keys(var.zones) : contains(keys(var.nodes), name)])
+    error_message = "Each key of zones must be the name of a node."
+  }
+}

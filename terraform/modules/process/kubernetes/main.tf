@@ -23,7 +23,12 @@ locals {
   env = concat(
     var.role == "etcd" ? [] : [{ name = "PARLEY_METRICS_LISTEN", value = ":${local.metrics.port}" }],
     var.role == "control" ? [{ name = "PARLEY_BOOTSTRAP_TOKEN_TTL", value = "0s" }] : [],
+    [for variable in [local.zone_variable] : variable if var.role != "etcd"],
   )
+
+  # Kubernetes 1.35 and later copy this label from the node to the pod. Without it, the value is empty.
+  zone_of_node  = { fieldRef = { fieldPath = "metadata.labels['topology.kubernetes.io/zone']" } }
+  zone_variable = { name = "PARLEY_ZONE", value = var.zone, valueFrom = var.zone == null ? local.zone_of_node : null }
 
   config_map = { apiVersion = "v1", kind = "ConfigMap", metadata = local.about, data = { "${var.role}.yaml" = var.config } }
 
@@ -83,6 +88,7 @@ locals {
           automountServiceAccountToken  = false
           enableServiceLinks            = false # their variables could collide with PARLEY_*
           securityContext               = { runAsNonRoot = true, runAsUser = 10001, runAsGroup = 10001, fsGroup = 10001, seccompProfile = { type = "RuntimeDefault" } }
+          nodeSelector                  = var.zone == null ? null : { "topology.kubernetes.io/zone" = var.zone }
           topologySpreadConstraints = [for key in ["kubernetes.io/hostname", "topology.kubernetes.io/zone"] : {
             maxSkew       = 1, topologyKey = key, whenUnsatisfiable = "ScheduleAnyway"
             labelSelector = { matchLabels = { "parley/group" = var.group } }

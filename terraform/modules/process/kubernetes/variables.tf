@@ -114,3 +114,9 @@ variable "prepare_image" {
   type        = string
   default     = ""
 }
+
+variable "zone" {
+  description = "Availability zone to run the process in. If omitted, the scheduler chooses, and Parley learns the zone on Kubernetes 1.35 or later."
+  type        = string
+  default     = null
+}

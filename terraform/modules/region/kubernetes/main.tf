@@ -114,6 +114,7 @@ module "edge" {
   storage    = var.storage
   requests   = var.requests
   tls_secret = var.tls_secret
+  zone       = length(var.zones) == 0 ? null : element(var.zones, tonumber(regex("[0-9]+$", each.key)) - 1)
   standalone = false
   also       = each.key == "${var.name}-edge-1" ? [local.load_balancer] : []
   config = yamlencode(merge({

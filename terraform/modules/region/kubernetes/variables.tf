@@ -121,3 +121,10 @@ variable "relay" {
   type        = bool
   default     = false
 }
+
+variable "zones" {
+  description = "Availability zones to run the edges in, which take them in turn. If omitted, the scheduler chooses, and Parley learns the zone on Kubernetes 1.35 or later."
+  type        = list(string)
+  default     = []
+  nullable    = false
+}

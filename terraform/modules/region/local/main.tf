@@ -107,7 +107,7 @@ module "edge" {
   dir    = "${local.dir}/edge"
   parley = var.parley
   ready  = "\"msg\":\"ready\""
-  config = yamlencode(merge(local.relay, {
+  config = yamlencode(merge(local.relay, var.zone == null ? {} : { zone = var.zone }, {
     id           = "${var.name}-edge-1"
     region       = parley_region.this.id
     dir          = "${local.dir}/edge/data"

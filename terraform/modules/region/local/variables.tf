@@ -64,3 +64,9 @@ variable "etcd" {
   type        = string
   default     = "etcd"
 }
+
+variable "zone" {
+  description = "Availability zone of the edge."
+  type        = string
+  default     = null
+}

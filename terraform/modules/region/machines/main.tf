@@ -48,11 +48,16 @@ locals {
     witness        = false
   })) if length(tokens) > 0 }
 
-  user_data = { for role, config in local.cloud_configs : role => "#cloud-config\n${yamlencode(merge(config, {
-    write_files = [for file in config.write_files : merge(file, {
-      content = file.path == "/etc/parley/serve.yaml" ? yamlencode(merge(yamldecode(file.content), local.settings[role])) : file.content
-    })]
-  }))}" }
+  # The key "" stands for instances without a zone.
+  zone_settings = merge({ "" = {} }, { for zone in var.zones : zone => { zone = zone } })
+
+  user_data = { for role, config in local.cloud_configs : role => { for zone, zone_settings in local.zone_settings :
+    zone => "#cloud-config\n${yamlencode(merge(config, {
+      write_files = [for file in config.write_files : merge(file, {
+        content = file.path == "/etc/parley/serve.yaml" ? yamlencode(merge(yamldecode(file.content), local.settings[role], zone_settings)) : file.content
+      })]
+    }))}"
+  } }
 }
 
 resource "parley_cell" "this" {

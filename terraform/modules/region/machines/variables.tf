@@ -67,6 +67,18 @@ variable "edges" {
   default     = null
 }
 
+variable "zones" {
+  description = "Availability zones of the instances, such as [\"us-east-1a\", \"us-east-1b\"]. The outputs that end in _by_zone have user data for each."
+  type        = set(string)
+  default     = []
+  nullable    = false
+
+  validation {
+    condition     = alltrue([for zone in var.zones : can(regex("^[A-Za-z0-9][A-Za-z0-9._-]{0,62}$", zone))])
+    error_message = "A zone consists of 1 to 63 letters, digits, dots, hyphens and underscores."
+  }
+}
+
 variable "cell_settings" {
   description = "Additional keys for serve.yaml on the cell's instances, such as cache_bytes or metrics_listen."
   type        = any
