@@ -41,6 +41,7 @@ export const consoleScreens: readonly Screen[] = [
       await p.locator('code', { hasText: 'parley node token' }).waitFor()
     },
   },
+  { name: 'console-zones', path: '/', control: { machines: 'zones' }, steps: heading('Fault tolerance') },
   { name: 'console-machines', path: '/', control: { machines: 'mixed' }, steps: heading('Fault tolerance') },
   {
     name: 'console-two-machines-german',

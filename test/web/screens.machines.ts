@@ -41,6 +41,24 @@ export const machineLists = {
       regions: [{ name: 'eu', reasons: ['users could connect nowhere else'] }],
     },
   },
+  zones: {
+    nodes: [
+      machine('eu-1', 1, { zone: 'eu-west-1a', voter: true, leader: true, workspaces: 3, standbys: 1 }),
+      machine('eu-2', 2, { zone: 'eu-west-1a', voter: true, workspaces: 1 }),
+      machine('eu-3', 3, { zone: 'eu-west-1b', voter: true, standbys: 3 }),
+      machine('eu-4', 4, {}),
+    ],
+    faultTolerance: {
+      summary: 'Any one machine can be lost. Only zone eu-west-1b can be lost. Users may then wait for several seconds.',
+      machines: ['eu-1', 'eu-2', 'eu-3', 'eu-4'].map((name) => ({ name, canBeLost: true })),
+      zones: [
+        { name: 'eu-west-1a', region: 'eu', reasons: [noQuorum] },
+        { name: 'eu-west-1b', region: 'eu', canBeLost: true },
+      ],
+      regions: [{ name: 'eu', reasons: ['users could connect nowhere else'] }],
+      withoutZone: ['eu-4'],
+    },
+  },
   mixed: {
     nodes: [
       machine('eu-1', 1, { voter: true, workspaces: 3, standbys: 1, verdict: 'healthy' }),

@@ -7,7 +7,7 @@
   import InlineCode from './InlineCode.svelte'
   import Scroll from './Scroll.svelte'
 
-  /** Says which single machine or region can be lost, and lists the machines. */
+  /** Says which single machine, zone or region can be lost, and lists the machines. */
   const { t, f } = $derived(i18n)
   const { hasMachines } = $derived(cluster)
   $effect(() => (hasMachines ? machines.watch() : undefined))
@@ -23,8 +23,13 @@
   const report = $derived(source.value?.faultTolerance)
   const nodes = $derived((machines.value ?? health.value)?.nodes ?? [])
   const regions = $derived(nodes.length && report?.regions?.length === 1 ? [] : (report?.regions ?? []))
+  const zones = $derived(report?.zones ?? [])
+  const zoneName = (d: FailureDomain) =>
+    zones.every((z) => z.region === d.region) ? (d.name ?? '') : `${d.region}/${d.name}`
+  const hasZones = $derived(nodes.some((n) => n.zone))
   const critical = $derived([
     ...(report?.machines ?? []).filter((d) => !d.canBeLost).map((d) => ({ ...d, title: t.machine.lost(d.name ?? '') })),
+    ...zones.filter((d) => !d.canBeLost).map((d) => ({ ...d, title: t.machine.zoneLost(zoneName(d)) })),
     ...regions.filter((d) => !d.canBeLost).map((d) => ({ ...d, title: t.machine.regionLost(d.name ?? '') })),
   ])
 
@@ -60,6 +65,7 @@
               <th scope="col">{t.control.health}</th>
               <th scope="col">{t.machine.canBeLost}</th>
               <th scope="col">{t.machine.region}</th>
+              {#if hasZones}<th scope="col">{t.machine.zone}</th>{/if}
               <th scope="col">{t.control.role}</th>
               <th scope="col" class="number">{t.cell.workspaces}</th>
               <th scope="col" class="number">{t.standby.count}</th>
@@ -87,6 +93,7 @@
                   {/if}
                 </td>
                 <td>{n.region}</td>
+                {#if hasZones}<td>{n.zone || t.none}</td>{/if}
                 <td>{roleOf(n)}{n.witness ? `, ${t.machine.witness}` : ''}</td>
                 <td class="number">{n.witness ? t.none : f.count(n.workspaces)}</td>
                 <td class="number">{n.witness ? t.none : f.count(n.standbys)}</td>
