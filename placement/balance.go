@@ -13,25 +13,26 @@ type Tenant struct {
 	Request
 	Cell  topology.CellID
 	Stays bool // not eligible to move, because it is moving or has just moved
+	// Blocked is any other reason why the workspace and its standby cannot move now, or "".
+	Blocked string
+	// Avoid lists the cells to which neither the workspace nor its standby may move.
+	Avoid []topology.CellID
+	// MovableStandby is set if the standby's cell is not an operator's choice.
+	MovableStandby bool
 
-	MovingTo   topology.CellID // target of a move in progress; "" = none
-	Throttling Throttling
-}
+	MovingTo        topology.CellID // target of a move in progress; "" = none
+	StandbyMovingTo topology.CellID // cell of the standby's replacement; "" = none
+	Throttling      Throttling
 
-// movedTo returns the load that a move to a cell takes along. After a swap with the standby, both
-// cells still have the workspace's writes and data.
-func (t *Tenant) movedTo(cell topology.CellID) Load {
-	if cell == t.Standby {
-		return t.Expected.Less(t.Expected.replicated())
-	}
-	return t.Expected
+	planned bool // the plan has a step for the workspace
 }
 
 // Step is one move of a plan.
 type Step struct {
 	Workspace topology.WorkspaceID
+	Standby   bool // the workspace's standby moves, and its primary stays
 	From, To  topology.CellID
-	Load      Load // load that moves with the workspace
+	Load      Load // load that leaves From
 	Why       string
 }
 
@@ -59,16 +60,36 @@ const (
 	// maxTargetRatio lets a large workspace push its target cell above targetLoad, as long as the
 	// target stays below this fraction of the source cell's load.
 	maxTargetRatio = 0.8
+	// minAutomaticGain is the relative load that an automatic move must take away from its source. Without it, a cell
+	// with one dominant workspace would lose all its small ones, and stay overloaded.
+	minAutomaticGain = 0.02
 )
 
-// Balance plans up to limit moves: first those of throttled workspaces, and then those that even out the
-// load. Like Decide, it is a pure function.
+// Balance plans up to limit moves: first those of throttled workspaces, and then those of workspaces and standbys
+// that even out the load. A plan has at most one step for a workspace. Like Decide, it is a pure function.
 func Balance(s State, tenants []Tenant, limit int) Plan {
-	var p Plan
+	return balance(groupByRegion(s, tenants), limit)
+}
+
+// BalanceAutomatically is like Balance, for a plan that no operator reviews. It leaves lightly loaded cells alone, and
+// skips the moves that gain little. A cell must exceed triggerLoad itself, unless it is in offloading, the cells that
+// earlier plans have begun to relieve.
+func BalanceAutomatically(s State, tenants []Tenant, offloading []topology.CellID, limit int) Plan {
 	regions := groupByRegion(s, tenants)
 	for _, r := range regions {
+		r.automatic = true
 		for _, at := range r.cells {
-			at.before = r.relativeLoad(at)
+			at.offloading = slices.Contains(offloading, at.ID)
+		}
+	}
+	return balance(regions, limit)
+}
+
+func balance(regions []*regionModel, limit int) Plan {
+	var p Plan
+	for _, r := range regions {
+		for _, at := range r.cells {
+			at.before = r.relativeLoadWith(at, at.Load)
 		}
 		r.relieve(&p, limit)
 	}
@@ -88,12 +109,12 @@ func Balance(s State, tenants []Tenant, limit int) Plan {
 
 // nextOverloaded returns the busiest overloaded cell that is not in seen, or nil.
 func (r *regionModel) nextOverloaded(seen map[*cellModel]bool) (next *cellModel) {
-	threshold := triggerLoad
-	if r.rebalancing || len(seen) > 0 {
-		threshold = targetLoad
-	}
 	for _, at := range r.cells {
-		if !seen[at] && !at.held && r.relativeLoad(at) > threshold && (next == nil || r.relativeLoad(at) > r.relativeLoad(next)) {
+		threshold := triggerLoad
+		if at.offloading || !r.automatic && (r.rebalancing || len(seen) > 0) {
+			threshold = targetLoad
+		}
+		if load := r.relativeLoad(at); !seen[at] && !at.held && load > threshold && (next == nil || load > r.relativeLoad(next)) {
 			next = at
 		}
 	}
@@ -104,78 +125,96 @@ func (r *regionModel) nextOverloaded(seen map[*cellModel]bool) (next *cellModel)
 func (r *regionModel) offload(from *cellModel, limit int) (steps []Step) {
 	sorted := metric(-1)
 	for r.relativeLoad(from) > targetLoad && len(steps) < limit {
+		from.copies = slices.DeleteFunc(from.copies, func(c workspaceCopy) bool { return c.planned })
 		in := r.dominantMetric(from)
 		if in != sorted {
-			slices.SortStableFunc(from.tenants, func(a, b *Tenant) int { return cmp.Compare(in.of(b.Expected), in.of(a.Expected)) })
+			slices.SortStableFunc(from.copies, func(a, b workspaceCopy) int { return cmp.Compare(in.of(b.load()), in.of(a.load())) })
 			sorted = in
 		}
-		i, to := r.choose(from, in)
+		c, to := r.choose(from, in)
 		if to == nil {
 			break
 		}
-		t := from.tenants[i]
 		steps = append(steps, Step{
-			Workspace: t.Workspace, From: from.ID, To: to.ID, Load: t.movedTo(to.ID),
-			Why: fmt.Sprintf("%s has %s times the regional mean in %s, while %s is at %s", from.ID, formatNumber(r.relativeLoad(from)), in, to.ID, formatNumber(r.relativeLoad(to))),
+			Workspace: c.Workspace, Standby: c.standby, From: from.ID, To: to.ID, Load: c.movedTo(to.ID),
+			Why: fmt.Sprintf("%s has %s times the regional mean in %s, while %s is at %s",
+				from.ID, formatNumber(r.ratioToMean(from, in)), in, to.ID, formatNumber(r.ratioToMean(to, in))),
 		})
-		from.tenants = slices.Delete(from.tenants, i, i+1)
-		r.move(t, from, to)
+		r.move(c, from, to)
 	}
 	return steps
 }
 
-// maxCandidates limits the workspaces considered for one move. If the rules block that many, they
+// maxCandidates limits the copies considered for one move. If the rules block that many, they
 // probably block the rest too.
 const maxCandidates = 200
 
-// choose picks the workspace to move and its target cell. To minimize the number of moves, it tries
-// the smallest workspace that removes the surplus, then larger ones, then the rest from largest to
+// choose picks the copy to move and its target cell. To minimize the number of moves, it tries
+// the smallest copy that removes the surplus, then larger ones, then the rest from largest to
 // smallest.
-func (r *regionModel) choose(from *cellModel, in metric) (i int, to *cellModel) {
-	surplus := in.of(from.Load) - targetLoad*r.mean[in]*from.size(r, in)
-	enough, _ := slices.BinarySearchFunc(from.tenants, surplus, func(t *Tenant, least float64) int {
-		if in.of(t.Expected) >= least {
+func (r *regionModel) choose(from *cellModel, in metric) (c workspaceCopy, to *cellModel) {
+	surplus := in.of(from.loadAfterMoves()) - targetLoad*r.reference(in)*from.size(r, in)
+	enough, _ := slices.BinarySearchFunc(from.copies, surplus, func(c workspaceCopy, least float64) int {
+		if in.of(c.load()) >= least {
 			return -1
 		}
 		return 1
 	})
-	for tried := range min(len(from.tenants), maxCandidates) {
-		if i = enough - 1 - tried; i < 0 {
+	for tried := range min(len(from.copies), maxCandidates) {
+		i := enough - 1 - tried
+		if i < 0 {
 			i = tried
 		}
-		t := from.tenants[i]
-		if in.of(t.Expected) <= 0 {
+		if c = from.copies[i]; in.of(c.load()) <= 0 {
 			break
 		}
-		if to = r.bestTarget(from, t, in); to != nil {
-			return i, to
+		if to = r.bestTarget(from, c, in); to != nil {
+			return c, to
 		}
 	}
-	return 0, nil
+	return c, nil
 }
 
-// bestTarget returns the eligible cell that would have the lowest relative load with t, or nil. The
+// bestTarget returns the eligible cell that would have the lowest relative load with c, or nil. The
 // move must relieve the source of some load in the given metric.
-func (r *regionModel) bestTarget(from *cellModel, t *Tenant, in metric) *cellModel {
+func (r *regionModel) bestTarget(from *cellModel, c workspaceCopy, in metric) *cellModel {
 	type candidate struct {
 		*cellModel
 		heat float64
 	}
 	var candidates []candidate
+	source := r.relativeLoad(from)
 	for _, at := range r.cells {
-		moved := t.movedTo(at.ID)
-		if at == from || at.throttling || in.of(moved) <= 0 {
+		moved := c.movedTo(at.ID)
+		gain := r.relativeLoadIn(from, moved, in)
+		if at == from || at.throttling || gain <= 0 || r.automatic && gain < minAutomaticGain {
 			continue
 		}
-		if h := r.relativeLoadWith(at, at.Load.Plus(moved)); h <= targetLoad || h < maxTargetRatio*r.relativeLoad(from) {
+		if h := r.relativeLoadWith(at, at.loadAfterMoves().Plus(moved)); h <= targetLoad || h < maxTargetRatio*source {
 			candidates = append(candidates, candidate{at, h})
 		}
 	}
 	slices.SortStableFunc(candidates, func(a, b candidate) int { return cmp.Compare(a.heat, b.heat) })
 	for _, p := range candidates {
-		if evaluate(r.rules, *r.state, t.Request, *p.Cell).OK {
+		if len(r.reject(c, p.cellModel)) == 0 {
 			return p.cellModel
 		}
 	}
 	return nil
+}
+
+// reject returns the reasons why the placement rules forbid a move, or why it would weaken the workspace's protection.
+func (r *regionModel) reject(c workspaceCopy, to *cellModel) []string {
+	s, target := *r.state, *to.Cell
+	target.Load = target.Load.Plus(to.arriving)
+	switch {
+	case slices.Contains(c.Avoid, to.ID):
+		return []string{"automatic moves of the workspace avoid it"}
+	case !c.standby:
+		return evaluate(r.rules, s, c.Request, target).Reasons
+	}
+	primary := s.cell(c.Primary)
+	// The standby stays in its region, so the move does not change what the loss of a region does to the quorum.
+	v := evaluateStandby(s, StandbyRequest{Request: c.Request, AllowQuorumLoss: true}, primary, target)
+	return append(v.Reasons, weakensStandby(primary, s.cell(c.Standby), target)...)
 }

@@ -44,3 +44,32 @@ func protections(s State, r Request, c Cell) (reasons []string) {
 	}
 	return reasons
 }
+
+// zoneSpread rejects a cell that is less well separated from the workspace's standby than its present one. Only
+// rebalancing applies this rule.
+func zoneSpread(s State, r Request, c Cell) []string {
+	if r.Standby == "" || r.Standby == c.ID {
+		return nil
+	}
+	if standby := s.cell(r.Standby); zoneSeparation(c, standby) < zoneSeparation(s.cell(r.Primary), standby) {
+		return []string{fmt.Sprintf("it may share a zone with the workspace's standby in cell %s", r.Standby)}
+	}
+	return nil
+}
+
+// weakensStandby returns the reasons why a standby would protect its primary less well after a move between two cells.
+func weakensStandby(primary, from, to Cell) (reasons []string) {
+	for _, lost := range LostProtections(from, to) {
+		reasons = append(reasons, "after a failover, the workspace would lose "+lost)
+	}
+	if slices.Contains(to.Unreachable, primary.ID) {
+		reasons = append(reasons, fmt.Sprintf("it cannot reach the workspace's primary in cell %s", primary.ID))
+	}
+	if zoneSeparation(primary, to) < zoneSeparation(primary, from) {
+		reasons = append(reasons, fmt.Sprintf("it may share a zone with the workspace's primary in cell %s", primary.ID))
+	}
+	return reasons
+}
+
+// zoneSeparation ranks two cells by how unlikely the loss of one zone is to take both.
+func zoneSeparation(a, b Cell) separation { return min(a.separationFrom(b), b.separationFrom(a)) }

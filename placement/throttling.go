@@ -74,10 +74,10 @@ func (r *regionModel) relieve(p *Plan, limit int) {
 				p.Skipped = append(p.Skipped, Skipped{Workspace: t.Workspace, Cell: from.ID, Why: why})
 				continue
 			}
-			p.Steps = append(p.Steps, Step{Workspace: t.Workspace, From: from.ID, To: to.ID, Load: t.movedTo(to.ID), Why: why})
-			from.tenants = slices.DeleteFunc(from.tenants, func(o *Tenant) bool { return o == t })
+			c := workspaceCopy{Tenant: t}
+			p.Steps = append(p.Steps, Step{Workspace: t.Workspace, From: from.ID, To: to.ID, Load: c.movedTo(to.ID), Why: why})
 			from.held, to.throttling = true, true
-			r.move(t, from, to)
+			r.move(c, from, to)
 		}
 	}
 }
@@ -94,6 +94,8 @@ func (r *regionModel) relief(from *cellModel, t *Tenant) (to *cellModel, why str
 		return nil, "it is pinned to " + string(t.Pin)
 	case t.Stays:
 		return nil, "it has moved or failed over recently"
+	case t.Blocked != "":
+		return nil, t.Blocked
 	case !t.Throttling.Ongoing || t.Throttling.Recent < t.Throttling.threshold():
 		from.held = from.held || t.Expected.Cost >= from.highestCost && t.Throttling.undecided()
 		if !t.Throttling.Ongoing {
@@ -129,9 +131,9 @@ func (r *regionModel) rejectRelief(from, at *cellModel, t *Tenant) []string {
 	// Overload inflates the cost of requests, so the target must have fewer of them too.
 	quieter := load.RequestsPerS < minActiveRate || at.perCore(load.Cost) <= maxTargetCost*from.perCore(others.Cost) &&
 		at.perCore(load.RequestsPerS) <= maxTargetRatio*from.perCore(others.RequestsPerS)
-	switch v := evaluate(r.rules, *r.state, t.Request, *at.Cell); {
-	case !v.OK:
-		return v.Reasons
+	switch reasons := r.reject(workspaceCopy{Tenant: t}, at); {
+	case len(reasons) > 0:
+		return reasons
 	case at.throttling:
 		return []string{"it throttles a workspace or is about to receive a throttled one"}
 	case at.Cores == 0 && from.Cores > 0:
