@@ -108,6 +108,10 @@ type Load struct {
 	Cores   int     `json:"cores,omitempty"`    // of the processes that run gateways
 	Usage   Usage   `json:"usage,omitzero"`     // of all workspaces
 
+	Version string `json:"version,omitempty"` // of the release; empty for 0.3.0
+	// MixedVersions is set in a cell's summed report if its processes report different versions.
+	MixedVersions bool `json:"-"`
+
 	Damage    string `json:"damage,omitempty"`     // the first corruption that the process has found in its embedded stores
 	Repaired  string `json:"repaired,omitempty"`   // the latest repair of damaged data, for a day
 	FreeBytes *int64 `json:"free_bytes,omitempty"` // on their disk

@@ -47,6 +47,7 @@ func addLoad(sum, p Load) Load {
 	if len(p.Offboarding) > len(sum.Offboarding) {
 		sum.Offboarding = p.Offboarding
 	}
+	sum.MixedVersions = sum.MixedVersions || p.Version != sum.Version
 	sum.Connections += p.Connections
 	sum.PostsPerS += p.PostsPerS
 	sum.DeliveriesPerS += p.DeliveriesPerS

@@ -75,6 +75,13 @@ func TestSumLoads_AddsUsageAndKeepsTheHighestThrottling(t *testing.T) {
 	}
 }
 
+func TestSumLoads_NoticesDifferentVersions(t *testing.T) {
+	older, newer := Load{Cell: "eu-1"}, Load{Cell: "eu-1", Version: "0.4.0"}
+	if sumLoads([]Load{newer, newer})[0].MixedVersions || !sumLoads([]Load{newer, older, newer})[0].MixedVersions {
+		t.Error("MixedVersions must be set if and only if the processes differ")
+	}
+}
+
 // TestBusiest_IncludesIdleWorkspacesWithMuchData checks that an idle workspace with a lot of stored
 // data is listed among a thousand active ones.
 func TestBusiest_IncludesIdleWorkspacesWithMuchData(t *testing.T) {

@@ -9,12 +9,13 @@ import (
 	"parley/cell/directory"
 	"parley/internal/admission"
 	"parley/internal/topology"
+	"parley/internal/version"
 	"parley/internal/wire/cellapi"
 	"parley/regions"
 )
 
 const (
-	// loadInterval is how often a cell reports its load. Placement uses trends over minutes.
+	// loadInterval is how often a cell reports its load.
 	loadInterval = 3 * time.Second
 	// loadHeartbeatTicks is the number of intervals after which an unchanged load is reported
 	// again. The control plane considers a cell unresponsive after 30 s without a report.
@@ -76,7 +77,7 @@ func (w *cell) report(ctx context.Context, l load, at time.Time, seconds float64
 		Cell: w.ID, At: at, PeriodS: seconds, PostsPerS: l.posts, DeliveriesPerS: l.deliveries, SearchesPerS: l.searches, BytesPerS: l.bytes,
 		Connections: l.connections, Usage: l.usage, Top: top, Store: w.storeID, UnhealthyEngines: w.unhealthyEngines(),
 	}
-	r.Embedded = !w.hasExternalStores()
+	r.Embedded, r.Version = !w.hasExternalStores(), version.Number
 	r.EngineErrors, r.FailingJobs = w.engineErrors(), failingJobs(w.jobs.States(), at)
 	if len(w.Gateways) > 0 { // these totals are cell-wide, so not every process needs to count them
 		r.Workspaces = w.countWorkspaces(ctx)

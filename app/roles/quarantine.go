@@ -12,6 +12,7 @@ import (
 	"parley/internal/problem"
 	"parley/internal/server/admin"
 	"parley/internal/server/lifecycle"
+	"parley/internal/version"
 	"parley/regions"
 )
 
@@ -89,6 +90,7 @@ func (w *cell) reportFault(ctx context.Context, fault *storeFault) {
 	defer t.Stop()
 	for {
 		r := regions.Load{Cell: w.ID, At: time.Now(), Whole: true, StoreFault: fault.reason, Rollback: fault.rollback}
+		r.Version = version.Number
 		if !fault.partial {
 			r.Store = w.storeID
 		}
