@@ -82,8 +82,6 @@ func TestPlacementPolicy_MovesAThrottledWorkspace(t *testing.T) {
 	if p := must(t, plan, err); len(p.GetMoves()) > 0 || len(p.GetSkipped()) != 1 || !strings.Contains(p.GetSkipped()[0].GetWhy(), "throttled for 3 of the last 30 s") {
 		t.Errorf("the plan after one report: %v", p)
 	}
-	_, err = do.SetPlacementPolicy(t.Context(), &controlv1.SetPlacementPolicyRequest{Policy: &controlv1.PlacementPolicy{Automatic: true}})
-	testutil.Must(t, err)
 	var moves []*controlv1.Migration
 	c.Await("the policy starts a move", func() bool {
 		report()

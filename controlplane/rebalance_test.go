@@ -1,12 +1,15 @@
 package controlplane_test
 
 import (
+	"errors"
+	"strings"
 	"testing"
 	"time"
 
 	"parley/controlplane/controltest"
 	controlv1 "parley/internal/gen/parley/control/v1"
 	"parley/internal/problem"
+	"parley/internal/testkit/testutil"
 	"parley/internal/topology"
 	"parley/regions"
 )
@@ -58,7 +61,7 @@ func TestPlanRebalance(t *testing.T) {
 	refused(t, err, problem.Invalid, "moves_max")
 }
 
-// An automatic policy moves a hot workspace, and the move records the policy as its actor.
+// The default policy moves a hot workspace, and the move records the policy as its actor.
 func TestPlacementPolicy_Automatic(t *testing.T) {
 	t.Parallel()
 	c := controltest.StartStable(t)
@@ -67,25 +70,18 @@ func TestPlacementPolicy_Automatic(t *testing.T) {
 	do := at(c.Leader(), t)
 	do.region("eu", etcd.Addr())
 	do.cell("eu-1", "eu")
-	load := regions.Load{Cell: "eu-1", Connections: 1000}
-	for slug, people := range map[string]int{"large": 500, "middle": 300, "small": 200} {
+	load := regions.Load{Cell: "eu-1", Connections: 10_000}
+	for slug, people := range map[string]int{"large": 5000, "middle": 3000, "small": 2000} {
 		w := do.workspace(slug, "eu")
 		load.Top = append(load.Top, regions.TopWorkspace{Workspace: topology.WorkspaceID(w.GetId()), Connections: people})
 		c.Await(slug+" is active", func() bool { return do.see(slug).GetState() == "active" })
 	}
 	do.cell("eu-2", "eu")
-	set := func(p *controlv1.PlacementPolicy, m *controlv1.Mutation) (*controlv1.PlacementPolicy, error) {
-		r, err := do.SetPlacementPolicy(t.Context(), &controlv1.SetPlacementPolicyRequest{Policy: p, Mutation: m})
-		if err != nil {
-			return nil, err
-		}
-		return r.GetPolicy(), nil
-	}
-	_, err := set(&controlv1.PlacementPolicy{Windows: []string{"never"}}, nil)
+	_, err := do.SetPlacementPolicy(t.Context(), &controlv1.SetPlacementPolicyRequest{Policy: &controlv1.PlacementPolicy{Windows: []string{"never"}}})
 	refused(t, err, problem.Invalid, "policy.windows[0]")
-	p, err := set(&controlv1.PlacementPolicy{Automatic: true}, nil)
-	if err != nil || !p.GetAutomatic() || p.GetMovesPerHour() != 20 {
-		t.Fatalf("%v, %v", p, err)
+	r, err := do.GetPlacementPolicy(t.Context(), &controlv1.GetPlacementPolicyRequest{})
+	if p := must(t, r, err).GetPolicy(); !p.GetAutomatic() || p.GetMovesPerHour() != 20 || p.GetPaused() != "" {
+		t.Fatalf("the default policy is %v", p)
 	}
 	var moves []*controlv1.Migration
 	c.Await("the policy starts a move", func() bool {
@@ -103,6 +99,12 @@ func TestPlacementPolicy_Automatic(t *testing.T) {
 	if m := moves[0]; len(moves) != 1 || m.GetSlug() != "large" || m.GetFrom() != "eu-1" || m.GetTo() != "eu-2" || m.GetActor() != "placement policy" {
 		t.Errorf("moves: %v", moves)
 	}
+	c.Await("the policy is paused for an upgrade", func() bool {
+		load.At = time.Now()
+		testutil.Must(t, errors.Join(busy.ReportLoad(load), idle.ReportLoad(regions.Load{Cell: "eu-2", At: load.At, Version: "99.0.0"})))
+		r, err := do.GetPlacementPolicy(t.Context(), &controlv1.GetPlacementPolicyRequest{})
+		return err == nil && strings.Contains(r.GetPolicy().GetPaused(), "upgrade")
+	})
 }
 
 // Stored bytes and deliveries count only if all cells report them, so that a cell on an older build

@@ -119,8 +119,11 @@ func (w *cluster) startSpares(ctx context.Context) error {
 }
 
 // createWorkspaces creates the swarm's workspace and its noisy neighbour in the first region, and
-// the control group's workspace in the last.
+// the control group's workspace in the last. It turns rebalancing off, because the drills aim their faults at these cells.
 func (w *cluster) createWorkspaces(ctx context.Context) error {
+	if err := w.retryCLI(ctx, "policy", "set", "--automatic=false"); err != nil {
+		return err
+	}
 	home := w.regions[0]
 	if w.overload {
 		home = w.regions[1]

@@ -1,113 +1,143 @@
 package api
 
 import (
+	"cmp"
 	"context"
 	"fmt"
-	"slices"
-	"time"
+	"math"
 
+	"github.com/hashicorp/raft"
+	"github.com/prometheus/client_golang/prometheus"
+
+	"parley/controlplane/leader"
 	"parley/controlplane/node"
+	"parley/controlplane/rebalance"
 	"parley/controlplane/state"
-	controlv1 "parley/internal/gen/parley/control/v1"
 	"parley/internal/problem"
 	"parley/internal/sleep"
-	"parley/migration"
-	"parley/placement"
+	"parley/internal/wire/cellapi"
 )
 
-// policyActor is the actor recorded for automatic moves. It is stored and compared, so it must not
-// change.
-const policyActor = "placement policy"
-
+// The delay before a new leader first rebalances, and the interval after that, in multiples of
+// GatherEvery: 30 s and 2 s by default.
 const (
-	// The delay before a new leader first rebalances, and the interval after that, in multiples of
-	// GatherEvery: 30 s and 10 s by default.
 	balanceWarmupPolls   = 30
-	balanceIntervalPolls = 10
-	maxConcurrentMoves   = 2
+	balanceIntervalPolls = 2
 )
 
 // RunBalancer rebalances workspaces according to the placement policy while this node is the
 // leader.
 func (a *Server) RunBalancer(ctx context.Context) {
-	interval := a.n.Config.GatherEvery
-	for wait := balanceWarmupPolls * interval; sleep.For(ctx, wait) == nil; wait = balanceIntervalPolls * interval {
-		if err := a.balance(ctx); err != nil && ctx.Err() == nil {
-			a.n.Log.Warn("automatic rebalancing failed; retrying", "err", err)
+	for polls := 1; sleep.For(ctx, a.n.Config.GatherEvery) == nil; polls++ {
+		if polls >= balanceWarmupPolls && polls%balanceIntervalPolls == 0 {
+			a.balance(ctx)
+			continue
+		}
+		loads := a.lead.Loads()
+		a.n.FSM.Read(func(s *state.State) { a.rebalancer.Record(s, loads) })
+	}
+}
+
+// rebalanceView returns the current basis of plans.
+func (a *Server) rebalanceView() (view *rebalance.View) {
+	c := rebalance.Cluster{Placement: a.lead.PlacementState(leader.LoadOf), Reports: a.lead.Loads(), Now: a.n.Deps.Now()}
+	a.lead.AddProtections(c.Placement.Cells)
+	a.n.FSM.Read(func(s *state.State) {
+		a.rebalancer.Record(s, c.Reports)
+		view = a.rebalancer.View(s, c)
+	})
+	return view
+}
+
+// balance cancels the automatic moves that cannot succeed, and starts as many as the policy allows.
+func (a *Server) balance(ctx context.Context) {
+	view := a.rebalanceView()
+	carryOut := func(action rebalance.Action, err error, what string) bool {
+		if err == nil {
+			_, _, err = a.n.Propose(action.Type, node.CallerInfo{Actor: rebalance.Actor}, action.Body)
+		}
+		log := a.n.Log.With("workspace", action.Workspace, "standby", action.Standby, "from", action.From, "to", action.To, "why", action.Why)
+		if err == nil {
+			log.Info("automatic rebalancing has changed a move", "action", what)
+		} else if ctx.Err() == nil {
+			log.Warn("automatic rebalancing failed to change a move; retrying", "action", what, "err", err)
+		}
+		return err == nil
+	}
+	for _, action := range view.Cancel(a.copied) {
+		carryOut(action, nil, "cancel")
+	}
+	for _, action := range view.Begin() {
+		if !carryOut(action, a.checkAutomaticMove(ctx, view.Workspace(action.Workspace), action), "begin") {
+			view.Refused(action)
+			return // the later steps of the plan assume this one
 		}
 	}
 }
 
-// balance computes a plan and starts as many moves as the policy allows.
-func (a *Server) balance(ctx context.Context) error {
-	p, now := a.policy(), a.n.Deps.Now()
-	if !p.Automatic || p.Halted != "" || !inWindow(p.Windows, now) {
-		return nil
-	}
-	recent, running, haltReason := a.recentMoves(p, now)
-	if haltReason != "" {
-		_, _, err := a.n.Propose(state.HaltPolicy, node.CallerInfo{Actor: policyActor}, state.PolicyBody{Halted: haltReason, Expected: p.Version})
+// checkAutomaticMove asks the cells what a plan cannot know. Later plans avoid a pair of cells that cannot communicate.
+func (a *Server) checkAutomaticMove(ctx context.Context, w state.Workspace, action rebalance.Action) error {
+	to := string(action.To)
+	if err := a.lead.CachedConnectivity(ctx, to); err != nil {
 		return err
 	}
-	limit := min(maxConcurrentMoves-running, p.MovesPerHour-recent)
-	if limit <= 0 {
+	if !action.Standby {
+		if standby := a.replication(w.ID).Standby.Cell; standby != "" && standby != to {
+			return a.lead.CachedReachability(ctx, to, standby)
+		}
 		return nil
 	}
-	for _, m := range a.plan(limit, now).GetMoves() {
-		if err := a.startPlannedMove(ctx, m, p); err != nil {
-			return err
-		}
+	if err := cmp.Or(a.lead.CheckStandbySupport(ctx, to), a.lead.CachedReachability(ctx, to, w.Cell)); err != nil {
+		return err
+	}
+	if a.lead.StandbyEntryType(w, to) != action.Type {
+		return problem.New(problem.Conflict, "the standby of workspace %s could not stay ready until its replacement is", w.Slug)
 	}
 	return nil
 }
 
-func inWindow(windows []string, now time.Time) bool {
-	return len(windows) == 0 || slices.ContainsFunc(windows, func(s string) bool {
-		w, err := placement.ParseWindow(s)
-		return err == nil && w.Open(now)
-	})
+// copied measures a move's progress: the bytes of its first pass, and then how little remains.
+func (a *Server) copied(m rebalance.Move) int64 {
+	if m.Standby {
+		return a.lead.StandbyProgress(m.Workspace).Advanced.UnixMicro()
+	}
+	c := a.lead.MoveProgress(m.ID).Copy
+	if c.Level < cellapi.CopyOnce {
+		return c.Bytes
+	}
+	return math.MaxInt64 - c.Behind - c.Waiting - c.FileBytesBehind
 }
 
-// recentMoves counts the automatic moves started in the last hour and those still running.
-// haltReason is set if a move was aborted or exceeded the write pause limit.
-func (a *Server) recentMoves(p state.Policy, now time.Time) (recent, running int, haltReason string) {
-	a.n.FSM.Read(func(s *state.State) {
-		for n, m := range s.Moves {
-			if m.Actor != policyActor {
-				continue
-			}
-			if now.Sub(time.UnixMicro(m.Begun)) < time.Hour {
-				recent++
-			}
-			from, to, paused := m.Pause(now)
-			switch {
-			case !m.Over():
-				running++
-			case n < p.Version: // an operator has set the policy since this move
-			case m.Phase == migration.Aborted || m.Phase == migration.Stayed: // it stays aborted while the target cell is unreachable
-				haltReason = fmt.Sprintf("the move of workspace %s from cell %s was aborted: %s (migration %d)", m.Slug, m.From, m.Why, n)
-			case paused && to.Sub(from).Microseconds() > p.PauseMax:
-				haltReason = fmt.Sprintf("workspace %s had a write pause of %s, above the limit (migration %d)", m.Slug, to.Sub(from), n)
-			}
+// rebalanceFindings describes the cells that stay overloaded because their automatic moves keep failing.
+func (a *Server) rebalanceFindings() (findings []string) {
+	for _, f := range a.rebalanceView().Failures() {
+		subject := "workspace " + f.Slug
+		if f.Standby {
+			subject = "the standby of " + subject
 		}
-	})
-	return recent, running, haltReason
+		findings = append(findings, fmt.Sprintf("automatic moves out of cell %s keep failing: %d in a row, most recently that of %s to cell %s (%s); "+
+			"fix that cause, and they are retried by themselves", f.Cell, f.Moves, subject, f.To, f.Why))
+	}
+	return findings
 }
 
-// startPlannedMove starts one move of a plan.
-func (a *Server) startPlannedMove(ctx context.Context, m *controlv1.PlannedMove, p state.Policy) error {
-	target := moveTarget{cell: m.GetTo(), swap: a.replication(m.GetWorkspace()).Standby.Cell == m.GetTo()}
-	if a.addStandbyLoss(ctx, state.Workspace{ID: m.GetWorkspace()}, &target); len(target.lost) > 0 { // the next plan avoids this target
-		a.n.Log.Warn("skipping a rebalancing move that would lose a protection", "workspace", m.GetWorkspace(), "why", target.lost[0])
-		return nil
+// rebalanceCollector exports the lasting failures of automatic rebalancing.
+type rebalanceCollector struct {
+	a        *Server
+	failures *prometheus.Desc
+}
+
+func newRebalanceCollector(a *Server) rebalanceCollector {
+	return rebalanceCollector{a, prometheus.NewDesc("parley_control_rebalance_failing_cells",
+		"Number of cells that stay overloaded because automatic moves out of them keep failing. Exported by the leader only.", nil, nil)}
+}
+
+// Describe implements prometheus.Collector.
+func (c rebalanceCollector) Describe(to chan<- *prometheus.Desc) { to <- c.failures }
+
+// Collect implements prometheus.Collector.
+func (c rebalanceCollector) Collect(to chan<- prometheus.Metric) {
+	if c.a.n.Raft.State() == raft.Leader {
+		to <- prometheus.MustNewConstMetric(c.failures, prometheus.GaugeValue, float64(len(c.a.rebalanceView().Failures())))
 	}
-	pace := migration.Pace{PauseMax: p.PauseMax}
-	_, _, err := a.n.Propose(state.BeginMove, node.CallerInfo{Actor: policyActor}, state.MoveBody{ID: m.GetWorkspace(), To: m.GetTo(), Actor: policyActor, Pace: pace})
-	if problem.Is(err, problem.Conflict) || problem.Is(err, problem.Unavailable) || problem.Is(err, problem.NotFound) { // the state has changed since planning
-		return nil
-	}
-	if err == nil {
-		a.n.Log.Info("moving workspace to rebalance load", "workspace", m.GetWorkspace(), "from", m.GetFrom(), "to", m.GetTo(), "why", m.GetWhy())
-	}
-	return err
 }

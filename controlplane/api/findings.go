@@ -16,7 +16,7 @@ import (
 // addFindings adds the stalled standbys, locked workspaces and failing jobs to a health report. Alerts identify a problem by
 // its text up to the first colon or semicolon, so that part must not change while the problem lasts.
 func (a *Server) addFindings(out *controlv1.GetHealthResponse, loads map[topology.CellID]regions.Load) {
-	out.Problems = append(out.Problems, a.standbyFindings()...)
+	out.Problems = slices.Concat(out.GetProblems(), a.standbyFindings(), a.rebalanceFindings())
 	a.n.FSM.Read(func(s *state.State) {
 		for _, c := range state.Sorted(s.Cells, "", len(s.Cells)) {
 			load := loads[topology.CellID(c.ID)]

@@ -4,6 +4,7 @@ import (
 	"context"
 	"crypto/sha256"
 	"encoding/hex"
+	"fmt"
 	"slices"
 	"sync"
 	"time"
@@ -11,8 +12,6 @@ import (
 	"parley/controlplane/leader"
 	controlv1 "parley/internal/gen/parley/control/v1"
 	"parley/internal/problem"
-	"parley/placement"
-	"parley/regions"
 )
 
 // planCache holds recent plans, so that an operator applies exactly the plan that they reviewed.
@@ -61,34 +60,37 @@ func (a *Server) PlanRebalance(ctx context.Context, r *controlv1.PlanRebalanceRe
 	case limit < 0 || limit > leader.MaxPlanMoves:
 		return nil, problem.Field("moves_max", "must be 1 to %d, or 0 for %d", leader.MaxPlanMoves, leader.DefaultPlanMoves)
 	}
-	out := a.plan(limit, now)
+	out := a.plan(limit)
 	a.addForecasts(ctx, out)
-	if len(out.GetMoves()) > 0 {
+	if out.GetId() != "" {
 		a.plans.add(out)
 	}
 	return out, nil
 }
 
-func (a *Server) plan(limit int, now time.Time) *controlv1.PlanRebalanceResponse {
-	tenants, slugs, corrections := a.lead.Tenants(now)
-	fleet := a.lead.PlacementState(func(l regions.Load) placement.Load { return a.lead.Trends.Cell(l.Cell).Plus(corrections[l.Cell]) })
-	a.lead.AddProtections(fleet.Cells)
-	p := placement.Balance(fleet, tenants, limit)
-	out := &controlv1.PlanRebalanceResponse{MadeUs: now.UnixMicro()}
+func (a *Server) plan(limit int) *controlv1.PlanRebalanceResponse {
+	view := a.rebalanceView()
+	p := view.Plan(limit)
+	out := &controlv1.PlanRebalanceResponse{MadeUs: view.Now.UnixMicro()}
 	id := sha256.New()
 	for _, m := range p.Steps {
-		out.Moves = append(out.Moves, &controlv1.PlannedMove{
-			Workspace: string(m.Workspace), Slug: slugs[string(m.Workspace)], From: string(m.From), To: string(m.To),
+		planned := &controlv1.PlannedMove{
+			Workspace: string(m.Workspace), Slug: view.Workspace(m.Workspace).Slug, From: string(m.From), To: string(m.To),
 			Connections: int64(m.Load.Connections), PostsPerS: m.Load.PostsPerS, SearchesPerS: m.Load.SearchesPerS, Why: m.Why,
 			DeliveriesPerS: m.Load.DeliveriesPerS, BytesStored: m.Load.BytesStored,
-		})
-		_, _ = id.Write([]byte(string(m.Workspace) + " " + string(m.From) + " " + string(m.To) + "\n")) // a hash's Write never fails
+		}
+		if m.Standby {
+			out.StandbyMoves = append(out.StandbyMoves, planned)
+		} else {
+			out.Moves = append(out.Moves, planned)
+		}
+		_, _ = fmt.Fprintln(id, m.Workspace, m.Standby, m.From, m.To) // a hash's Write never fails
 	}
 	if len(p.Steps) > 0 {
 		out.Id = hex.EncodeToString(id.Sum(nil))[:12]
 	}
 	for _, w := range p.Skipped {
-		out.Skipped = append(out.Skipped, &controlv1.SkippedMove{Workspace: string(w.Workspace), Slug: slugs[string(w.Workspace)], Cell: string(w.Cell), Why: w.Why})
+		out.Skipped = append(out.Skipped, &controlv1.SkippedMove{Workspace: string(w.Workspace), Slug: view.Workspace(w.Workspace).Slug, Cell: string(w.Cell), Why: w.Why})
 	}
 	for _, c := range p.Cells {
 		out.Cells = append(out.Cells, &controlv1.CellHeat{Cell: string(c.Cell), Before: c.Before, After: c.After})

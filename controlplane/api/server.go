@@ -25,6 +25,7 @@ import (
 	"parley/controlplane/leader"
 	"parley/controlplane/node"
 	"parley/controlplane/pass"
+	"parley/controlplane/rebalance"
 	"parley/controlplane/state"
 	controlv1 "parley/internal/gen/parley/control/v1"
 	"parley/internal/gen/parley/control/v1/controlv1connect"
@@ -56,6 +57,7 @@ type Server struct {
 	errors     *connect.ErrorWriter
 	scopes     map[string]state.Scope // by RPC name
 	stopping   chan struct{}          // closed at shutdown to end open streams
+	rebalancer *rebalance.Rebalancer
 	plans      planCache
 	batches    batchList
 	backups    backupSessions
@@ -66,11 +68,12 @@ type Server struct {
 // New returns the API server of a node. It performs no I/O.
 func New(n *node.Node, lead *leader.Leader) *Server {
 	a := &Server{
-		n: n, lead: lead, errors: connect.NewErrorWriter(), scopes: requiredScopes(),
+		n: n, lead: lead, errors: connect.NewErrorWriter(), scopes: requiredScopes(), rebalancer: rebalance.New(),
 		stopping: make(chan struct{}), batches: batchList{next: make(chan *migrationBatch)},
 	}
 	_, service := controlv1connect.NewControlServiceHandler(a, a.handlerOptions()...)
 	a.service = a.authenticate(service)
+	lead.AddCollector(newRebalanceCollector(a))
 	return a
 }
 

@@ -3,6 +3,7 @@ package api
 import (
 	"context"
 
+	"parley/controlplane/rebalance"
 	"parley/controlplane/state"
 	controlv1 "parley/internal/gen/parley/control/v1"
 )
@@ -107,7 +108,12 @@ func (a *Server) GetPlacementPolicy(ctx context.Context, _ *controlv1.GetPlaceme
 	if err := a.readBarrier(ctx); err != nil {
 		return nil, err
 	}
-	return &controlv1.GetPlacementPolicyResponse{Policy: policyProto(a.policy())}, nil
+	p := policyProto(a.policy())
+	if p.GetAutomatic() {
+		loads := a.lead.Loads()
+		a.n.FSM.Read(func(s *state.State) { p.Paused = rebalance.Paused(s, loads, a.n.Deps.Now()) })
+	}
+	return &controlv1.GetPlacementPolicyResponse{Policy: p}, nil
 }
 
 // SetPlacementPolicy implements ControlService.
@@ -131,6 +137,6 @@ func (a *Server) policy() (p state.Policy) {
 func policyProto(p state.Policy) *controlv1.PlacementPolicy {
 	return &controlv1.PlacementPolicy{
 		Automatic: p.Automatic, MovesPerHour: int32(p.MovesPerHour), Headroom: p.Headroom, Windows: p.Windows, //nolint:gosec // the value is limited to the int32 range
-		PauseMaxUs: p.PauseMax, Version: p.Version, Halted: p.Halted,
+		PauseMaxUs: p.PauseMax, Version: p.Version,
 	}
 }

@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"github.com/oklog/ulid/v2"
+	"github.com/prometheus/client_golang/prometheus"
 
 	"parley/controlplane/failover"
 	"parley/controlplane/health"
@@ -61,6 +62,8 @@ type Leader struct {
 	rotationChanged chan struct{}                // capacity 1; wakes runRotations
 
 	connectivity *cache.Cache[string, connectivityResult] // by cell
+
+	collectors []prometheus.Collector // see AddCollector
 
 	Trends   Trends
 	Stores   StoreChecks

@@ -14,8 +14,11 @@ import (
 
 // Collectors returns the metrics that only the leader exports.
 func (l *Leader) Collectors() []prometheus.Collector {
-	return []prometheus.Collector{newLeaderCollector(l), newStandbyCollector(l), newVerdictCollector(l)}
+	return append([]prometheus.Collector{newLeaderCollector(l), newStandbyCollector(l), newVerdictCollector(l)}, l.collectors...)
 }
+
+// AddCollector adds to the result of Collectors. Call it before the node runs.
+func (l *Leader) AddCollector(c prometheus.Collector) { l.collectors = append(l.collectors, c) }
 
 // leaderCollector exports the leader-only metrics: cells that have stopped reporting, move
 // durations and etcd storage usage.

@@ -1,14 +1,11 @@
 package leader
 
 import (
-	"maps"
-	"slices"
 	"time"
 
 	"parley/controlplane/node"
 	"parley/controlplane/state"
 	"parley/internal/topology"
-	"parley/migration"
 	"parley/placement"
 	"parley/regions"
 )
@@ -19,53 +16,7 @@ const (
 	MaxPlanMoves     = 1000
 	PlansKept        = 50
 	PlanTTL          = time.Hour
-	// moveCooldown is how long a workspace is excluded from plans after a move.
-	moveCooldown = time.Hour
 )
-
-// Tenants returns the busiest workspaces of the reporting cells, and their slugs by ID. A cell's trend
-// still includes the workspaces that have just left it, so corrections holds the load to add to each.
-func (l *Leader) Tenants(now time.Time) (
-	tenants []placement.Tenant, slugs map[string]string, corrections map[topology.CellID]placement.Load,
-) {
-	trends, cells := &l.Trends, slices.Sorted(maps.Keys(l.Loads()))
-	slugs, corrections = map[string]string{}, map[topology.CellID]placement.Load{}
-	moved := map[topology.WorkspaceID]placement.Load{}
-	outdated := map[topology.CellID]bool{} // a throttled workspace has left since the cell's latest report
-	l.n.FSM.Read(func(s *state.State) {
-		for _, cell := range cells {
-			busy := trends.busiest(cell)
-			for _, id := range slices.Sorted(maps.Keys(busy)) {
-				w, load := s.Workspaces[string(id)], busy[id]
-				if to := topology.CellID(w.Cell); to != cell {
-					outdated[cell] = outdated[cell] || trends.throttling(cell, id).Ongoing
-					load.BytesStored = 0 // each cell measures what it stores
-					corrections[cell], corrections[to], moved[id] = corrections[cell].Less(load), corrections[to].Plus(load), moved[id].Plus(load)
-				} else if w.State == state.WorkspaceActive {
-					t := tenantOf(s, w, now)
-					t.Expected, t.Throttling = load, trends.throttling(cell, id)
-					tenants, slugs[w.ID] = append(tenants, t), w.Slug
-				}
-			}
-		}
-	})
-	for i := range tenants {
-		t := &tenants[i]
-		t.Expected, t.Throttling.Ongoing = t.Expected.Plus(moved[t.Workspace]), t.Throttling.Ongoing && !outdated[t.Cell]
-	}
-	return tenants, slugs, corrections
-}
-
-// tenantOf returns w as input for rebalancing, without its load.
-func tenantOf(s *state.State, w state.Workspace, now time.Time) placement.Tenant {
-	t := placement.Tenant{Request: PlacementRequest(w, s.Replication[w.ID]), Cell: topology.CellID(w.Cell)}
-	m, moved := s.MoveOf(w.ID)
-	t.Stays = moved && (!m.Over() || m.Phase == migration.Aborted || now.Sub(time.UnixMicro(m.Ended)) < moveCooldown) || s.Replication[w.ID].Opening()
-	if moved && m.Undecided() {
-		t.MovingTo = topology.CellID(m.To)
-	}
-	return t
-}
 
 // PlacementState returns all cells as input for placement.
 func (l *Leader) PlacementState(cellLoad func(regions.Load) placement.Load) (in placement.State) {

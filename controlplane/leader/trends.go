@@ -13,7 +13,7 @@ import (
 )
 
 // Trends tracks the smoothed load of cells and workspaces. A single report covers three seconds,
-// which is too short to justify a move.
+// which is too short to show how much room a workspace needs.
 type Trends struct {
 	mu    sync.Mutex
 	cells map[topology.CellID]cellTrend
@@ -21,14 +21,9 @@ type Trends struct {
 
 type cellTrend struct {
 	trend
-	workspaces map[topology.WorkspaceID]workspaceTrend
+	workspaces map[topology.WorkspaceID]trend
 	peaks      [peakHours]peak
 	minutes    []minuteBucket // the last hour, oldest first
-}
-
-type workspaceTrend struct {
-	trend
-	throttling throttleHistory
 }
 
 // minuteBucket holds the sums of a cell's reports in one minute.
@@ -96,7 +91,6 @@ func MaxLoad(a, b placement.Load) placement.Load {
 type trend struct {
 	at                                               time.Time // time of the last report
 	connections, posts, searches, deliveries, stored float64
-	requests, cost                                   float64
 }
 
 const trendTimeConstant = 30 * time.Second
@@ -112,27 +106,25 @@ func (t trend) update(at time.Time, l placement.Load) trend {
 	toward := func(was, is float64) float64 { return was + weight*(is-was) }
 	return trend{
 		at, toward(t.connections, float64(l.Connections)), toward(t.posts, l.PostsPerS), toward(t.searches, l.SearchesPerS),
-		toward(t.deliveries, l.DeliveriesPerS), toward(t.stored, float64(l.BytesStored)), toward(t.requests, l.RequestsPerS), toward(t.cost, l.Cost),
+		toward(t.deliveries, l.DeliveriesPerS), toward(t.stored, float64(l.BytesStored)),
 	}
 }
 
 func (t trend) load() placement.Load {
 	return placement.Load{
 		Connections: int(math.Round(t.connections)), PostsPerS: t.posts, SearchesPerS: t.searches, DeliveriesPerS: t.deliveries, BytesStored: int64(t.stored),
-		RequestsPerS: t.requests, Cost: t.cost,
 	}
 }
 
 // negligible reports whether the load is too low to keep tracking.
 func (t trend) negligible() bool {
-	return t.connections < 0.5 && t.posts < 0.01 && t.searches < 0.01 && t.deliveries < 0.1 && t.stored < 1<<20 && t.requests < 0.001
+	return t.connections < 0.5 && t.posts < 0.01 && t.searches < 0.01 && t.deliveries < 0.1 && t.stored < 1<<20
 }
 
 // LoadOf converts a cell's load report to a placement.Load.
 func LoadOf(l regions.Load) placement.Load {
 	return placement.Load{
 		Connections: l.Connections, PostsPerS: l.PostsPerS, SearchesPerS: l.SearchesPerS, DeliveriesPerS: l.DeliveriesPerS, BytesStored: l.BytesStored,
-		RequestsPerS: l.Usage.RequestsPerS, Cost: l.Usage.Cost.Total(),
 	}
 }
 
@@ -140,7 +132,6 @@ func LoadOf(l regions.Load) placement.Load {
 func LoadOfWorkspace(w regions.TopWorkspace) placement.Load {
 	return placement.Load{
 		Connections: w.Connections, PostsPerS: w.PostsPerS, SearchesPerS: w.SearchesPerS, DeliveriesPerS: w.DeliveriesPerS, BytesStored: w.BytesStored,
-		RequestsPerS: w.Usage.RequestsPerS, Cost: w.Usage.Cost.Total(),
 	}
 }
 
@@ -164,14 +155,14 @@ func (t *Trends) record(loads []regions.Load) {
 		for _, w := range l.Top {
 			named[w.Workspace] = w
 		}
-		workspaces := make(map[topology.WorkspaceID]workspaceTrend, len(named))
+		workspaces := make(map[topology.WorkspaceID]trend, len(named))
 		for id, w := range named {
 			was, known := c.workspaces[id]
 			if !known {
 				was.at = c.at
 			}
-			now := workspaceTrend{was.update(l.At, LoadOfWorkspace(w)), was.throttling.update(c.at, l, w.Usage.Throttled)}
-			if !now.negligible() || len(now.throttling.samples) > 0 {
+			now := was.update(l.At, LoadOfWorkspace(w))
+			if !now.negligible() {
 				workspaces[id] = now
 			}
 		}
@@ -201,13 +192,6 @@ func (t *Trends) Peak(id topology.CellID) (l placement.Load) {
 		}
 	}
 	return l
-}
-
-// throttling returns the recent throttling of a workspace in a cell.
-func (t *Trends) throttling(id topology.CellID, ws topology.WorkspaceID) placement.Throttling {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	return t.cells[id].workspaces[ws].throttling.summary(t.cells[id].at)
 }
 
 // busiest returns the smoothed loads of a cell's busiest workspaces.

@@ -41,6 +41,7 @@ func appliers() map[Type]applier {
 	maps.Copy(all, standbyAppliers())
 	maps.Copy(all, machineAppliers())
 	maps.Copy(all, workspaceRestoreAppliers())
+	all[ChangeStandby] = recordingStandbyMoves(all[ChangeStandby])
 	return all
 }
 

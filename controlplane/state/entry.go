@@ -48,7 +48,7 @@ const (
 	TuneMove        Type = "workspace.move_tune"
 	AheadMove       Type = "workspace.move_ahead" // begins a pre-copy: the move waits for an operator before cutover
 	SetPolicy       Type = "policy.set"
-	HaltPolicy      Type = "policy.halt"
+	HaltPolicy      Type = "policy.halt" // only earlier releases propose it
 	CreateToken     Type = "operator_token.create"
 	LimitToken      Type = "operator_token.create_limited" // creates a token with scopes or an expiry
 	TokensUsed      Type = "operator_token.used"

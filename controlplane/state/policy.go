@@ -9,8 +9,7 @@ import (
 	"parley/placement"
 )
 
-// Policy configures placement and automatic rebalancing. Without a policy, no workspace is moved
-// automatically.
+// Policy configures placement and automatic rebalancing.
 type Policy struct {
 	Automatic    bool     `json:"automatic"`
 	MovesPerHour int      `json:"moves_per_hour"`
@@ -18,7 +17,6 @@ type Policy struct {
 	Windows      []string `json:"windows,omitempty"`
 	PauseMax     int64    `json:"pause_max_us"`
 	Version      uint64   `json:"version"`
-	Halted       string   `json:"halted,omitempty"` // why automatic moves are halted; cleared when the policy is set again
 }
 
 // Policy defaults and limits.
@@ -32,16 +30,17 @@ const (
 // PauseMaxNormal is the default limit on the write pause of a move.
 const PauseMaxNormal = 2 * time.Second
 
-// PolicyBody is the body of SetPolicy and HaltPolicy.
+// PolicyBody is the body of SetPolicy.
 type PolicyBody struct {
 	Policy
 	Expected uint64 `json:"expected"` // version; 0 = any
 }
 
-// Rules returns the current policy, or the default if none is set.
+// Rules returns the current policy, or the default if none is set. Release 0.3.0 has Automatic off in the default, so no
+// entry's result may depend on that.
 func (s *State) Rules() Policy {
 	if s.Policy == nil {
-		return Policy{MovesPerHour: defaultMovesPerHour, PauseMax: PauseMaxNormal.Microseconds()}
+		return Policy{Automatic: true, MovesPerHour: defaultMovesPerHour, PauseMax: PauseMaxNormal.Microseconds()}
 	}
 	return *s.Policy
 }
@@ -73,7 +72,7 @@ func setPolicy(s *State, index uint64, _ int64, b PolicyBody) (string, error) {
 			return "", problem.Field(fmt.Sprintf("policy.windows[%d]", i), "%v", err)
 		}
 	}
-	p.Version, p.Halted = index, ""
+	p.Version = index
 	s.Policy = &p
 	if !p.Automatic {
 		return "by hand", nil
@@ -81,13 +80,20 @@ func setPolicy(s *State, index uint64, _ int64, b PolicyBody) (string, error) {
 	return fmt.Sprintf("automatic, %d moves an hour", p.MovesPerHour), nil
 }
 
-// haltPolicy stops automatic moves until an operator sets the policy again.
-func haltPolicy(s *State, index uint64, _ int64, b PolicyBody) (string, error) {
+// haltBody is the body of HaltPolicy.
+type haltBody struct {
+	Halted   string `json:"halted"` // the reason
+	Expected uint64 `json:"expected"`
+}
+
+// haltPolicy applies the entry with which releases up to 0.3.0 stop automatic moves after a failure. It only advances the
+// version, which later entries may expect.
+func haltPolicy(s *State, index uint64, _ int64, b haltBody) (string, error) {
 	p := s.Rules()
 	if err := checkVersion(b.Expected, p.Version); err != nil {
 		return "", err
 	}
-	p.Version, p.Halted = index, b.Halted
+	p.Version = index
 	s.Policy = &p
 	return b.Halted, nil
 }

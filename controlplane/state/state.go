@@ -185,6 +185,8 @@ type State struct {
 
 	Replication map[string]Replication `json:"replication,omitempty"` // by workspace ID
 
+	StandbyMoves []StandbyMove `json:"standby_moves,omitempty"` // oldest first
+
 	Restores map[uint64]WorkspaceRestore `json:"restores,omitempty"` // restores from backups, by number
 
 	Machines        map[string]Machine     `json:"machines,omitempty"`         // by name
@@ -309,7 +311,8 @@ func (s *State) Clone() *State {
 		slugs: maps.Clone(s.slugs), hashes: maps.Clone(s.hashes), creating: maps.Clone(s.creating), pendingDeletes: maps.Clone(s.pendingDeletes),
 		placed: maps.Clone(s.placed), groups: maps.Clone(s.groups), Moves: maps.Clone(s.Moves), latestMove: maps.Clone(s.latestMove), Policy: s.Policy,
 		Restore: s.Restore, Cluster: s.Cluster, Retired: s.Retired, Zones: s.Zones,
-		Replication: maps.Clone(s.Replication), Restores: maps.Clone(s.Restores), activeMoves: maps.Clone(s.activeMoves),
+		StandbyMoves: slices.Clone(s.StandbyMoves),
+		Replication:  maps.Clone(s.Replication), Restores: maps.Clone(s.Restores), activeMoves: maps.Clone(s.activeMoves),
 		Machines: maps.Clone(s.Machines), RemovedMachines: s.RemovedMachines, JoinTokens: maps.Clone(s.JoinTokens), Shared: maps.Clone(s.Shared),
 		RemovedEdges: s.RemovedEdges, MayRejoin: s.MayRejoin, RevokedTokens: s.RevokedTokens, RevokedAt: s.RevokedAt, Health: s.Health,
 		Checkpoints: maps.Clone(s.Checkpoints), Scrubs: maps.Clone(s.Scrubs), Verifications: maps.Clone(s.Verifications),

@@ -146,27 +146,27 @@ func otherRegion(apply func(state.Type, any) error) error {
 	return apply(state.CreateRegion, state.Region{ID: "us", Etcd: []string{"h:1"}})
 }
 
-// A halted policy stays halted until an operator sets it again.
 func TestPolicy(t *testing.T) {
 	t.Parallel()
 	s, apply := begunActive(t)
-	if p := s.Rules(); p.Automatic || p.MovesPerHour != 20 || p.PauseMax != 2_000_000 {
+	if p := s.Rules(); !p.Automatic || p.MovesPerHour != 20 || p.PauseMax != 2_000_000 {
 		t.Errorf("default policy: %+v", p)
 	}
 	if err := apply(state.SetPolicy, state.PolicyBody{Automatic: true, Headroom: new(0.0)}); err != nil {
 		t.Fatal(err)
 	}
 	set := s.Rules()
-	if err := apply(state.HaltPolicy, state.PolicyBody{Halted: "one stayed", Expected: set.Version}); err != nil {
+	haltOf030 := map[string]any{"automatic": false, "headroom": nil, "halted": "one stayed", "expected": set.Version}
+	if err := apply(state.HaltPolicy, haltOf030); err != nil {
 		t.Fatal(err)
 	}
-	if p := s.Rules(); p.Halted != "one stayed" || !p.Automatic || p.MovesPerHour != 20 || *p.Headroom != 0 {
-		t.Errorf("halted: %+v", p)
+	if p := s.Rules(); !p.Automatic || p.MovesPerHour != 20 || *p.Headroom != 0 {
+		t.Errorf("after a halt: %+v", p)
 	}
 	if err := apply(state.SetPolicy, state.PolicyBody{Policy: set, Expected: set.Version}); !problem.Is(err, problem.Precond) {
-		t.Errorf("setting the policy with a stale version: %v", err)
+		t.Errorf("setting the policy with the version before the halt, which 0.3.0 rejects: %v", err)
 	}
-	if err := apply(state.SetPolicy, state.PolicyBody{Policy: set}); err != nil || s.Rules().Halted != "" {
-		t.Errorf("set again: %v, %+v", err, s.Rules())
+	if err := apply(state.SetPolicy, state.PolicyBody{}); err != nil || s.Rules().Automatic {
+		t.Errorf("turned off: %v, %+v", err, s.Rules())
 	}
 }

@@ -181,6 +181,13 @@ groups:
         annotations:
           summary: "A move was aborted and the workspace remains in its source cell. Writes may have paused for a few seconds."
           runbook_url: docs/runbooks/move-aborted.md
+      - alert: ParleyRebalancingFails
+        # The control plane reports only failures that have lasted.
+        expr: max(parley_control_rebalance_failing_cells) > 0
+        labels: {severity: ticket}
+        annotations:
+          summary: "A cell stays overloaded, because automatic moves out of it keep failing."
+          runbook_url: docs/runbooks/rebalancing-fails.md
 
   - name: parley-protection
     rules:

@@ -163,6 +163,20 @@ tests:
           - {labels: '{alertname="ParleyEngineAway", severity="ticket"}', value: 1}
           - {labels: '{alertname="ParleyRegistryFull", severity="page"}', value: 1}
 
+  - name: automatic moves fail for a while
+    interval: 1m
+    input_series:
+      - {series: 'parley_control_is_leader{instance="control-1"}', values: '1x30'}
+      - {series: 'parley_control_rebalance_failing_cells{instance="control-1"}', values: '0x9 1x9 0x9'}
+    promql_expr_test:
+      - expr: sum by (alertname, severity) (ALERTS{alertstate="firing"})
+        eval_time: 15m
+        exp_samples:
+          - {labels: '{alertname="ParleyRebalancingFails", severity="ticket"}', value: 1}
+      - expr: sum by (alertname, severity) (ALERTS{alertstate="firing"})
+        eval_time: 25m
+        exp_samples: []
+
   - name: notification providers and file storage fail
     interval: 1m
     input_series:

@@ -31,6 +31,8 @@ var findings = map[string]string{
 	"ParleyStandbyNotReady": "standbys of cell %s in cell %s are not ready",
 	"ParleyBackupStale":     "backups of cell %s are late",
 	"ParleyBackupFails":     "backups of cell %s are failing",
+
+	"ParleyRebalancingFails": "automatic moves out of cell %s keep failing",
 }
 
 // withoutFinding says why `parley status` has no problem for an alert that pages.

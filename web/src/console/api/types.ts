@@ -411,6 +411,7 @@ export interface PlacementPolicy {
   pauseMaxUs?: Digits
   version?: Digits
   halted?: string
+  paused?: string
 }
 
 export interface Verdict {
@@ -553,6 +554,7 @@ export interface PlanRebalanceResponse {
   moves?: PlannedMove[]
   cells?: CellHeat[]
   skipped?: SkippedMove[]
+  standbyMoves?: PlannedMove[]
 }
 
 export interface SkippedMove {

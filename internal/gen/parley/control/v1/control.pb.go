@@ -924,8 +924,8 @@ func (x *Workspace) GetLocked() bool {
 
 type PlacementPolicy struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Move workspaces automatically when a cell is much busier than the others in its region, or
-	// keeps throttling a workspace.
+	// Move workspaces and standbys automatically when a cell is much busier than the others in its
+	// region, or keeps throttling a workspace. It is true until a policy is set without it.
 	Automatic bool `protobuf:"varint,1,opt,name=automatic,proto3" json:"automatic,omitempty"`
 	// Maximum number of automatic moves in any hour: 1 to 10,000; 0 = 20.
 	MovesPerHour int32 `protobuf:"varint,2,opt,name=moves_per_hour,json=movesPerHour,proto3" json:"moves_per_hour,omitempty"`
@@ -934,12 +934,14 @@ type PlacementPolicy struct {
 	// UTC windows in which moves may start, such as "22:00-06:00" or "Sat,Sun 00:00-24:00"; empty =
 	// always.
 	Windows []string `protobuf:"bytes,4,rep,name=windows,proto3" json:"windows,omitempty"`
-	// Maximum write pause; 0 = 2 s. A move that would exceed it is aborted, and automatic moves halt
-	// until the policy is set again.
+	// Maximum write pause; 0 = 2 s. A move that would exceed it is aborted, and retried later.
 	PauseMaxUs int64  `protobuf:"varint,5,opt,name=pause_max_us,json=pauseMaxUs,proto3" json:"pause_max_us,omitempty"`
 	Version    uint64 `protobuf:"varint,6,opt,name=version,proto3" json:"version,omitempty"`
-	// Why automatic moves are halted; empty if they are not.
-	Halted        string `protobuf:"bytes,7,opt,name=halted,proto3" json:"halted,omitempty"`
+	// Always empty. Releases up to 0.3.0 halt automatic moves after a failure, and give the reason here.
+	Halted string `protobuf:"bytes,7,opt,name=halted,proto3" json:"halted,omitempty"`
+	// Output only: why no automatic move begins for the time being, such as an upgrade; empty if moves
+	// can begin.
+	Paused        string `protobuf:"bytes,8,opt,name=paused,proto3" json:"paused,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1019,6 +1021,13 @@ func (x *PlacementPolicy) GetVersion() uint64 {
 func (x *PlacementPolicy) GetHalted() string {
 	if x != nil {
 		return x.Halted
+	}
+	return ""
+}
+
+func (x *PlacementPolicy) GetPaused() string {
+	if x != nil {
+		return x.Paused
 	}
 	return ""
 }
@@ -2333,7 +2342,9 @@ type PlanRebalanceResponse struct {
 	Moves  []*PlannedMove `protobuf:"bytes,3,rep,name=moves,proto3" json:"moves,omitempty"`
 	Cells  []*CellHeat    `protobuf:"bytes,4,rep,name=cells,proto3" json:"cells,omitempty"`
 	// The throttled workspaces that the plan does not move.
-	Skipped       []*SkippedMove `protobuf:"bytes,5,rep,name=skipped,proto3" json:"skipped,omitempty"`
+	Skipped []*SkippedMove `protobuf:"bytes,5,rep,name=skipped,proto3" json:"skipped,omitempty"`
+	// The standbys to move, after the workspaces. From and to are the standby's cells.
+	StandbyMoves  []*PlannedMove `protobuf:"bytes,6,rep,name=standby_moves,json=standbyMoves,proto3" json:"standby_moves,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2399,6 +2410,13 @@ func (x *PlanRebalanceResponse) GetCells() []*CellHeat {
 func (x *PlanRebalanceResponse) GetSkipped() []*SkippedMove {
 	if x != nil {
 		return x.Skipped
+	}
+	return nil
+}
+
+func (x *PlanRebalanceResponse) GetStandbyMoves() []*PlannedMove {
+	if x != nil {
+		return x.StandbyMoves
 	}
 	return nil
 }
@@ -8265,7 +8283,7 @@ const file_parley_control_v1_control_proto_rawDesc = "" +
 	"\x0fmax_posts_per_s\x18\x1a \x01(\x01R\fmaxPostsPerS\x12+\n" +
 	"\x12max_requests_per_s\x18\x1b \x01(\x01R\x0fmaxRequestsPerS\x12'\n" +
 	"\x0fstandby_default\x18\x1c \x01(\bR\x0estandbyDefault\x12\x16\n" +
-	"\x06locked\x18\x1d \x01(\bR\x06locked\"\xf1\x01\n" +
+	"\x06locked\x18\x1d \x01(\bR\x06locked\"\x89\x02\n" +
 	"\x0fPlacementPolicy\x12\x1c\n" +
 	"\tautomatic\x18\x01 \x01(\bR\tautomatic\x12$\n" +
 	"\x0emoves_per_hour\x18\x02 \x01(\x05R\fmovesPerHour\x12\x1f\n" +
@@ -8274,7 +8292,8 @@ const file_parley_control_v1_control_proto_rawDesc = "" +
 	"\fpause_max_us\x18\x05 \x01(\x03R\n" +
 	"pauseMaxUs\x12\x18\n" +
 	"\aversion\x18\x06 \x01(\x04R\aversion\x12\x16\n" +
-	"\x06halted\x18\a \x01(\tR\x06haltedB\v\n" +
+	"\x06halted\x18\a \x01(\tR\x06halted\x12\x16\n" +
+	"\x06paused\x18\b \x01(\tR\x06pausedB\v\n" +
 	"\t_headroom\"\x7f\n" +
 	"\aVerdict\x12\x12\n" +
 	"\x04cell\x18\x01 \x01(\tR\x04cell\x12\x18\n" +
@@ -8396,13 +8415,14 @@ const file_parley_control_v1_control_proto_rawDesc = "" +
 	"read_state\x18\a \x01(\x03R\treadState\"C\n" +
 	"\x14PlanRebalanceRequest\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x1b\n" +
-	"\tmoves_max\x18\x02 \x01(\x05R\bmovesMax\"\xe3\x01\n" +
+	"\tmoves_max\x18\x02 \x01(\x05R\bmovesMax\"\xa8\x02\n" +
 	"\x15PlanRebalanceResponse\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x17\n" +
 	"\amade_us\x18\x02 \x01(\x03R\x06madeUs\x124\n" +
 	"\x05moves\x18\x03 \x03(\v2\x1e.parley.control.v1.PlannedMoveR\x05moves\x121\n" +
 	"\x05cells\x18\x04 \x03(\v2\x1b.parley.control.v1.CellHeatR\x05cells\x128\n" +
-	"\askipped\x18\x05 \x03(\v2\x1e.parley.control.v1.SkippedMoveR\askipped\"e\n" +
+	"\askipped\x18\x05 \x03(\v2\x1e.parley.control.v1.SkippedMoveR\askipped\x12C\n" +
+	"\rstandby_moves\x18\x06 \x03(\v2\x1e.parley.control.v1.PlannedMoveR\fstandbyMoves\"e\n" +
 	"\vSkippedMove\x12\x1c\n" +
 	"\tworkspace\x18\x01 \x01(\tR\tworkspace\x12\x12\n" +
 	"\x04slug\x18\x02 \x01(\tR\x04slug\x12\x12\n" +
@@ -9134,275 +9154,276 @@ var file_parley_control_v1_control_proto_depIdxs = []int32{
 	25,  // 18: parley.control.v1.PlanRebalanceResponse.moves:type_name -> parley.control.v1.PlannedMove
 	26,  // 19: parley.control.v1.PlanRebalanceResponse.cells:type_name -> parley.control.v1.CellHeat
 	24,  // 20: parley.control.v1.PlanRebalanceResponse.skipped:type_name -> parley.control.v1.SkippedMove
-	21,  // 21: parley.control.v1.PlannedMove.forecast:type_name -> parley.control.v1.MoveForecast
-	27,  // 22: parley.control.v1.StartConvoyRequest.convoy:type_name -> parley.control.v1.Convoy
-	132, // 23: parley.control.v1.StartConvoyRequest.mutation:type_name -> parley.control.v1.Mutation
-	27,  // 24: parley.control.v1.StartConvoyResponse.convoy:type_name -> parley.control.v1.Convoy
-	18,  // 25: parley.control.v1.StartConvoyResponse.migrations:type_name -> parley.control.v1.Migration
-	27,  // 26: parley.control.v1.ListConvoysResponse.convoys:type_name -> parley.control.v1.Convoy
-	132, // 27: parley.control.v1.StopConvoyRequest.mutation:type_name -> parley.control.v1.Mutation
-	27,  // 28: parley.control.v1.StopConvoyResponse.convoy:type_name -> parley.control.v1.Convoy
-	132, // 29: parley.control.v1.UndrainRequest.mutation:type_name -> parley.control.v1.Mutation
-	18,  // 30: parley.control.v1.UndrainResponse.migrations:type_name -> parley.control.v1.Migration
-	36,  // 31: parley.control.v1.Sighting.edges:type_name -> parley.control.v1.Edge
-	37,  // 32: parley.control.v1.ListSightingsResponse.sightings:type_name -> parley.control.v1.Sighting
-	40,  // 33: parley.control.v1.ListTrendsResponse.trends:type_name -> parley.control.v1.Trend
-	133, // 34: parley.control.v1.CreateConsoleLinkResponse.done:type_name -> parley.control.v1.Done
-	134, // 35: parley.control.v1.ListMigrationsRequest.page:type_name -> parley.control.v1.Page
-	18,  // 36: parley.control.v1.ListMigrationsResponse.migrations:type_name -> parley.control.v1.Migration
-	18,  // 37: parley.control.v1.GetMigrationResponse.migration:type_name -> parley.control.v1.Migration
-	132, // 38: parley.control.v1.CancelMigrationRequest.mutation:type_name -> parley.control.v1.Mutation
-	18,  // 39: parley.control.v1.CancelMigrationResponse.migration:type_name -> parley.control.v1.Migration
-	133, // 40: parley.control.v1.CancelMigrationResponse.done:type_name -> parley.control.v1.Done
-	132, // 41: parley.control.v1.TuneMigrationRequest.mutation:type_name -> parley.control.v1.Mutation
-	18,  // 42: parley.control.v1.TuneMigrationResponse.migration:type_name -> parley.control.v1.Migration
-	133, // 43: parley.control.v1.TuneMigrationResponse.done:type_name -> parley.control.v1.Done
-	132, // 44: parley.control.v1.FinalizeMigrationRequest.mutation:type_name -> parley.control.v1.Mutation
-	18,  // 45: parley.control.v1.FinalizeMigrationResponse.migration:type_name -> parley.control.v1.Migration
-	133, // 46: parley.control.v1.FinalizeMigrationResponse.done:type_name -> parley.control.v1.Done
-	127, // 47: parley.control.v1.GetStatusResponse.published:type_name -> parley.control.v1.GetStatusResponse.PublishedEntry
-	134, // 48: parley.control.v1.ListRegionsRequest.page:type_name -> parley.control.v1.Page
-	0,   // 49: parley.control.v1.ListRegionsResponse.regions:type_name -> parley.control.v1.Region
-	0,   // 50: parley.control.v1.GetRegionResponse.region:type_name -> parley.control.v1.Region
-	0,   // 51: parley.control.v1.CreateRegionRequest.region:type_name -> parley.control.v1.Region
-	132, // 52: parley.control.v1.CreateRegionRequest.mutation:type_name -> parley.control.v1.Mutation
-	0,   // 53: parley.control.v1.CreateRegionResponse.region:type_name -> parley.control.v1.Region
-	133, // 54: parley.control.v1.CreateRegionResponse.done:type_name -> parley.control.v1.Done
-	132, // 55: parley.control.v1.UpdateRegionRequest.mutation:type_name -> parley.control.v1.Mutation
-	0,   // 56: parley.control.v1.UpdateRegionResponse.region:type_name -> parley.control.v1.Region
-	133, // 57: parley.control.v1.UpdateRegionResponse.done:type_name -> parley.control.v1.Done
-	132, // 58: parley.control.v1.DeleteRegionRequest.mutation:type_name -> parley.control.v1.Mutation
-	133, // 59: parley.control.v1.DeleteRegionResponse.done:type_name -> parley.control.v1.Done
-	134, // 60: parley.control.v1.ListCellsRequest.page:type_name -> parley.control.v1.Page
-	3,   // 61: parley.control.v1.ListCellsResponse.cells:type_name -> parley.control.v1.Cell
-	3,   // 62: parley.control.v1.GetCellResponse.cell:type_name -> parley.control.v1.Cell
-	3,   // 63: parley.control.v1.CreateCellRequest.cell:type_name -> parley.control.v1.Cell
-	132, // 64: parley.control.v1.CreateCellRequest.mutation:type_name -> parley.control.v1.Mutation
-	4,   // 65: parley.control.v1.CreateCellRequest.stores:type_name -> parley.control.v1.CellStores
-	3,   // 66: parley.control.v1.CreateCellResponse.cell:type_name -> parley.control.v1.Cell
-	133, // 67: parley.control.v1.CreateCellResponse.done:type_name -> parley.control.v1.Done
-	132, // 68: parley.control.v1.SetCellStateRequest.mutation:type_name -> parley.control.v1.Mutation
-	3,   // 69: parley.control.v1.SetCellStateResponse.cell:type_name -> parley.control.v1.Cell
-	133, // 70: parley.control.v1.SetCellStateResponse.done:type_name -> parley.control.v1.Done
-	1,   // 71: parley.control.v1.UpdateCellRequest.capacity:type_name -> parley.control.v1.Capacity
-	5,   // 72: parley.control.v1.UpdateCellRequest.labels:type_name -> parley.control.v1.Labels
-	132, // 73: parley.control.v1.UpdateCellRequest.mutation:type_name -> parley.control.v1.Mutation
-	4,   // 74: parley.control.v1.UpdateCellRequest.stores:type_name -> parley.control.v1.CellStores
-	3,   // 75: parley.control.v1.UpdateCellResponse.cell:type_name -> parley.control.v1.Cell
-	133, // 76: parley.control.v1.UpdateCellResponse.done:type_name -> parley.control.v1.Done
-	132, // 77: parley.control.v1.DeleteCellRequest.mutation:type_name -> parley.control.v1.Mutation
-	133, // 78: parley.control.v1.DeleteCellResponse.done:type_name -> parley.control.v1.Done
-	134, // 79: parley.control.v1.ListWorkspacesRequest.page:type_name -> parley.control.v1.Page
-	7,   // 80: parley.control.v1.ListWorkspacesResponse.workspaces:type_name -> parley.control.v1.Workspace
-	7,   // 81: parley.control.v1.GetWorkspaceResponse.workspace:type_name -> parley.control.v1.Workspace
-	7,   // 82: parley.control.v1.CreateWorkspaceRequest.workspace:type_name -> parley.control.v1.Workspace
-	132, // 83: parley.control.v1.CreateWorkspaceRequest.mutation:type_name -> parley.control.v1.Mutation
-	7,   // 84: parley.control.v1.CreateWorkspaceResponse.workspace:type_name -> parley.control.v1.Workspace
-	133, // 85: parley.control.v1.CreateWorkspaceResponse.done:type_name -> parley.control.v1.Done
-	9,   // 86: parley.control.v1.CreateWorkspaceResponse.verdicts:type_name -> parley.control.v1.Verdict
-	6,   // 87: parley.control.v1.UpdateWorkspaceRequest.residency:type_name -> parley.control.v1.Regions
-	132, // 88: parley.control.v1.UpdateWorkspaceRequest.mutation:type_name -> parley.control.v1.Mutation
-	7,   // 89: parley.control.v1.UpdateWorkspaceResponse.workspace:type_name -> parley.control.v1.Workspace
-	133, // 90: parley.control.v1.UpdateWorkspaceResponse.done:type_name -> parley.control.v1.Done
-	9,   // 91: parley.control.v1.UpdateWorkspaceResponse.standby_verdicts:type_name -> parley.control.v1.Verdict
-	132, // 92: parley.control.v1.DeleteWorkspaceRequest.mutation:type_name -> parley.control.v1.Mutation
-	7,   // 93: parley.control.v1.DeleteWorkspaceResponse.workspace:type_name -> parley.control.v1.Workspace
-	133, // 94: parley.control.v1.DeleteWorkspaceResponse.done:type_name -> parley.control.v1.Done
-	8,   // 95: parley.control.v1.GetPlacementPolicyResponse.policy:type_name -> parley.control.v1.PlacementPolicy
-	8,   // 96: parley.control.v1.SetPlacementPolicyRequest.policy:type_name -> parley.control.v1.PlacementPolicy
-	132, // 97: parley.control.v1.SetPlacementPolicyRequest.mutation:type_name -> parley.control.v1.Mutation
-	8,   // 98: parley.control.v1.SetPlacementPolicyResponse.policy:type_name -> parley.control.v1.PlacementPolicy
-	133, // 99: parley.control.v1.SetPlacementPolicyResponse.done:type_name -> parley.control.v1.Done
-	7,   // 100: parley.control.v1.ExplainPlacementResponse.workspace:type_name -> parley.control.v1.Workspace
-	9,   // 101: parley.control.v1.ExplainPlacementResponse.verdicts:type_name -> parley.control.v1.Verdict
-	9,   // 102: parley.control.v1.ExplainPlacementResponse.standby_verdicts:type_name -> parley.control.v1.Verdict
-	133, // 103: parley.control.v1.IssueTokenResponse.done:type_name -> parley.control.v1.Done
-	134, // 104: parley.control.v1.ListOperatorTokensRequest.page:type_name -> parley.control.v1.Page
-	10,  // 105: parley.control.v1.ListOperatorTokensResponse.tokens:type_name -> parley.control.v1.OperatorToken
-	132, // 106: parley.control.v1.CreateOperatorTokenRequest.mutation:type_name -> parley.control.v1.Mutation
-	10,  // 107: parley.control.v1.CreateOperatorTokenResponse.operator_token:type_name -> parley.control.v1.OperatorToken
-	133, // 108: parley.control.v1.CreateOperatorTokenResponse.done:type_name -> parley.control.v1.Done
-	132, // 109: parley.control.v1.RevokeOperatorTokenRequest.mutation:type_name -> parley.control.v1.Mutation
-	133, // 110: parley.control.v1.RevokeOperatorTokenResponse.done:type_name -> parley.control.v1.Done
-	16,  // 111: parley.control.v1.ListPeersResponse.peers:type_name -> parley.control.v1.Peer
-	128, // 112: parley.control.v1.ListPeersResponse.published:type_name -> parley.control.v1.ListPeersResponse.PublishedEntry
-	132, // 113: parley.control.v1.AddPeerRequest.mutation:type_name -> parley.control.v1.Mutation
-	133, // 114: parley.control.v1.AddPeerResponse.done:type_name -> parley.control.v1.Done
-	132, // 115: parley.control.v1.RemovePeerRequest.mutation:type_name -> parley.control.v1.Mutation
-	133, // 116: parley.control.v1.RemovePeerResponse.done:type_name -> parley.control.v1.Done
-	132, // 117: parley.control.v1.RevokeCertificatesRequest.mutation:type_name -> parley.control.v1.Mutation
-	133, // 118: parley.control.v1.RevokeCertificatesResponse.done:type_name -> parley.control.v1.Done
-	133, // 119: parley.control.v1.RestoreSnapshotResponse.done:type_name -> parley.control.v1.Done
-	135, // 120: parley.control.v1.RestoreSnapshotResponse.report:type_name -> parley.control.v1.RestoreReport
-	119, // 121: parley.control.v1.CompareSnapshotResponse.differences:type_name -> parley.control.v1.SnapshotDifference
-	135, // 122: parley.control.v1.CompareSnapshotResponse.report:type_name -> parley.control.v1.RestoreReport
-	134, // 123: parley.control.v1.ListAuditRequest.page:type_name -> parley.control.v1.Page
-	17,  // 124: parley.control.v1.ListAuditResponse.entries:type_name -> parley.control.v1.AuditEntry
-	55,  // 125: parley.control.v1.ControlService.GetStatus:input_type -> parley.control.v1.GetStatusRequest
-	136, // 126: parley.control.v1.ControlService.GetHealth:input_type -> parley.control.v1.GetHealthRequest
-	137, // 127: parley.control.v1.ControlService.ListEvents:input_type -> parley.control.v1.ListEventsRequest
-	138, // 128: parley.control.v1.ControlService.SetEvacuationPause:input_type -> parley.control.v1.SetEvacuationPauseRequest
-	139, // 129: parley.control.v1.ControlService.ListNodes:input_type -> parley.control.v1.ListNodesRequest
-	140, // 130: parley.control.v1.ControlService.GetNode:input_type -> parley.control.v1.GetNodeRequest
-	141, // 131: parley.control.v1.ControlService.RemoveNode:input_type -> parley.control.v1.RemoveNodeRequest
-	142, // 132: parley.control.v1.ControlService.CreateJoinToken:input_type -> parley.control.v1.CreateJoinTokenRequest
-	143, // 133: parley.control.v1.ControlService.ListJoinTokens:input_type -> parley.control.v1.ListJoinTokensRequest
-	144, // 134: parley.control.v1.ControlService.RevokeJoinToken:input_type -> parley.control.v1.RevokeJoinTokenRequest
-	57,  // 135: parley.control.v1.ControlService.ListRegions:input_type -> parley.control.v1.ListRegionsRequest
-	59,  // 136: parley.control.v1.ControlService.GetRegion:input_type -> parley.control.v1.GetRegionRequest
-	61,  // 137: parley.control.v1.ControlService.CreateRegion:input_type -> parley.control.v1.CreateRegionRequest
-	63,  // 138: parley.control.v1.ControlService.UpdateRegion:input_type -> parley.control.v1.UpdateRegionRequest
-	65,  // 139: parley.control.v1.ControlService.DeleteRegion:input_type -> parley.control.v1.DeleteRegionRequest
-	145, // 140: parley.control.v1.ControlService.ListEtcdMembers:input_type -> parley.control.v1.ListEtcdMembersRequest
-	146, // 141: parley.control.v1.ControlService.AddEtcdMember:input_type -> parley.control.v1.AddEtcdMemberRequest
-	147, // 142: parley.control.v1.ControlService.PromoteEtcdMember:input_type -> parley.control.v1.PromoteEtcdMemberRequest
-	148, // 143: parley.control.v1.ControlService.RemoveEtcdMember:input_type -> parley.control.v1.RemoveEtcdMemberRequest
-	149, // 144: parley.control.v1.ControlService.ClaimEtcd:input_type -> parley.control.v1.ClaimEtcdRequest
-	67,  // 145: parley.control.v1.ControlService.ListCells:input_type -> parley.control.v1.ListCellsRequest
-	69,  // 146: parley.control.v1.ControlService.GetCell:input_type -> parley.control.v1.GetCellRequest
-	71,  // 147: parley.control.v1.ControlService.CreateCell:input_type -> parley.control.v1.CreateCellRequest
-	73,  // 148: parley.control.v1.ControlService.SetCellState:input_type -> parley.control.v1.SetCellStateRequest
-	75,  // 149: parley.control.v1.ControlService.UpdateCell:input_type -> parley.control.v1.UpdateCellRequest
-	77,  // 150: parley.control.v1.ControlService.DeleteCell:input_type -> parley.control.v1.DeleteCellRequest
-	150, // 151: parley.control.v1.ControlService.RemoveLostCell:input_type -> parley.control.v1.RemoveLostCellRequest
-	151, // 152: parley.control.v1.ControlService.GetCellContents:input_type -> parley.control.v1.GetCellContentsRequest
-	152, // 153: parley.control.v1.ControlService.GetCellUsage:input_type -> parley.control.v1.GetCellUsageRequest
-	79,  // 154: parley.control.v1.ControlService.ListWorkspaces:input_type -> parley.control.v1.ListWorkspacesRequest
-	81,  // 155: parley.control.v1.ControlService.GetWorkspace:input_type -> parley.control.v1.GetWorkspaceRequest
-	83,  // 156: parley.control.v1.ControlService.CreateWorkspace:input_type -> parley.control.v1.CreateWorkspaceRequest
-	85,  // 157: parley.control.v1.ControlService.UpdateWorkspace:input_type -> parley.control.v1.UpdateWorkspaceRequest
-	87,  // 158: parley.control.v1.ControlService.DeleteWorkspace:input_type -> parley.control.v1.DeleteWorkspaceRequest
-	19,  // 159: parley.control.v1.ControlService.MoveWorkspace:input_type -> parley.control.v1.MoveWorkspaceRequest
-	153, // 160: parley.control.v1.ControlService.Failover:input_type -> parley.control.v1.FailoverRequest
-	154, // 161: parley.control.v1.ControlService.ReplaceStandby:input_type -> parley.control.v1.ReplaceStandbyRequest
-	155, // 162: parley.control.v1.ControlService.DiscardCopy:input_type -> parley.control.v1.DiscardCopyRequest
-	156, // 163: parley.control.v1.ControlService.ListCopies:input_type -> parley.control.v1.ListCopiesRequest
-	157, // 164: parley.control.v1.ControlService.StartScrub:input_type -> parley.control.v1.StartScrubRequest
-	158, // 165: parley.control.v1.ControlService.GetScrubStatus:input_type -> parley.control.v1.GetScrubStatusRequest
-	159, // 166: parley.control.v1.ControlService.ExportLostChanges:input_type -> parley.control.v1.ExportLostChangesRequest
-	22,  // 167: parley.control.v1.ControlService.PlanRebalance:input_type -> parley.control.v1.PlanRebalanceRequest
-	89,  // 168: parley.control.v1.ControlService.GetPlacementPolicy:input_type -> parley.control.v1.GetPlacementPolicyRequest
-	91,  // 169: parley.control.v1.ControlService.SetPlacementPolicy:input_type -> parley.control.v1.SetPlacementPolicyRequest
-	93,  // 170: parley.control.v1.ControlService.ExplainPlacement:input_type -> parley.control.v1.ExplainPlacementRequest
-	95,  // 171: parley.control.v1.ControlService.IssueToken:input_type -> parley.control.v1.IssueTokenRequest
-	45,  // 172: parley.control.v1.ControlService.ListMigrations:input_type -> parley.control.v1.ListMigrationsRequest
-	47,  // 173: parley.control.v1.ControlService.GetMigration:input_type -> parley.control.v1.GetMigrationRequest
-	49,  // 174: parley.control.v1.ControlService.CancelMigration:input_type -> parley.control.v1.CancelMigrationRequest
-	51,  // 175: parley.control.v1.ControlService.TuneMigration:input_type -> parley.control.v1.TuneMigrationRequest
-	53,  // 176: parley.control.v1.ControlService.FinalizeMigration:input_type -> parley.control.v1.FinalizeMigrationRequest
-	28,  // 177: parley.control.v1.ControlService.StartConvoy:input_type -> parley.control.v1.StartConvoyRequest
-	30,  // 178: parley.control.v1.ControlService.ListConvoys:input_type -> parley.control.v1.ListConvoysRequest
-	32,  // 179: parley.control.v1.ControlService.StopConvoy:input_type -> parley.control.v1.StopConvoyRequest
-	34,  // 180: parley.control.v1.ControlService.Undrain:input_type -> parley.control.v1.UndrainRequest
-	38,  // 181: parley.control.v1.ControlService.ListSightings:input_type -> parley.control.v1.ListSightingsRequest
-	41,  // 182: parley.control.v1.ControlService.ListTrends:input_type -> parley.control.v1.ListTrendsRequest
-	43,  // 183: parley.control.v1.ControlService.CreateConsoleLink:input_type -> parley.control.v1.CreateConsoleLinkRequest
-	97,  // 184: parley.control.v1.ControlService.ListOperatorTokens:input_type -> parley.control.v1.ListOperatorTokensRequest
-	99,  // 185: parley.control.v1.ControlService.CreateOperatorToken:input_type -> parley.control.v1.CreateOperatorTokenRequest
-	101, // 186: parley.control.v1.ControlService.RevokeOperatorToken:input_type -> parley.control.v1.RevokeOperatorTokenRequest
-	12,  // 187: parley.control.v1.ControlService.ListSigningKeys:input_type -> parley.control.v1.ListSigningKeysRequest
-	14,  // 188: parley.control.v1.ControlService.DropSigningKey:input_type -> parley.control.v1.DropSigningKeyRequest
-	103, // 189: parley.control.v1.ControlService.ListPeers:input_type -> parley.control.v1.ListPeersRequest
-	105, // 190: parley.control.v1.ControlService.AddPeer:input_type -> parley.control.v1.AddPeerRequest
-	107, // 191: parley.control.v1.ControlService.RemovePeer:input_type -> parley.control.v1.RemovePeerRequest
-	109, // 192: parley.control.v1.ControlService.RevokeCertificates:input_type -> parley.control.v1.RevokeCertificatesRequest
-	111, // 193: parley.control.v1.ControlService.TransferLeader:input_type -> parley.control.v1.TransferLeaderRequest
-	160, // 194: parley.control.v1.ControlService.BeginBackup:input_type -> parley.control.v1.BeginBackupRequest
-	161, // 195: parley.control.v1.ControlService.ReadBackup:input_type -> parley.control.v1.ReadBackupRequest
-	162, // 196: parley.control.v1.ControlService.GetBackupStatus:input_type -> parley.control.v1.GetBackupStatusRequest
-	163, // 197: parley.control.v1.ControlService.TakeOverStores:input_type -> parley.control.v1.TakeOverStoresRequest
-	113, // 198: parley.control.v1.ControlService.SaveSnapshot:input_type -> parley.control.v1.SaveSnapshotRequest
-	115, // 199: parley.control.v1.ControlService.RestoreSnapshot:input_type -> parley.control.v1.RestoreSnapshotRequest
-	117, // 200: parley.control.v1.ControlService.CompareSnapshot:input_type -> parley.control.v1.CompareSnapshotRequest
-	164, // 201: parley.control.v1.ControlService.Reconcile:input_type -> parley.control.v1.ReconcileRequest
-	165, // 202: parley.control.v1.ControlService.RecordDrillEvent:input_type -> parley.control.v1.RecordDrillEventRequest
-	120, // 203: parley.control.v1.ControlService.ListAudit:input_type -> parley.control.v1.ListAuditRequest
-	122, // 204: parley.control.v1.ControlService.Watch:input_type -> parley.control.v1.WatchRequest
-	56,  // 205: parley.control.v1.ControlService.GetStatus:output_type -> parley.control.v1.GetStatusResponse
-	166, // 206: parley.control.v1.ControlService.GetHealth:output_type -> parley.control.v1.GetHealthResponse
-	167, // 207: parley.control.v1.ControlService.ListEvents:output_type -> parley.control.v1.ListEventsResponse
-	168, // 208: parley.control.v1.ControlService.SetEvacuationPause:output_type -> parley.control.v1.SetEvacuationPauseResponse
-	169, // 209: parley.control.v1.ControlService.ListNodes:output_type -> parley.control.v1.ListNodesResponse
-	170, // 210: parley.control.v1.ControlService.GetNode:output_type -> parley.control.v1.GetNodeResponse
-	171, // 211: parley.control.v1.ControlService.RemoveNode:output_type -> parley.control.v1.RemoveNodeResponse
-	172, // 212: parley.control.v1.ControlService.CreateJoinToken:output_type -> parley.control.v1.CreateJoinTokenResponse
-	173, // 213: parley.control.v1.ControlService.ListJoinTokens:output_type -> parley.control.v1.ListJoinTokensResponse
-	174, // 214: parley.control.v1.ControlService.RevokeJoinToken:output_type -> parley.control.v1.RevokeJoinTokenResponse
-	58,  // 215: parley.control.v1.ControlService.ListRegions:output_type -> parley.control.v1.ListRegionsResponse
-	60,  // 216: parley.control.v1.ControlService.GetRegion:output_type -> parley.control.v1.GetRegionResponse
-	62,  // 217: parley.control.v1.ControlService.CreateRegion:output_type -> parley.control.v1.CreateRegionResponse
-	64,  // 218: parley.control.v1.ControlService.UpdateRegion:output_type -> parley.control.v1.UpdateRegionResponse
-	66,  // 219: parley.control.v1.ControlService.DeleteRegion:output_type -> parley.control.v1.DeleteRegionResponse
-	175, // 220: parley.control.v1.ControlService.ListEtcdMembers:output_type -> parley.control.v1.ListEtcdMembersResponse
-	176, // 221: parley.control.v1.ControlService.AddEtcdMember:output_type -> parley.control.v1.AddEtcdMemberResponse
-	177, // 222: parley.control.v1.ControlService.PromoteEtcdMember:output_type -> parley.control.v1.PromoteEtcdMemberResponse
-	178, // 223: parley.control.v1.ControlService.RemoveEtcdMember:output_type -> parley.control.v1.RemoveEtcdMemberResponse
-	179, // 224: parley.control.v1.ControlService.ClaimEtcd:output_type -> parley.control.v1.ClaimEtcdResponse
-	68,  // 225: parley.control.v1.ControlService.ListCells:output_type -> parley.control.v1.ListCellsResponse
-	70,  // 226: parley.control.v1.ControlService.GetCell:output_type -> parley.control.v1.GetCellResponse
-	72,  // 227: parley.control.v1.ControlService.CreateCell:output_type -> parley.control.v1.CreateCellResponse
-	74,  // 228: parley.control.v1.ControlService.SetCellState:output_type -> parley.control.v1.SetCellStateResponse
-	76,  // 229: parley.control.v1.ControlService.UpdateCell:output_type -> parley.control.v1.UpdateCellResponse
-	78,  // 230: parley.control.v1.ControlService.DeleteCell:output_type -> parley.control.v1.DeleteCellResponse
-	180, // 231: parley.control.v1.ControlService.RemoveLostCell:output_type -> parley.control.v1.RemoveLostCellResponse
-	181, // 232: parley.control.v1.ControlService.GetCellContents:output_type -> parley.control.v1.GetCellContentsResponse
-	182, // 233: parley.control.v1.ControlService.GetCellUsage:output_type -> parley.control.v1.GetCellUsageResponse
-	80,  // 234: parley.control.v1.ControlService.ListWorkspaces:output_type -> parley.control.v1.ListWorkspacesResponse
-	82,  // 235: parley.control.v1.ControlService.GetWorkspace:output_type -> parley.control.v1.GetWorkspaceResponse
-	84,  // 236: parley.control.v1.ControlService.CreateWorkspace:output_type -> parley.control.v1.CreateWorkspaceResponse
-	86,  // 237: parley.control.v1.ControlService.UpdateWorkspace:output_type -> parley.control.v1.UpdateWorkspaceResponse
-	88,  // 238: parley.control.v1.ControlService.DeleteWorkspace:output_type -> parley.control.v1.DeleteWorkspaceResponse
-	20,  // 239: parley.control.v1.ControlService.MoveWorkspace:output_type -> parley.control.v1.MoveWorkspaceResponse
-	183, // 240: parley.control.v1.ControlService.Failover:output_type -> parley.control.v1.FailoverResponse
-	184, // 241: parley.control.v1.ControlService.ReplaceStandby:output_type -> parley.control.v1.ReplaceStandbyResponse
-	185, // 242: parley.control.v1.ControlService.DiscardCopy:output_type -> parley.control.v1.DiscardCopyResponse
-	186, // 243: parley.control.v1.ControlService.ListCopies:output_type -> parley.control.v1.ListCopiesResponse
-	187, // 244: parley.control.v1.ControlService.StartScrub:output_type -> parley.control.v1.StartScrubResponse
-	188, // 245: parley.control.v1.ControlService.GetScrubStatus:output_type -> parley.control.v1.GetScrubStatusResponse
-	189, // 246: parley.control.v1.ControlService.ExportLostChanges:output_type -> parley.control.v1.ExportLostChangesResponse
-	23,  // 247: parley.control.v1.ControlService.PlanRebalance:output_type -> parley.control.v1.PlanRebalanceResponse
-	90,  // 248: parley.control.v1.ControlService.GetPlacementPolicy:output_type -> parley.control.v1.GetPlacementPolicyResponse
-	92,  // 249: parley.control.v1.ControlService.SetPlacementPolicy:output_type -> parley.control.v1.SetPlacementPolicyResponse
-	94,  // 250: parley.control.v1.ControlService.ExplainPlacement:output_type -> parley.control.v1.ExplainPlacementResponse
-	96,  // 251: parley.control.v1.ControlService.IssueToken:output_type -> parley.control.v1.IssueTokenResponse
-	46,  // 252: parley.control.v1.ControlService.ListMigrations:output_type -> parley.control.v1.ListMigrationsResponse
-	48,  // 253: parley.control.v1.ControlService.GetMigration:output_type -> parley.control.v1.GetMigrationResponse
-	50,  // 254: parley.control.v1.ControlService.CancelMigration:output_type -> parley.control.v1.CancelMigrationResponse
-	52,  // 255: parley.control.v1.ControlService.TuneMigration:output_type -> parley.control.v1.TuneMigrationResponse
-	54,  // 256: parley.control.v1.ControlService.FinalizeMigration:output_type -> parley.control.v1.FinalizeMigrationResponse
-	29,  // 257: parley.control.v1.ControlService.StartConvoy:output_type -> parley.control.v1.StartConvoyResponse
-	31,  // 258: parley.control.v1.ControlService.ListConvoys:output_type -> parley.control.v1.ListConvoysResponse
-	33,  // 259: parley.control.v1.ControlService.StopConvoy:output_type -> parley.control.v1.StopConvoyResponse
-	35,  // 260: parley.control.v1.ControlService.Undrain:output_type -> parley.control.v1.UndrainResponse
-	39,  // 261: parley.control.v1.ControlService.ListSightings:output_type -> parley.control.v1.ListSightingsResponse
-	42,  // 262: parley.control.v1.ControlService.ListTrends:output_type -> parley.control.v1.ListTrendsResponse
-	44,  // 263: parley.control.v1.ControlService.CreateConsoleLink:output_type -> parley.control.v1.CreateConsoleLinkResponse
-	98,  // 264: parley.control.v1.ControlService.ListOperatorTokens:output_type -> parley.control.v1.ListOperatorTokensResponse
-	100, // 265: parley.control.v1.ControlService.CreateOperatorToken:output_type -> parley.control.v1.CreateOperatorTokenResponse
-	102, // 266: parley.control.v1.ControlService.RevokeOperatorToken:output_type -> parley.control.v1.RevokeOperatorTokenResponse
-	13,  // 267: parley.control.v1.ControlService.ListSigningKeys:output_type -> parley.control.v1.ListSigningKeysResponse
-	15,  // 268: parley.control.v1.ControlService.DropSigningKey:output_type -> parley.control.v1.DropSigningKeyResponse
-	104, // 269: parley.control.v1.ControlService.ListPeers:output_type -> parley.control.v1.ListPeersResponse
-	106, // 270: parley.control.v1.ControlService.AddPeer:output_type -> parley.control.v1.AddPeerResponse
-	108, // 271: parley.control.v1.ControlService.RemovePeer:output_type -> parley.control.v1.RemovePeerResponse
-	110, // 272: parley.control.v1.ControlService.RevokeCertificates:output_type -> parley.control.v1.RevokeCertificatesResponse
-	112, // 273: parley.control.v1.ControlService.TransferLeader:output_type -> parley.control.v1.TransferLeaderResponse
-	190, // 274: parley.control.v1.ControlService.BeginBackup:output_type -> parley.control.v1.BeginBackupResponse
-	191, // 275: parley.control.v1.ControlService.ReadBackup:output_type -> parley.control.v1.ReadBackupResponse
-	192, // 276: parley.control.v1.ControlService.GetBackupStatus:output_type -> parley.control.v1.GetBackupStatusResponse
-	193, // 277: parley.control.v1.ControlService.TakeOverStores:output_type -> parley.control.v1.TakeOverStoresResponse
-	114, // 278: parley.control.v1.ControlService.SaveSnapshot:output_type -> parley.control.v1.SaveSnapshotResponse
-	116, // 279: parley.control.v1.ControlService.RestoreSnapshot:output_type -> parley.control.v1.RestoreSnapshotResponse
-	118, // 280: parley.control.v1.ControlService.CompareSnapshot:output_type -> parley.control.v1.CompareSnapshotResponse
-	194, // 281: parley.control.v1.ControlService.Reconcile:output_type -> parley.control.v1.ReconcileResponse
-	195, // 282: parley.control.v1.ControlService.RecordDrillEvent:output_type -> parley.control.v1.RecordDrillEventResponse
-	121, // 283: parley.control.v1.ControlService.ListAudit:output_type -> parley.control.v1.ListAuditResponse
-	123, // 284: parley.control.v1.ControlService.Watch:output_type -> parley.control.v1.WatchResponse
-	205, // [205:285] is the sub-list for method output_type
-	125, // [125:205] is the sub-list for method input_type
-	125, // [125:125] is the sub-list for extension type_name
-	125, // [125:125] is the sub-list for extension extendee
-	0,   // [0:125] is the sub-list for field type_name
+	25,  // 21: parley.control.v1.PlanRebalanceResponse.standby_moves:type_name -> parley.control.v1.PlannedMove
+	21,  // 22: parley.control.v1.PlannedMove.forecast:type_name -> parley.control.v1.MoveForecast
+	27,  // 23: parley.control.v1.StartConvoyRequest.convoy:type_name -> parley.control.v1.Convoy
+	132, // 24: parley.control.v1.StartConvoyRequest.mutation:type_name -> parley.control.v1.Mutation
+	27,  // 25: parley.control.v1.StartConvoyResponse.convoy:type_name -> parley.control.v1.Convoy
+	18,  // 26: parley.control.v1.StartConvoyResponse.migrations:type_name -> parley.control.v1.Migration
+	27,  // 27: parley.control.v1.ListConvoysResponse.convoys:type_name -> parley.control.v1.Convoy
+	132, // 28: parley.control.v1.StopConvoyRequest.mutation:type_name -> parley.control.v1.Mutation
+	27,  // 29: parley.control.v1.StopConvoyResponse.convoy:type_name -> parley.control.v1.Convoy
+	132, // 30: parley.control.v1.UndrainRequest.mutation:type_name -> parley.control.v1.Mutation
+	18,  // 31: parley.control.v1.UndrainResponse.migrations:type_name -> parley.control.v1.Migration
+	36,  // 32: parley.control.v1.Sighting.edges:type_name -> parley.control.v1.Edge
+	37,  // 33: parley.control.v1.ListSightingsResponse.sightings:type_name -> parley.control.v1.Sighting
+	40,  // 34: parley.control.v1.ListTrendsResponse.trends:type_name -> parley.control.v1.Trend
+	133, // 35: parley.control.v1.CreateConsoleLinkResponse.done:type_name -> parley.control.v1.Done
+	134, // 36: parley.control.v1.ListMigrationsRequest.page:type_name -> parley.control.v1.Page
+	18,  // 37: parley.control.v1.ListMigrationsResponse.migrations:type_name -> parley.control.v1.Migration
+	18,  // 38: parley.control.v1.GetMigrationResponse.migration:type_name -> parley.control.v1.Migration
+	132, // 39: parley.control.v1.CancelMigrationRequest.mutation:type_name -> parley.control.v1.Mutation
+	18,  // 40: parley.control.v1.CancelMigrationResponse.migration:type_name -> parley.control.v1.Migration
+	133, // 41: parley.control.v1.CancelMigrationResponse.done:type_name -> parley.control.v1.Done
+	132, // 42: parley.control.v1.TuneMigrationRequest.mutation:type_name -> parley.control.v1.Mutation
+	18,  // 43: parley.control.v1.TuneMigrationResponse.migration:type_name -> parley.control.v1.Migration
+	133, // 44: parley.control.v1.TuneMigrationResponse.done:type_name -> parley.control.v1.Done
+	132, // 45: parley.control.v1.FinalizeMigrationRequest.mutation:type_name -> parley.control.v1.Mutation
+	18,  // 46: parley.control.v1.FinalizeMigrationResponse.migration:type_name -> parley.control.v1.Migration
+	133, // 47: parley.control.v1.FinalizeMigrationResponse.done:type_name -> parley.control.v1.Done
+	127, // 48: parley.control.v1.GetStatusResponse.published:type_name -> parley.control.v1.GetStatusResponse.PublishedEntry
+	134, // 49: parley.control.v1.ListRegionsRequest.page:type_name -> parley.control.v1.Page
+	0,   // 50: parley.control.v1.ListRegionsResponse.regions:type_name -> parley.control.v1.Region
+	0,   // 51: parley.control.v1.GetRegionResponse.region:type_name -> parley.control.v1.Region
+	0,   // 52: parley.control.v1.CreateRegionRequest.region:type_name -> parley.control.v1.Region
+	132, // 53: parley.control.v1.CreateRegionRequest.mutation:type_name -> parley.control.v1.Mutation
+	0,   // 54: parley.control.v1.CreateRegionResponse.region:type_name -> parley.control.v1.Region
+	133, // 55: parley.control.v1.CreateRegionResponse.done:type_name -> parley.control.v1.Done
+	132, // 56: parley.control.v1.UpdateRegionRequest.mutation:type_name -> parley.control.v1.Mutation
+	0,   // 57: parley.control.v1.UpdateRegionResponse.region:type_name -> parley.control.v1.Region
+	133, // 58: parley.control.v1.UpdateRegionResponse.done:type_name -> parley.control.v1.Done
+	132, // 59: parley.control.v1.DeleteRegionRequest.mutation:type_name -> parley.control.v1.Mutation
+	133, // 60: parley.control.v1.DeleteRegionResponse.done:type_name -> parley.control.v1.Done
+	134, // 61: parley.control.v1.ListCellsRequest.page:type_name -> parley.control.v1.Page
+	3,   // 62: parley.control.v1.ListCellsResponse.cells:type_name -> parley.control.v1.Cell
+	3,   // 63: parley.control.v1.GetCellResponse.cell:type_name -> parley.control.v1.Cell
+	3,   // 64: parley.control.v1.CreateCellRequest.cell:type_name -> parley.control.v1.Cell
+	132, // 65: parley.control.v1.CreateCellRequest.mutation:type_name -> parley.control.v1.Mutation
+	4,   // 66: parley.control.v1.CreateCellRequest.stores:type_name -> parley.control.v1.CellStores
+	3,   // 67: parley.control.v1.CreateCellResponse.cell:type_name -> parley.control.v1.Cell
+	133, // 68: parley.control.v1.CreateCellResponse.done:type_name -> parley.control.v1.Done
+	132, // 69: parley.control.v1.SetCellStateRequest.mutation:type_name -> parley.control.v1.Mutation
+	3,   // 70: parley.control.v1.SetCellStateResponse.cell:type_name -> parley.control.v1.Cell
+	133, // 71: parley.control.v1.SetCellStateResponse.done:type_name -> parley.control.v1.Done
+	1,   // 72: parley.control.v1.UpdateCellRequest.capacity:type_name -> parley.control.v1.Capacity
+	5,   // 73: parley.control.v1.UpdateCellRequest.labels:type_name -> parley.control.v1.Labels
+	132, // 74: parley.control.v1.UpdateCellRequest.mutation:type_name -> parley.control.v1.Mutation
+	4,   // 75: parley.control.v1.UpdateCellRequest.stores:type_name -> parley.control.v1.CellStores
+	3,   // 76: parley.control.v1.UpdateCellResponse.cell:type_name -> parley.control.v1.Cell
+	133, // 77: parley.control.v1.UpdateCellResponse.done:type_name -> parley.control.v1.Done
+	132, // 78: parley.control.v1.DeleteCellRequest.mutation:type_name -> parley.control.v1.Mutation
+	133, // 79: parley.control.v1.DeleteCellResponse.done:type_name -> parley.control.v1.Done
+	134, // 80: parley.control.v1.ListWorkspacesRequest.page:type_name -> parley.control.v1.Page
+	7,   // 81: parley.control.v1.ListWorkspacesResponse.workspaces:type_name -> parley.control.v1.Workspace
+	7,   // 82: parley.control.v1.GetWorkspaceResponse.workspace:type_name -> parley.control.v1.Workspace
+	7,   // 83: parley.control.v1.CreateWorkspaceRequest.workspace:type_name -> parley.control.v1.Workspace
+	132, // 84: parley.control.v1.CreateWorkspaceRequest.mutation:type_name -> parley.control.v1.Mutation
+	7,   // 85: parley.control.v1.CreateWorkspaceResponse.workspace:type_name -> parley.control.v1.Workspace
+	133, // 86: parley.control.v1.CreateWorkspaceResponse.done:type_name -> parley.control.v1.Done
+	9,   // 87: parley.control.v1.CreateWorkspaceResponse.verdicts:type_name -> parley.control.v1.Verdict
+	6,   // 88: parley.control.v1.UpdateWorkspaceRequest.residency:type_name -> parley.control.v1.Regions
+	132, // 89: parley.control.v1.UpdateWorkspaceRequest.mutation:type_name -> parley.control.v1.Mutation
+	7,   // 90: parley.control.v1.UpdateWorkspaceResponse.workspace:type_name -> parley.control.v1.Workspace
+	133, // 91: parley.control.v1.UpdateWorkspaceResponse.done:type_name -> parley.control.v1.Done
+	9,   // 92: parley.control.v1.UpdateWorkspaceResponse.standby_verdicts:type_name -> parley.control.v1.Verdict
+	132, // 93: parley.control.v1.DeleteWorkspaceRequest.mutation:type_name -> parley.control.v1.Mutation
+	7,   // 94: parley.control.v1.DeleteWorkspaceResponse.workspace:type_name -> parley.control.v1.Workspace
+	133, // 95: parley.control.v1.DeleteWorkspaceResponse.done:type_name -> parley.control.v1.Done
+	8,   // 96: parley.control.v1.GetPlacementPolicyResponse.policy:type_name -> parley.control.v1.PlacementPolicy
+	8,   // 97: parley.control.v1.SetPlacementPolicyRequest.policy:type_name -> parley.control.v1.PlacementPolicy
+	132, // 98: parley.control.v1.SetPlacementPolicyRequest.mutation:type_name -> parley.control.v1.Mutation
+	8,   // 99: parley.control.v1.SetPlacementPolicyResponse.policy:type_name -> parley.control.v1.PlacementPolicy
+	133, // 100: parley.control.v1.SetPlacementPolicyResponse.done:type_name -> parley.control.v1.Done
+	7,   // 101: parley.control.v1.ExplainPlacementResponse.workspace:type_name -> parley.control.v1.Workspace
+	9,   // 102: parley.control.v1.ExplainPlacementResponse.verdicts:type_name -> parley.control.v1.Verdict
+	9,   // 103: parley.control.v1.ExplainPlacementResponse.standby_verdicts:type_name -> parley.control.v1.Verdict
+	133, // 104: parley.control.v1.IssueTokenResponse.done:type_name -> parley.control.v1.Done
+	134, // 105: parley.control.v1.ListOperatorTokensRequest.page:type_name -> parley.control.v1.Page
+	10,  // 106: parley.control.v1.ListOperatorTokensResponse.tokens:type_name -> parley.control.v1.OperatorToken
+	132, // 107: parley.control.v1.CreateOperatorTokenRequest.mutation:type_name -> parley.control.v1.Mutation
+	10,  // 108: parley.control.v1.CreateOperatorTokenResponse.operator_token:type_name -> parley.control.v1.OperatorToken
+	133, // 109: parley.control.v1.CreateOperatorTokenResponse.done:type_name -> parley.control.v1.Done
+	132, // 110: parley.control.v1.RevokeOperatorTokenRequest.mutation:type_name -> parley.control.v1.Mutation
+	133, // 111: parley.control.v1.RevokeOperatorTokenResponse.done:type_name -> parley.control.v1.Done
+	16,  // 112: parley.control.v1.ListPeersResponse.peers:type_name -> parley.control.v1.Peer
+	128, // 113: parley.control.v1.ListPeersResponse.published:type_name -> parley.control.v1.ListPeersResponse.PublishedEntry
+	132, // 114: parley.control.v1.AddPeerRequest.mutation:type_name -> parley.control.v1.Mutation
+	133, // 115: parley.control.v1.AddPeerResponse.done:type_name -> parley.control.v1.Done
+	132, // 116: parley.control.v1.RemovePeerRequest.mutation:type_name -> parley.control.v1.Mutation
+	133, // 117: parley.control.v1.RemovePeerResponse.done:type_name -> parley.control.v1.Done
+	132, // 118: parley.control.v1.RevokeCertificatesRequest.mutation:type_name -> parley.control.v1.Mutation
+	133, // 119: parley.control.v1.RevokeCertificatesResponse.done:type_name -> parley.control.v1.Done
+	133, // 120: parley.control.v1.RestoreSnapshotResponse.done:type_name -> parley.control.v1.Done
+	135, // 121: parley.control.v1.RestoreSnapshotResponse.report:type_name -> parley.control.v1.RestoreReport
+	119, // 122: parley.control.v1.CompareSnapshotResponse.differences:type_name -> parley.control.v1.SnapshotDifference
+	135, // 123: parley.control.v1.CompareSnapshotResponse.report:type_name -> parley.control.v1.RestoreReport
+	134, // 124: parley.control.v1.ListAuditRequest.page:type_name -> parley.control.v1.Page
+	17,  // 125: parley.control.v1.ListAuditResponse.entries:type_name -> parley.control.v1.AuditEntry
+	55,  // 126: parley.control.v1.ControlService.GetStatus:input_type -> parley.control.v1.GetStatusRequest
+	136, // 127: parley.control.v1.ControlService.GetHealth:input_type -> parley.control.v1.GetHealthRequest
+	137, // 128: parley.control.v1.ControlService.ListEvents:input_type -> parley.control.v1.ListEventsRequest
+	138, // 129: parley.control.v1.ControlService.SetEvacuationPause:input_type -> parley.control.v1.SetEvacuationPauseRequest
+	139, // 130: parley.control.v1.ControlService.ListNodes:input_type -> parley.control.v1.ListNodesRequest
+	140, // 131: parley.control.v1.ControlService.GetNode:input_type -> parley.control.v1.GetNodeRequest
+	141, // 132: parley.control.v1.ControlService.RemoveNode:input_type -> parley.control.v1.RemoveNodeRequest
+	142, // 133: parley.control.v1.ControlService.CreateJoinToken:input_type -> parley.control.v1.CreateJoinTokenRequest
+	143, // 134: parley.control.v1.ControlService.ListJoinTokens:input_type -> parley.control.v1.ListJoinTokensRequest
+	144, // 135: parley.control.v1.ControlService.RevokeJoinToken:input_type -> parley.control.v1.RevokeJoinTokenRequest
+	57,  // 136: parley.control.v1.ControlService.ListRegions:input_type -> parley.control.v1.ListRegionsRequest
+	59,  // 137: parley.control.v1.ControlService.GetRegion:input_type -> parley.control.v1.GetRegionRequest
+	61,  // 138: parley.control.v1.ControlService.CreateRegion:input_type -> parley.control.v1.CreateRegionRequest
+	63,  // 139: parley.control.v1.ControlService.UpdateRegion:input_type -> parley.control.v1.UpdateRegionRequest
+	65,  // 140: parley.control.v1.ControlService.DeleteRegion:input_type -> parley.control.v1.DeleteRegionRequest
+	145, // 141: parley.control.v1.ControlService.ListEtcdMembers:input_type -> parley.control.v1.ListEtcdMembersRequest
+	146, // 142: parley.control.v1.ControlService.AddEtcdMember:input_type -> parley.control.v1.AddEtcdMemberRequest
+	147, // 143: parley.control.v1.ControlService.PromoteEtcdMember:input_type -> parley.control.v1.PromoteEtcdMemberRequest
+	148, // 144: parley.control.v1.ControlService.RemoveEtcdMember:input_type -> parley.control.v1.RemoveEtcdMemberRequest
+	149, // 145: parley.control.v1.ControlService.ClaimEtcd:input_type -> parley.control.v1.ClaimEtcdRequest
+	67,  // 146: parley.control.v1.ControlService.ListCells:input_type -> parley.control.v1.ListCellsRequest
+	69,  // 147: parley.control.v1.ControlService.GetCell:input_type -> parley.control.v1.GetCellRequest
+	71,  // 148: parley.control.v1.ControlService.CreateCell:input_type -> parley.control.v1.CreateCellRequest
+	73,  // 149: parley.control.v1.ControlService.SetCellState:input_type -> parley.control.v1.SetCellStateRequest
+	75,  // 150: parley.control.v1.ControlService.UpdateCell:input_type -> parley.control.v1.UpdateCellRequest
+	77,  // 151: parley.control.v1.ControlService.DeleteCell:input_type -> parley.control.v1.DeleteCellRequest
+	150, // 152: parley.control.v1.ControlService.RemoveLostCell:input_type -> parley.control.v1.RemoveLostCellRequest
+	151, // 153: parley.control.v1.ControlService.GetCellContents:input_type -> parley.control.v1.GetCellContentsRequest
+	152, // 154: parley.control.v1.ControlService.GetCellUsage:input_type -> parley.control.v1.GetCellUsageRequest
+	79,  // 155: parley.control.v1.ControlService.ListWorkspaces:input_type -> parley.control.v1.ListWorkspacesRequest
+	81,  // 156: parley.control.v1.ControlService.GetWorkspace:input_type -> parley.control.v1.GetWorkspaceRequest
+	83,  // 157: parley.control.v1.ControlService.CreateWorkspace:input_type -> parley.control.v1.CreateWorkspaceRequest
+	85,  // 158: parley.control.v1.ControlService.UpdateWorkspace:input_type -> parley.control.v1.UpdateWorkspaceRequest
+	87,  // 159: parley.control.v1.ControlService.DeleteWorkspace:input_type -> parley.control.v1.DeleteWorkspaceRequest
+	19,  // 160: parley.control.v1.ControlService.MoveWorkspace:input_type -> parley.control.v1.MoveWorkspaceRequest
+	153, // 161: parley.control.v1.ControlService.Failover:input_type -> parley.control.v1.FailoverRequest
+	154, // 162: parley.control.v1.ControlService.ReplaceStandby:input_type -> parley.control.v1.ReplaceStandbyRequest
+	155, // 163: parley.control.v1.ControlService.DiscardCopy:input_type -> parley.control.v1.DiscardCopyRequest
+	156, // 164: parley.control.v1.ControlService.ListCopies:input_type -> parley.control.v1.ListCopiesRequest
+	157, // 165: parley.control.v1.ControlService.StartScrub:input_type -> parley.control.v1.StartScrubRequest
+	158, // 166: parley.control.v1.ControlService.GetScrubStatus:input_type -> parley.control.v1.GetScrubStatusRequest
+	159, // 167: parley.control.v1.ControlService.ExportLostChanges:input_type -> parley.control.v1.ExportLostChangesRequest
+	22,  // 168: parley.control.v1.ControlService.PlanRebalance:input_type -> parley.control.v1.PlanRebalanceRequest
+	89,  // 169: parley.control.v1.ControlService.GetPlacementPolicy:input_type -> parley.control.v1.GetPlacementPolicyRequest
+	91,  // 170: parley.control.v1.ControlService.SetPlacementPolicy:input_type -> parley.control.v1.SetPlacementPolicyRequest
+	93,  // 171: parley.control.v1.ControlService.ExplainPlacement:input_type -> parley.control.v1.ExplainPlacementRequest
+	95,  // 172: parley.control.v1.ControlService.IssueToken:input_type -> parley.control.v1.IssueTokenRequest
+	45,  // 173: parley.control.v1.ControlService.ListMigrations:input_type -> parley.control.v1.ListMigrationsRequest
+	47,  // 174: parley.control.v1.ControlService.GetMigration:input_type -> parley.control.v1.GetMigrationRequest
+	49,  // 175: parley.control.v1.ControlService.CancelMigration:input_type -> parley.control.v1.CancelMigrationRequest
+	51,  // 176: parley.control.v1.ControlService.TuneMigration:input_type -> parley.control.v1.TuneMigrationRequest
+	53,  // 177: parley.control.v1.ControlService.FinalizeMigration:input_type -> parley.control.v1.FinalizeMigrationRequest
+	28,  // 178: parley.control.v1.ControlService.StartConvoy:input_type -> parley.control.v1.StartConvoyRequest
+	30,  // 179: parley.control.v1.ControlService.ListConvoys:input_type -> parley.control.v1.ListConvoysRequest
+	32,  // 180: parley.control.v1.ControlService.StopConvoy:input_type -> parley.control.v1.StopConvoyRequest
+	34,  // 181: parley.control.v1.ControlService.Undrain:input_type -> parley.control.v1.UndrainRequest
+	38,  // 182: parley.control.v1.ControlService.ListSightings:input_type -> parley.control.v1.ListSightingsRequest
+	41,  // 183: parley.control.v1.ControlService.ListTrends:input_type -> parley.control.v1.ListTrendsRequest
+	43,  // 184: parley.control.v1.ControlService.CreateConsoleLink:input_type -> parley.control.v1.CreateConsoleLinkRequest
+	97,  // 185: parley.control.v1.ControlService.ListOperatorTokens:input_type -> parley.control.v1.ListOperatorTokensRequest
+	99,  // 186: parley.control.v1.ControlService.CreateOperatorToken:input_type -> parley.control.v1.CreateOperatorTokenRequest
+	101, // 187: parley.control.v1.ControlService.RevokeOperatorToken:input_type -> parley.control.v1.RevokeOperatorTokenRequest
+	12,  // 188: parley.control.v1.ControlService.ListSigningKeys:input_type -> parley.control.v1.ListSigningKeysRequest
+	14,  // 189: parley.control.v1.ControlService.DropSigningKey:input_type -> parley.control.v1.DropSigningKeyRequest
+	103, // 190: parley.control.v1.ControlService.ListPeers:input_type -> parley.control.v1.ListPeersRequest
+	105, // 191: parley.control.v1.ControlService.AddPeer:input_type -> parley.control.v1.AddPeerRequest
+	107, // 192: parley.control.v1.ControlService.RemovePeer:input_type -> parley.control.v1.RemovePeerRequest
+	109, // 193: parley.control.v1.ControlService.RevokeCertificates:input_type -> parley.control.v1.RevokeCertificatesRequest
+	111, // 194: parley.control.v1.ControlService.TransferLeader:input_type -> parley.control.v1.TransferLeaderRequest
+	160, // 195: parley.control.v1.ControlService.BeginBackup:input_type -> parley.control.v1.BeginBackupRequest
+	161, // 196: parley.control.v1.ControlService.ReadBackup:input_type -> parley.control.v1.ReadBackupRequest
+	162, // 197: parley.control.v1.ControlService.GetBackupStatus:input_type -> parley.control.v1.GetBackupStatusRequest
+	163, // 198: parley.control.v1.ControlService.TakeOverStores:input_type -> parley.control.v1.TakeOverStoresRequest
+	113, // 199: parley.control.v1.ControlService.SaveSnapshot:input_type -> parley.control.v1.SaveSnapshotRequest
+	115, // 200: parley.control.v1.ControlService.RestoreSnapshot:input_type -> parley.control.v1.RestoreSnapshotRequest
+	117, // 201: parley.control.v1.ControlService.CompareSnapshot:input_type -> parley.control.v1.CompareSnapshotRequest
+	164, // 202: parley.control.v1.ControlService.Reconcile:input_type -> parley.control.v1.ReconcileRequest
+	165, // 203: parley.control.v1.ControlService.RecordDrillEvent:input_type -> parley.control.v1.RecordDrillEventRequest
+	120, // 204: parley.control.v1.ControlService.ListAudit:input_type -> parley.control.v1.ListAuditRequest
+	122, // 205: parley.control.v1.ControlService.Watch:input_type -> parley.control.v1.WatchRequest
+	56,  // 206: parley.control.v1.ControlService.GetStatus:output_type -> parley.control.v1.GetStatusResponse
+	166, // 207: parley.control.v1.ControlService.GetHealth:output_type -> parley.control.v1.GetHealthResponse
+	167, // 208: parley.control.v1.ControlService.ListEvents:output_type -> parley.control.v1.ListEventsResponse
+	168, // 209: parley.control.v1.ControlService.SetEvacuationPause:output_type -> parley.control.v1.SetEvacuationPauseResponse
+	169, // 210: parley.control.v1.ControlService.ListNodes:output_type -> parley.control.v1.ListNodesResponse
+	170, // 211: parley.control.v1.ControlService.GetNode:output_type -> parley.control.v1.GetNodeResponse
+	171, // 212: parley.control.v1.ControlService.RemoveNode:output_type -> parley.control.v1.RemoveNodeResponse
+	172, // 213: parley.control.v1.ControlService.CreateJoinToken:output_type -> parley.control.v1.CreateJoinTokenResponse
+	173, // 214: parley.control.v1.ControlService.ListJoinTokens:output_type -> parley.control.v1.ListJoinTokensResponse
+	174, // 215: parley.control.v1.ControlService.RevokeJoinToken:output_type -> parley.control.v1.RevokeJoinTokenResponse
+	58,  // 216: parley.control.v1.ControlService.ListRegions:output_type -> parley.control.v1.ListRegionsResponse
+	60,  // 217: parley.control.v1.ControlService.GetRegion:output_type -> parley.control.v1.GetRegionResponse
+	62,  // 218: parley.control.v1.ControlService.CreateRegion:output_type -> parley.control.v1.CreateRegionResponse
+	64,  // 219: parley.control.v1.ControlService.UpdateRegion:output_type -> parley.control.v1.UpdateRegionResponse
+	66,  // 220: parley.control.v1.ControlService.DeleteRegion:output_type -> parley.control.v1.DeleteRegionResponse
+	175, // 221: parley.control.v1.ControlService.ListEtcdMembers:output_type -> parley.control.v1.ListEtcdMembersResponse
+	176, // 222: parley.control.v1.ControlService.AddEtcdMember:output_type -> parley.control.v1.AddEtcdMemberResponse
+	177, // 223: parley.control.v1.ControlService.PromoteEtcdMember:output_type -> parley.control.v1.PromoteEtcdMemberResponse
+	178, // 224: parley.control.v1.ControlService.RemoveEtcdMember:output_type -> parley.control.v1.RemoveEtcdMemberResponse
+	179, // 225: parley.control.v1.ControlService.ClaimEtcd:output_type -> parley.control.v1.ClaimEtcdResponse
+	68,  // 226: parley.control.v1.ControlService.ListCells:output_type -> parley.control.v1.ListCellsResponse
+	70,  // 227: parley.control.v1.ControlService.GetCell:output_type -> parley.control.v1.GetCellResponse
+	72,  // 228: parley.control.v1.ControlService.CreateCell:output_type -> parley.control.v1.CreateCellResponse
+	74,  // 229: parley.control.v1.ControlService.SetCellState:output_type -> parley.control.v1.SetCellStateResponse
+	76,  // 230: parley.control.v1.ControlService.UpdateCell:output_type -> parley.control.v1.UpdateCellResponse
+	78,  // 231: parley.control.v1.ControlService.DeleteCell:output_type -> parley.control.v1.DeleteCellResponse
+	180, // 232: parley.control.v1.ControlService.RemoveLostCell:output_type -> parley.control.v1.RemoveLostCellResponse
+	181, // 233: parley.control.v1.ControlService.GetCellContents:output_type -> parley.control.v1.GetCellContentsResponse
+	182, // 234: parley.control.v1.ControlService.GetCellUsage:output_type -> parley.control.v1.GetCellUsageResponse
+	80,  // 235: parley.control.v1.ControlService.ListWorkspaces:output_type -> parley.control.v1.ListWorkspacesResponse
+	82,  // 236: parley.control.v1.ControlService.GetWorkspace:output_type -> parley.control.v1.GetWorkspaceResponse
+	84,  // 237: parley.control.v1.ControlService.CreateWorkspace:output_type -> parley.control.v1.CreateWorkspaceResponse
+	86,  // 238: parley.control.v1.ControlService.UpdateWorkspace:output_type -> parley.control.v1.UpdateWorkspaceResponse
+	88,  // 239: parley.control.v1.ControlService.DeleteWorkspace:output_type -> parley.control.v1.DeleteWorkspaceResponse
+	20,  // 240: parley.control.v1.ControlService.MoveWorkspace:output_type -> parley.control.v1.MoveWorkspaceResponse
+	183, // 241: parley.control.v1.ControlService.Failover:output_type -> parley.control.v1.FailoverResponse
+	184, // 242: parley.control.v1.ControlService.ReplaceStandby:output_type -> parley.control.v1.ReplaceStandbyResponse
+	185, // 243: parley.control.v1.ControlService.DiscardCopy:output_type -> parley.control.v1.DiscardCopyResponse
+	186, // 244: parley.control.v1.ControlService.ListCopies:output_type -> parley.control.v1.ListCopiesResponse
+	187, // 245: parley.control.v1.ControlService.StartScrub:output_type -> parley.control.v1.StartScrubResponse
+	188, // 246: parley.control.v1.ControlService.GetScrubStatus:output_type -> parley.control.v1.GetScrubStatusResponse
+	189, // 247: parley.control.v1.ControlService.ExportLostChanges:output_type -> parley.control.v1.ExportLostChangesResponse
+	23,  // 248: parley.control.v1.ControlService.PlanRebalance:output_type -> parley.control.v1.PlanRebalanceResponse
+	90,  // 249: parley.control.v1.ControlService.GetPlacementPolicy:output_type -> parley.control.v1.GetPlacementPolicyResponse
+	92,  // 250: parley.control.v1.ControlService.SetPlacementPolicy:output_type -> parley.control.v1.SetPlacementPolicyResponse
+	94,  // 251: parley.control.v1.ControlService.ExplainPlacement:output_type -> parley.control.v1.ExplainPlacementResponse
+	96,  // 252: parley.control.v1.ControlService.IssueToken:output_type -> parley.control.v1.IssueTokenResponse
+	46,  // 253: parley.control.v1.ControlService.ListMigrations:output_type -> parley.control.v1.ListMigrationsResponse
+	48,  // 254: parley.control.v1.ControlService.GetMigration:output_type -> parley.control.v1.GetMigrationResponse
+	50,  // 255: parley.control.v1.ControlService.CancelMigration:output_type -> parley.control.v1.CancelMigrationResponse
+	52,  // 256: parley.control.v1.ControlService.TuneMigration:output_type -> parley.control.v1.TuneMigrationResponse
+	54,  // 257: parley.control.v1.ControlService.FinalizeMigration:output_type -> parley.control.v1.FinalizeMigrationResponse
+	29,  // 258: parley.control.v1.ControlService.StartConvoy:output_type -> parley.control.v1.StartConvoyResponse
+	31,  // 259: parley.control.v1.ControlService.ListConvoys:output_type -> parley.control.v1.ListConvoysResponse
+	33,  // 260: parley.control.v1.ControlService.StopConvoy:output_type -> parley.control.v1.StopConvoyResponse
+	35,  // 261: parley.control.v1.ControlService.Undrain:output_type -> parley.control.v1.UndrainResponse
+	39,  // 262: parley.control.v1.ControlService.ListSightings:output_type -> parley.control.v1.ListSightingsResponse
+	42,  // 263: parley.control.v1.ControlService.ListTrends:output_type -> parley.control.v1.ListTrendsResponse
+	44,  // 264: parley.control.v1.ControlService.CreateConsoleLink:output_type -> parley.control.v1.CreateConsoleLinkResponse
+	98,  // 265: parley.control.v1.ControlService.ListOperatorTokens:output_type -> parley.control.v1.ListOperatorTokensResponse
+	100, // 266: parley.control.v1.ControlService.CreateOperatorToken:output_type -> parley.control.v1.CreateOperatorTokenResponse
+	102, // 267: parley.control.v1.ControlService.RevokeOperatorToken:output_type -> parley.control.v1.RevokeOperatorTokenResponse
+	13,  // 268: parley.control.v1.ControlService.ListSigningKeys:output_type -> parley.control.v1.ListSigningKeysResponse
+	15,  // 269: parley.control.v1.ControlService.DropSigningKey:output_type -> parley.control.v1.DropSigningKeyResponse
+	104, // 270: parley.control.v1.ControlService.ListPeers:output_type -> parley.control.v1.ListPeersResponse
+	106, // 271: parley.control.v1.ControlService.AddPeer:output_type -> parley.control.v1.AddPeerResponse
+	108, // 272: parley.control.v1.ControlService.RemovePeer:output_type -> parley.control.v1.RemovePeerResponse
+	110, // 273: parley.control.v1.ControlService.RevokeCertificates:output_type -> parley.control.v1.RevokeCertificatesResponse
+	112, // 274: parley.control.v1.ControlService.TransferLeader:output_type -> parley.control.v1.TransferLeaderResponse
+	190, // 275: parley.control.v1.ControlService.BeginBackup:output_type -> parley.control.v1.BeginBackupResponse
+	191, // 276: parley.control.v1.ControlService.ReadBackup:output_type -> parley.control.v1.ReadBackupResponse
+	192, // 277: parley.control.v1.ControlService.GetBackupStatus:output_type -> parley.control.v1.GetBackupStatusResponse
+	193, // 278: parley.control.v1.ControlService.TakeOverStores:output_type -> parley.control.v1.TakeOverStoresResponse
+	114, // 279: parley.control.v1.ControlService.SaveSnapshot:output_type -> parley.control.v1.SaveSnapshotResponse
+	116, // 280: parley.control.v1.ControlService.RestoreSnapshot:output_type -> parley.control.v1.RestoreSnapshotResponse
+	118, // 281: parley.control.v1.ControlService.CompareSnapshot:output_type -> parley.control.v1.CompareSnapshotResponse
+	194, // 282: parley.control.v1.ControlService.Reconcile:output_type -> parley.control.v1.ReconcileResponse
+	195, // 283: parley.control.v1.ControlService.RecordDrillEvent:output_type -> parley.control.v1.RecordDrillEventResponse
+	121, // 284: parley.control.v1.ControlService.ListAudit:output_type -> parley.control.v1.ListAuditResponse
+	123, // 285: parley.control.v1.ControlService.Watch:output_type -> parley.control.v1.WatchResponse
+	206, // [206:286] is the sub-list for method output_type
+	126, // [126:206] is the sub-list for method input_type
+	126, // [126:126] is the sub-list for extension type_name
+	126, // [126:126] is the sub-list for extension extendee
+	0,   // [0:126] is the sub-list for field type_name
 }
 
 func init() { file_parley_control_v1_control_proto_init() }
