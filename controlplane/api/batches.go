@@ -150,7 +150,7 @@ func (a *Server) StartConvoy(ctx context.Context, r *controlv1.StartConvoyReques
 	if err != nil {
 		return nil, err
 	}
-	status.Workspaces = int32(min(len(plan.Moves), 1<<30))
+	status.Workspaces = int32(min(plan.Len(), 1<<30))
 	out := &controlv1.StartConvoyResponse{Convoy: status, Migrations: slices.Clone(plan.Moves[:min(len(plan.Moves), leader.MaxPlanMoves)])}
 	if r.GetMutation().GetDryRun() {
 		return out, nil

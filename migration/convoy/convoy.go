@@ -45,6 +45,8 @@ type Note func(done *controlv1.Done, what string)
 type Plan struct {
 	Client controlv1connect.ControlServiceClient
 	Pace   Pace
+	// StandbyMoves holds the standbys that a rebalancing plan moves after its workspaces.
+	StandbyMoves []*controlv1.PlannedMove
 	// Moves holds the latest state of each workspace's move. Moves with a number have started. The
 	// others only name a target cell, which for a drain is the best one at planning time.
 	Moves []*controlv1.Migration
@@ -127,6 +129,7 @@ func (p *Plan) Run(ctx context.Context, progress func(done, all int, m *controlv
 		work.Wait()
 	}
 	r.replaceStandbys(ctx)
+	r.moveStandbys(ctx)
 	switch {
 	case ctx.Err() != nil:
 		return ctx.Err()
@@ -256,7 +259,7 @@ func (r *execution) reportProgress(m *controlv1.Migration) {
 	defer r.mu.Unlock()
 	r.done++
 	if r.progress != nil {
-		r.progress(r.done, len(r.Moves), m)
+		r.progress(r.done, r.Len(), m)
 	}
 }
 

@@ -48,7 +48,7 @@ type replanFunc func(ctx context.Context) (*convoy.Plan, error)
 // runBatch runs the moves in p with a progress bar. If the batch halts, the error contains summary,
 // the reasons, and resumeCmd.
 func runBatch(ctx context.Context, cmd *cobra.Command, p *convoy.Plan, replan replanFunc, summary, resumeCmd string) error {
-	bar := cmdutil.NewProgress(cmd.ErrOrStderr(), "workspaces moved:", int64(len(p.Moves)))
+	bar := cmdutil.NewProgress(cmd.ErrOrStderr(), "workspaces moved:", int64(p.Len()))
 	last := p
 	begun, err := runWithFailover(ctx, p, func(ctx context.Context) (*convoy.Plan, error) {
 		next, err := replan(ctx)

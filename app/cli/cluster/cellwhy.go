@@ -22,7 +22,7 @@ func cellWhy() *cobra.Command {
 	return &cobra.Command{
 		Use: "why CELL", Short: "Explain a cell's load and whether it accepts new workspaces", Args: cmdutil.ExactArgs("CELL"),
 		Long: "Show a cell's utilization, its load relative to the other cells in its region (1 is the mean), the\n" +
-			"workspaces with the most connections, the workspaces that `parley rebalance` would move out, and\n" +
+			"workspaces with the most connections, the copies that `parley rebalance` would move out, and\n" +
 			"whether a new workspace could be placed in the cell now.\n\n" +
 			"Rebalancing skips workspaces that are pinned, moved within the last hour, or would make the target\n" +
 			"cell equally busy. For each throttled workspace that would not move, the output gives the reason.",
@@ -33,7 +33,7 @@ func cellWhy() *cobra.Command {
 				return err
 			}
 			err = cmdutil.ShowJSON(cmd, l.asJSON(), l.tables()...)
-			if len(l.moves) == 0 {
+			if len(l.moves)+len(l.standbyMoves) == 0 {
 				fmt.Fprintf(cmd.ErrOrStderr(), "%s rebalance would not move any workspace out of cell %s\n",
 					cmdutil.ProgramName(cmd), args[0])
 			}
@@ -54,6 +54,7 @@ type cellReport struct {
 	heat           []*controlv1.CellHeat // relative load of each cell in the region
 	busiest        []*controlv1.Workspace
 	moves          []*controlv1.PlannedMove // planned moves out of the cell
+	standbyMoves   []*controlv1.PlannedMove // likewise
 	skipped        []*controlv1.SkippedMove // throttled workspaces that stay in the cell
 	verdicts       []*controlv1.Verdict     // placement result for a new workspace, per cell in the region
 	placementError string                   // why verdicts could not be fetched
@@ -78,6 +79,7 @@ func loadCellReport(ctx context.Context, c controlv1connect.ControlServiceClient
 	}
 	l.heat = slices.DeleteFunc(plan.GetCells(), func(h *controlv1.CellHeat) bool { return !sameRegion(h.GetCell()) })
 	l.moves = slices.DeleteFunc(plan.GetMoves(), func(m *controlv1.PlannedMove) bool { return m.GetFrom() != id })
+	l.standbyMoves = slices.DeleteFunc(plan.GetStandbyMoves(), func(m *controlv1.PlannedMove) bool { return m.GetFrom() != id })
 	l.skipped = slices.DeleteFunc(plan.GetSkipped(), func(m *controlv1.SkippedMove) bool { return m.GetCell() != id })
 	rows, err := operator.Workspaces(ctx, c)
 	if err != nil {
@@ -146,7 +148,7 @@ func (l *cellReport) asJSON() any {
 	}
 	return map[string]any{
 		"cell": cmdutil.Message{Message: l.cell}, "full": full, "cells": cmdutil.Messages(l.heat), "busiest": cmdutil.Messages(l.busiest), "moves": cmdutil.Messages(l.moves), "verdicts": cmdutil.Messages(l.verdicts),
-		"skipped": cmdutil.Messages(l.skipped),
+		"skipped": cmdutil.Messages(l.skipped), "standby_moves": cmdutil.Messages(l.standbyMoves),
 	}
 }
 
@@ -176,6 +178,9 @@ func (l *cellReport) tables() []cmdutil.Table {
 	}
 	if len(l.moves) > 0 {
 		out = append(out, planTable(&controlv1.PlanRebalanceResponse{Moves: l.moves}))
+	}
+	if len(l.standbyMoves) > 0 {
+		out = append(out, standbyMoveTable(l.standbyMoves))
 	}
 	if len(l.skipped) > 0 {
 		out = append(out, skippedMoveTable(l.skipped))

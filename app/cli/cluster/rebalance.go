@@ -16,11 +16,12 @@ import (
 func rebalanceCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "rebalance", Short: "Balance load across the cells of each region", Args: cmdutil.ExactArgs(),
-		Long: "Print a plan of workspace moves that evens out the load within each region. Nothing changes until\n" +
-			"you pass the plan's ID to --apply, which runs exactly that plan. Plans expire after one hour.\n\n" +
-			"Cells are compared by stored bytes, and by connections, posts, searches and deliveries over about\n" +
-			"the last minute. A relative load of 1 is the region's mean, weighted by capacity if every cell\n" +
-			"declares one.\n\n" +
+		Long: "Print a plan that evens out the load within each region by moving workspaces and standbys. Nothing\n" +
+			"changes until you pass the plan's ID to --apply, which runs exactly that plan. Plans expire after one\n" +
+			"hour. The control plane also rebalances by itself; see `parley policy set --help`.\n\n" +
+			"Cells are compared by stored bytes, and by the median of their connections, posts, searches and\n" +
+			"deliveries over the last minute. A relative load of 1 is the region's mean, weighted by capacity if\n" +
+			"every cell declares one.\n\n" +
 			"A workspace that its cell has throttled for 20 of the last 30 seconds moves first, if it competes\n" +
 			"with other workspaces and another cell of the region is clearly less busy. Once throttling has\n" +
 			"recurred for 45 seconds, 10 of the last 30 are enough.",
@@ -46,12 +47,13 @@ func rebalanceCommand() *cobra.Command {
 		if *plan != "" {
 			return applyPlan(cmd, c, r, batch.Pace)
 		}
-		if len(r.GetMoves()) == 0 {
+		if r.GetId() == "" {
 			fmt.Fprintln(cmd.ErrOrStderr(), "no moves planned: load is balanced, or the busiest workspaces cannot be moved")
 			return cmdutil.Show(cmd, r,
 				append([]cmdutil.Table{relativeLoadTable(r.GetCells())}, nonEmpty(skippedMoveTable(r.GetSkipped()))...)...)
 		}
-		err = cmdutil.Show(cmd, r, nonEmpty(planTable(r), relativeLoadTable(r.GetCells()), skippedMoveTable(r.GetSkipped()))...)
+		err = cmdutil.Show(cmd, r, nonEmpty(
+			planTable(r), standbyMoveTable(r.GetStandbyMoves()), relativeLoadTable(r.GetCells()), skippedMoveTable(r.GetSkipped()))...)
 		fmt.Fprintf(cmd.ErrOrStderr(), "to apply this plan, run: %s rebalance --apply %s\n", cmdutil.ProgramName(cmd), r.GetId())
 		return err
 	})
@@ -65,10 +67,16 @@ func applyPlan(cmd *cobra.Command, c controlv1connect.ControlServiceClient, p *c
 	if err != nil {
 		return err
 	}
-	if len(v.Moves) == 0 {
-		fmt.Fprintln(cmd.ErrOrStderr(), "plan already applied: all workspaces are in their target cells")
+	if v.Len() == 0 {
+		fmt.Fprintln(cmd.ErrOrStderr(), "plan already applied: all workspaces and standbys are in their target cells")
 	}
-	return runBatch(cmd.Context(), cmd, v, replan, "plan was not fully applied", "parley rebalance --apply "+p.GetId())
+	if err := runBatch(cmd.Context(), cmd, v, replan, "plan was not fully applied", "parley rebalance --apply "+p.GetId()); err != nil {
+		return err
+	}
+	for _, m := range v.StandbyMoves {
+		fmt.Fprintf(cmd.ErrOrStderr(), "moved the standby of workspace %s from cell %s to cell %s\n", m.GetSlug(), m.GetFrom(), m.GetTo())
+	}
+	return nil
 }
 
 func planTable(p *controlv1.PlanRebalanceResponse) cmdutil.Table {
@@ -84,6 +92,14 @@ func planTable(p *controlv1.PlanRebalanceResponse) cmdutil.Table {
 			}
 		}
 		t.Add(m.GetSlug(), m.GetFrom(), m.GetTo(), strconv.FormatInt(m.GetConnections(), 10), fmt.Sprintf("%.1f", m.GetPostsPerS()), fmt.Sprintf("%.1f", m.GetSearchesPerS()), fmt.Sprintf("%.1f", m.GetDeliveriesPerS()), size, pause, m.GetWhy())
+	}
+	return t
+}
+
+func standbyMoveTable(all []*controlv1.PlannedMove) cmdutil.Table {
+	t := cmdutil.Table{Head: []string{"STANDBY OF", "FROM", "TO", "POSTS/S", "MB", "REASON"}}
+	for _, m := range all {
+		t.Add(m.GetSlug(), m.GetFrom(), m.GetTo(), fmt.Sprintf("%.1f", m.GetPostsPerS()), fmt.Sprintf("%.1f", megabytes(m.GetBytesStored())), m.GetWhy())
 	}
 	return t
 }

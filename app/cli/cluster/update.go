@@ -235,19 +235,19 @@ func policyCommand() *cobra.Command {
 func policySet() *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "set", Short: "Update the placement policy", Args: cmdutil.ExactArgs(),
-		Long: "Update only the fields whose flags are set. With --automatic, the control plane moves workspaces out\n" +
-			"of cells that are much busier than the rest of their region or that keep throttling them, using\n" +
-			"the same plans as `parley rebalance`.\n\n" +
-			"If a move fails or exceeds --max-pause, automatic rebalancing halts until you run\n" +
-			"`parley policy set --automatic` again.",
-		Example: `  # Rebalance automatically at night (UTC)
-  parley policy set --automatic --window 22:00-06:00 --moves-per-hour 10
+		Long: "Update only the fields whose flags are set.\n\n" +
+			"Unless you set --automatic=false, the control plane moves workspaces and standbys out of cells that\n" +
+			"are much busier than the rest of their region or that keep throttling a workspace. Unlike\n" +
+			"`parley rebalance`, it leaves lightly loaded cells alone. It retries a move that fails or would exceed\n" +
+			"--max-pause, and `parley status` fails if the moves out of a cell keep failing.",
+		Example: `  # Rebalance automatically only at night (UTC)
+  parley policy set --window 22:00-06:00 --moves-per-hour 10
 
   # Turn off automatic rebalancing
   parley policy set --automatic=false`,
 	}
 	f := cmd.Flags()
-	automatic := f.Bool("automatic", false, "enable automatic rebalancing")
+	automatic := f.Bool("automatic", false, "rebalance automatically; on in a new cluster")
 	perHour := f.Int32("moves-per-hour", 0, "maximum number of moves in any hour, 1 to 10000 (0 = 20)")
 	headroom := f.Float64("headroom", 0, "fraction of each cell's capacity that placement keeps free, 0 to 0.9 (default 0.2)")
 	windows := f.StringArray("window", nil, "UTC time window in which moves may start, e.g. 22:00-06:00 or \"Sat,Sun 00:00-24:00\"; can be repeated (\"\" = always)")
@@ -296,8 +296,8 @@ func policyTable(p *controlv1.PlacementPolicy) cmdutil.Table {
 	if len(p.GetWindows()) > 0 {
 		windows = strings.Join(p.GetWindows(), ", ") + " UTC"
 	}
-	t := cmdutil.Table{Head: []string{"AUTOMATIC", "MOVES/HOUR", "HEADROOM", "WINDOWS", "MAX PAUSE", "HALTED"}}
+	t := cmdutil.Table{Head: []string{"AUTOMATIC", "MOVES/HOUR", "HEADROOM", "WINDOWS", "MAX PAUSE", "PAUSED BECAUSE"}}
 	t.Add(map[bool]string{true: "yes", false: "no"}[p.GetAutomatic()], strconv.Itoa(int(p.GetMovesPerHour())), free, windows,
-		fmt.Sprint(time.Duration(p.GetPauseMaxUs())*time.Microsecond), cmdutil.OrDash(p.GetHalted()))
+		fmt.Sprint(time.Duration(p.GetPauseMaxUs())*time.Microsecond), cmdutil.OrDash(p.GetPaused()))
 	return t
 }
