@@ -35,7 +35,7 @@ const (
 )
 
 // policy is the resource parley_placement_policy. The control plane always has a policy, so
-// creating the resource overwrites it, and destroying the resource disables automatic rebalancing.
+// creating the resource overwrites it, and destroying the resource restores the defaults.
 type policy struct{ baseResource }
 
 type policyModel struct {
@@ -56,15 +56,15 @@ func (*policy) Metadata(_ context.Context, _ resource.MetadataRequest, r *resour
 // Schema implements resource.Resource.
 func (*policy) Schema(ctx context.Context, _ resource.SchemaRequest, r *resource.SchemaResponse) {
 	r.Schema = schema.Schema{
-		MarkdownDescription: "Controls automatic rebalancing of workspaces across cells. A cluster has exactly one policy. Destroying this resource disables automatic rebalancing.",
+		MarkdownDescription: "Controls automatic rebalancing of workspaces across cells. A cluster has exactly one policy. Destroying this resource restores the defaults.",
 		Attributes: map[string]schema.Attribute{
 			"id": schema.StringAttribute{
 				Computed: true, PlanModifiers: []planmodifier.String{stringplanmodifier.UseStateForUnknown()},
 				MarkdownDescription: "Always `" + policyID + "`.",
 			},
 			"automatic": schema.BoolAttribute{
-				Optional: true, Computed: true, Default: booldefault.StaticBool(false),
-				MarkdownDescription: "Whether to move workspaces automatically when a cell has much more load than the others in its region. Default: `false`.",
+				Optional: true, Computed: true, Default: booldefault.StaticBool(true),
+				MarkdownDescription: "Whether to move workspaces and standbys automatically when a cell has much more load than the others in its region. Default: `true`.",
 			},
 			"moves_per_hour": schema.Int64Attribute{
 				Optional: true, Computed: true, Default: int64default.StaticInt64(defaultMovesPerHour), Validators: []validator.Int64{int64validator.Between(1, 10_000)},
@@ -80,7 +80,7 @@ func (*policy) Schema(ctx context.Context, _ resource.SchemaRequest, r *resource
 			},
 			"pause_max_ms": schema.Int64Attribute{
 				Optional: true, Computed: true, Default: int64default.StaticInt64(defaultMaxPauseMS), Validators: []validator.Int64{int64validator.Between(50, 8000)},
-				MarkdownDescription: "Maximum write pause per move, in milliseconds. A move that would exceed it is aborted, and automatic rebalancing halts until the policy is set again. Default: 2000.",
+				MarkdownDescription: "Maximum write pause per move, in milliseconds. A move that would exceed it is aborted, and retried later. Default: 2000.",
 			},
 			"timeouts": timeouts.Attributes(ctx, timeoutOptions(defaultTimeout, defaultTimeout, defaultTimeout)),
 		},
@@ -160,9 +160,6 @@ func (s *policy) Read(ctx context.Context, q resource.ReadRequest, r *resource.R
 	}
 	state.Automatic, state.MovesPerHour, state.Headroom = types.BoolValue(current.GetAutomatic()), types.Int64Value(int64(current.GetMovesPerHour())), types.Float64Value(headroom)
 	state.Windows, state.PauseMaxMS = toSet(ctx, &r.Diagnostics, current.GetWindows()), types.Int64Value(current.GetPauseMaxUs()/usPerMS)
-	if why := current.GetHalted(); why != "" {
-		r.Diagnostics.AddWarning("Automatic rebalancing is halted", why+"\nInvestigate the cause, then resume by setting the policy again: terraform apply -replace=parley_placement_policy.NAME")
-	}
 	r.Diagnostics.Append(r.State.Set(ctx, state)...)
 }
 
@@ -175,7 +172,7 @@ func (s *policy) Delete(ctx context.Context, q resource.DeleteRequest, r *resour
 	if r.Diagnostics.HasError() || !s.configured(&r.Diagnostics) {
 		return
 	}
-	if err := s.put(ctx, &controlv1.PlacementPolicy{}); err != nil {
+	if err := s.put(ctx, &controlv1.PlacementPolicy{Automatic: true}); err != nil {
 		addError(&r.Diagnostics, "Cannot reset the placement policy", err)
 	}
 }

@@ -21,6 +21,8 @@ type rebalanceModel struct {
 	ID       string        `tfsdk:"id"`
 	Moves    []moveRow     `tfsdk:"moves"`
 	Cells    []cellLoadRow `tfsdk:"cells"`
+
+	StandbyMoves []moveRow `tfsdk:"standby_moves"`
 }
 
 type moveRow struct {
@@ -52,16 +54,19 @@ func (*rebalancePlan) Schema(_ context.Context, _ datasource.SchemaRequest, r *d
 	floatAttr := func(description string) schema.Attribute {
 		return schema.Float64Attribute{Computed: true, MarkdownDescription: description}
 	}
+	move := map[string]schema.Attribute{
+		"workspace": stringAttr("Workspace ID."), "slug": stringAttr("Short name of the workspace."),
+		"from": stringAttr("Source cell."), "to": stringAttr("Target cell."),
+		"connections": schema.Int64Attribute{Computed: true, MarkdownDescription: "Number of connections that move with the workspace."},
+		"posts_per_s": floatAttr("Messages posted per second in the workspace."), "why": stringAttr("Reason for the move."),
+	}
 	r.Schema = schema.Schema{
-		MarkdownDescription: "Proposes workspace moves that would balance load across the cells of each region. Reading it moves nothing; run `parley rebalance --apply ID` to execute the plan.",
+		MarkdownDescription: "Proposes moves of workspaces and standbys that would balance load across the cells of each region. Reading it moves nothing; run `parley rebalance --apply ID` to execute the plan.",
 		Attributes: map[string]schema.Attribute{
-			"moves_max": schema.Int64Attribute{Optional: true, Validators: []validator.Int64{int64validator.Between(1, 1000)}, MarkdownDescription: "Maximum number of moves. Default: 20."},
-			"id":        stringAttr("Plan ID. Plans with the same moves have the same ID. Empty if there is nothing to move."),
-			"moves": listAttribute("Proposed moves, in execution order.", map[string]schema.Attribute{
-				"workspace": stringAttr("Workspace ID."), "slug": stringAttr("Short name of the workspace."), "from": stringAttr("Source cell."), "to": stringAttr("Target cell."),
-				"connections": schema.Int64Attribute{Computed: true, MarkdownDescription: "Number of connections that move with the workspace."},
-				"posts_per_s": floatAttr("Messages posted per second in the workspace."), "why": stringAttr("Reason for the move."),
-			}),
+			"moves_max":     schema.Int64Attribute{Optional: true, Validators: []validator.Int64{int64validator.Between(1, 1000)}, MarkdownDescription: "Maximum number of moves. Default: 20."},
+			"id":            stringAttr("Plan ID. Plans with the same moves have the same ID. Empty if there is nothing to move."),
+			"moves":         listAttribute("Proposed moves of workspaces, in execution order.", move),
+			"standby_moves": listAttribute("Proposed moves of standbys, which follow those of workspaces.", move),
 			"cells": listAttribute("Relative load of each cell, where 1 is the mean of its region.", map[string]schema.Attribute{
 				"cell": stringAttr("Cell ID."), "before": floatAttr("Current relative load."), "after": floatAttr("Relative load after the moves."),
 			}),
@@ -81,12 +86,17 @@ func (s *rebalancePlan) Read(ctx context.Context, q datasource.ReadRequest, r *d
 		addError(&r.Diagnostics, "Cannot compute a rebalance plan", err)
 		return
 	}
-	m.ID, m.Moves, m.Cells = got.GetId(), []moveRow{}, []cellLoadRow{}
-	for _, v := range got.GetMoves() {
-		m.Moves = append(m.Moves, moveRow{v.GetWorkspace(), v.GetSlug(), v.GetFrom(), v.GetTo(), v.GetConnections(), v.GetPostsPerS(), v.GetWhy()})
-	}
+	m.ID, m.Moves, m.StandbyMoves, m.Cells = got.GetId(), moveRows(got.GetMoves()), moveRows(got.GetStandbyMoves()), []cellLoadRow{}
 	for _, c := range got.GetCells() {
 		m.Cells = append(m.Cells, cellLoadRow{c.GetCell(), c.GetBefore(), c.GetAfter()})
 	}
 	r.Diagnostics.Append(r.State.Set(ctx, m)...)
+}
+
+func moveRows(moves []*controlv1.PlannedMove) []moveRow {
+	rows := []moveRow{}
+	for _, v := range moves {
+		rows = append(rows, moveRow{v.GetWorkspace(), v.GetSlug(), v.GetFrom(), v.GetTo(), v.GetConnections(), v.GetPostsPerS(), v.GetWhy()})
+	}
+	return rows
 }

@@ -199,7 +199,7 @@ func (s *workspace) Delete(ctx context.Context, q resource.DeleteRequest, r *res
 	id, slug := state.ID.ValueString(), state.Slug.ValueString()
 	err := poll(ctx, func() (bool, error) {
 		_, err := s.control.DeleteWorkspace(ctx, &controlv1.DeleteWorkspaceRequest{Workspace: id})
-		if err != nil && operator.KindOf(err) == problem.Conflict && s.isMoving(ctx, id) { // a drain is moving the workspace; wait for the move to finish
+		if err != nil && operator.KindOf(err) == problem.Conflict && s.runningMove(ctx, id) != nil { // wait for a drain or for rebalancing
 			return false, nil
 		}
 		return ignoreNotFound(err) == nil, ignoreNotFound(err)
@@ -218,12 +218,15 @@ func (s *workspace) Delete(ctx context.Context, q resource.DeleteRequest, r *res
 	}
 }
 
-// isMoving reports whether the workspace is being moved to another cell.
-func (s *workspace) isMoving(ctx context.Context, id string) bool {
-	r, err := s.control.ListMigrations(ctx, &controlv1.ListMigrationsRequest{Workspace: id, Page: &controlv1.Page{Size: 1}})
-	return err == nil && slices.ContainsFunc(r.GetMigrations(), func(m *controlv1.Migration) bool {
-		return slices.Contains([]string{"copying", "switching", "committed"}, m.GetPhase()) && m.GetAheadUntilUs() == 0
-	})
+// runningMove returns the move that is taking the workspace to another cell, or nil.
+func (s *workspace) runningMove(ctx context.Context, id string) *controlv1.Migration {
+	r, _ := s.control.ListMigrations(ctx, &controlv1.ListMigrationsRequest{Workspace: id, Page: &controlv1.Page{Size: 1}}) // nil after an error
+	for _, m := range r.GetMigrations() {
+		if slices.Contains([]string{"copying", "switching", "committed"}, m.GetPhase()) && m.GetAheadUntilUs() == 0 {
+			return m
+		}
+	}
+	return nil
 }
 
 func (s *workspace) get(ctx context.Context, name string) (*controlv1.Workspace, error) {

@@ -25,6 +25,11 @@ func (s *workspace) reconcile(
 	if err != nil {
 		return nil, err
 	}
+	if !samePlacementSettings(current, want) {
+		if current, err = s.awaitAutomaticMove(ctx, current); err != nil {
+			return nil, err
+		}
+	}
 	var cell, region string
 	if mayMove {
 		if cell, region, err = s.destination(ctx, current, want); err != nil {
@@ -45,6 +50,26 @@ func (s *workspace) reconcile(
 		}
 	}
 	return s.updateSettings(ctx, before, want)
+}
+
+// samePlacementSettings reports whether two workspaces agree in the settings that a move in progress can conflict with.
+func samePlacementSettings(a, b *controlv1.Workspace) bool {
+	return a.GetHomeRegion() == b.GetHomeRegion() && a.GetPin() == b.GetPin() && a.GetAntiAffinity() == b.GetAntiAffinity() &&
+		sameSet(a.GetResidency(), b.GetResidency()) && sameStandbySettings(a, b)
+}
+
+// awaitAutomaticMove waits while automatic rebalancing moves the workspace, and returns the workspace as it is afterwards.
+func (s *workspace) awaitAutomaticMove(ctx context.Context, w *controlv1.Workspace) (*controlv1.Workspace, error) {
+	waited := false
+	err := poll(ctx, func() (bool, error) {
+		moving := s.runningMove(ctx, w.GetId()).GetActor() == "placement policy"
+		waited = waited || moving
+		return !moving, nil
+	})
+	if err != nil || !waited {
+		return w, err
+	}
+	return s.get(ctx, w.GetId())
 }
 
 // destination returns the cell or region that the workspace must move to. Both are empty if no move
