@@ -17,14 +17,16 @@ const (
 	reboot          = "reboot"
 	move            = "move"
 	starvedPrimary  = "starved-primary"
+	rebalance       = "rebalance"
 	postRate        = "post-rate"
 )
 
-// publishedPlan holds the sizes and durations of the published workloads. Together they must take less than 50 minutes
+// publishedPlan holds the sizes and durations of the published workloads. Together they must take less than an hour
 // on two cores. methodPublished repeats the values and gives the reasons.
 type publishedPlan struct {
 	large, small, spread workload.Workday
 	posts                workload.OpenLoop
+	hot                  workload.Rebalance
 
 	warmup, steady, shortTrial time.Duration
 	// afterLoss exceeds the time in which a heartbeat reveals a lost machine to its clients.
@@ -34,7 +36,10 @@ type publishedPlan struct {
 func newPublishedPlan(quick bool, posts workload.OpenLoop) publishedPlan {
 	if quick {
 		day := workload.Workday{Users: 200, Sockets: 200, Messages: 1000, Load: 10}
+		hot := workload.RebalanceSize()
+		hot.Burst, hot.QuietAfterBurst = time.Second, time.Second
 		return publishedPlan{
+			hot:   hot,
 			large: day, small: day, spread: day, posts: posts, warmup: time.Second, steady: 2 * time.Second, shortTrial: quickDuration,
 			beforeEvent: 2 * time.Second, afterEvent: 2 * time.Second, afterLoss: 15 * time.Second,
 		}
@@ -44,6 +49,7 @@ func newPublishedPlan(quick bool, posts workload.OpenLoop) publishedPlan {
 		large:  workload.Workday{Users: 10_000, Sockets: 10_000, Messages: 100_000, Load: 1},
 		small:  workload.Workday{Users: 2000, Sockets: 2000, Messages: 20_000, Load: 1},
 		spread: workload.Workday{Users: 1000, Sockets: 1000, Messages: 20_000, Load: 1, Workspaces: 20, Leader: true},
+		hot:    workload.RebalanceSize(),
 		posts:  posts, warmup: 10 * time.Second, steady: 30 * time.Second, shortTrial: 3 * time.Second,
 		beforeEvent: 5 * time.Second, afterEvent: 5 * time.Second, afterLoss: 20 * time.Second,
 	}
@@ -65,16 +71,18 @@ func (p publishedPlan) section() section {
 			{reboot, few, p.day("reboot", p.small, 3, reboot, p.afterEvent)},
 			{move, few, p.day("move", p.small, 3, move, p.afterEvent)},
 			{starvedPrimary, few, p.day("starved primary", p.spread, 3, "starved-cpu", stallPeriod)},
+			{rebalance, few, p.hot.Run},
 			{postRate, few, p.searchPostRate},
 		},
 		metrics: map[string][]string{
-			oneMachine:      {delivery, "read mark p99, ms", "history page p99, ms", cpu, memory},
+			oneMachine:      {delivery, "read mark p99, ms", cpu, memory},
 			oneMachineSmall: {delivery, cpu},
 			threeMachines:   {delivery, cpu},
 			machineLoss:     {wait, "longest wait of a user who reconnects, s"},
 			reboot:          {"from the machine's start until the standby is ready, s"},
 			move:            {wait},
 			starvedPrimary:  {recovery},
+			rebalance:       {workload.RebalanceMetric},
 			postRate:        {"posts/s, p99 < 200 ms"},
 		},
 	}
