@@ -14,7 +14,7 @@ func (m *model) accepts(c *cell, from, id uint8) bool {
 func (m *model) apply(s *state, i uint8, id uint32) bool {
 	c := &s.Cell[i]
 	r, was, role, standbyID, tail := m.records[id], m.records[c.Record], c.Role, c.StandbyID, c.Tail
-	if r.Version <= was.Version && m.flaw != lateOrders || s.stopped(i) || r.Epoch < c.MinEpoch {
+	if r.Version <= was.Version && m.flaw != lateOrders || s.stopped(i) || r.Epoch < c.MinEpoch || c.Aside != 0 && r.Primary != i {
 		return false
 	}
 	for j := range s.Batch {
@@ -85,7 +85,7 @@ func (m *model) addOrders(i uint8) {
 	m.add(moves, name(i)+" copies from the fenced source", func(s *state) bool {
 		c := &s.Cell[i]
 		r := m.records[c.Record]
-		if r.To != i {
+		if r.To != i || r.Move == 0 {
 			return false
 		}
 		from := &s.Cell[r.From]
@@ -129,7 +129,7 @@ func (m *model) addRequests(i uint8) {
 	}
 	on(0, "finds that it need not wait", func(_ *state, c *cell) bool {
 		c.Released, c.DirDone = c.Log.len(), c.Dir.len()
-		return !m.waits(c) || m.flaw == timeout
+		return !m.waits(c) || m.flaw == timeout || m.flaw == asideAlone && c.Aside != 0
 	})
 	on(0, "shows and acknowledges what it may", m.show)
 	on(restarts, "restarts its channel server", func(_ *state, c *cell) bool {
@@ -142,7 +142,7 @@ func (m *model) addRequests(i uint8) {
 }
 
 func (c *cell) commit(x uint8) bool {
-	if c.Role != primary || c.holds(x) || x == left && !c.Dir.has(revocation) {
+	if c.Role != primary || c.Aside != 0 || c.holds(x) || x == left && !c.Dir.has(revocation) {
 		return false
 	}
 	if x >= revocation {

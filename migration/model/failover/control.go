@@ -47,7 +47,7 @@ func (m *model) addControlPlane() {
 	})
 	m.entry(forces, "forced failover", m.force)
 	m.entry(moves, "move aborted", func(_ *state, r *record) bool {
-		ok := r.Move != 0
+		ok := r.To != nobody
 		r.endMove()
 		return ok
 	})
@@ -59,7 +59,7 @@ func (m *model) addControlPlane() {
 
 func (m *model) addEntriesFor(c uint8) {
 	m.entry(attaches, name(c)+" is the new standby", func(_ *state, r *record) bool {
-		ok := c != r.Primary && c != r.Standby && r.Move == 0 && !r.retains(c) && !r.keeps(c)
+		ok := c != r.Primary && m.mayAttach(r, c) && !r.retains(c) && !r.keeps(c)
 		m.keepStandby(r)
 		r.Standby, r.StandbyID, r.Rewound = c, r.Version+1, false
 		if m.flaw != inheritReady {

@@ -5,6 +5,9 @@ package main
 
 // mayMove reports whether the scenario allows a move to cell c. Without the other moves, the search can cover a whole evacuation.
 func (m *model) mayMove(r *record, c uint8) bool {
+	if m.allows&precopies != 0 {
+		return c == r.To
+	}
 	return m.allows&evacuates == 0 || c == r.Standby && r.Status == ready
 }
 

@@ -37,6 +37,8 @@ const (
 	corrupts
 	leases
 	evacuates // restricts moves to swaps
+	precopies // begins during the only move, and attaches one standby before its cutover
+	restores
 )
 
 type scenario struct {
@@ -90,6 +92,8 @@ const (
 	comparesClone   flaw = "survivor is compared with its clone"
 	anyResponse     flaw = "any response renews the lease"
 	deposesSource   flaw = "refusal ends the role of a move's source"
+	staleUndo       flaw = "aborted restore puts back an old assignment"
+	asideAlone      flaw = "data that is set aside does not wait"
 )
 
 const stateLimit = 3_000_000
@@ -118,11 +122,13 @@ func main() {
 		refused   = scenario{"leases", 4, rewinds | leases}
 		refusedIn = scenario{"leases during moves", 3, moves | leases}
 		evacuated = scenario{"evacuation", 8, evacuates | moves | rewinds | replaces}
+		precopy   = scenario{"new standby during a move", 6, precopies | moves | attaches | grants}
+		restoring = scenario{"restore in the primary's cell", 4, restores | restarts | degrades | attaches}
 	)
 	ok := true
 	for _, sc := range []scenario{
 		rejoin, directory, replace, clients, moving, movingDir, failback, reverted, idle, cursors, quorum, returns, returnDir, anyCopy, gradual,
-		torn, lateBoot, badFile, reused, refused, refusedIn, evacuated,
+		torn, lateBoot, badFile, reused, refused, refusedIn, evacuated, precopy, restoring,
 	} {
 		if !selected(sc) {
 			continue
@@ -135,6 +141,13 @@ func main() {
 		r := newModel(evacuated, "").run((*model).findEvacuation)
 		bfs.Print("no evacuation finishes", "broken", r)
 		ok = ok && r.Bad != ""
+	}
+	for _, sc := range []scenario{precopy, restoring} {
+		if selected(sc) {
+			r := newModel(sc, "").run((*model).findPromotionOfNewStandby)
+			bfs.Print("no new standby is promoted", "broken", r)
+			ok = ok && r.Bad != ""
+		}
 	}
 	for _, v := range []struct {
 		flaw flaw
@@ -186,6 +199,11 @@ func main() {
 		{keepsTail, evacuated},
 		{skipReplacement, evacuated},
 		{skipReplaced, evacuated},
+		{inheritReady, precopy},
+		{moveSurvives, precopy},
+		{moveUndrained, precopy},
+		{staleUndo, restoring},
+		{asideAlone, restoring},
 	} {
 		if !selected(v.in) {
 			continue
@@ -247,13 +265,14 @@ func newModel(sc scenario, f flaw) *model {
 		m.addRewind(i)
 		m.addGate(i)
 		m.addLease(i)
+		m.addRestore(i)
 	}
 	return m
 }
 
 // run searches for a state that check objects to.
 func (m *model) run(check func(*model, state) string) bfs.Result {
-	id := m.intern(record{Primary: 0, Standby: 1, StandbyID: 1, Status: ready, From: nobody, To: nobody, Next: nobody})
+	id := m.intern(record{Primary: 0, Standby: 1, StandbyID: 1, Status: ready, From: nobody, To: m.firstTarget(), Next: nobody})
 	start := state{Raft: id, Cell: [cells]cell{{Role: primary, Record: id}, {Role: standby, StandbyID: 1, Record: id, Seeded: true}, {Record: id}}}
 	n := new(state)
 	var out []bfs.Step[state]

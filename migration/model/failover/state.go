@@ -56,7 +56,7 @@ type record struct {
 	Primary, Timeline  uint8
 	Standby, StandbyID uint8
 	Status             uint8
-	From, To, Move     uint8 // a move that is switching; Move is 0 if there is none
+	From, To, Move     uint8 // a move that is switching; one that is copying has only To
 	Retained           uint8 // a bit for each former primary whose copy is kept
 	Kept               uint8 // a bit for each former copy that is kept until it has been compared
 	Rewound            bool  // the standby is such a copy
@@ -98,6 +98,7 @@ type batch struct {
 
 type cell struct {
 	Record            uint32
+	Aside             uint32 // its record when a running restore began, or 0
 	Log, Dir          log
 	Role, StandbyID   uint8
 	Shown             uint8 // clients can see the log up to here
