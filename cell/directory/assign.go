@@ -57,6 +57,9 @@ func (d *Directory) Assign(ctx context.Context, self topology.CellID, orders []c
 		var steps []transition
 		for id, w := range final {
 			steps = append(steps, transition{locked[id], w})
+			if err := updateUndo(ctx, tx, w); err != nil {
+				return err
+			}
 		}
 		return replaceWorkspaces(ctx, tx, steps...)
 	})

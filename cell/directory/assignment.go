@@ -23,6 +23,27 @@ func (w Workspace) Restoring() bool {
 	return w.State == StateCopy && !w.IsStandby() && w.Restore != 0 && w.Generation == topology.Generation(w.Restore)
 }
 
+// replicatesKept reports whether the cell is still the primary of a generation that a restore has set aside. A restore that
+// 0.3.0 began has removed the role.
+func (w Workspace) replicatesKept() bool { return w.Kept != 0 && w.Role != cellapi.RoleNone }
+
+// Replicated returns the row as a standby must see it. During a restore in the primary's cell, that is the generation which was set
+// aside: it no longer changes, so its journal stays complete.
+func (w Workspace) Replicated() Workspace {
+	if w.replicatesKept() {
+		w.State, w.Generation, w.Kept, w.Journal = StateOpen, w.Kept, 0, true
+	}
+	return w
+}
+
+// ReplicatedAt is like Replicated, but returns the row unchanged unless that has place p.
+func (w Workspace) ReplicatedAt(p topology.Place) Workspace {
+	if p.Generation != w.Kept {
+		return w
+	}
+	return w.Replicated()
+}
+
 // Holding returns the row as the cell's inventory reports it, except for LossPending.
 func (w Workspace) Holding() cellapi.Holding {
 	return cellapi.Holding{
@@ -50,7 +71,7 @@ func (w Workspace) withoutRole() Workspace {
 	if w.Role != "" {
 		w.Role = cellapi.RoleNone
 	}
-	w.Standby, w.Replacement, w.Copied, w.Rewind = cellapi.Standby{}, cellapi.Standby{}, Position{}, 0
+	w.Standby, w.Replacement, w.Copied, w.Rewind, w.Kept = cellapi.Standby{}, cellapi.Standby{}, Position{}, 0, 0
 	w.Promoting, w.Swapping, w.Journal, w.Seeded = false, false, false, false
 	return w
 }
@@ -96,6 +117,10 @@ func AfterAssignment(w Workspace, self topology.CellID, o cellapi.AssignmentOrde
 	case o.Version == w.Assigned && w.Retained() && !o.Retain && o.Primary != self && o.Standby.Cell != self:
 		return afterRemoval(w, o), nil // the copy was retained only while the primary was down
 	case o.Version <= w.Assigned && !late:
+		return w, nil
+	case w.replicatesKept() && o.Primary == self && o.Epoch == w.Epoch && o.Generation == w.Kept:
+		w = w.asPrimary(o.Assignment)
+		w.Journal = false // it would record the restored rows
 		return w, nil
 	case w.Restoring() && (o.Primary != self || !o.Promoted || o.Generation != w.Generation):
 		return w, problem.New(problem.Unavailable, "the workspace is being restored in this cell; try again when the restore has ended")

@@ -87,6 +87,8 @@ type Workspace struct {
 	Copied  Position
 	Seeded  bool          // the copy also has the workspace's logs and files
 	Restore topology.Move // the latest restore known to this cell; 0 if none
+	// Kept is the generation that the running restore has set aside, or 0. See Replicated.
+	Kept topology.Generation
 }
 
 // Open reports whether the cell serves the workspace.

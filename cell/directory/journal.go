@@ -62,7 +62,7 @@ func (d *Directory) StartJournal(ctx context.Context, p topology.Place, keep tim
 		if err != nil {
 			return err
 		}
-		if was.Place() != p || !was.owned() {
+		if was = was.ReplicatedAt(p); was.Place() != p || !was.owned() {
 			return errNotServed()
 		}
 		if !was.Journal {
@@ -178,11 +178,13 @@ func readJournalHeader(ctx context.Context, snapshot querier, p topology.Place, 
 	if err != nil {
 		return Journal{}, err
 	}
-	if len(rows) == 0 || rows[0].Place() != p || !rows[0].owned() {
+	if len(rows) == 0 {
 		return Journal{}, errNotServed()
 	}
 	row := rows[0]
-	switch {
+	switch row.Workspace = row.ReplicatedAt(p); {
+	case row.Place() != p || !row.owned():
+		return Journal{}, errNotServed()
 	case !row.Journal:
 		return Journal{}, journalGap("it has been stopped")
 	case !row.Position().Covers(after):

@@ -64,12 +64,10 @@ func DiscardReplaced(ctx context.Context, d *Directory, ws topology.WorkspaceID,
 }
 
 // SetAside returns the row that the running restore of w has set aside. It is open, but its generation no longer changes.
-func SetAside(ctx context.Context, d *Directory, w Workspace) (Workspace, error) {
-	scan := func(s scanner) (g topology.Generation, err error) { err = s.Scan(&g); return g, err }
-	kept, err := queryOne(ctx, d, scan, "no such workspace in this cell", `SELECT restore_kept FROM workspaces WHERE id = $1`, w.ID)
-	if err == nil && kept == 0 {
-		err = problem.New(problem.Moved, "this cell does not have the data that the restore replaces")
+func SetAside(w Workspace) (Workspace, error) {
+	if w.Kept == 0 {
+		return w, problem.New(problem.Moved, "this cell does not have the data that the restore replaces")
 	}
-	w.State, w.Generation = StateOpen, kept
-	return w, err
+	w.State, w.Generation, w.Kept = StateOpen, w.Kept, 0
+	return w, nil
 }

@@ -162,7 +162,7 @@ func checkPut(was, w Workspace) error {
 
 const workspaceColumns = `id, epoch, generation, state, slug, name, move, owner, reader, reading, tools_since, timeline, assigned, assigned_role,
 	standby_id, standby_cell, standby_generation, standby_status, promoting, swapping, journal, copied_epoch, copied_writes, seeded, restore_id,
-	rewind_epoch, replacement_id, replacement_cell, replacement_generation, replacement_status`
+	rewind_epoch, replacement_id, replacement_cell, replacement_generation, replacement_status, restore_kept`
 
 type scanner interface{ Scan(to ...any) error }
 
@@ -170,7 +170,10 @@ func scanWorkspace(s scanner) (w Workspace, err error) {
 	err = s.Scan(&w.ID, &w.Epoch, &w.Generation, &w.State, &w.Slug, &w.Name, &w.Move, &w.Owner, &w.Reader, &w.Reading, &w.ToolsSince,
 		&w.Timeline, &w.Assigned, &w.Role, &w.Standby.ID, &w.Standby.Cell, &w.Standby.Generation, &w.Standby.Status, &w.Promoting, &w.Swapping,
 		&w.Journal, &w.Copied.Epoch, &w.Copied.Writes, &w.Seeded, &w.Restore,
-		&w.Rewind, &w.Replacement.ID, &w.Replacement.Cell, &w.Replacement.Generation, &w.Replacement.Status)
+		&w.Rewind, &w.Replacement.ID, &w.Replacement.Cell, &w.Replacement.Generation, &w.Replacement.Status, &w.Kept)
+	if !w.Restoring() { // the column outlasts the promotion
+		w.Kept = 0
+	}
 	return w, err
 }
 

@@ -13,6 +13,7 @@ import (
 
 // A workspace row names one generation. A restore in the cell that serves the workspace therefore
 // sets the live generation aside: its data stays untouched, and is retained once the restored one is promoted.
+// Until then the cell remains its primary for the standbys, and stores new assignments.
 
 // restoreUndo holds the fields of a row that BeginRestore changes and AbortRestore puts back. It is
 // stored as JSON.
@@ -49,6 +50,11 @@ func (c *Cache) BeginRestore(ctx context.Context, ws topology.WorkspaceID, o cel
 			return was, err
 		}
 		w := was.withoutRole()
+		if live := was.Replicated(); live.Open() {
+			w.Kept, w.Role, w.Standby, w.Replacement = live.Generation, was.Role, was.Standby, was.Replacement
+		} else {
+			w.Kept = was.Kept
+		}
 		w.State, w.Generation, w.Restore, w.Epoch, w.Owner = StateCopy, topology.Generation(o.Number), o.Number, max(was.Epoch, o.Epoch), o.Owner
 		w.Move = max(was.Move, was.Reading, o.Number) // voids the delayed commands of earlier moves
 		_, err := tx.ExecContext(ctx, `UPDATE workspaces SET copier = 0 WHERE id = $1`, ws)
@@ -82,17 +88,47 @@ func (d *Directory) setAside(ctx context.Context, tx *txn, was Workspace, keep t
 	switch {
 	case was.Open():
 		kept = keep
+		// A standby that is attached meanwhile can follow the journal from here.
+		if err := tx.exec(ctx, `UPDATE workspaces SET journal_floor = writes WHERE id = $1 AND journal = 0`, was.ID); err != nil {
+			return err
+		}
 	case was.State != StateDeleted && was.Generation != 0: // left by an aborted move
 		undo = restoreUndo{State: StateMoved, Owner: was.Owner, Role: was.withoutRole().Role}
 		if err := enqueuePurge(ctx, tx, Purge{Place: was.Place(), Since: d.now()}); err != nil {
 			return err
 		}
 	}
-	encoded, err := json.Marshal(undo)
+	return putUndo(ctx, tx, was.ID, kept, undo)
+}
+
+func putUndo(ctx context.Context, tx *txn, ws topology.WorkspaceID, kept topology.Generation, u restoreUndo) error {
+	encoded, err := json.Marshal(u)
 	if err != nil {
 		return err
 	}
-	return tx.exec(ctx, `UPDATE workspaces SET restore_kept = $2, restore_undo = $3 WHERE id = $1`, was.ID, kept, string(encoded))
+	return tx.exec(ctx, `UPDATE workspaces SET restore_kept = $2, restore_undo = $3 WHERE id = $1`, ws, kept, string(encoded))
+}
+
+func readUndo(ctx context.Context, tx *txn, ws topology.WorkspaceID) (u restoreUndo, err error) {
+	var encoded string
+	if err := tx.QueryRowContext(ctx, `SELECT restore_undo FROM workspaces WHERE id = $1`, ws).Scan(&encoded); err != nil {
+		return u, err
+	}
+	err = json.Unmarshal([]byte(encoded), &u)
+	return u, err
+}
+
+// updateUndo makes the abort of w's restore, if it has one, keep the assignment that w has just stored.
+func updateUndo(ctx context.Context, tx *txn, w Workspace) error {
+	if !w.replicatesKept() {
+		return nil
+	}
+	u, err := readUndo(ctx, tx, w.ID)
+	if err != nil {
+		return err
+	}
+	u.Role, u.Standby, u.Journal = w.Role, w.Standby, u.Journal || w.Standby.ID != 0
+	return putUndo(ctx, tx, w.ID, w.Kept, u)
 }
 
 // retainSetAside retains the generation that a restore has set aside, unless it is the
@@ -122,18 +158,15 @@ func (c *Cache) AbortRestore(ctx context.Context, ws topology.WorkspaceID, o cel
 			w.Restore = o.Number
 			return w, retainSetAside(ctx, tx, w)
 		}
-		var encoded string
-		if err := tx.QueryRowContext(ctx, `SELECT restore_undo FROM workspaces WHERE id = $1`, ws).Scan(&encoded); err != nil {
-			return w, err
-		}
-		var u restoreUndo
-		if err := json.Unmarshal([]byte(encoded), &u); err != nil {
+		u, err := readUndo(ctx, tx, ws)
+		if err != nil {
 			return w, err
 		}
 		if err := enqueuePurge(ctx, tx, Purge{Place: w.Place(), Since: c.now()}); err != nil {
 			return w, err
 		}
 		w.State, w.Generation, w.Owner, w.Role, w.Standby, w.Journal, w.Restore = u.State, u.Generation, u.Owner, u.Role, u.Standby, u.Journal, o.Number
+		w.Kept = 0
 		return w, retainSetAside(ctx, tx, w)
 	})
 }

@@ -76,7 +76,7 @@ func (s *Source) authorize(r *http.Request) (g grant, err error) {
 	}
 	query := r.URL.Query()
 	if query.Has(cellapi.CopyReplaced) && g.Restoring() && (local || peer.Role == pki.RoleControl) {
-		if g.Workspace, err = directory.SetAside(r.Context(), s.Directory.Directory, g.Workspace); err != nil {
+		if g.Workspace, err = directory.SetAside(g.Workspace); err != nil {
 			return g, err
 		}
 	}
@@ -92,7 +92,7 @@ func (s *Source) authorize(r *http.Request) (g grant, err error) {
 	case query.Has(cellapi.CopyBackup):
 		g.reader, err = remoteBackup, g.checkBackup(topology.Epoch(epoch))
 	case query.Has(cellapi.CopyStandby):
-		if g.Replacement.ID != 0 && peer.Cell == g.Replacement.Cell {
+		if g.Workspace = g.Replicated(); g.Replacement.ID != 0 && peer.Cell == g.Replacement.Cell {
 			g.Standby = g.Replacement
 		}
 		g.reader, err = standbyReader, g.checkStandby(peer, query.Get(cellapi.CopyStandby), topology.Epoch(epoch))

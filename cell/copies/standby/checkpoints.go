@@ -152,6 +152,7 @@ func (p *partner) verifyPositions(ctx context.Context, standbys []standbyPositio
 	rows, err := p.s.deps.Directory.Replications(ctx, ids)
 	for _, b := range standbys {
 		row := rows[b.Workspace]
+		row.Workspace = row.Replicated()
 		same := isPrimary(row.Workspace, row.Place()) && row.Standby.Cell == p.cell && row.Standby.ID == b.ID && row.Epoch == b.Copied.Epoch
 		if same && row.Writes < b.Copied.Writes {
 			return p.s.deps.Checkpoints.Declare(ctx, fmt.Sprintf("the standby of workspace %s in cell %s has directory changes that this cell lacks", row.Slug, p.cell))

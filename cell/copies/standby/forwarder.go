@@ -134,7 +134,10 @@ func (f *Forwarder) PutRecords(ctx context.Context, rs []readstate.Record) error
 // hasStandby ignores the standby's status, which the cached row may not have yet.
 func (f *Forwarder) hasStandby(ctx context.Context, p topology.Place) bool {
 	row, err := f.sender.deps.Directory.Workspace(ctx, p.Workspace)
-	if err == nil && row.Standby.ID != 0 && !row.Waits() {
+	if err == nil && row.Restoring() && row.Place() == p { // the standby has the generation that was set aside
+		return false
+	}
+	if row = row.Replicated(); err == nil && row.Standby.ID != 0 && !row.Waits() {
 		f.recordCompared(row)
 	}
 	return err != nil || row.Standby.ID != 0
@@ -190,7 +193,7 @@ func (f *Forwarder) resyncAll(ctx context.Context) {
 	visit := func(row directory.Workspace) {
 		f.mu.Lock()
 		defer f.mu.Unlock()
-		if row.Waits() {
+		if row = row.Replicated(); row.Waits() {
 			f.resync(row.Place())
 		}
 	}

@@ -135,7 +135,7 @@ func leasesOf(relations map[topology.WorkspaceID]relation) map[topology.CellID]*
 
 // partnersOf returns the other cells of a row that is a standby or has one.
 func partnersOf(row directory.Workspace) []topology.CellID {
-	switch {
+	switch row = row.Replicated(); {
 	case row.IsStandby():
 		return []topology.CellID{row.Owner}
 	case isPrimary(row, row.Place()):

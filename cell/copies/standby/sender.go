@@ -105,10 +105,10 @@ func (s *Sender) Waits(ctx context.Context, p topology.Place, fresh bool) (bool,
 		}
 	}
 	row, err := s.fresh.Workspace(ctx, p.Workspace)
-	if err == nil && isPrimary(row, p) && row.Standby.ID != 0 && !row.Waits() {
+	if row = row.ReplicatedAt(p); err == nil && isPrimary(row, p) && row.Standby.ID != 0 && !row.Waits() {
 		row, err = s.deps.Directory.Directory.Workspace(ctx, p.Workspace)
 	}
-	switch {
+	switch row = row.ReplicatedAt(p); {
 	case problem.Is(err, problem.NotFound):
 		return false, nil
 	case err != nil:
@@ -167,7 +167,7 @@ func (s *Sender) confirm(ctx context.Context, p topology.Place, k kind, payloads
 	retry := backoff.New(minRetryDelay, w.maxRetryDelay())
 	var succeeded []*attempt
 	for {
-		switch {
+		switch row = row.ReplicatedAt(p); {
 		case problem.Is(err, problem.NotFound), err == nil && !isPrimary(row, p):
 			return errNotPrimary()
 		case err == nil && !row.Waits(), time.Since(w.began) > overdueAfter && failpoint.Mutant(failpoint.DegradeOnTimeout):
@@ -213,6 +213,7 @@ func unconfirmed(row directory.Workspace, succeeded []*attempt) (to cellapi.Stan
 
 // isFor reports whether the row waits for the standby that the attempt addresses.
 func (a *attempt) isFor(row directory.Workspace) bool {
+	row = row.ReplicatedAt(a.place)
 	addressed := row.Standby.ID == a.standby || row.Replacement.ID == a.standby && row.Replacement.Waits()
 	return isPrimary(row, a.place) && row.Waits() && row.Epoch == a.epoch && addressed
 }

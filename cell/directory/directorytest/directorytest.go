@@ -133,6 +133,7 @@ func Run(t *testing.T, h Harness) {
 		{"C28_D4_TransactionsWait", transactionsWait},
 		{"C28_BackgroundWorkDoesNotWait", backgroundWorkDoesNotWait},
 		{"Restore_Aborts", restoreAborts},
+		{"Restore_KeepsStandby", restoreKeepsStandby},
 		{"Restore_Finishes", restoreFinishes},
 		{"C19_C23_C24_RolesMove", rolesMove},
 		{"Model", runModel},

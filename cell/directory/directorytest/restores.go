@@ -58,6 +58,39 @@ func restoreAborts(t *testing.T, w *fixture) {
 	w.addUsers(t, w.place, "U3")
 }
 
+// restoreKeepsStandby attaches a standby to a workspace that has none while its data is set aside.
+func restoreKeepsStandby(t *testing.T, w *fixture) {
+	t.Helper()
+	d := directory.NewCache(w.Directory(), directory.CacheConfig{})
+	w.addUsers(t, w.place, "U1")
+	users := succeeds(d.Table(bg(), w.place, "users", nil, 100))(t)
+	restored := succeeds(d.BeginRestore(bg(), "W1", restoreOver(9)))(t).Place()
+	a := cellapi.Assignment{Workspace: "W1", Version: 10, Primary: "a", Epoch: 1, Generation: w.place.Generation}
+	a.Standby = cellapi.Standby{ID: 10, Cell: "b", Generation: 10, Status: cellapi.StandbyReady}
+	a.Replacement = cellapi.Standby{ID: 11, Cell: "c", Generation: 11, Status: cellapi.StandbyJoining}
+	assigned := succeeds(d.Assign(bg(), "a", []cellapi.AssignmentOrder{{Assignment: a}}))(t)[0]
+	allSucceed(t, assigned.Err)
+	want(t, "the restore continues", true, assigned.Row.Restoring() && !assigned.Row.Waits())
+	want(t, "the data that is set aside waits", true, assigned.Row.ReplicatedAt(w.place).Waits())
+
+	at := succeeds(d.StartJournal(bg(), w.place, 0))(t)
+	allSucceed(t, d.ClaimRestore(bg(), restored, 1))
+	succeeds(d.PutTable(bg(), restored, 1, users))(t)
+	want(t, "journal pages for the restored rows", 0, len(succeeds(d.ReadJournal(bg(), w.place, at))(t).Pages))
+	_, err := d.ReadJournal(bg(), restored, at)
+	wantKind(t, "the journal of the restored generation", err, problem.Moved)
+
+	failover := cellapi.Assignment{Workspace: "W1", Version: 12, Primary: "b", Epoch: 2, Generation: 10, Promoted: true}
+	deposed := succeeds(d.Assign(bg(), "a", []cellapi.AssignmentOrder{{Assignment: failover}}))(t)[0]
+	wantKind(t, "a failover before the abort", deposed.Err, problem.Unavailable)
+
+	row := succeeds(d.AbortRestore(bg(), "W1", restoreOver(9)))(t)
+	want(t, "the stored row", row, succeeds(d.Directory.Workspace(bg(), "W1"))(t))
+	want(t, "the standbys after the abort", [2]cellapi.Standby{a.Standby, a.Replacement}, [2]cellapi.Standby{row.Standby, row.Replacement})
+	want(t, "the role after the abort", true, row.Waits() && row.Role == cellapi.RolePrimary && row.Place() == w.place)
+	want(t, "the journal continues", at, succeeds(d.ReadJournal(bg(), w.place, at))(t).From)
+}
+
 func restoreFinishes(t *testing.T, w *fixture) {
 	t.Helper()
 	d, restored := directory.NewCache(w.Directory(), directory.CacheConfig{}), topology.Place{Workspace: "W1", Generation: 10}
