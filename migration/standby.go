@@ -76,7 +76,7 @@ func (k *Known) PassOrder(now time.Time) cellapi.AssignmentOrder {
 		const limit = 1<<53 - 1 // exact in every JSON implementation
 		k.Pass.ID, k.Pass.Version, k.Pass.Done = 1+rand.Uint64N(limit), k.Assignment.Version, false
 	}
-	return cellapi.AssignmentOrder{Assignment: k.Assignment, Pass: k.Pass.ID}
+	return cellapi.AssignmentOrder{Assignment: k.Assignment.For(k.Assignment.Standby.Cell), Pass: k.Pass.ID}
 }
 
 // RecordPass updates k with the standby's response to PassOrder.

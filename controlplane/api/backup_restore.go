@@ -20,6 +20,7 @@ import (
 	"parley/internal/problem"
 	"parley/internal/topology"
 	"parley/internal/wire/cellapi"
+	"parley/migration"
 )
 
 // restoreAPI implements WorkspaceRestoreService. Its RPCs are not in requiredScopes, so they need the
@@ -87,7 +88,11 @@ func (a restoreAPI) propose(ctx context.Context, in *controlv1.BeginWorkspaceRes
 	if r.Cell, err = a.chooseCell(ctx, r, in); err != nil {
 		return r, nil, err
 	}
-	done, err := a.mutate(ctx, in.GetMutation(), r.Type(), r.RestoreRequest)
+	t := r.Type()
+	if r.InPlace() && a.n.CheckEntrySupport(ctx, state.BeginRestoreWithStandby) == nil { // chooseCell refuses a cell of 0.3.0
+		t = state.BeginRestoreWithStandby
+	}
+	done, err := a.mutate(ctx, in.GetMutation(), t, r.RestoreRequest)
 	if err == nil && !in.GetMutation().GetDryRun() {
 		r, err = a.restore(done.GetIndex())
 	}
@@ -199,6 +204,9 @@ func (a restoreAPI) FinishWorkspaceRestore(ctx context.Context, q *controlv1.Fin
 	if err != nil {
 		return nil, err
 	}
+	if why := a.lead.Superseded(r); why != "" { // its cell may be lost
+		return nil, problem.New(problem.Conflict, "restore %d of workspace %s is being aborted: %s", r.Number, r.Slug, why)
+	}
 	done := &controlv1.Done{}
 	if r.Phase != state.RestoreFinished {
 		if done, err = a.mutate(ctx, nil, state.FinishWorkspaceRestore, state.RestoreStep{ID: r.ID, Number: r.Number}); err != nil {
@@ -261,10 +269,28 @@ func decodeSettings(encoded []byte) (settings state.Settings, _ error) {
 	return settings, settings.Check()
 }
 
-// restoreWarnings names the settings of a backup that a restore cannot apply as they are.
+// retainedCopyWarnings names the copies that a restore retains beside the data that it replaces.
+func retainedCopyWarnings(s *state.State, r state.WorkspaceRestore) (warnings []string) {
+	copies := s.Replication[r.ID]
+	warn := func(what, cell string) {
+		warnings = append(warnings, fmt.Sprintf("the restore retains %s in cell %s, which cannot hold a new standby until you run: "+
+			"parley workspace discard-copy %s --cell %[2]s", what, cell, r.Slug))
+	}
+	if cell := copies.Standby.Cell; cell != "" && !r.InPlace() {
+		warn("the standby's copy", cell)
+	}
+	for _, m := range s.ActiveMovesOf(r.ID) {
+		if m.Phase == migration.Moved && m.From != r.Replaced.Cell && !copies.HasStandbyIn(m.From) {
+			warn(fmt.Sprintf("the copy that move %d left", m.Number), m.From)
+		}
+	}
+	return warnings
+}
+
+// restoreWarnings names the settings of a backup that a restore cannot apply as they are, and the other copies that it retains.
 func restoreWarnings(s *state.State, r state.WorkspaceRestore, b *controlv1.BackupContents) (warnings []string) {
-	if r.Replaced.ID != "" { // it keeps its own
-		return nil
+	if r.Replaced.ID != "" { // it keeps its own settings
+		return retainedCopyWarnings(s, r)
 	}
 	unknown := slices.DeleteFunc(slices.Clone(b.GetResidency()), func(id string) bool { return s.Regions[id].ID != "" })
 	if len(unknown) > 0 {

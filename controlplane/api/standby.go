@@ -51,8 +51,12 @@ func (a *Server) planStandby(
 	ctx context.Context, w state.Workspace, policy state.StandbyPolicy, avoid []string,
 ) (p standbyPlan, err error) {
 	p.entry, p.change = state.SetStandby, state.StandbyChange{ID: w.ID, Policy: policy}
-	if err := a.checkReconciled(); err != nil || policy.Mode == state.StandbyNone {
+	if err := a.checkReconciled(); err != nil {
 		return p, err
+	}
+	if policy.Mode == state.StandbyNone {
+		p.entry = a.concurrentEntry(ctx, w, p.entry)
+		return p, nil
 	}
 	if policy.Mode == state.StandbyNamed {
 		if _, err := a.cell(policy.Cell); err != nil {
@@ -64,7 +68,7 @@ func (a *Server) planStandby(
 	current, _ := a.cell(p.cell) // its region is empty if there is no standby
 	allowed := len(w.Residency) == 0 || slices.Contains(w.Residency, current.Region)
 	if p.cell == "" || !allowed || a.lead.BetterStandbyCell(w, r) != "" || slices.Contains(avoid, p.cell) || cmp.Or(policy.Cell, p.cell) != p.cell {
-		if p.decision = a.lead.DecideStandby(w, r, avoid); p.decision.Cell == "" {
+		if p.decision = a.decideStandby(w, r, avoid); p.decision.Cell == "" {
 			return p, a.explainNoStandby(w, r, avoid, p.decision)
 		}
 		p.cell = string(p.decision.Cell)
@@ -75,8 +79,47 @@ func (a *Server) planStandby(
 			p.change.Cell = p.cell
 		}
 	}
-	p.entry, p.warnings = a.lead.StandbyEntryType(w, p.cell), a.standbyWarnings(w.Cell, p.cell)
+	p.entry, p.warnings = a.concurrentEntry(ctx, w, a.lead.StandbyEntryType(w, p.cell)), a.standbyWarnings(w.Cell, p.cell)
+	if err := a.checkOperations(w, p.cell); err != nil && !r.HasStandbyIn(p.cell) {
+		p.warnings = append(p.warnings, describeOperationInTheWay(err, r))
+	}
 	return p, nil
+}
+
+// decideStandby runs placement for a standby. It chooses the target of a move or restore only if no other cell is eligible.
+func (a *Server) decideStandby(w state.Workspace, r state.Replication, avoid []string) placement.Decision {
+	if target := a.operationTarget(w); target != "" {
+		if d := a.lead.DecideStandby(w, r, append(slices.Clip(avoid), target)); d.Cell != "" {
+			return d
+		}
+	}
+	return a.lead.DecideStandby(w, r, avoid)
+}
+
+func (a *Server) operationTarget(w state.Workspace) (cell string) {
+	a.n.FSM.Read(func(s *state.State) { cell = s.OperationTarget(w) })
+	return cell
+}
+
+func (a *Server) checkOperations(w state.Workspace, cell string) (err error) {
+	a.n.FSM.Read(func(s *state.State) { err = s.CheckOperations(w, cell) })
+	return err
+}
+
+// concurrentEntry returns the entry type that sets the policy of a workspace which is being moved or restored, and otherwise t.
+func (a *Server) concurrentEntry(ctx context.Context, w state.Workspace, t state.Type) state.Type {
+	if concurrent := a.lead.ConcurrentIfBusy(ctx, state.NameStandby, w.ID); concurrent.IsConcurrent() {
+		return concurrent
+	}
+	return t
+}
+
+// describeOperationInTheWay returns the warning for an error of state.State.CheckOperations.
+func describeOperationInTheWay(err error, r state.Replication) string {
+	if r.Standby.Ready() {
+		return "the current standby stays for now, because " + problem.Show(err)
+	}
+	return "the new standby must wait, or the control plane cancels a move that is in its way: " + problem.Show(err)
 }
 
 // explainNoStandby returns the error for a decision without a cell, with the remedy if only the
@@ -222,11 +265,13 @@ func (a *Server) ReplaceStandby(ctx context.Context, r *controlv1.ReplaceStandby
 		return nil, err
 	}
 	var was state.Replication
-	idle, m := false, r.GetMutation()
-	a.n.FSM.Read(func(s *state.State) { was, idle = s.Replication[w.ID], s.CanAttach(w) })
+	idle, restoring, m := false, false, r.GetMutation()
+	a.n.FSM.Read(func(s *state.State) { was, idle, restoring = s.Replication[w.ID], s.CanAttach(w), s.IsRestoring(w.ID) })
 	switch {
 	case was.Standby.Cell == "":
 		return nil, problem.New(problem.Conflict, "workspace %s has no standby to replace", w.Slug)
+	case restoring:
+		return nil, problem.New(problem.Conflict, "cannot replace the standby of workspace %s during a restore; wait for it or abort it", w.Slug)
 	case !idle && !m.GetDryRun(): // a drain plans while its moves run
 		return nil, problem.New(problem.Conflict, "cannot replace the standby of workspace %s during a move; wait for the move or cancel it", w.Slug)
 	}

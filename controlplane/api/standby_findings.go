@@ -10,6 +10,7 @@ import (
 
 	"parley/controlplane/failover"
 	"parley/controlplane/state"
+	"parley/internal/problem"
 	"parley/internal/transport/pathmtu"
 )
 
@@ -34,7 +35,38 @@ func (a *Server) standbyFindings() []string {
 	for i := range unready {
 		unready[i].progress = a.lead.StandbyProgress(unready[i].id)
 	}
-	return describeStalledStandbys(unready, busy, a.lead.CellHealth(), now)
+	return describeStalledStandbys(unready, busy, a.lead.CellHealth(), now, a.standbyObstacle)
+}
+
+// standbyObstacle names the operation or the former copy without which a workspace could get a new standby, with the remedy.
+// It returns "" if there is none.
+func (a *Server) standbyObstacle(id string) string {
+	if err := a.checkReconciled(); err != nil {
+		return problem.Show(err)
+	}
+	w, err := a.workspace(id)
+	if err != nil {
+		return ""
+	}
+	r := a.replication(id)
+	avoid := r.StandbyCells()
+	if r.HasStandbyIn(r.Policy.Cell) { // an operator would name another
+		r.Policy = withPolicyName(r.Policy, string(state.StandbyAuto))
+	}
+	cell := string(a.decideStandby(w, r, avoid).Cell)
+	if r.Former = nil; cell == "" {
+		cell = cmp.Or(string(a.decideStandby(w, r, avoid).Cell), a.operationTarget(w))
+	}
+	a.n.FSM.Read(func(s *state.State) {
+		if f, ok := s.Replication[id].FormerIn(cell); ok && !f.Retained { // a restore in the primary's cell delays its comparison
+			err = s.CheckOperations(w, w.Cell)
+		}
+		err = cmp.Or(err, s.CheckNoFormerCopy(w, cell), s.CheckOperations(w, cell))
+	})
+	if err == nil {
+		return ""
+	}
+	return problem.Show(err)
 }
 
 // unreadyStandbys returns the candidates for a finding, sorted by slug. busy holds the cells in which a standby has
@@ -55,8 +87,10 @@ func unreadyStandbys(s *state.State, now time.Time) (unready []unreadyStandby, b
 }
 
 // describeStalledStandbys returns one finding for each pair of cells with standbys that make no progress. It adds the
-// cells that are seeding a standby to busy.
-func describeStalledStandbys(unready []unreadyStandby, busy map[string]bool, health map[string]failover.Health, now time.Time) []string {
+// cells that are seeding a standby to busy. obstacle is like Server.standbyObstacle.
+func describeStalledStandbys(
+	unready []unreadyStandby, busy map[string]bool, health map[string]failover.Health, now time.Time, obstacle func(id string) string,
+) []string {
 	advancing := func(u unreadyStandby) bool { return now.Sub(u.progress.Advanced) < standbyStallAfter }
 	for _, u := range unready {
 		busy[u.standby.Cell] = busy[u.standby.Cell] || advancing(u)
@@ -82,22 +116,33 @@ func describeStalledStandbys(unready []unreadyStandby, busy map[string]bool, hea
 			slugs[i] = u.slug
 		}
 		findings = append(findings, fmt.Sprintf("%s: %s could not fail over for the last %s; %s",
-			subject, nameWorkspaces(slugs), now.Sub(group[0].since).Round(time.Minute), group[0].explain(health)))
+			subject, nameWorkspaces(slugs), now.Sub(group[0].since).Round(time.Minute), group[0].explain(health, obstacle(group[0].id))))
 	}
 	return findings
 }
 
 // explain returns why the standby is not ready, and the remedy.
-func (u unreadyStandby) explain(health map[string]failover.Health) string {
-	if u.standby.Cell == "" {
+func (u unreadyStandby) explain(health map[string]failover.Health, obstacle string) string {
+	fault, cause := u.linkFault(health), cmp.Or(u.lastError(), u.standby.Why, "the copy makes no progress")
+	lost := health[u.primary].FailingSince.IsZero() && !health[u.standby.Cell].FailingSince.IsZero()
+	switch {
+	case u.standby.Cell == "" && obstacle != "":
+		return obstacle
+	case u.standby.Cell == "":
 		return fmt.Sprintf("%s; see `parley workspace why %s`, and add a cell or run `parley workspace update %[2]s --standby none`",
 			cmp.Or(u.lastError(), "no cell can hold the standby"), u.slug)
-	}
-	if fault := u.linkFault(health); fault != "" {
+	case lost && obstacle != "":
+		return fault + "; it cannot be replaced, because " + obstacle
+	case lost:
+		return fmt.Sprintf("%s, or run `parley workspace update %s --standby CELL`", fault, u.slug)
+	case fault != "":
 		return fault
+	case obstacle != "":
+		return fmt.Sprintf("%s; see `parley workspace show %s`, and fix that cause; it cannot be replaced, because %s", cause, u.slug, obstacle)
+	default:
+		return fmt.Sprintf("%s; see `parley workspace show %s`, and fix that cause or choose another cell with "+
+			"`parley workspace update %[2]s --standby CELL`", cause, u.slug)
 	}
-	return fmt.Sprintf("%s; see `parley workspace show %s`, and fix that cause or choose another cell with "+
-		"`parley workspace update %[2]s --standby CELL`", cmp.Or(u.lastError(), u.standby.Why, "the copy makes no progress"), u.slug)
 }
 
 // lastError returns the latest error of the standby's assignment or copy, on one line.
@@ -114,12 +159,10 @@ func (u unreadyStandby) linkFault(health map[string]failover.Health) string {
 	if u.standby.Cell == "" {
 		return ""
 	}
-	if h := health[u.primary]; !h.FailingSince.IsZero() {
-		return fmt.Sprintf("cell %s is unavailable (%s); start or repair it", u.primary, h.Error)
-	}
-	if h := health[u.standby.Cell]; !h.FailingSince.IsZero() {
-		return fmt.Sprintf("cell %s is unavailable (%s); start or repair it, or run `parley workspace update %s --standby CELL`",
-			u.standby.Cell, h.Error, u.slug)
+	for _, cell := range []string{u.primary, u.standby.Cell} {
+		if h := health[cell]; !h.FailingSince.IsZero() {
+			return fmt.Sprintf("cell %s is unavailable (%s); start or repair it", cell, h.Error)
+		}
 	}
 	return cmp.Or(heartbeatFault(health, u.primary, u.standby.Cell), heartbeatFault(health, u.standby.Cell, u.primary))
 }

@@ -19,6 +19,7 @@ func TestDescribeStalledStandbys(t *testing.T) {
 		progress failover.Progress
 		busy     bool // another standby in the cell is being seeded
 		down     bool
+		obstacle string
 		want     string
 	}{
 		"seeding":                {cell: "b", progress: failover.Progress{Advanced: now.Add(-time.Minute)}},
@@ -27,6 +28,10 @@ func TestDescribeStalledStandbys(t *testing.T) {
 		"failing beside another": {cell: "b", progress: failover.Progress{State: failing}, busy: true, want: "last 10m0s; disk full; see"},
 		"its cell is down":       {cell: "b", progress: failover.Progress{Advanced: now}, down: true, want: "b is unavailable (timeout)"},
 		"unplaced":               {progress: failover.Progress{Error: "b: no,\nit is cordoned"}, want: "b: no, it is cordoned; see"},
+		"a cell is free":         {cell: "b", down: true, want: "repair it, or run `parley workspace update acme --standby CELL`"},
+		"no cell is free":        {cell: "b", down: true, obstacle: "c retains a copy", want: "it; it cannot be replaced, because c retains"},
+		"unplaced by a move":     {obstacle: "move 7 is copying", want: "last 10m0s; move 7 is copying"},
+		"stalled in a swap":      {cell: "b", obstacle: "move 7 swaps", want: "cause; it cannot be replaced, because move 7 swaps"},
 	} {
 		health := map[string]failover.Health{}
 		if c.down {
@@ -34,7 +39,8 @@ func TestDescribeStalledStandbys(t *testing.T) {
 		}
 		u := unreadyStandby{slug: "acme", primary: "a", standby: state.Standby{Cell: c.cell}, progress: c.progress}
 		u.since = now.Add(-10 * time.Minute)
-		got := strings.Join(describeStalledStandbys([]unreadyStandby{u}, map[string]bool{"b": c.busy}, health, now), "\n")
+		obstacle := func(string) string { return c.obstacle }
+		got := strings.Join(describeStalledStandbys([]unreadyStandby{u}, map[string]bool{"b": c.busy}, health, now, obstacle), "\n")
 		if (got == "") != (c.want == "") || !strings.Contains(got, c.want) {
 			t.Errorf("%s: got %q, want %q", name, got, c.want)
 		}

@@ -35,6 +35,7 @@ type cluster struct {
 	cfg failover.Config
 	ids []string // of the workspaces, which start in cell a
 
+	driver     *failover.Driver // of the current leader
 	stopLeader func()
 	background sync.WaitGroup
 	done       chan struct{}
@@ -44,6 +45,7 @@ type cluster struct {
 	state   *state.State
 	changed chan struct{}
 	cells   map[string]*cell
+	old     bool               // a control node lacks the state.Concurrent entry types
 	cut     map[[2]string]bool // pairs that cannot communicate; "leader" is the control plane
 	faults  int                // percentage of requests that are lost, delayed or unanswered
 	entries map[state.Type]int
@@ -106,7 +108,9 @@ func (k *cluster) elect() {
 	ctx, cancel := context.WithCancel(context.Background())
 	log := slog.New(slog.DiscardHandler)
 	var tasks sync.WaitGroup
-	tasks.Go(func() { failover.NewDriver(k, k.cfg, log).Run(ctx) })
+	d := failover.NewDriver(k, k.cfg, log)
+	k.driver = d
+	tasks.Go(func() { d.Run(ctx) })
 	tasks.Go(func() { migration.NewDriver(k, log).Run(ctx) })
 	k.stopLeader = func() {
 		cancel()
@@ -200,7 +204,12 @@ func (k *cluster) Read(do func(s *state.State)) (changed <-chan struct{}) {
 }
 
 func (k *cluster) Propose(ctx context.Context, t state.Type, body any) error {
-	return k.send(ctx, "", func() error { return k.apply(t, body) })
+	return k.send(ctx, "", func() error {
+		if k.old && t.IsConcurrent() {
+			return problem.New(problem.Precond, "node n2 runs an older build")
+		}
+		return k.apply(t, body)
+	})
 }
 
 func (k *cluster) Assign(ctx context.Context, id string, orders []cellapi.AssignmentOrder) ([]cellapi.AssignmentState, error) {

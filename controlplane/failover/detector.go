@@ -85,8 +85,8 @@ func (d *Driver) healthWithPending() map[string]Health {
 	return all
 }
 
-// watchedCells returns the primaries and standbys of workspaces with a standby, the targets of
-// their moves, and the former copies that are not retained with their primaries. It adds every joined machine that has
+// watchedCells returns the primaries and standbys of workspaces with a standby, both cells in the move
+// of one that should have a standby, and the former copies that are not retained with their primaries. It adds every joined machine that has
 // a workspace, because the reports carry the checkpoints that reveal its rollback.
 func watchedCells(s *state.State) map[string]bool {
 	cells := map[string]bool{}
@@ -104,12 +104,11 @@ func watchedCells(s *state.State) map[string]bool {
 				cells[w.Cell], cells[f.Cell] = true, true
 			}
 		}
-		if r.Standby.Cell == "" {
-			continue
+		if r.Standby.Cell != "" {
+			cells[s.Workspaces[id].Cell], cells[r.Standby.Cell], cells[r.Newest().Cell] = true, true, true
 		}
-		cells[s.Workspaces[id].Cell], cells[r.Standby.Cell], cells[r.Newest().Cell] = true, true, true
-		if m, _ := s.MoveOf(id); m.Undecided() {
-			cells[m.To] = true
+		if m, _ := s.MoveOf(id); m.Undecided() && r.Policy.Mode != state.StandbyNone {
+			cells[m.From], cells[m.To] = true, true
 		}
 	}
 	return cells
@@ -322,8 +321,7 @@ func (d *Driver) worseDamage(primary, standby string) (damage string) {
 	return damage
 }
 
-// abortMovesTo aborts the running moves to a failed cell, because a workspace cannot get a new standby
-// during a move.
+// abortMovesTo aborts the running moves of workspaces with a standby to a failed cell.
 func (d *Driver) abortMovesTo(ctx context.Context, cell string, h Health) {
 	var aborts []migration.Advance
 	d.world.Read(func(s *state.State) {

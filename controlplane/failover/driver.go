@@ -3,7 +3,6 @@ package failover
 import (
 	"cmp"
 	"context"
-	"maps"
 	"slices"
 	"sync"
 	"time"
@@ -146,7 +145,7 @@ func (d *Driver) view(s *state.State, id string, cells map[string]CellView, now 
 		replaceAfter = min(replaceAfter, defaultPolicyReplaceAfter)
 	}
 	v := View{
-		Replication: r, ID: id, State: w.State, CanAttach: s.CanAttach(w), InCutover: s.InCutover(id),
+		Replication: r, ID: id, State: w.State, InCutover: s.InCutover(id),
 		PrimaryUp: primary.Up(), Connected: primary.Up() && standby.Up() && linked && link.FailingUS == 0 && !s.CellStopping(newest),
 		StandbyLost: standby.failedFor(replaceAfter, now) || primary.cutOffFor(newest, replaceAfter) || standby.cutOffFor(w.Cell, replaceAfter),
 		Cells:       cells, Disputed: s.DisputeOf(id).Text != "",
@@ -158,7 +157,7 @@ func (d *Driver) view(s *state.State, id string, cells map[string]CellView, now 
 		if v.Kept != nil {
 			v.Kept[f.Cell] = !s.MayDelete(id, f.Cell)
 		}
-		if s.CanRewind(w, f.Cell) && !s.CellStopping(f.Cell) {
+		if s.CanRewind(w, f.Cell) && !v.InCutover && !s.CellStopping(f.Cell) {
 			v.Rewinds = append(v.Rewinds, f.Cell)
 		}
 	}
@@ -253,11 +252,10 @@ func (d *Driver) record(ctx context.Context, l lane, actions []Action) {
 		steps[i] = a.Step
 	}
 	var refused map[string]string
-	if l.entry == state.AttachStandby || l.entry == state.ReplaceStandby {
-		steps, refused = d.place(steps)
-	}
-	if len(steps) > 0 && d.propose(ctx, l.entry, state.StepsBody{Steps: steps, Why: l.why}) {
-		d.log.Info("updated standbys", "entry", string(l.entry), "workspaces", len(steps), "first", steps[0].ID, "why", l.why)
+	if changesStandby(l.entry) {
+		refused = d.changeStandbys(ctx, l, steps)
+	} else {
+		_ = d.proposeSteps(ctx, l.entry, steps, l.why) // the planner proposes them again
 	}
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -269,48 +267,28 @@ func (d *Driver) record(ctx context.Context, l lane, actions []Action) {
 	}
 }
 
+func (d *Driver) proposeSteps(ctx context.Context, t state.Type, steps []state.Step, why string) error {
+	if len(steps) == 0 {
+		return nil
+	}
+	err := d.tryPropose(ctx, t, state.StepsBody{Steps: steps, Why: why})
+	if err == nil {
+		d.log.Info("updated standbys", "entry", string(t), "workspaces", len(steps), "first", steps[0].ID, "why", why)
+	}
+	return err
+}
+
 // propose appends an entry and reports whether it applied.
 func (d *Driver) propose(ctx context.Context, t state.Type, body any) bool {
+	return d.tryPropose(ctx, t, body) == nil
+}
+
+func (d *Driver) tryPropose(ctx context.Context, t state.Type, body any) error {
 	err := d.world.Propose(ctx, t, body)
 	if err != nil && ctx.Err() == nil && problem.KindOf(err) != problem.Conflict { // a conflict is a lost race
 		d.log.Warn("failed to append an entry for standbys; retrying", "entry", string(t), "err", err)
 	}
-	return err == nil
-}
-
-// place fills in the cells that placement chooses. It returns the steps that can apply, and the reason
-// for each workspace whose step cannot.
-func (d *Driver) place(steps []state.Step) (placed []state.Step, refused map[string]string) {
-	var failing []string
-	for cell, h := range d.Health() {
-		if !h.FailingSince.IsZero() {
-			failing = append(failing, cell)
-		}
-	}
-	open, chosen := map[string][]string{}, map[string]string{} // open is by the cell of the standby to replace
-	d.world.Read(func(s *state.State) {
-		for _, step := range steps {
-			if current := s.Replication[step.ID].Newest().Cell; step.Cell == "" {
-				open[current] = append(open[current], step.ID)
-			}
-		}
-	})
-	for current, ids := range open {
-		maps.Copy(chosen, d.world.Choose(ids, append(slices.Clip(failing), current)))
-	}
-	refused = map[string]string{}
-	d.world.Read(func(s *state.State) {
-		for _, step := range steps {
-			if step.Cell = cmp.Or(step.Cell, chosen[step.ID]); step.Cell == "" {
-				refused[step.ID] = "no cell is eligible for a new standby"
-			} else if err := s.CheckStandbyCell(s.Workspaces[step.ID], step.Cell); err != nil {
-				refused[step.ID] = problem.Show(err)
-			} else {
-				placed = append(placed, step)
-			}
-		}
-	})
-	return placed, refused
+	return err
 }
 
 // Progress returns the live state of a workspace. The caller must not hold the state's lock.

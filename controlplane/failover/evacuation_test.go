@@ -97,7 +97,7 @@ func entriesFor(r state.Replication, k failover.Known) (entries []string) {
 	r.Version, r.Applied, r.Standby.Applied = 5, 5, 5
 	up := failover.CellView{Polled: true, Up: true, Repairs: true}
 	v := failover.View{
-		Replication: r, State: state.WorkspaceActive, CanAttach: true, PrimaryUp: true, Rewinds: []string{"a"},
+		Replication: r, State: state.WorkspaceActive, PrimaryUp: true, Rewinds: []string{"a"},
 		Assignment: cellapi.Assignment{Primary: "b", Epoch: 2, Version: 5},
 		Cells:      map[string]failover.CellView{"a": {Polled: true, Up: true, Repairs: true, Evacuated: true}, "b": up, "c": up},
 	}

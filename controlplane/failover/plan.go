@@ -30,7 +30,6 @@ type View struct {
 	Assignment cellapi.Assignment // zero while Version is 0
 	ID         string
 	State      string // of the workspace; empty once it has been deleted
-	CanAttach  bool   // see state.State.CanAttach
 	InCutover  bool   // see state.State.InCutover
 
 	PrimaryUp   bool // the primary's cell responds and can write
@@ -187,7 +186,7 @@ func (p *planner) attach() {
 		if !v.Standby.Ready() && p.healthy(v.PrimaryUp) && p.due(p.k.Proposals[state.StandbyAhead]) {
 			p.do = append(p.do, Action{Entry: state.StandbyAhead, Step: state.Step{ID: v.ID, Version: v.Version, Standby: v.Standby.ID}, Why: whyAhead})
 		}
-	case v.Policy.Mode == state.StandbyNone || !v.CanAttach || v.Opening():
+	case v.Policy.Mode == state.StandbyNone || v.InCutover || v.Opening():
 	case v.Standby.Cell == "":
 		p.propose(state.AttachStandby, v.Policy.Cell, "")
 	case misplaced(v.Replication):

@@ -35,7 +35,10 @@ func TestSchedules(t *testing.T) {
 		}
 	}
 	t.Log(seen)
-	for _, what := range []string{string(state.Failover), string(state.ForceFailover), string(state.StandbyDegraded), "move", "swap", "move ended by a failover"} {
+	for _, what := range []string{
+		string(state.Failover), string(state.ForceFailover), string(state.StandbyDegraded), string(state.Concurrent(state.AttachStandby)),
+		"move", "swap", "move ended by a failover",
+	} {
 		if seen[what] < n/20 {
 			t.Errorf("%d schedules had only %d of: %s", n, seen[what], what)
 		}
@@ -126,7 +129,7 @@ func (s *schedule) step() {
 	case n < 18:
 		s.faults = s.random.IntN(3) * 15
 	case n < 30:
-		_ = s.apply(state.BeginMove, state.MoveBody{ID: s.id, To: cell})
+		s.move(cell, n < 21)
 	case n < 31:
 		_ = s.apply(state.AdvanceMove, migration.Advance{Workspace: s.id, Number: m.Number, To: migration.Aborted})
 	case n < 34:
@@ -141,6 +144,15 @@ func (s *schedule) step() {
 	default:
 		s.write(s.id, n%3 == 0)
 	}
+}
+
+// move begins a move. A scheduled one leaves time for standbys to be lost and replaced.
+func (s *schedule) move(to string, scheduled bool) {
+	b := state.MoveBody{ID: s.id, To: to}
+	if scheduled {
+		b.NotBefore = time.Now().Add(20 * time.Second).UnixMicro()
+	}
+	_ = s.apply(state.BeginMove, b)
 }
 
 // force fails over to a seeded standby, as the API does.

@@ -2,6 +2,7 @@ package leader
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"encoding/json"
 	"fmt"
@@ -36,7 +37,7 @@ type Restores struct {
 	preferred map[string]topology.GatewayID
 }
 
-// runRestores aborts abandoned restores and delivers their outcomes to the cells, until ctx is done.
+// runRestores aborts abandoned and superseded restores and delivers their outcomes to the cells, until ctx is done.
 func (l *Leader) runRestores(ctx context.Context) {
 	requests := link.NewRequests(l.n.Deps.Identity.Client(pki.RoleGateway), l.n.Deps.Net)
 	defer func() { _ = requests.Close() }() // the clients retry requests that are in flight
@@ -53,7 +54,7 @@ func (l *Leader) runRestores(ctx context.Context) {
 			if poll == nil {
 				poll = time.After(restorePoll)
 			}
-			if l.Restores.startIfDue(r) {
+			if l.Restores.startIfDue(r, l.Superseded(r) != "") {
 				steps.Go(func() { l.stepRestore(ctx, r) })
 			}
 		}
@@ -76,6 +77,12 @@ func (l *Leader) openRestores() (open []state.WorkspaceRestore) {
 	return open
 }
 
+// Superseded calls state.State.Superseded.
+func (l *Leader) Superseded(r state.WorkspaceRestore) (why string) {
+	l.n.FSM.Read(func(s *state.State) { why = s.Superseded(r) })
+	return why
+}
+
 func (t *Restores) reset(web *http.Client) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -92,13 +99,13 @@ func (t *Restores) Renew(number uint64) {
 }
 
 // startIfDue reports whether the caller must run a step of r, and then call done.
-func (t *Restores) startIfDue(r state.WorkspaceRestore) bool {
+func (t *Restores) startIfDue(r state.WorkspaceRestore, superseded bool) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if t.renewed[r.Number].IsZero() {
 		t.renewed[r.Number] = time.Now()
 	}
-	if t.busy[r.Number] || r.Phase == state.RestoreCopying && time.Since(t.renewed[r.Number]).Microseconds() < r.Lease {
+	if t.busy[r.Number] || r.Phase == state.RestoreCopying && !superseded && time.Since(t.renewed[r.Number]).Microseconds() < r.Lease {
 		return false
 	}
 	t.busy[r.Number] = true
@@ -114,15 +121,15 @@ func (t *Restores) done(number uint64, ended bool) {
 	}
 }
 
-// stepRestore aborts a restore whose lease has expired, or makes one attempt to end a decided one.
+// stepRestore aborts a restore that is superseded or whose lease has expired, or makes one attempt to end a decided one.
 func (l *Leader) stepRestore(ctx context.Context, r state.WorkspaceRestore) {
 	step, ended := state.RestoreStep{ID: r.ID, Number: r.Number}, false
 	defer func() { l.Restores.done(r.Number, ended) }()
 	var err error
 	if r.Phase == state.RestoreCopying {
-		step.Why = fmt.Sprintf("its client sent no request for %s", time.Duration(r.Lease)*time.Microsecond)
+		step.Why = cmp.Or(l.Superseded(r), fmt.Sprintf("its client sent no request for %s", time.Duration(r.Lease)*time.Microsecond))
 		if _, _, err = l.n.Propose(state.AbortWorkspaceRestore, node.CallerInfo{Actor: r.Actor}, step); err == nil {
-			l.n.Log.Warn("aborted an abandoned restore", "workspace", r.ID, "restore", r.Number, "cell", r.Cell)
+			l.n.Log.Warn("aborted a restore", "workspace", r.ID, "restore", r.Number, "cell", r.Cell, "why", step.Why)
 		}
 	} else if ended, err = l.deliverOutcome(ctx, r); ended {
 		if _, _, err = l.n.Propose(state.EndWorkspaceRestore, node.CallerInfo{}, step); err == nil {

@@ -34,7 +34,7 @@ func (l *Leader) runDefaultStandbys(ctx context.Context) {
 			}
 		})
 		if len(ids) > 0 {
-			l.ProposeForStandbys(ctx, state.DefaultStandby, state.DefaultStandbyBody{Workspaces: ids})
+			l.ProposeForStandbys(ctx, l.ConcurrentIfBusy(ctx, state.DefaultStandby, ids...), state.DefaultStandbyBody{Workspaces: ids})
 		}
 		select {
 		case <-changed:

@@ -5,6 +5,7 @@ import (
 	"maps"
 	"net/http"
 	"net/url"
+	"slices"
 
 	"parley/controlplane/failover"
 	"parley/controlplane/node"
@@ -98,6 +99,22 @@ func (l *Leader) StandbyEntryType(w state.Workspace, cell string) state.Type {
 	return state.SetStandby
 }
 
+// ConcurrentIfBusy returns the state.Concurrent variant of t if one of the workspaces is being moved or restored and all
+// nodes support that, and otherwise t.
+func (l *Leader) ConcurrentIfBusy(ctx context.Context, t state.Type, workspaces ...string) state.Type {
+	busy := false
+	l.n.FSM.Read(func(s *state.State) {
+		busy = slices.ContainsFunc(workspaces, func(id string) bool {
+			w := s.Workspaces[id]
+			return w.State == state.WorkspaceActive && !s.CanAttach(w)
+		})
+	})
+	if busy && l.n.CheckEntrySupport(ctx, state.Concurrent(t)) == nil {
+		return state.Concurrent(t)
+	}
+	return t
+}
+
 func errLeaderStarting() error {
 	return problem.New(problem.Unavailable, "this node is not the leader, or has only just been elected; try again")
 }
@@ -117,7 +134,7 @@ func (w *standbyEnv) Read(do func(s *state.State)) (changed <-chan struct{}) {
 
 // Propose implements failover.World. It audits the entries that change a workspace's protection.
 func (w *standbyEnv) Propose(ctx context.Context, t state.Type, body any) error {
-	if t == state.SkipEpochs || t == state.RepeatDeletion { // 0.3.0 lacks these
+	if t == state.SkipEpochs || t == state.RepeatDeletion || t.IsConcurrent() { // 0.3.0 lacks these
 		if err := w.n.CheckEntrySupport(ctx, t); err != nil {
 			return err
 		}

@@ -39,6 +39,7 @@ func appliers() map[Type]applier {
 	maps.Copy(all, restoreAppliers())
 	maps.Copy(all, storeAppliers())
 	maps.Copy(all, standbyAppliers())
+	maps.Copy(all, concurrentAppliers())
 	maps.Copy(all, machineAppliers())
 	maps.Copy(all, workspaceRestoreAppliers())
 	all[ChangeStandby] = recordingStandbyMoves(all[ChangeStandby])

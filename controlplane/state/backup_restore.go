@@ -17,6 +17,7 @@ import (
 const (
 	BeginWorkspaceRestore    Type = "workspace.restore_begin"
 	BeginRestoreWithSettings Type = "workspace.restore_begin_with_settings" // earlier builds would drop the Settings
+	BeginRestoreWithStandby  Type = "workspace.restore_begin_with_standby"  // in the primary's cell, which keeps its standby
 	FinishWorkspaceRestore   Type = "workspace.restore_finish"
 	AbortWorkspaceRestore    Type = "workspace.restore_abort"
 	EndWorkspaceRestore      Type = "workspace.restore_end" // the cell has carried out the finish or the abort
@@ -27,6 +28,7 @@ func workspaceRestoreAppliers() map[Type]applier {
 		BeginWorkspaceRestore: onceReconciled(withBody(beginWorkspaceRestore)), FinishWorkspaceRestore: onceReconciled(withBody(finishWorkspaceRestore)),
 		AbortWorkspaceRestore: withBody(abortWorkspaceRestore), EndWorkspaceRestore: withBody(endWorkspaceRestore),
 		BeginRestoreWithSettings: onceReconciled(withBody(beginWorkspaceRestore)),
+		BeginRestoreWithStandby:  onceReconciled(withBody(beginRestoreWithStandby)),
 	}
 }
 
@@ -41,7 +43,7 @@ const (
 // outcome.
 const restoresTTL = 24 * time.Hour
 
-// RestoreRequest is the body of BeginWorkspaceRestore and BeginRestoreWithSettings.
+// RestoreRequest is the body of the entries that begin a restore.
 type RestoreRequest struct {
 	ID       string `json:"id"`  // of the workspace
 	Key      string `json:"key"` // idempotency key
@@ -119,6 +121,14 @@ func (s *State) RunningRestore(workspace string) (WorkspaceRestore, bool) {
 	})
 }
 
+// Superseded returns why a running restore in the primary's cell must be aborted, or "".
+func (s *State) Superseded(r WorkspaceRestore) string {
+	if w := s.Workspaces[r.ID]; r.Phase == RestoreCopying && r.InPlace() && w.Epoch != r.Replaced.Epoch {
+		return fmt.Sprintf("the workspace failed over to cell %s, which serves its current data", w.Cell)
+	}
+	return ""
+}
+
 // checkNotRestoring refuses a change to a workspace, or the use of a slug, while a restore copies it.
 func (s *State) checkNotRestoring(workspace string) error {
 	r, ok := s.RunningRestore(workspace)
@@ -154,7 +164,18 @@ func (s *State) LiveWorkspace(id string) (Workspace, bool) {
 	return Workspace{}, false
 }
 
+// beginWorkspaceRestore degrades the standby of a restore in the primary's cell, because a cell of 0.3.0 stops acting as
+// the primary until the restore ends.
 func beginWorkspaceRestore(s *State, index uint64, at int64, b RestoreRequest) (string, error) {
+	object, err := beginRestoreWithStandby(s, index, at, b)
+	if repl := s.Replication[b.ID]; err == nil && s.Restores[index].InPlace() && repl.Standby.Waits() {
+		repl.setStatus(cellapi.StandbyDegraded, fmt.Sprintf("restore %d began in the primary's cell", index), index, at)
+		s.putReplication(b.ID, repl, at)
+	}
+	return object, err
+}
+
+func beginRestoreWithStandby(s *State, index uint64, at int64, b RestoreRequest) (string, error) {
 	if err := cmp.Or(s.CheckRestore(b), s.CheckRestoreCell(b)); err != nil {
 		return "", err
 	}
@@ -165,11 +186,6 @@ func beginWorkspaceRestore(s *State, index uint64, at int64, b RestoreRequest) (
 	}
 	if r.holdsSlot() {
 		s.reserveSlot(r.Cell, r.AntiAffinity)
-	}
-	// The cell stops acting as the primary, so it cannot vouch for the standby until that joins again.
-	if repl := s.Replication[b.ID]; r.InPlace() && repl.Standby.Waits() {
-		repl.setStatus(cellapi.StandbyDegraded, fmt.Sprintf("restore %d began in the primary's cell", index), index, at)
-		s.putReplication(b.ID, repl, at)
 	}
 	maps.DeleteFunc(s.Restores, func(_ uint64, old WorkspaceRestore) bool {
 		return old.Ended != 0 && old.Ended < at-restoresTTL.Microseconds()

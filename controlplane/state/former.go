@@ -56,7 +56,7 @@ func (s *State) isCurrent(workspace string, result cellapi.FormerResult) bool {
 	return ok && !f.Retained && f.Version == result.Version && uint64(result.Epoch) == s.Workspaces[workspace].Epoch
 }
 
-// CanRewind reports whether the former copy in a cell may become w's standby now.
+// CanRewind reports whether the former copy in a cell may become w's standby, unless a move or restore prevents that.
 func (s *State) CanRewind(w Workspace, cell string) bool {
 	r := s.Replication[w.ID]
 	f, _ := r.FormerIn(cell)
@@ -65,7 +65,7 @@ func (s *State) CanRewind(w Workspace, cell string) bool {
 	}
 	there := w
 	there.Cell, there.Pin = cell, "" // a pin applies only to the primary
-	return r.Policy.Allows(cell) && s.CanAttach(w) && !r.Opening() && cmp.Or(s.checkStandbyConstraints(w, cell), s.checkPlacement(there)) == nil
+	return r.Policy.Allows(cell) && !r.Opening() && cmp.Or(s.checkStandbyConstraints(w, cell), s.checkPlacement(there)) == nil
 }
 
 func rewindStep(s *State, c stepContext) bool {
@@ -101,7 +101,7 @@ func retainStep(_ *State, c stepContext) bool {
 
 func detachStep(s *State, c stepContext) bool {
 	b := c.r.newest()
-	if c.Version != c.r.Version || b.Cell == "" || !s.CanAttach(c.w) {
+	if c.Version != c.r.Version || b.Cell == "" || !s.mayAttach(c.w, "", c.concurrent) {
 		return false
 	}
 	b.Diverged = true

@@ -18,11 +18,11 @@ type DefaultStandbyBody struct {
 }
 
 // NeedDefaultStandby returns up to limit workspaces whose default policy does not match the number of
-// machines, sorted by ID.
+// machines, sorted by ID. Some may need the Concurrent entry type.
 func (s *State) NeedDefaultStandby(limit int) (ids []string) {
 	wanted := s.CellMachines() > 1
 	for id, w := range s.Workspaces {
-		if len(ids) < limit && s.needsDefaultStandby(w, wanted) {
+		if len(ids) < limit && s.needsDefaultStandby(w, wanted, true) {
 			ids = append(ids, id)
 		}
 	}
@@ -30,19 +30,27 @@ func (s *State) NeedDefaultStandby(limit int) (ids []string) {
 	return ids
 }
 
-func (s *State) needsDefaultStandby(w Workspace, wanted bool) bool {
+func (s *State) needsDefaultStandby(w Workspace, wanted, concurrent bool) bool {
 	r := s.Replication[w.ID]
-	return s.StandbyIsDefault(w.ID) && r.Policy.Default != wanted && r.Standby.Cell == "" && s.CanAttach(w)
+	return s.StandbyIsDefault(w.ID) && r.Policy.Default != wanted && r.Standby.Cell == "" && s.mayAttach(w, "", concurrent)
 }
 
 // defaultStandby gives workspaces the default policy for the current number of machines. It skips
 // those for which an operator has chosen meanwhile.
 func defaultStandby(s *State, index uint64, at int64, b DefaultStandbyBody) (string, error) {
+	return s.setDefaultStandbys(index, at, b, false)
+}
+
+func defaultStandbyConcurrently(s *State, index uint64, at int64, b DefaultStandbyBody) (string, error) {
+	return s.setDefaultStandbys(index, at, b, true)
+}
+
+func (s *State) setDefaultStandbys(index uint64, at int64, b DefaultStandbyBody, concurrent bool) (string, error) {
 	wanted := s.CellMachines() > 1
 	var slugs []string
 	for _, id := range b.Workspaces {
 		w, r := s.Workspaces[id], s.Replication[id]
-		if !s.needsDefaultStandby(w, wanted) {
+		if !s.needsDefaultStandby(w, wanted, concurrent) {
 			continue
 		}
 		if r.Policy = (StandbyPolicy{}); wanted {

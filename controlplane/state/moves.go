@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"maps"
 
+	"parley/internal/collect"
 	"parley/internal/problem"
 	"parley/migration"
 )
@@ -16,6 +17,11 @@ const movesKept = 10_000
 func (s *State) MoveOf(workspace string) (migration.Move, bool) {
 	m, ok := s.Moves[s.latestMove[workspace]]
 	return m, ok
+}
+
+// ActiveMovesOf returns the active moves of a workspace, oldest first.
+func (s *State) ActiveMovesOf(workspace string) []migration.Move {
+	return collect.Map(s.activeMoves[workspace], func(n uint64) migration.Move { return s.Moves[n] })
 }
 
 // beginMove starts a move and reserves a slot in the target cell.
@@ -101,6 +107,8 @@ func advanceMove(s *State, index uint64, at int64, a migration.Advance) (string,
 	s.putMove(m)
 	w := s.Workspaces[m.Workspace]
 	switch m.Phase { //nolint:exhaustive // other phases do not affect placement
+	case migration.Switching:
+		s.cancelReplacementAtCutover(w, m, index, at)
 	case migration.Aborted:
 		s.releaseMoveSlot(m, m.To)
 	case migration.Committed:

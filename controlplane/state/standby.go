@@ -95,7 +95,7 @@ type Replication struct { //nolint:recvcheck // it is passed by value, and only 
 	Applied  uint64  `json:"applied,omitempty"`
 	Timeline uint64  `json:"timeline,omitempty"`
 	Standby  Standby `json:"standby,omitzero"`
-	// Replacement takes over from Standby once it is ready. It exists only while Standby is ready and no move runs.
+	// Replacement takes over from Standby once it is ready. It exists only while Standby is ready, and not in a swap or cutover.
 	Replacement Standby      `json:"replacement,omitzero"`
 	Promoted    bool         `json:"promoted,omitempty"` // see cellapi.Assignment
 	Loss        cellapi.Loss `json:"loss,omitzero"`
@@ -244,7 +244,8 @@ func (s *State) checkStandbyConstraints(w Workspace, cell string) error {
 	}
 }
 
-// CanAttach reports whether a workspace's standby may be attached or replaced now.
+// CanAttach reports whether a workspace is active, and neither being moved nor restored. Otherwise only the Concurrent entry
+// types change its standby.
 func (s *State) CanAttach(w Workspace) bool {
 	m, moved := s.MoveOf(w.ID)
 	return w.State == WorkspaceActive && (!moved || m.Over()) && s.checkNotRestoring(w.ID) == nil

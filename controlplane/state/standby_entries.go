@@ -57,6 +57,8 @@ type (
 
 		gradual bool // a ready standby stays until the new one is ready
 		reuses  bool // the leader attaches a standby in a cell that has a former copy
+		// concurrent allows the change during a restore, and attaches the standby during a move or restore.
+		concurrent bool
 	}
 	// DiscardBody is the body of DiscardCopy.
 	DiscardBody struct {
@@ -113,7 +115,10 @@ func (s *State) changeStandby(index uint64, at int64, c StandbyChange) error {
 	if !ok {
 		return problem.New(problem.NotFound, "workspace %q not found", c.ID)
 	}
-	if err := cmp.Or(checkVersion(c.Expected, w.Version), s.checkNotRestoring(w.ID)); err != nil {
+	if err := checkVersion(c.Expected, w.Version); err != nil {
+		return err
+	}
+	if err := s.checkNotRestoring(w.ID); err != nil && !c.concurrent {
 		return err
 	}
 	if err := s.checkStandbyChange(w, c); err != nil {
@@ -128,7 +133,7 @@ func (s *State) changeStandby(index uint64, at int64, c StandbyChange) error {
 	case cell == r.Standby.Cell:
 		s.dropReplacement(&r, w, index, at)
 	case c.reuses && former && !f.Retained:
-	case s.CanAttach(w):
+	case s.mayAttach(w, cell, c.concurrent):
 		if err := s.CheckStandbyCell(w, cell); err != nil {
 			return err
 		}
@@ -238,6 +243,8 @@ type stepContext struct {
 	why   string
 	w     Workspace
 	r     *Replication
+
+	concurrent bool // see Concurrent
 }
 
 // withSteps returns an applier that calls do for each step. do reports whether the step applied.

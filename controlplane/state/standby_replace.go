@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"parley/internal/wire/cellapi"
+	"parley/migration"
 )
 
 // Entry types that change a standby without a period of seeding in which the workspace has none.
@@ -56,7 +57,7 @@ func replaceStep(s *State, c stepContext) bool {
 
 // canStep reports whether a step may give its workspace a standby in Step.Cell.
 func (s *State) canStep(c stepContext) bool {
-	return c.Version == c.r.Version && c.r.Policy.Allows(c.Cell) && s.CanAttach(c.w)
+	return c.Version == c.r.Version && c.r.Policy.Allows(c.Cell) && s.mayAttach(c.w, c.Cell, c.concurrent)
 }
 
 func (s *State) attachReplacement(r *Replication, w Workspace, cell string, index uint64, at int64) {
@@ -78,10 +79,19 @@ func (s *State) useReplacement(r *Replication, w Workspace, index uint64, at int
 	}
 }
 
-// cancelReplacement drops the replacement of a workspace that is about to move.
+// cancelReplacement drops the replacement of a workspace whose move or cutover begins.
 func (s *State) cancelReplacement(w Workspace, index uint64, at int64) {
 	if r := s.Replication[w.ID]; r.Replacement.Cell != "" {
 		s.dropReplacement(&r, w, index, at)
 		s.putReplication(w.ID, r, at)
+	}
+}
+
+// cancelReplacementAtCutover is like cancelReplacement. The standby stays the same, so its pass for m stays valid.
+func (s *State) cancelReplacementAtCutover(w Workspace, m migration.Move, index uint64, at int64) {
+	was := s.Replication[w.ID].Version
+	if s.cancelReplacement(w, index, at); m.StandbyPassed == was {
+		m.StandbyPassed = s.Replication[w.ID].Version
+		s.putMove(m)
 	}
 }
