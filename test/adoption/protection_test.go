@@ -182,6 +182,6 @@ func TestProtection_ARetainedCopyBlocksTheOnlyFreeCell(t *testing.T) {
 	if got := w.third.Run("status").Output(); !strings.Contains(got, remedy) || strings.Contains(got, "--standby CELL") {
 		t.Errorf("status does not advise %q alone:\n%s", remedy, got)
 	}
-	w.third.Eventually(strings.Fields(remedy)[1:]...)
+	w.third.Eventually(append(strings.Fields(remedy)[1:], "--yes")...)
 	w.third.awaitStandby("acme", "main-1")
 }

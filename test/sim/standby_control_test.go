@@ -5,6 +5,7 @@ package sim_test
 import (
 	"context"
 	"fmt"
+	"math/rand/v2"
 	"slices"
 	"time"
 
@@ -165,6 +166,25 @@ func (c *controller) placeStandby(t state.Type, in *cell) error {
 // moveTo begins a move, which is a swap if the cell holds the standby.
 func (c *controller) moveTo(to *cell) error {
 	return c.apply(0, state.BeginMove, state.MoveBody{ID: string(acme.Workspace), To: string(to.id), Actor: "operator"})
+}
+
+// reseedDuringPrecopy begins a precopy, attaches a new standby in the old one's cell, and allows the cutover at a random point of
+// its seeding or join.
+func (c *controller) reseedDuringPrecopy(to *cell, r *rand.Rand) error {
+	id, pace := string(acme.Workspace), migration.Pace{AheadUntil: time.Now().Add(time.Hour).UnixMicro()}
+	if err := c.apply(0, state.AheadMove, state.MoveBody{ID: id, To: string(to.id), Actor: "operator", Pace: pace}); err != nil {
+		return err
+	}
+	time.Sleep(while(r, 0, 2*time.Second))
+	// Injected faults can make either entry lose a race, which leaves an ordinary move or none.
+	p, _ := c.placement()
+	step := state.Step{ID: id, Version: p.Version, Cell: p.Standby.Cell}
+	_ = c.apply(0, state.Concurrent(state.AttachStandby), state.StepsBody{Steps: []state.Step{step}})
+	time.Sleep(while(r, 0, 6*time.Second))
+	var m migration.Move
+	c.Read(func(s *state.State) { m, _ = s.MoveOf(id) })
+	_ = c.apply(0, state.TuneMove, migration.Tune{Number: m.Number, AheadUntil: new(int64)})
+	return nil
 }
 
 // failOver promotes a ready standby on behalf of an operator.

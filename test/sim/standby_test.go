@@ -134,6 +134,7 @@ func (c *controller) runOutage(o outage, r *rand.Rand, users func(context.Contex
 func (c *controller) beginOperation(r *rand.Rand) (name string) {
 	p, _ := c.placement()
 	to, when := p.spare, moments()[r.IntN(len(moments()))]
+	begin := c.moveTo
 	switch r.IntN(5) {
 	case 0:
 		testutil.Must(c.w.t, []func(*cell) error{c.setStandby, c.changeStandby}[r.IntN(2)](to))
@@ -143,11 +144,13 @@ func (c *controller) beginOperation(r *rand.Rand) (name string) {
 		name = "a move"
 	case 2:
 		name, to = "a swap", p.standby
+	case 3:
+		name, begin = "a precopy with a new standby", func(to *cell) error { return c.reseedDuringPrecopy(to, r) }
 	default:
 		time.Sleep(while(r, 0, time.Second))
 		return "normal operation"
 	}
-	testutil.Must(c.w.t, c.moveTo(to))
+	testutil.Must(c.w.t, begin(to))
 	m, _ := c.await(settleMax, when.reached)
 	time.Sleep(while(r, when.from, when.to))
 	return fmt.Sprintf("%s (%s)", name, m.Phase)
