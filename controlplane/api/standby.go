@@ -271,7 +271,7 @@ func (a *Server) ReplaceStandby(ctx context.Context, r *controlv1.ReplaceStandby
 	case was.Standby.Cell == "":
 		return nil, problem.New(problem.Conflict, "workspace %s has no standby to replace", w.Slug)
 	case restoring:
-		return nil, problem.New(problem.Conflict, "cannot replace the standby of workspace %s during a restore; wait for it or abort it", w.Slug)
+		return nil, problem.New(problem.Conflict, "cannot replace the standby of workspace %s during a restore; try again later", w.Slug)
 	case !idle && !m.GetDryRun(): // a drain plans while its moves run
 		return nil, problem.New(problem.Conflict, "cannot replace the standby of workspace %s during a move; wait for the move or cancel it", w.Slug)
 	}

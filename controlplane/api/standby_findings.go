@@ -138,7 +138,8 @@ func (u unreadyStandby) explain(health map[string]failover.Health, obstacle stri
 	case fault != "":
 		return fault
 	case obstacle != "":
-		return fmt.Sprintf("%s; see `parley workspace show %s`, and fix that cause; it cannot be replaced, because %s", cause, u.slug, obstacle)
+		return fmt.Sprintf("%s; see `parley workspace show %s`, and fix that cause; it cannot be replaced, because %s",
+			cause, u.slug, obstacle)
 	default:
 		return fmt.Sprintf("%s; see `parley workspace show %s`, and fix that cause or choose another cell with "+
 			"`parley workspace update %[2]s --standby CELL`", cause, u.slug)

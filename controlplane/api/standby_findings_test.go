@@ -29,7 +29,7 @@ func TestDescribeStalledStandbys(t *testing.T) {
 		"its cell is down":       {cell: "b", progress: failover.Progress{Advanced: now}, down: true, want: "b is unavailable (timeout)"},
 		"unplaced":               {progress: failover.Progress{Error: "b: no,\nit is cordoned"}, want: "b: no, it is cordoned; see"},
 		"a cell is free":         {cell: "b", down: true, want: "repair it, or run `parley workspace update acme --standby CELL`"},
-		"no cell is free":        {cell: "b", down: true, obstacle: "c retains a copy", want: "it; it cannot be replaced, because c retains"},
+		"no cell is free":        {cell: "b", down: true, obstacle: "c retains a copy", want: "cannot be replaced, because c retains"},
 		"unplaced by a move":     {obstacle: "move 7 is copying", want: "last 10m0s; move 7 is copying"},
 		"stalled in a swap":      {cell: "b", obstacle: "move 7 swaps", want: "cause; it cannot be replaced, because move 7 swaps"},
 	} {

@@ -86,8 +86,8 @@ func (d *Driver) healthWithPending() map[string]Health {
 }
 
 // watchedCells returns the primaries and standbys of workspaces with a standby, both cells in the move
-// of one that should have a standby, and the former copies that are not retained with their primaries. It adds every joined machine that has
-// a workspace, because the reports carry the checkpoints that reveal its rollback.
+// of one that should have a standby, and the former copies that are not retained with their primaries. It adds every
+// joined machine that has a workspace, because the reports carry the checkpoints that reveal its rollback.
 func watchedCells(s *state.State) map[string]bool {
 	cells := map[string]bool{}
 	for name, m := range s.Machines {

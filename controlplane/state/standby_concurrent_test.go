@@ -73,7 +73,8 @@ func TestConcurrent_CutoverDropsTheReplacementAndKeepsTheStandbyReady(t *testing
 	if p.do(state.Concurrent(state.NameStandby), automaticIn("d")); p.Replication[w1].Replacement.Cell != "d" || readableBy030() {
 		t.Fatalf("got %+v, want a replacement in a snapshot that 0.3.0 rejects", p.Replication[w1])
 	}
-	p.do(state.AdvanceMove, migration.Advance{Workspace: w1, Number: number, To: migration.Switching, StandbyPassed: p.Replication[w1].Version})
+	passed := p.Replication[w1].Version
+	p.do(state.AdvanceMove, migration.Advance{Workspace: w1, Number: number, To: migration.Switching, StandbyPassed: passed})
 	p.do(state.AdvanceMove, migration.Advance{Workspace: w1, Number: number, To: migration.Committed})
 	if r := p.Replication[w1]; r.Replacement.Cell != "" || r.Standby.Cell != "u" || !r.Standby.Ready() || !readableBy030() {
 		t.Errorf("got %+v, want only the ready standby in u", r)

@@ -12,7 +12,6 @@ import (
 
 	"parley/client"
 	"parley/internal/testkit/testutil"
-	"parley/test/workload"
 )
 
 // backUp returns a backup of acme that is large enough for startStalledRestore, and whose commands run on a machine.
@@ -178,8 +177,7 @@ func TestProtection_ARetainedCopyBlocksTheOnlyFreeCell(t *testing.T) {
 	w.third.awaitStandby("acme", "main-2")
 	w.standby.kill()
 	w.third.awaitOutput("no cell is eligible", "workspace", "show", "acme")
-	workload.Until(t, "status reports the standby", func() bool { return strings.Contains(w.third.Run("status").Output(), "could not fail over") })
-	if got := w.third.Run("status").Output(); !strings.Contains(got, remedy) || strings.Contains(got, "--standby CELL") {
+	if got := w.third.awaitOutput("could not fail over", "status").Output(); !strings.Contains(got, remedy) || strings.Contains(got, "--standby CELL") {
 		t.Errorf("status does not advise %q alone:\n%s", remedy, got)
 	}
 	w.third.Eventually(append(strings.Fields(remedy)[1:], "--yes")...)

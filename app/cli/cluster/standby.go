@@ -59,7 +59,8 @@ func waitStandby(cmd *cobra.Command, c controlv1connect.ControlServiceClient, w 
 			bar.SetPhase(phase)
 		}
 		if sleep.For(ctx, pollInterval) != nil {
-			return nil, problem.New(problem.Unavailable, "the standby of workspace %s is not ready after %s (%s); the control plane keeps trying, check it with: parley workspace show %s",
+			return nil, problem.New(problem.Unavailable, "the standby of workspace %s is not ready after %s (%s); "+
+				"the control plane keeps trying, check it with: parley workspace show %s",
 				w.GetSlug(), timeout, cmp.Or(standbyError(w), phase), w.GetSlug())
 		}
 		r, err := c.GetWorkspace(ctx, &controlv1.GetWorkspaceRequest{Workspace: w.GetId()})

@@ -39,7 +39,8 @@ func (m *Manager) Assign(ctx context.Context, orders []cellapi.AssignmentOrder) 
 	}
 	steps := make([]step, len(orders))
 	for i, r := range stored {
-		steps[i] = step{order: orders[i], was: r.Was.Replicated(), row: r.Row.Replicated(), err: r.Err, restarted: m.restart.observe(r.Was, r.Row)}
+		was, row := r.Was.Replicated(), r.Row.Replicated()
+		steps[i] = step{order: orders[i], was: was, row: row, err: r.Err, restarted: m.restart.observe(was, row)}
 		if r.Err == nil && r.Row.Owner != "" && (r.Row.Role != cellapi.RoleStandby || r.Was.State != directory.StateCopy) {
 			m.deps.Bus.Publish(router.MovesTopic, []byte(r.Row.ID)) // attached edges leave; repeated because it may be lost
 		}
