@@ -208,7 +208,7 @@ func (h *history) driveStandby() {
 	r, w := h.s.Replication[h.id], h.s.Workspaces[h.id]
 	_, primaryUp := h.cells[w.Cell]
 	_, standbyUp := h.cells[r.Standby.Cell]
-	v := failover.View{Replication: r, ID: h.id, State: w.State, CanAttach: h.s.CanAttach(w), InCutover: h.s.InCutover(h.id), PrimaryUp: primaryUp, Connected: primaryUp && standbyUp}
+	v := failover.View{Replication: r, ID: h.id, State: w.State, InCutover: h.s.InCutover(h.id), PrimaryUp: primaryUp, Connected: primaryUp && standbyUp}
 	v.Assignment, _ = h.s.Assignment(h.id)
 	k := failover.Known{Admitted: r.Standby.ID}.For(r.Version)
 	k.State = cellapi.AssignmentState{Version: h.passed, Passed: k.Pass, Seeded: true}
@@ -222,9 +222,13 @@ func (h *history) driveStandby() {
 	h.refused = ""
 	actions, _ := failover.Plan(v, k, time.Now())
 	for _, a := range actions {
+		entry := a.Entry
+		if !h.s.CanAttach(w) && state.Knows(state.Concurrent(entry)) {
+			entry = state.Concurrent(entry)
+		}
 		if a.Entry == "" {
 			h.sendOrder(a.Cell, a.Order)
-		} else if !h.apply(a.Entry, state.StepsBody{Steps: []state.Step{a.Step}}) {
+		} else if !h.apply(entry, state.StepsBody{Steps: []state.Step{a.Step}}) {
 			h.refused = a.Entry
 		}
 	}
