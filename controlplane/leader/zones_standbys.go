@@ -14,7 +14,7 @@ import (
 
 const (
 	// maxReplacementsPerCell limits the standbys that a cell seeds at a time to restore the spread over zones.
-	maxReplacementsPerCell = 16
+	maxReplacementsPerCell = 64
 	// spreadInterval replaces relocationInterval while standbys are being replaced.
 	spreadInterval = 250 * time.Millisecond
 )
