@@ -46,7 +46,7 @@ func TestDecideStandby_RanksByRegionAndThenByZone(t *testing.T) {
 func TestReserved_CoversTheLossOfAnotherZone(t *testing.T) {
 	c := cell("standby", inZone("a"))
 	for i, zone := range []string{"a", "a", "a", "b", "b", "c", "", "", ""} {
-		c.AddStandby(cell(fmt.Sprint(i), inZone(zone)), placement.Request{Expected: placement.Load{Connections: 100}})
+		c.AddStandby(cell(fmt.Sprint("c", i), inZone(zone)), placement.Request{Expected: placement.Load{Connections: 100}})
 	}
 	if got := c.Reserved(); got != 200 {
 		t.Errorf("got %d, want the 200 connections of zone b", got)
