@@ -77,7 +77,8 @@ func TestPlacementPolicy_Automatic(t *testing.T) {
 		c.Await(slug+" is active", func() bool { return do.see(slug).GetState() == "active" })
 	}
 	do.cell("eu-2", "eu")
-	_, err := do.SetPlacementPolicy(t.Context(), &controlv1.SetPlacementPolicyRequest{Policy: &controlv1.PlacementPolicy{Windows: []string{"never"}}})
+	invalid := &controlv1.PlacementPolicy{Windows: []string{"never"}}
+	_, err := do.SetPlacementPolicy(t.Context(), &controlv1.SetPlacementPolicyRequest{Policy: invalid})
 	refused(t, err, problem.Invalid, "policy.windows[0]")
 	r, err := do.GetPlacementPolicy(t.Context(), &controlv1.GetPlacementPolicyRequest{})
 	if p := must(t, r, err).GetPolicy(); !p.GetAutomatic() || p.GetMovesPerHour() != 20 || p.GetPaused() != "" {
@@ -148,5 +149,47 @@ func TestPlanRebalance_StoredAndDelivered(t *testing.T) {
 	rows, err := do.ListWorkspaces(t.Context(), &controlv1.ListWorkspacesRequest{})
 	if err != nil || len(rows.GetWorkspaces()) != 2 || rows.GetWorkspaces()[0].GetBytesStored() != 50<<30 {
 		t.Errorf("workspaces: %v, %v", rows, err)
+	}
+}
+
+// The test's cells never copy anything, so every automatic move stalls. That is a finding until the load has gone.
+func TestPlacementPolicy_ReportsLastingFailures(t *testing.T) {
+	t.Parallel()
+	c := controltest.StartStable(t)
+	etcd := c.Etcd("eu")
+	busy, idle := etcd.Cell("eu-1"), etcd.Cell("eu-2")
+	do := at(c.Leader(), t)
+	do.region("eu", etcd.Addr())
+	do.cell("eu-1", "eu")
+	load := regions.Load{Cell: "eu-1", Connections: 12_000, PeriodS: 60}
+	for _, slug := range []string{"one", "two", "three"} {
+		load.Top = append(load.Top, regions.TopWorkspace{Workspace: topology.WorkspaceID(do.workspace(slug, "eu").GetId()), Connections: 4000})
+		c.Await(slug+" is active", func() bool { return do.see(slug).GetState() == "active" })
+	}
+	do.cell("eu-2", "eu")
+	// failing lets 20 s pass, and reports whether the metric shows the failures.
+	failing := func() bool {
+		c.Advance(20 * time.Second)
+		load.At = c.Now()
+		testutil.Must(t, errors.Join(busy.ReportLoad(load), idle.ReportLoad(regions.Load{Cell: "eu-2", At: load.At})))
+		c.Await("the leader has the reports", func() bool {
+			r, err := do.GetCellUsage(t.Context(), &controlv1.GetCellUsageRequest{Cell: "eu-1"})
+			return err == nil && r.GetReportedUs() == load.At.UnixMicro()
+		})
+		return strings.Contains(c.Leader().Metrics(), "parley_control_rebalance_failing_cells 1")
+	}
+	findings := func() string {
+		r, err := do.GetHealth(t.Context(), &controlv1.GetHealthRequest{})
+		return strings.Join(must(t, r, err).GetProblems(), "\n")
+	}
+	c.Await("the metric shows the failures", failing)
+	const finding = "automatic moves out of cell eu-1 keep failing"
+	if got := findings(); !strings.Contains(got, finding) || !strings.Contains(got, "to cell eu-2 (it made no progress for 5 minutes)") {
+		t.Errorf("the findings are:\n%s", got)
+	}
+	load.Connections, load.Top = 0, nil
+	c.Await("the failures have ended with the load", func() bool { return !failing() })
+	if got := findings(); strings.Contains(got, finding) {
+		t.Errorf("the findings are:\n%s", got)
 	}
 }
