@@ -140,7 +140,9 @@ func TestBalance_Standbys(t *testing.T) {
 		want   string
 	}{
 		"the idlest cell is in the primary's zone": {want: "standby b to d"},
-		"without zones":                       {cells: func(c cells) { c[0].Zone, c[1].Zone, c[2].Zone, c[3].Zone = "", "", "", "" }, want: "standby b to c"},
+		"without zones": {
+			cells: func(c cells) { c[0].Zone, c[1].Zone, c[2].Zone, c[3].Zone = "", "", "", "" }, want: "standby b to c",
+		},
 		"the standby shares the zone already": {cells: func(c cells) { c[1].Zone = "1" }, want: "standby b to c"},
 		"the target's zone is unknown":        {cells: func(c cells) { c[3].Zone = "" }},
 		"the target is cordoned":              {cells: func(c cells) { c[3].State = placement.Cordoned }},
@@ -216,7 +218,8 @@ func TestBalanceAutomatically(t *testing.T) {
 		}
 		manual, automatic := placement.Balance(s, tenants, 10), placement.BalanceAutomatically(s, tenants, c.offloading, 10)
 		if len(manual.Steps) != c.manual || len(automatic.Steps) != c.automatic {
-			t.Errorf("%s: got %q by hand and %q automatically, want %d and %d moves", name, describe(manual), describe(automatic), c.manual, c.automatic)
+			t.Errorf("%s: got %q by hand and %q automatically, want %d and %d moves",
+				name, describe(manual), describe(automatic), c.manual, c.automatic)
 		}
 	}
 }

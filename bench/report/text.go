@@ -27,8 +27,9 @@ const methodPublished = `- **The working day** runs on ` + "`parley serve`" + ` 
   A **reboot** kills it and starts it 20 s later. A **move** goes to the machine without a copy, and its wait covers both copy and cutover.
 - The **starved primary** is also the Raft leader, among three machines with 20 workspaces. It is stopped again and again for 25 s, in another
   [random rhythm](operations/drills.md#gray-failures) in each run, and Parley [evacuates](operations/evacuation.md) it.
-- The **hot workspace** shares one of three machines with a neighbor that sends 30 posts/s, and starts to send 60. Each post has 100 recipients.
-  In the first run, a burst of 120 posts/s for 20 s comes earlier, and must not be [rebalanced](operations/moves.md#automatic-rebalancing).
+- The **hot workspace** shares one of three machines with a neighbor that sends 30 posts/s, and starts to send 60. Each post has 100
+  recipients. In the first run, a burst of 120 posts/s for 20 s comes earlier, and must not be
+  [rebalanced](operations/moves.md#automatic-rebalancing).
 - A **wait** lasts from when a post was due until its ack or delivery. At 20 posts/s, the longest wait can understate a pause by about 50 ms.
 - **The highest post rate** uses one process, 1,000 channels with 10 online members, and 2,000 sockets without TLS. Posts arrive at random
   times, regardless of the responses. Short trials, with one retry, choose where to start. One trial of 20 s then decides each rate: no post may be rejected, and background

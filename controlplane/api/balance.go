@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"log/slog"
 	"math"
 
 	"github.com/hashicorp/raft"
@@ -52,27 +53,34 @@ func (a *Server) rebalanceView() (view *rebalance.View) {
 // balance cancels the automatic moves that cannot succeed, and starts as many as the policy allows.
 func (a *Server) balance(ctx context.Context) {
 	view := a.rebalanceView()
-	carryOut := func(action rebalance.Action, err error, what string) bool {
-		if err == nil {
-			_, _, err = a.n.Propose(action.Type, node.CallerInfo{Actor: rebalance.Actor}, action.Body)
-		}
-		log := a.n.Log.With("workspace", action.Workspace, "standby", action.Standby, "from", action.From, "to", action.To, "why", action.Why)
-		if err == nil {
-			log.Info("automatic rebalancing has changed a move", "action", what)
-		} else if ctx.Err() == nil {
-			log.Warn("automatic rebalancing failed to change a move; retrying", "action", what, "err", err)
-		}
-		return err == nil
-	}
 	for _, action := range view.Cancel(a.copied) {
-		carryOut(action, nil, "cancel")
+		if err := a.proposeAutomatically(action); err != nil {
+			a.actionLog(action).Warn("failed to cancel an automatic move; retrying", "err", err)
+		} else {
+			a.actionLog(action).Warn("canceled an automatic move")
+		}
 	}
 	for _, action := range view.Begin() {
-		if !carryOut(action, a.checkAutomaticMove(ctx, view.Workspace(action.Workspace), action), "begin") {
+		err := a.checkAutomaticMove(ctx, view.Workspace(action.Workspace), action)
+		if err == nil {
+			err = a.proposeAutomatically(action)
+		}
+		if err != nil {
 			view.Refused(action)
+			a.actionLog(action).Warn("failed to begin an automatic move; planning again", "err", err)
 			return // the later steps of the plan assume this one
 		}
+		a.actionLog(action).Info("began an automatic move")
 	}
+}
+
+func (a *Server) proposeAutomatically(action rebalance.Action) error {
+	_, _, err := a.n.Propose(action.Type, node.CallerInfo{Actor: rebalance.Actor}, action.Body)
+	return err
+}
+
+func (a *Server) actionLog(action rebalance.Action) *slog.Logger {
+	return a.n.Log.With("workspace", action.Workspace, "standby", action.Standby, "from", action.From, "to", action.To, "why", action.Why)
 }
 
 // checkAutomaticMove asks the cells what a plan cannot know. Later plans avoid a pair of cells that cannot communicate.
@@ -115,8 +123,8 @@ func (a *Server) rebalanceFindings() (findings []string) {
 		if f.Standby {
 			subject = "the standby of " + subject
 		}
-		findings = append(findings, fmt.Sprintf("automatic moves out of cell %s keep failing: %d in a row, most recently that of %s to cell %s (%s); "+
-			"fix that cause, and they are retried by themselves", f.Cell, f.Moves, subject, f.To, f.Why))
+		findings = append(findings, fmt.Sprintf("automatic moves out of cell %s keep failing: %d in a row, most recently that of %s "+
+			"to cell %s (%s); fix that cause, and the control plane retries by itself", f.Cell, f.Moves, subject, f.To, f.Why))
 	}
 	return findings
 }

@@ -90,7 +90,9 @@ func (a *Server) plan(limit int) *controlv1.PlanRebalanceResponse {
 		out.Id = hex.EncodeToString(id.Sum(nil))[:12]
 	}
 	for _, w := range p.Skipped {
-		out.Skipped = append(out.Skipped, &controlv1.SkippedMove{Workspace: string(w.Workspace), Slug: view.Workspace(w.Workspace).Slug, Cell: string(w.Cell), Why: w.Why})
+		out.Skipped = append(out.Skipped, &controlv1.SkippedMove{
+			Workspace: string(w.Workspace), Slug: view.Workspace(w.Workspace).Slug, Cell: string(w.Cell), Why: w.Why,
+		})
 	}
 	for _, c := range p.Cells {
 		out.Cells = append(out.Cells, &controlv1.CellHeat{Cell: string(c.Cell), Before: c.Before, After: c.After})

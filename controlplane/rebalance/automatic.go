@@ -209,7 +209,9 @@ func (v *View) Failures() (out []Failure) {
 		failures := moves.failures()
 		if v.policy.Automatic && len(failures) >= lastingFailures && v.Now.Sub(failures[0].last) >= lastingPeriod {
 			m := failures[len(failures)-1]
-			out = append(out, Failure{Cell: cell, Moves: len(failures), Slug: v.workspaces[m.Workspace].Slug, To: m.to, Why: m.why, Standby: m.Standby})
+			out = append(out, Failure{
+				Cell: cell, Moves: len(failures), Slug: v.workspaces[m.Workspace].Slug, To: m.to, Why: m.why, Standby: m.Standby,
+			})
 			cells = append(cells, topology.CellID(cell))
 		}
 	}

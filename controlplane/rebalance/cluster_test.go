@@ -159,7 +159,8 @@ func (c *cluster) advance(id, why string, phases ...migration.Phase) {
 	c.t.Helper()
 	m, _ := c.MoveOf(id)
 	for _, to := range phases {
-		c.apply("", state.AdvanceMove, migration.Advance{Workspace: id, Number: m.Number, To: to, Why: why, StandbyPassed: c.Replication[id].Version})
+		passed := c.Replication[id].Version
+		c.apply("", state.AdvanceMove, migration.Advance{Workspace: id, Number: m.Number, To: to, Why: why, StandbyPassed: passed})
 	}
 	c.deliverAssignment(id)
 }

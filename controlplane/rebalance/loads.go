@@ -70,7 +70,9 @@ func (r *Rebalancer) Record(s *state.State, reports map[topology.CellID]regions.
 }
 
 // recordWorkspaces adds a sample to each known workspace whose cell has reported. One that the report omits counts as idle.
-func (r *Rebalancer) recordWorkspaces(s *state.State, reports map[topology.CellID]regions.Load, named map[topology.WorkspaceID]placement.Load) {
+func (r *Rebalancer) recordWorkspaces(
+	s *state.State, reports map[topology.CellID]regions.Load, named map[topology.WorkspaceID]placement.Load,
+) {
 	for id, w := range r.workspaces {
 		row, exists := s.Workspaces[string(id)]
 		if report, ok := reports[topology.CellID(row.Cell)]; ok && report.At.After(w.until) {

@@ -34,7 +34,8 @@ type Rebalancer struct {
 // New returns a Rebalancer that has observed nothing.
 func New() *Rebalancer {
 	return &Rebalancer{
-		cells: map[topology.CellID]cellLoad{}, workspaces: map[topology.WorkspaceID]workspaceLoad{}, refused: map[topology.WorkspaceID]time.Time{},
+		cells: map[topology.CellID]cellLoad{}, workspaces: map[topology.WorkspaceID]workspaceLoad{},
+		refused: map[topology.WorkspaceID]time.Time{},
 	}
 }
 
@@ -94,6 +95,7 @@ func (r *Rebalancer) View(s *state.State, c Cluster) *View {
 			v.degraded = append(v.degraded, cell.ID)
 		}
 	}
+	maps.DeleteFunc(r.cells, func(id topology.CellID, load cellLoad) bool { return c.Now.Sub(load.until) > historyPeriod })
 	v.setLoads(s)
 	return v
 }

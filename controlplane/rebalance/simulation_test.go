@@ -87,7 +87,10 @@ func newSimulation(t *testing.T) *simulation {
 	for i := range cells {
 		cells[i] = fmt.Sprintf("cell-%02d", i)
 	}
-	s := &simulation{cluster: newCluster(t, cells...), random: rand.New(rand.NewPCG(seed, 0)), profiles: map[string]*profile{}, spread: map[string]bool{}}
+	s := &simulation{
+		cluster: newCluster(t, cells...),
+		random:  rand.New(rand.NewPCG(seed, 0)), profiles: map[string]*profile{}, spread: map[string]bool{},
+	}
 	s.start, s.period, s.load, s.fate = s.now, 10*time.Second, s.reportedLoad, s.drawFate
 	for i, id := range cells {
 		s.zones[id] = fmt.Sprint("zone-", i%3)

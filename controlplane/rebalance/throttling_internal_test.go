@@ -24,8 +24,8 @@ func TestRecord_Throttling(t *testing.T) {
 		want     placement.Throttling
 	}{
 		{"refusals by a rate limit", 10, 3 * s, regions.Usage{LimitedPerS: 500, RequestsPerS: 10}, placement.Throttling{}},
-		{"the first report after an idle time", 1, 12 * s, regions.Usage{Throttled: 1}, placement.Throttling{Recent: 3 * s, Ongoing: true, Age: 3 * s}},
-		{"overlapping reports of three processes", 6, s, regions.Usage{Throttled: 1}, placement.Throttling{Recent: 9 * s, Ongoing: true, Age: 9 * s}},
+		{"after an idle time", 1, 12 * s, regions.Usage{Throttled: 1}, placement.Throttling{Recent: 3 * s, Ongoing: true, Age: 3 * s}},
+		{"overlapping reports", 6, s, regions.Usage{Throttled: 1}, placement.Throttling{Recent: 9 * s, Ongoing: true, Age: 9 * s}},
 		{"a gap", 1, 3 * s, regions.Usage{}, placement.Throttling{Recent: 9 * s, Age: 12 * s}},
 		{"half of the time", 20, 3 * s, regions.Usage{Throttled: 0.5}, placement.Throttling{Recent: 15 * s, Ongoing: true, Age: 72 * s}},
 		{"the end", 10, 3 * s, regions.Usage{}, placement.Throttling{}},

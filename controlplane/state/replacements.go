@@ -38,7 +38,9 @@ func recordingStandbyMoves(changeStandby applier) applier {
 		for i, c := range b.Changes {
 			switch r := s.Replication[c.ID]; {
 			case r.Replacement.ID == index:
-				s.addStandbyMove(StandbyMove{ID: index, Workspace: c.ID, From: r.Standby.Cell, To: r.Replacement.Cell, Actor: e.Actor, Begun: e.At})
+				s.addStandbyMove(StandbyMove{
+					ID: index, Workspace: c.ID, From: r.Standby.Cell, To: r.Replacement.Cell, Actor: e.Actor, Begun: e.At,
+				})
 			case r.Replacement.Cell == "" && before[i].Cell != "":
 				s.abandonStandbyMove(c.ID, before[i].ID, e)
 			}

@@ -61,7 +61,8 @@ func standbyMoveState(
 	w = r.GetWorkspace()
 	at := w.GetStandby().GetCell() // that of the replacement, if there is one
 	if at != m.GetTo() && (at != m.GetFrom() || w.GetStandbyPolicy() != "auto") {
-		return nil, false, problem.New(problem.Conflict, "the standby of workspace %s has changed since the plan was created; create a new plan", m.GetSlug())
+		return nil, false, problem.New(problem.Conflict,
+			"the standby of workspace %s has changed since the plan was created; create a new plan", m.GetSlug())
 	}
 	return w, at == m.GetTo() && w.GetStandby().GetStatus() == "ready", nil
 }
@@ -76,7 +77,9 @@ func (r *execution) moveStandbys(ctx context.Context) {
 			r.stop(err)
 			return
 		}
-		r.reportProgress(&controlv1.Migration{Workspace: m.GetWorkspace(), Slug: m.GetSlug(), From: m.GetFrom(), To: m.GetTo(), Phase: "moved"})
+		r.reportProgress(&controlv1.Migration{
+			Workspace: m.GetWorkspace(), Slug: m.GetSlug(), From: m.GetFrom(), To: m.GetTo(), Phase: "moved",
+		})
 	}
 }
 
@@ -122,11 +125,13 @@ func (r *execution) awaitStandbyMove(ctx context.Context, m *controlv1.PlannedMo
 			return err
 		case err != nil: // keep polling through a control plane outage
 		case replacement.GetCell() != m.GetTo():
-			return problem.New(problem.Conflict, "the new standby of workspace %s in cell %s was dropped before it was ready", m.GetSlug(), m.GetTo())
+			return problem.New(problem.Conflict, "the new standby of workspace %s in cell %s was dropped before it was ready",
+				m.GetSlug(), m.GetTo())
 		case replacement.GetBytesCopied() != copied && replacement.GetError() == "":
 			copied, progressed = replacement.GetBytesCopied(), time.Now()
 		}
 	}
-	return problem.New(problem.Conflict, "the new standby of workspace %s in cell %s has made no progress for %s; see: parley workspace show %[1]s",
+	return problem.New(problem.Conflict,
+		"the new standby of workspace %s in cell %s has made no progress for %s; see: parley workspace show %[1]s",
 		m.GetSlug(), m.GetTo(), standbyMoveTimeout)
 }

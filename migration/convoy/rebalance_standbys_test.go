@@ -36,7 +36,9 @@ func (c *replacingControl) GetWorkspace(context.Context, *controlv1.GetWorkspace
 	return &controlv1.GetWorkspaceResponse{Workspace: &controlv1.Workspace{Cell: "a", StandbyPolicy: c.policy, Standby: c.standby}}, nil
 }
 
-func (c *replacingControl) ReplaceStandby(_ context.Context, r *controlv1.ReplaceStandbyRequest) (*controlv1.ReplaceStandbyResponse, error) {
+func (c *replacingControl) ReplaceStandby(
+	_ context.Context, r *controlv1.ReplaceStandbyRequest,
+) (*controlv1.ReplaceStandbyResponse, error) {
 	best := slices.DeleteFunc([]string{"d", "c"}, func(cell string) bool { return slices.Contains(r.GetExcludeCells(), cell) })[0]
 	c.standby, c.replaced = &controlv1.Standby{Cell: best, Status: "degraded", ReplacesCell: c.standby.GetCell()}, append(c.replaced, best)
 	return &controlv1.ReplaceStandbyResponse{Cell: best}, nil
@@ -45,16 +47,18 @@ func (c *replacingControl) ReplaceStandby(_ context.Context, r *controlv1.Replac
 func TestRebalance_MovesStandbys(t *testing.T) {
 	t.Parallel()
 	ready := func(cell string) *controlv1.Standby { return &controlv1.Standby{Cell: cell, Status: "ready"} }
+	seeding := &controlv1.Standby{Cell: "c", Status: "degraded", ReplacesCell: "b"}
+	degraded := &controlv1.Standby{Cell: "b", Status: "degraded"}
 	for name, c := range map[string]struct {
 		control       replacingControl
 		replaced, err string
 	}{
 		"as planned":           {control: replacingControl{policy: "auto", standby: ready("b")}, replaced: "c"},
 		"already there":        {control: replacingControl{policy: "auto", standby: ready("c")}},
-		"already on its way":   {control: replacingControl{policy: "auto", standby: &controlv1.Standby{Cell: "c", Status: "degraded", ReplacesCell: "b"}}},
+		"already on its way":   {control: replacingControl{policy: "auto", standby: seeding}},
 		"in a third cell":      {control: replacingControl{policy: "auto", standby: ready("d")}, err: "create a new plan"},
 		"named since the plan": {control: replacingControl{policy: "b", standby: ready("b")}, err: "create a new plan"},
-		"not ready":            {control: replacingControl{policy: "auto", standby: &controlv1.Standby{Cell: "b", Status: "degraded"}}, err: "not ready"},
+		"not ready":            {control: replacingControl{policy: "auto", standby: degraded}, err: "not ready"},
 		"dropped":              {control: replacingControl{policy: "auto", standby: ready("b"), drop: true}, replaced: "c", err: "was dropped"},
 	} {
 		planned := &controlv1.PlanRebalanceResponse{StandbyMoves: []*controlv1.PlannedMove{{Workspace: "W1", Slug: "acme", From: "b", To: "c"}}}
@@ -62,7 +66,8 @@ func TestRebalance_MovesStandbys(t *testing.T) {
 		if err == nil {
 			err = p.Run(t.Context(), nil)
 		}
-		if got := strings.Join(c.control.replaced, " "); got != c.replaced || (err == nil) != (c.err == "") || err != nil && !strings.Contains(err.Error(), c.err) {
+		got := strings.Join(c.control.replaced, " ")
+		if got != c.replaced || (err == nil) != (c.err == "") || err != nil && !strings.Contains(err.Error(), c.err) {
 			t.Errorf("%s: got new standbys in %q and the error %v, want %q and %q", name, got, err, c.replaced, c.err)
 		}
 		if s := c.control.standby; err == nil && (s.GetCell() != "c" || s.GetStatus() != "ready") {

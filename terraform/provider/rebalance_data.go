@@ -96,7 +96,9 @@ func (s *rebalancePlan) Read(ctx context.Context, q datasource.ReadRequest, r *d
 func moveRows(moves []*controlv1.PlannedMove) []moveRow {
 	rows := []moveRow{}
 	for _, v := range moves {
-		rows = append(rows, moveRow{v.GetWorkspace(), v.GetSlug(), v.GetFrom(), v.GetTo(), v.GetConnections(), v.GetPostsPerS(), v.GetWhy()})
+		rows = append(rows, moveRow{
+			v.GetWorkspace(), v.GetSlug(), v.GetFrom(), v.GetTo(), v.GetConnections(), v.GetPostsPerS(), v.GetWhy(),
+		})
 	}
 	return rows
 }

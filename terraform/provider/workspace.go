@@ -220,7 +220,8 @@ func (s *workspace) Delete(ctx context.Context, q resource.DeleteRequest, r *res
 
 // runningMove returns the move that is taking the workspace to another cell, or nil.
 func (s *workspace) runningMove(ctx context.Context, id string) *controlv1.Migration {
-	r, _ := s.control.ListMigrations(ctx, &controlv1.ListMigrationsRequest{Workspace: id, Page: &controlv1.Page{Size: 1}}) // nil after an error
+	latest := &controlv1.ListMigrationsRequest{Workspace: id, Page: &controlv1.Page{Size: 1}}
+	r, _ := s.control.ListMigrations(ctx, latest) // nil after an error
 	for _, m := range r.GetMigrations() {
 		if slices.Contains([]string{"copying", "switching", "committed"}, m.GetPhase()) && m.GetAheadUntilUs() == 0 {
 			return m

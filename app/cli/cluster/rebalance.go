@@ -99,7 +99,8 @@ func planTable(p *controlv1.PlanRebalanceResponse) cmdutil.Table {
 func standbyMoveTable(all []*controlv1.PlannedMove) cmdutil.Table {
 	t := cmdutil.Table{Head: []string{"STANDBY OF", "FROM", "TO", "POSTS/S", "MB", "REASON"}}
 	for _, m := range all {
-		t.Add(m.GetSlug(), m.GetFrom(), m.GetTo(), fmt.Sprintf("%.1f", m.GetPostsPerS()), fmt.Sprintf("%.1f", megabytes(m.GetBytesStored())), m.GetWhy())
+		t.Add(m.GetSlug(), m.GetFrom(), m.GetTo(), fmt.Sprintf("%.1f", m.GetPostsPerS()),
+			fmt.Sprintf("%.1f", megabytes(m.GetBytesStored())), m.GetWhy())
 	}
 	return t
 }
