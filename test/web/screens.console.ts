@@ -162,6 +162,7 @@ export const consoleScreens: readonly Screen[] = [
   },
   { name: 'console-moves', path: '/moves', control: {} },
   { name: 'console-moves-german', path: '/moves', control: {}, german: true },
+  { name: 'console-rebalance', path: '/moves', control: {}, steps: preview('Rebalance now') },
   { name: 'console-moves-none', path: '/moves', control: { empty: true } },
   { name: 'console-control', path: '/control', control: { long: true, outage: true } },
   { name: 'console-audit', path: '/audit', control: { long: true } },

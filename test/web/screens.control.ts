@@ -298,6 +298,8 @@ function respond(scenario: Control, nodes: readonly string[], call: string, body
     case 'GetPlacementPolicy':
       return {
         policy: {
+          automatic: true,
+          paused: scenario.empty ? 'an upgrade has not finished' : '',
           movesPerHour: 10,
           headroom: 0.2,
           pauseMaxUs: '2000000',
@@ -400,6 +402,7 @@ function respond(scenario: Control, nodes: readonly string[], call: string, body
         id: 'P1',
         cells: some(all.cells).map((c, n) => ({ cell: c.id, before: 0.5 + n / 3, after: 1 })),
         moves: [{ workspace: 'W2', slug: 'team-3', from: 'eu-3', to: 'eu-1', why: 'eu-3 has the highest load' }],
+        standbyMoves: [{ workspace: 'W3', slug: 'team-4', from: 'eu-3', to: 'eu-2', why: 'eu-3 has the most posts' }],
         skipped: [
           {
             workspace: 'W1',

@@ -122,9 +122,13 @@ export const rebalance = (): Action => {
       if (!plan?.id) return { lines: [t.results.balanced], noop: true }
       const convoy = { plan: plan.id, atOnce: Number(text(v, 'atOnce')), ...moveLimits(v) }
       const r = await call('StartConvoy', { convoy, mutation })
-      const count = r.convoy?.workspaces ?? 0
+      const count = r.migrations?.length ?? 0
       const why = plan.moves?.map((m) => `${m.slug}: ${m.why}`) ?? []
-      return { lines: [t.results.leave(f.count(count)), ...why], moves: r.migrations, count }
+      const standbys = (plan.standbyMoves ?? []).map((m) =>
+        t.results.standbyMove(m.slug ?? '', m.from ?? '', m.to ?? '', m.why ?? ''),
+      )
+      const workspaces = count ? t.results.leave(f.count(count)) : t.results.leaveNone
+      return { lines: [workspaces, ...why, ...standbys], moves: r.migrations, count }
     },
   }
 }

@@ -75,7 +75,7 @@ export const isReachable = (s: Sighting | undefined, now = Date.now()) =>
 
 /** A condition that the health report does not cover, with a link to the relevant page. */
 export interface Alert {
-  kind: 'unseen' | 'trouble' | 'halted' | 'drained'
+  kind: 'unseen' | 'trouble' | 'drained'
   subject: string
   count: number
   to: string
@@ -87,7 +87,6 @@ export function alertsOf(f: Fleet, now = Date.now()): Alert[] {
   for (const region of unreachable) out.push({ kind: 'unseen', subject: region, count: 1, to: '' })
   const stuck = f.moves.filter((m) => !hasEnded(m) && m.trouble && !m.paused)
   if (stuck.length) out.push({ kind: 'trouble', subject: '', count: stuck.length, to: '/moves' })
-  if (f.policy.halted) out.push({ kind: 'halted', subject: f.policy.halted, count: 1, to: '/moves' })
   for (const c of f.cells) {
     const left = Number(c.workspaces ?? 0)
     if (c.state === 'cordoned' && left > 0 && !drainOf(f, c))

@@ -62,6 +62,7 @@
       <dd>{f.time(Number(p.pauseMaxUs ?? 0) / 1000)}</dd>
     </div>
   </dl>
+  {#if p.paused}<p class="quiet">{t.balance.paused(p.paused)}</p>{/if}
 </section>
 
 <section aria-labelledby="over">

@@ -21,7 +21,6 @@
     ({
       unseen: () => t.state.unreachableRegion(a.subject),
       trouble: () => t.state.error(a.count),
-      halted: () => t.state.halted(a.subject),
       drained: () => t.state.drained(a.subject, a.count),
     })[a.kind]()
 </script>

@@ -64,7 +64,6 @@ export const de: Strings = {
     error: (n) => (n === 1 ? '1 Migration meldet Fehler.' : `${n} Migrationen melden Fehler.`),
     problems: (n) =>
       `Der Cluster ist gestört: ${n === 1 ? '1 Problem erfordert' : `${n} Probleme erfordern`} Aufmerksamkeit.`,
-    halted: (why) => `Der automatische Lastausgleich wurde gestoppt: ${why}`,
     drained: (cell, n) =>
       `Zelle ${cell} ist gesperrt, aber nicht leer (verbleibende Workspaces: ${n}). Falls ein Drain unterbrochen wurde, starte ihn erneut, um den Rest zu migrieren.`,
     viewDetails: 'Details anzeigen',
@@ -404,6 +403,7 @@ export const de: Strings = {
     policy: 'Richtlinie für den Lastausgleich',
     automatic: 'Automatisch',
     manual: 'Manuell',
+    paused: (why) => `Automatische Migrationen pausieren: ${why}.`,
     perHour: 'Max. Migrationen/h',
     headroom: 'Reserve pro Zelle',
     windows: 'Wartungsfenster',
@@ -605,10 +605,11 @@ export const de: Strings = {
     batchStops: 'Laufende Migrationen werden fortgesetzt. Dieser Batch startet keine weiteren.',
     deleted: (slug) =>
       `Workspace ${slug} und seine Daten werden endgültig gelöscht. Alle Benutzer verlieren den Zugriff.`,
+    standbyMove: (slug, from, to, why) => `Der Standby von ${slug} wird von ${from} nach ${to} verschoben: ${why}`,
     balanced:
       'Kein Lastausgleich möglich: Die Last ist bereits gleichmäßig verteilt, oder die aktivsten Workspaces können nicht migriert werden.',
     automatic:
-      'Die Control Plane migriert Workspaces automatisch, wenn eine Zelle deutlich stärker ausgelastet ist als die anderen ihrer Region oder einen Workspace anhaltend drosselt.',
+      'Die Control Plane migriert Workspaces und Standbys automatisch, wenn eine Zelle deutlich stärker ausgelastet ist als die anderen ihrer Region oder einen Workspace anhaltend drosselt.',
     manual: 'Workspaces werden nicht automatisch migriert.',
     leads: (node) =>
       `${node} wird Leader. Änderungen verzögern sich um etwa eine Sekunde. Der Chat ist nicht betroffen.`,

@@ -62,7 +62,6 @@ export const en = {
     error: (n: number) => (n === 1 ? '1 move is reporting errors.' : `${n} moves are reporting errors.`),
     problems: (n: number) =>
       `The cluster is unhealthy: ${n === 1 ? '1 problem needs' : `${n} problems need`} attention.`,
-    halted: (why: string) => `Automatic rebalancing has stopped: ${why}`,
     drained: (cell: string, n: number) =>
       `Cell ${cell} is cordoned but not empty (workspaces remaining: ${n}). If a drain was interrupted, start it again to move the rest.`,
     viewDetails: 'View details',
@@ -397,6 +396,7 @@ export const en = {
     policy: 'Rebalancing policy',
     automatic: 'Automatic',
     manual: 'Manual',
+    paused: (why: string) => `Automatic moves are paused, because ${why}.`,
     perHour: 'Max moves per hour',
     headroom: 'Headroom per cell',
     windows: 'Maintenance windows',
@@ -597,9 +597,11 @@ export const en = {
     batchStops: 'Moves in progress will continue. No further moves in this batch will start.',
     deleted: (slug: string) =>
       `Workspace ${slug} and its data will be permanently deleted. All its users will lose access.`,
+    standbyMove: (slug: string, from: string, to: string, why: string) =>
+      `The standby of ${slug} will move from ${from} to ${to}: ${why}`,
     balanced: 'Nothing to rebalance. Load is already even, or the busiest workspaces cannot be moved.',
     automatic:
-      'The control plane will move workspaces automatically when a cell has much more load than the others in its region, or keeps throttling a workspace.',
+      'The control plane will move workspaces and standbys when a cell has much more load than the others in its region, or keeps throttling a workspace.',
     manual: 'Workspaces will not be moved automatically.',
     leads: (node: string) =>
       `${node} will become the leader. Control plane changes pause for about a second. Chat is not affected.`,
