@@ -274,11 +274,10 @@ func TestMigrationBatches(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	_, err = drain(c.Leader(), &controlv1.Convoy{Cell: "eu-1"}, false)
-	refused(t, err, problem.Conflict, "")
 	c.Await("acme moves", func() bool {
+		report()
 		r, err := do.ListMigrations(t.Context(), &controlv1.ListMigrationsRequest{})
-		return err == nil && len(r.GetMigrations()) == 1 && r.GetMigrations()[0].GetWorkspace() == w.GetId() && r.GetMigrations()[0].GetActor() == "bootstrap"
+		return err == nil && len(r.GetMigrations()) == 1 && r.GetMigrations()[0].GetWorkspace() == w.GetId() && r.GetMigrations()[0].GetActor() == "drain of cell eu-1"
 	})
 	getBatch := func() *controlv1.Convoy {
 		r, err := at(c.Follower(), t).ListConvoys(t.Context(), &controlv1.ListConvoysRequest{})
@@ -298,13 +297,17 @@ func TestMigrationBatches(t *testing.T) {
 	if n := undo(true); n != 1 || getBatch().GetEndedUs() != 0 {
 		t.Errorf("%d moves would be cancelled", n)
 	}
+	stopped, err := do.StopConvoy(t.Context(), &controlv1.StopConvoyRequest{Id: begun.GetConvoy().GetId()})
+	if must(t, stopped, err); getBatch().GetHalted() != "stopped by bootstrap" || getBatch().GetMoved() != 0 {
+		t.Errorf("stopped batch: %v", getBatch())
+	}
 	if n := undo(false); n != 1 {
 		t.Errorf("%d moves were cancelled", n)
 	}
-	c.Await("the drain has ended", func() bool { return getBatch().GetEndedUs() != 0 })
-	if is := getBatch(); is.GetHalted() != "stopped by bootstrap" || is.GetMoved() != 0 {
-		t.Errorf("stopped batch: %v", is)
-	}
+	c.Await("the drain has ended", func() bool {
+		r, err := do.ListDrains(t.Context(), &controlv1.ListDrainsRequest{})
+		return err == nil && len(r.GetDrains()) == 0
+	})
 	_, err = do.StopConvoy(t.Context(), &controlv1.StopConvoyRequest{Id: "none"})
 	refused(t, err, problem.NotFound, "")
 	if got := operator.KindOf(err); got != problem.NotFound {

@@ -57,7 +57,7 @@ func (o *observer) check() error {
 	case o.cutOff.Load():
 		return problem.New(problem.Unavailable, "this edge reaches no cell over UDP; if they are running, %s", pathmtu.Advice)
 	case o.edge.peers.evacuated.HasEdge(o.edge.cfg.ID):
-		return problem.New(problem.Unavailable, "this edge is evacuated, because it is slow or has been recently; see: parley status")
+		return problem.New(problem.Unavailable, "this edge is drained, or evacuated because it was slow; see: parley status")
 	default:
 		return nil
 	}
@@ -122,7 +122,7 @@ func (o *observer) probe(ctx context.Context, t observe.Target, p *observe.Path)
 
 func (o *observer) report() *cellapi.EdgeReport {
 	now := time.Now()
-	r := &cellapi.EdgeReport{ID: o.edge.cfg.ID, Report: o.process.Report(now, o.started)}
+	r := &cellapi.EdgeReport{ID: o.edge.cfg.ID, Report: o.process.Report(now, o.started), Sockets: o.edge.sockets.count()}
 	r.Report.Paths = o.paths.Reports(now)
 	last, age := o.waitsSent.Load(), int64(now.Sub(o.started))
 	if age-last >= int64(waitsInterval) && o.waitsSent.CompareAndSwap(last, age) {
@@ -159,7 +159,7 @@ func (o *observer) followEvacuations(ctx context.Context) {
 			delay = max(2*delay, firstReminder)
 			due = time.Now().Add(delay)
 			e.slack.SetEvacuated(true)
-			e.log.Warn("the edge is evacuated; asking its clients to reconnect elsewhere", "sockets", e.sockets.sendAway())
+			e.log.Warn("the edge is drained or evacuated; asking its clients to reconnect elsewhere", "sockets", e.sockets.sendAway())
 		}
 	}
 }

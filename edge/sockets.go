@@ -204,6 +204,12 @@ func (k *sockets) sendAway() int {
 	return len(all)
 }
 
+func (k *sockets) count() int {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	return len(k.all)
+}
+
 // goawayGrace is the extra time that a client has after its goaway deadline before the edge closes
 // its socket.
 const goawayGrace = time.Second
@@ -219,10 +225,7 @@ func (k *sockets) drain(ctx context.Context, spread time.Duration) error {
 		s.socket.send(chat.GoawayEvent{Type: chat.TypeGoaway, Reason: "draining", AfterMS: after.Milliseconds()})
 	}
 	for {
-		k.mu.Lock()
-		n := len(k.all)
-		k.mu.Unlock()
-		if n == 0 {
+		if k.count() == 0 {
 			return nil
 		}
 		if err := sleep.Until(ctx, k.removed); err != nil {

@@ -75,13 +75,15 @@ func newRoot() *cobra.Command {
 		&cobra.Group{ID: "operate", Title: "Management Commands:"},
 		&cobra.Group{ID: "test", Title: "Testing Commands:"},
 	)
-	// These three commands have subcommands from several packages.
+	// These commands have subcommands from several packages.
 	cell, pki, workspaces := server.CellCommand(), server.PKICommand(), cluster.WorkspaceCommand()
 	cell.AddCommand(append(cluster.CellCommands(), workspace.CellSearchCommand())...)
+	edge := server.EdgeCommand()
+	edge.AddCommand(cluster.EdgeCommands()...)
 	pki.AddCommand(cluster.PKIRevokeCommand())
 	workspaces.AddCommand(workspace.ReviewCommands()...)
 
-	addToGroup(root, "run", append(server.Commands(root.Version, newRoot), cell, pki)...)
+	addToGroup(root, "run", append(server.Commands(root.Version, newRoot), edge, cell, pki)...)
 	addToGroup(root, "talk", workspace.ChatCommands()...)
 	addToGroup(root, "operate", slices.Concat(cluster.Commands(), workspace.AdminCommands(), server.ToolCommands())...)
 	addToGroup(root, "operate", workspaces, backup.Command(), versionCommand())

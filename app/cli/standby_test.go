@@ -221,12 +221,18 @@ func TestStandbyPlacement(t *testing.T) {
 	awaitOutput(t, "cell show eu-2", "RESERVED CONNECTIONS", "PARTNER", "eu-1", "1.5ms")
 	runSteps(t,
 		step{"cell show eu-2 -o json", 0, `"workspaces": +"0"(.|\n)*"standbys": +"1",\s+"reserved_connections": +"90"`, ``},
-		step{"cell drain eu-2 --dry-run", 4, `^$`, `no cell can hold the standby of workspace acme(.|\n)*--standby none`},
+		step{"cell drain eu-2 --dry-run", 4, `^$`, `no cell can hold the standby of workspace acme(.|\n)*--allow-protection-loss`},
+		step{"cell drain eu-2 --allow-protection-loss", 0, ``, `workspace acme loses standby`},
+		step{"workspace show acme -o json", 0, `"standby_policy": +"auto",\s+"standby": +(null|\{\s+"cell": +"")`, ``},
+		step{"cell uncordon eu-2", 0, ``, ``},
+	)
+	awaitOutput(t, "workspace show acme", "eu-2", "ready")
+	runSteps(t,
 		step{"workspace update acme --residency eu,us", 0, ``, ``},
 	)
 	awaitOutput(t, "cell drain eu-2 --dry-run", "STANDBY OF", "acme", "eu-2", "us-1")
 	runSteps(t,
-		step{"cell drain eu-2", 0, `acme +eu-2 +us-1`, `replacing the standby of workspace acme`},
+		step{"cell drain eu-2", 0, `acme +eu-2 +us-1`, `moving 0 workspaces out of cell eu-2`},
 		step{"workspace show acme", 0, `us-1 +ready`, ``},
 		step{"cell uncordon eu-2", 0, ``, ``},
 		step{"workspace update acme --standby none", 0, `VERSION\n`, ``},

@@ -154,7 +154,7 @@ func (w *cell) followEvacuation(ctx context.Context) {
 	for range sleep.Ticks(ctx, observe.ProbeInterval) {
 		evacuated := slices.ContainsFunc(w.Gateways, func(g Gateway) bool { return w.evacuated.HasGateway(w.ID, g.ID) })
 		if evacuated && !was {
-			w.log.Warn("the process is evacuated, because it is slow; see: parley status")
+			w.log.Warn("the process is drained, or evacuated because it is slow; see: parley status")
 		} else if was && !evacuated {
 			w.log.Info("the process has returned to service")
 		}

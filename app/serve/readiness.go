@@ -51,7 +51,7 @@ func (s *server) whyUnfit(ctx context.Context) error {
 	case s.cutOff.Load():
 		return problem.New(problem.Unavailable, "this machine exchanges nothing with the others over UDP; %s", pathmtu.Advice)
 	case s.cellEvacuated.Load() && !s.runs(machinerole.Edge): // an edge is told separately, because the last one must stay
-		return problem.New(problem.Unavailable, "this machine is evacuated, because it is slow or has been recently; see: parley status")
+		return problem.New(problem.Unavailable, "this machine is drained, or evacuated because it was slow; see: parley status")
 	case s.isAgent() && (cell == nil || s.replica != nil): // it serves without the control plane, and has no data
 		return nil
 	case s.isAgent():

@@ -206,7 +206,7 @@ func (j *injection) drain(ctx context.Context) error {
 			if err != nil {
 				return err
 			}
-			return plan.Run(ctx, func(int, int, *controlv1.Migration) {})
+			return plan.Run(ctx, func(*controlv1.Drain) {})
 		})
 		if err != nil {
 			return err
@@ -307,9 +307,8 @@ type Refill struct {
 
 // run moves the workspaces back. It succeeds once all of them are in the cell, and none is leaving it.
 func (r *Refill) run(ctx context.Context, api API) error {
-	drain := convoy.Drain{Client: api, Cell: r.Cell}
 	if r.Uncordon {
-		if _, err := drain.Undo(ctx, func(*controlv1.Done, string) {}); err != nil {
+		if _, err := api.Undrain(ctx, &controlv1.UndrainRequest{Cell: r.Cell, KeepWorkspaces: true}); err != nil {
 			return err
 		}
 	}

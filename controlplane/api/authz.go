@@ -23,7 +23,7 @@ func requiredScopes() map[string]state.Scope {
 			"GetStatus", "ListRegions", "GetRegion", "ListCells", "GetCell", "ListWorkspaces", "GetWorkspace", "ExplainPlacement",
 			"PlanRebalance", "GetPlacementPolicy",
 			"ListMigrations", "GetMigration", "ListOperatorTokens", "ListSigningKeys", "ListPeers", "ListAudit", "Watch",
-			"ListConvoys", "ListSightings", "ListTrends", "CreateConsoleLink",
+			"ListConvoys", "ListDrains", "ListSightings", "ListTrends", "CreateConsoleLink",
 			"GetHealth", "GetCellContents", "GetCellUsage", "ListEtcdMembers", "GetBackupStatus", "ListNodes", "GetNode", "ListJoinTokens",
 			"ListCopies", "GetScrubStatus", "ListEvents",
 		},
@@ -33,7 +33,7 @@ func requiredScopes() map[string]state.Scope {
 		},
 		state.ScopeMove: {
 			"Failover", "ReplaceStandby", "SetPlacementPolicy", "MoveWorkspace", "CancelMigration", "TuneMigration", "FinalizeMigration",
-			"StartConvoy", "StopConvoy", "Undrain", "RecordDrillEvent", "SetEvacuationPause",
+			"StartDrain", "StartConvoy", "StopConvoy", "Undrain", "RecordDrillEvent", "SetEvacuationPause",
 		},
 		state.ScopeIssue: {"IssueToken"},
 		state.ScopeAll: {
@@ -57,11 +57,11 @@ func alsoAllowed(call string) []state.Scope {
 	case "GetWorkspace":
 		return []state.Scope{state.ScopePlace, state.ScopeMove, state.ScopeIssue}
 	case "ListRegions", "GetRegion", "ListCells", "GetCell", "GetCellContents", "GetCellUsage", "ListWorkspaces", "ExplainPlacement", "GetPlacementPolicy",
-		"PlanRebalance", "ListMigrations", "GetMigration", "ListConvoys", "ListSightings", "ListNodes", "GetNode", "ListCopies", "GetScrubStatus":
+		"PlanRebalance", "ListMigrations", "GetMigration", "ListConvoys", "ListDrains", "ListSightings", "ListNodes", "GetNode", "ListCopies", "GetScrubStatus":
 		return []state.Scope{state.ScopePlace, state.ScopeMove}
 	case "ListEtcdMembers":
 		return []state.Scope{state.ScopePlace}
-	case "SetCellState": // a drain starts by cordoning the cell
+	case "SetCellState": // a cordon is part of managing moves
 		return []state.Scope{state.ScopeMove}
 	default:
 		return nil

@@ -1,6 +1,7 @@
 package api
 
 import (
+	"cmp"
 	"context"
 	"slices"
 	"sync"
@@ -11,7 +12,9 @@ import (
 
 	"parley/controlplane/leader"
 	"parley/controlplane/node"
+	"parley/controlplane/state"
 	controlv1 "parley/internal/gen/parley/control/v1"
+	"parley/internal/operator"
 	"parley/internal/problem"
 	"parley/migration/convoy"
 )
@@ -20,7 +23,7 @@ import (
 // evicted.
 const batchesKept = 50
 
-// batchList holds the migration batches that this node started as leader.
+// batchList holds the rebalance plans that this node has applied as leader.
 type batchList struct {
 	next chan *migrationBatch // received by RunBatches
 
@@ -78,7 +81,7 @@ func (c *batchList) find(match func(*controlv1.Convoy) bool) *migrationBatch {
 	return nil
 }
 
-// RunBatches runs migration batches while this node is the leader. Batches are held in memory and
+// RunBatches applies rebalance plans while this node is the leader. These batches are held in memory and
 // do not survive a leader change.
 func (a *Server) RunBatches(ctx context.Context) {
 	var work sync.WaitGroup
@@ -141,9 +144,10 @@ func (a *Server) StartConvoy(ctx context.Context, r *controlv1.StartConvoyReques
 		Cell: in.GetCell(), Region: in.GetRegion(), Plan: in.GetPlan(), ToRegion: in.GetToRegion(), AtOnce: in.GetAtOnce(), PauseMaxUs: in.GetPauseMaxUs(),
 		MaxBytesPerS: in.GetMaxBytesPerS(), Actor: who.Actor, AllowProtectionLoss: in.GetAllowProtectionLoss(),
 	}
-	if u := a.batches.find(func(c *controlv1.Convoy) bool {
-		return c.GetEndedUs() == 0 && c.GetCell() == status.GetCell() && c.GetRegion() == status.GetRegion() && c.GetPlan() == status.GetPlan()
-	}); u != nil && !r.GetMutation().GetDryRun() {
+	if status.GetPlan() == "" {
+		return a.startDrainBatch(ctx, status, r.GetMutation().GetDryRun())
+	}
+	if u := a.batches.find(func(c *controlv1.Convoy) bool { return c.GetEndedUs() == 0 && c.GetPlan() == status.GetPlan() }); u != nil && !r.GetMutation().GetDryRun() {
 		return nil, problem.New(problem.Conflict, "this migration batch is already running; it was started by %s", u.snapshot().GetActor())
 	}
 	plan, err := a.planBatch(ctx, status, who)
@@ -154,9 +158,6 @@ func (a *Server) StartConvoy(ctx context.Context, r *controlv1.StartConvoyReques
 	out := &controlv1.StartConvoyResponse{Convoy: status, Migrations: slices.Clone(plan.Moves[:min(len(plan.Moves), leader.MaxPlanMoves)])}
 	if r.GetMutation().GetDryRun() {
 		return out, nil
-	}
-	if err := plan.Close(ctx, func(*controlv1.Done, string) {}); err != nil {
-		return nil, err
 	}
 	status.Id, status.BegunUs = ulid.Make().String(), a.n.Deps.Now().UnixMicro()
 	u := &migrationBatch{plan: plan, status: status, stop: make(chan struct{})}
@@ -173,16 +174,56 @@ func (a *Server) StartConvoy(ctx context.Context, r *controlv1.StartConvoyReques
 	return nil, problem.New(problem.Unavailable, "this node is not the leader; try again")
 }
 
-// planBatch plans the moves of a batch without changing anything.
-func (a *Server) planBatch(ctx context.Context, spec *controlv1.Convoy, who node.CallerInfo) (*convoy.Plan, error) {
-	pace := convoy.Pace{AtOnce: int(spec.GetAtOnce()), PauseMax: time.Duration(spec.GetPauseMaxUs()) * time.Microsecond, BytesPerS: spec.GetMaxBytesPerS()}
-	client := a.inProcessClient(who)
-	if spec.GetPlan() == "" {
-		return convoy.Drain{
-			Client: client, Cell: spec.GetCell(), Region: spec.GetRegion(), ToRegion: spec.GetToRegion(), Pace: pace,
-			AllowProtectionLoss: spec.GetAllowProtectionLoss(),
-		}.Plan(ctx)
+func paceOf(spec *controlv1.Convoy) convoy.Pace {
+	pauseMax := time.Duration(spec.GetPauseMaxUs()) * time.Microsecond
+	return convoy.Pace{AtOnce: int(spec.GetAtOnce()), PauseMax: pauseMax, BytesPerS: spec.GetMaxBytesPerS()}
+}
+
+// startDrainBatch checks that every workspace can leave a cell or a region, and starts its drain.
+func (a *Server) startDrainBatch(ctx context.Context, spec *controlv1.Convoy, dryRun bool) (*controlv1.StartConvoyResponse, error) {
+	plan, err := convoy.Drain{
+		Client: a.inProcessClient(callerOf(ctx)), Cell: spec.GetCell(), Region: spec.GetRegion(), ToRegion: spec.GetToRegion(), Pace: paceOf(spec),
+		AllowProtectionLoss: spec.GetAllowProtectionLoss(),
+	}.Plan(ctx)
+	if err != nil {
+		return nil, err
 	}
+	spec.Workspaces = count32(plan.Moves)
+	out := &controlv1.StartConvoyResponse{Convoy: spec, Migrations: plan.Moves[:min(len(plan.Moves), leader.MaxPlanMoves)]}
+	if dryRun {
+		return out, nil
+	}
+	started, err := plan.Start(ctx)
+	if err != nil {
+		return nil, err
+	}
+	spec.Id, spec.BegunUs = operator.DrainName(started.GetDrain()), started.GetDrain().GetBeganUs()
+	return out, nil
+}
+
+// drainBatch describes the drain of a cell or a region as a migration batch.
+func (a *Server) drainBatch(d state.Drain) *controlv1.Convoy {
+	now := a.describeDrain(nil, d)
+	out := &controlv1.Convoy{
+		Id: d.String(), Cell: d.Target, ToRegion: d.ToRegion, AtOnce: now.GetAtOnce(), PauseMaxUs: d.PauseMax, MaxBytesPerS: d.Rate,
+		Actor: d.Actor, BegunUs: d.Began, EndedUs: d.Finished, AllowProtectionLoss: d.AllowProtectionLoss,
+	}
+	for _, o := range d.Origins {
+		if slices.Contains(now.GetCells(), o.Primary) {
+			out.Workspaces++
+		}
+	}
+	if out.Moved = max(out.GetWorkspaces()-now.GetPrimaries(), 0); d.Kind == state.DrainRegion {
+		out.Cell, out.Region = "", d.Target
+	}
+	if d.StoppedBy != "" {
+		out.Halted, out.EndedUs = "stopped by "+d.StoppedBy, cmp.Or(d.Finished, d.Began)
+	}
+	return out
+}
+
+// planBatch plans the moves of a rebalance plan without changing anything.
+func (a *Server) planBatch(ctx context.Context, spec *controlv1.Convoy, who node.CallerInfo) (*convoy.Plan, error) {
 	if spec.GetCell() != "" || spec.GetRegion() != "" || spec.GetToRegion() != "" {
 		return nil, problem.Field("plan", "cannot be combined with a cell or region; the plan already specifies the moves")
 	}
@@ -190,27 +231,40 @@ func (a *Server) planBatch(ctx context.Context, spec *controlv1.Convoy, who node
 	if err != nil {
 		return nil, err
 	}
-	return convoy.Rebalance(ctx, client, p, pace)
+	return convoy.Rebalance(ctx, a.inProcessClient(who), p, paceOf(spec))
 }
 
-// ListConvoys lists the migration batches of this leader, newest first.
+// ListConvoys implements ControlService.
 func (a *Server) ListConvoys(ctx context.Context, _ *controlv1.ListConvoysRequest) (*controlv1.ListConvoysResponse, error) {
 	if err := a.readBarrier(ctx); err != nil {
 		return nil, err
 	}
+	out := &controlv1.ListConvoysResponse{}
+	for _, d := range a.drains() {
+		if (d.Kind == state.DrainCell || d.Kind == state.DrainRegion) && !d.Returning() {
+			out.Convoys = append(out.Convoys, a.drainBatch(d))
+		}
+	}
 	a.batches.mu.Lock()
 	defer a.batches.mu.Unlock()
-	out := &controlv1.ListConvoysResponse{}
 	for _, u := range slices.Backward(a.batches.all) {
 		out.Convoys = append(out.Convoys, u.snapshot())
 	}
+	slices.SortStableFunc(out.GetConvoys(), func(x, y *controlv1.Convoy) int { return cmp.Compare(y.GetBegunUs(), x.GetBegunUs()) })
 	return out, nil
 }
 
-// StopConvoy stops a migration batch from starting further moves.
+// StopConvoy implements ControlService.
 func (a *Server) StopConvoy(ctx context.Context, r *controlv1.StopConvoyRequest) (*controlv1.StopConvoyResponse, error) {
 	if err := a.n.Linearizable(); err != nil {
 		return nil, err
+	}
+	for _, d := range a.drains() {
+		if d.Planned() && d.String() == r.GetId() {
+			d.StoppedBy = callerOf(ctx).Actor
+			_, err := a.mutate(ctx, r.GetMutation(), state.StopDrain, state.DrainBody{DrainTarget: d.DrainTarget, Actor: d.StoppedBy})
+			return &controlv1.StopConvoyResponse{Convoy: a.drainBatch(d)}, err
+		}
 	}
 	u := a.batches.find(func(c *controlv1.Convoy) bool { return c.GetId() == r.GetId() })
 	if u == nil {
@@ -220,24 +274,4 @@ func (a *Server) StopConvoy(ctx context.Context, r *controlv1.StopConvoyRequest)
 		u.requestStop(callerOf(ctx).Actor)
 	}
 	return &controlv1.StopConvoyResponse{Convoy: u.snapshot()}, nil
-}
-
-// Undrain implements ControlService.
-func (a *Server) Undrain(ctx context.Context, r *controlv1.UndrainRequest) (*controlv1.UndrainResponse, error) {
-	if err := a.n.Linearizable(); err != nil {
-		return nil, err
-	}
-	who := callerOf(ctx)
-	d := convoy.Drain{Client: a.inProcessClient(who), Cell: r.GetCell(), Region: r.GetRegion()}
-	if r.GetMutation().GetDryRun() {
-		moves, err := d.Undoes(ctx)
-		return &controlv1.UndrainResponse{Migrations: moves}, err
-	}
-	if u := a.batches.find(func(c *controlv1.Convoy) bool {
-		return c.GetEndedUs() == 0 && c.GetPlan() == "" && c.GetCell() == d.Cell && c.GetRegion() == d.Region
-	}); u != nil {
-		u.requestStop(who.Actor) // otherwise the drain would continue with the next workspace
-	}
-	moves, err := d.Undo(ctx, func(*controlv1.Done, string) {})
-	return &controlv1.UndrainResponse{Migrations: moves}, err
 }

@@ -60,7 +60,7 @@ func (a *Server) etcdStatus(ctx context.Context, r state.Region) *controlv1.Etcd
 
 // machineEtcdStatus presents the separate etcd of each machine in a region as one member.
 func (a *Server) machineEtcdStatus(ctx context.Context, r state.Region) *controlv1.EtcdStatus {
-	registries := a.lead.RegistriesOf(r)
+	registries, drained := a.lead.RegistriesOf(r), a.inMaintenance()
 	all, _ := leader.InParallel(registries, func(r state.Registry) (regions.Membership, error) { return a.etcdAdmin(r.Region).Membership(ctx), nil })
 	out := &controlv1.EtcdStatus{Region: r.ID, HasQuorum: len(all) == 0} // such a region uses the etcd of other regions' machines
 	for i, ms := range all {
@@ -70,7 +70,7 @@ func (a *Server) machineEtcdStatus(ctx context.Context, r state.Region) *control
 		switch {
 		case ms.Full:
 			out.Problems = append(out.Problems, "the etcd of machine "+m.Name+" is full; free space on its disk")
-		case !m.Healthy():
+		case !m.Healthy() && !drained[m.Name]:
 			out.Problems = append(out.Problems, "the etcd of machine "+m.Name+" "+m.Fault)
 		}
 	}

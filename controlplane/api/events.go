@@ -40,6 +40,7 @@ func (a *Server) ListEvents(ctx context.Context, r *controlv1.ListEventsRequest)
 func (a *Server) eventFilter(ctx context.Context, r *controlv1.ListEventsRequest) (func(state.Event) bool, []state.Event, error) {
 	kinds := []string{
 		state.EventVerdict, state.EventEvacuation, state.EventReturn, state.EventFailover, state.EventPause, state.EventResume,
+		state.EventDrain, state.EventUndrain,
 	}
 	if r.GetKind() != "" && !slices.Contains(kinds, r.GetKind()) {
 		return nil, nil, problem.Field("kind", "%.80q must be one of %s", r.GetKind(), strings.Join(kinds, ", "))

@@ -13,6 +13,7 @@ import (
 	"parley/controlplane/leader"
 	"parley/controlplane/node"
 	"parley/controlplane/state"
+	"parley/internal/collect"
 	controlv1 "parley/internal/gen/parley/control/v1"
 	"parley/internal/topology"
 	"parley/regions"
@@ -33,6 +34,7 @@ func (a *Server) GetHealth(ctx context.Context, _ *controlv1.GetHealthRequest) (
 	a.n.FSM.Read(func(s *state.State) {
 		registries = s.Registries()
 		regionRows, cells = state.Sorted(s.Regions, "", len(s.Regions)), state.Sorted(s.Cells, "", len(s.Cells))
+		cells = collect.Map(cells, s.WithDrain)
 		if s.Reconciling() {
 			out.Problems = append(out.Problems, s.Restore.Summary()+"; see: parley raft reconcile --status")
 		}
@@ -83,6 +85,7 @@ func (a *Server) GetHealth(ctx context.Context, _ *controlv1.GetHealthRequest) (
 	a.addStorageHealth(ctx, out, loads)
 	a.addVerdicts(out, machines)
 	a.addMachineHealth(out, machines)
+	a.addDrains(out)
 	a.addProtection(out, regionRows)
 	a.addFindings(out, loads)
 	out.Warnings = append(out.Warnings, heartbeatWarnings(l.CellHealth())...)

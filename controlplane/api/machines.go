@@ -40,6 +40,7 @@ func (a *Server) GetNode(ctx context.Context, r *controlv1.GetNodeRequest) (*con
 
 func (a *Server) describeMachines(survey node.MachineSurvey) (out []*controlv1.Node) {
 	primaries, standbys, verdicts := map[string]int32{}, map[string]int32{}, a.verdictsOf(survey)
+	drained := a.inMaintenance()
 	a.n.FSM.Read(func(s *state.State) {
 		for id, w := range s.Workspaces {
 			primaries[w.Cell]++
@@ -54,8 +55,9 @@ func (a *Server) describeMachines(survey node.MachineSurvey) (out []*controlv1.N
 				Roles: roles, Cell: m.Cell, JoinTokenId: m.Group, Zone: m.Zone,
 				Verdict: verdicts[m.Name].State, Cause: verdicts[m.Name].Cause, Evacuated: s.Health.IsEvacuated(m.Name),
 				Name: m.Name, Region: m.Region, Address: m.Address, Hostname: m.Hostname, Witness: m.Witness, ControlId: m.Control,
-				Voter: m.Member.Voter, Leader: m.Responds() && m.Status.Leads, Health: m.Health(), Drained: s.Cells[m.Name].State == state.CellCordoned,
-				Build: m.Build, Workspaces: primaries[m.Name], Standbys: standbys[m.Name], SettingsError: m.SettingsError, Version: m.Version, CreatedUs: m.Created,
+				Voter: m.Member.Voter, Leader: m.Responds() && m.Status.Leads, Health: m.Health(),
+				Drained: drained[m.Name] || s.WithDrain(s.Cells[m.Name]).State == state.CellCordoned,
+				Build:   m.Build, Workspaces: primaries[m.Name], Standbys: standbys[m.Name], SettingsError: m.SettingsError, Version: m.Version, CreatedUs: m.Created,
 			})
 		}
 	})
@@ -72,6 +74,7 @@ func (a *Server) addMachineHealth(out *controlv1.GetHealthResponse, survey node.
 			out.Problems = append(out.Problems, problem.Show(err))
 		}
 	}
+	drained := a.inMaintenance()
 	for i, m := range survey {
 		judged := out.GetNodes()[i]
 		switch health := m.Health(); {
@@ -79,6 +82,8 @@ func (a *Server) addMachineHealth(out *controlv1.GetHealthResponse, survey node.
 		case health == node.MachineDown && m.Status.Foreign:
 			problems = append(problems, fmt.Sprintf("machine %s at %s runs another cluster, so its data was probably wiped; stop it, run `parley node remove %[1]s`, "+
 				"and let it join with another data directory and a new token", m.Name, m.Address))
+		case health == node.MachineDown && drained[m.Name]:
+			out.Warnings = append(out.Warnings, fmt.Sprintf("machine %s at %s is drained and down", m.Name, m.Address))
 		case health == node.MachineDown && m.Group != "" && m.Stopping:
 			out.Warnings = append(out.Warnings, fmt.Sprintf("machine %s of a scaling group was stopped or replaced, and will be removed "+
 				"unless it starts again. If it runs at another address, run `%s` there", m.Name, addressesCommand(survey)))
@@ -90,7 +95,7 @@ func (a *Server) addMachineHealth(out *controlv1.GetHealthResponse, survey node.
 		default:
 			builds = append(builds, m.Build)
 		}
-		if m.NotReady != "" && !m.Stopping && m.StoresError == "" && !judged.GetEvacuated() {
+		if m.NotReady != "" && !m.Stopping && m.StoresError == "" && !judged.GetEvacuated() && !drained[m.Name] {
 			problems = append(problems, fmt.Sprintf("machine %s at %s is not ready: %s", m.Name, m.Address, m.NotReady))
 		}
 		if m.SettingsError != "" {

@@ -44,6 +44,10 @@ func (t moveTarget) checkConfirmed(r *controlv1.MoveWorkspaceRequest, w state.Wo
 	if !t.needsConfirmation() || r.GetAllowProtectionLoss() || r.GetMutation().GetDryRun() {
 		return nil
 	}
+	return t.lossError(w)
+}
+
+func (t moveTarget) lossError(w state.Workspace) error {
 	return problem.New(problem.Conflict, "workspace %s would lose these protections in cell %s:\n  %s\n"+
 		"fix that, or accept the loss with --allow-protection-loss (allow_protection_loss in the API)",
 		w.Slug, t.cell, strings.Join(t.lost, "\n  "))

@@ -51,7 +51,8 @@ func (a *Server) MoveWorkspace(ctx context.Context, r *controlv1.MoveWorkspaceRe
 		begin = state.AheadMove
 	}
 	m := r.GetMutation()
-	done, err := a.mutate(ctx, m, begin, state.MoveBody{ID: row.ID, To: to, Actor: callerOf(ctx).Actor, Expected: m.GetExpectedVersion(), Pace: pace})
+	body := state.MoveBody{ID: row.ID, To: to, Actor: callerOf(ctx).Actor, Expected: m.GetExpectedVersion(), ByOperator: true, Pace: pace}
+	done, err := a.mutate(ctx, m, begin, body)
 	if err != nil {
 		return nil, err
 	}

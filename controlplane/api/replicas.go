@@ -177,12 +177,12 @@ func addReplicas(out *controlv1.Cell, s *state.State, c state.Cell, serving []st
 
 // addReplicaHealth adds missing replicas and unfinished rollouts to a report.
 func (a *Server) addReplicaHealth(out *controlv1.GetHealthResponse) {
-	loads := a.lead.Loads()
+	loads, excused := a.lead.Loads(), a.drainedReplicas()
 	a.n.FSM.Read(func(s *state.State) {
 		for _, c := range state.Sorted(s.Cells, "", len(s.Cells)) {
 			placed, _ := s.PlacedIn(c.ID)
 			ready := len(loads[topology.CellID(c.ID)].Processes)
-			if ready < c.Replicas && (placed > 0 || c.State == state.CellActive) {
+			if ready+excused[c.ID] < c.Replicas && (placed > 0 || s.WithDrain(c).State == state.CellActive) {
 				remedy := "start the missing processes"
 				if c.Declared() {
 					remedy = "start its machines, or add one with a token from: parley node token --cell " + c.ID
@@ -199,6 +199,17 @@ func (a *Server) addReplicaHealth(out *controlv1.GetHealthResponse) {
 			}
 		}
 	})
+}
+
+// drainedReplicas counts the processes of each cell that an operator has drained, and that are stopping or down.
+func (a *Server) drainedReplicas() map[string]int {
+	drained, counts := a.inMaintenance(), map[string]int{}
+	for _, n := range a.lead.Verdicts().Nodes {
+		if drained[n.Name] && (n.Stopping || n.State == state.Down) {
+			counts[n.Cell]++
+		}
+	}
+	return counts
 }
 
 // checkNotLastReplica refuses to remove the only replica that serves a cell with workspaces.

@@ -50,7 +50,7 @@ type standbyPlan struct {
 func (a *Server) planStandby(
 	ctx context.Context, w state.Workspace, policy state.StandbyPolicy, avoid []string,
 ) (p standbyPlan, err error) {
-	p.entry, p.change = state.SetStandby, state.StandbyChange{ID: w.ID, Policy: policy}
+	p.entry, p.change = state.SetStandby, state.StandbyChange{ID: w.ID, Policy: policy, ByOperator: true}
 	if err := a.checkReconciled(); err != nil {
 		return p, err
 	}
@@ -275,18 +275,29 @@ func (a *Server) ReplaceStandby(ctx context.Context, r *controlv1.ReplaceStandby
 	case !idle && !m.GetDryRun(): // a drain plans while its moves run
 		return nil, problem.New(problem.Conflict, "cannot replace the standby of workspace %s during a move; wait for the move or cancel it", w.Slug)
 	}
-	p, err := a.planStandby(ctx, w, withPolicyName(was.Policy, string(state.StandbyAuto)), slices.Concat(r.GetExcludeCells(), was.StandbyCells()))
+	p, err := a.planReplacement(ctx, w, was, "", r.GetExcludeCells())
 	if err != nil {
 		return nil, err
 	}
-	if p.change.Expected = m.GetExpectedVersion(); was.Policy.Mode == state.StandbyNamed {
-		p.change.Policy, p.change.Cell = withPolicyName(was.Policy, p.cell), ""
-	}
+	p.change.Expected = m.GetExpectedVersion()
 	done, err := a.mutate(ctx, m, p.entry, state.SetStandbyBody{Changes: []state.StandbyChange{p.change}})
 	if err != nil {
 		return nil, err
 	}
 	return &controlv1.ReplaceStandbyResponse{Done: done, Cell: p.cell}, nil
+}
+
+// planReplacement plans a new standby in a cell, or in the best one outside exclude if cell is empty. A policy that names a cell
+// then names the new one.
+func (a *Server) planReplacement(ctx context.Context, w state.Workspace, was state.Replication, cell string, exclude []string) (standbyPlan, error) {
+	if cell == "" {
+		exclude = slices.Concat(exclude, was.StandbyCells())
+	}
+	p, err := a.planStandby(ctx, w, withPolicyName(was.Policy, cmp.Or(cell, string(state.StandbyAuto))), exclude)
+	if p.change.Policy, p.change.Cell = was.Policy, p.cell; was.Policy.Mode == state.StandbyNamed {
+		p.change.Policy, p.change.Cell = withPolicyName(was.Policy, p.cell), ""
+	}
+	return p, err
 }
 
 // DiscardCopy implements ControlService.

@@ -78,7 +78,7 @@ func unreadyStandbys(s *state.State, now time.Time) (unready []unreadyStandby, b
 		switch {
 		case r.Standby.Ready() && now.Sub(time.UnixMicro(r.Standby.Since)) < standbyStallAfter:
 			busy[r.Standby.Cell] = true
-		case w.State == state.WorkspaceActive && r.Unready != 0 && now.Sub(since) >= standbyStallAfter:
+		case w.State == state.WorkspaceActive && r.Unready != 0 && now.Sub(since) >= standbyStallAfter && !s.StandbyWaived(id):
 			unready = append(unready, unreadyStandby{id: id, slug: w.Slug, primary: w.Cell, standby: r.Standby, since: since})
 		}
 	}

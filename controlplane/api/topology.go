@@ -162,7 +162,10 @@ func (a *Server) cellLoadProto(c state.Cell) *controlv1.Cell {
 	l, ok := a.lead.Loads()[topology.CellID(c.ID)]
 	a.n.FSM.Read(func(s *state.State) {
 		n, _ := s.PlacedIn(c.ID)
-		out.Workspaces = int64(n)
+		out.Workspaces, out.Cordoned = int64(n), c.State == state.CellCordoned
+		if d, drained := s.PlannedDrainOf(c.ID); drained {
+			out.State, out.Drain = state.CellCordoned, d.String()
+		}
 		addReplicas(out, s, c, l.Processes)
 	})
 	if ok {

@@ -60,15 +60,20 @@ func (a *Server) addVerdicts(out *controlv1.GetHealthResponse, survey node.Machi
 			Evidence: n.Evidence, SinceUs: unixMicro(n.Since), NotEvacuated: n.NotEvacuated,
 			Cell: n.Cell, Edge: n.Edge, ControlId: n.Control,
 		}
-		if e := recorded.Evacuations[n.Name]; recorded.IsEvacuated(n.Name) {
-			p := a.lead.PlanEvacuation(e)
+		if e, ok := recorded.EvacuationOf(n.Name); ok {
+			p, _ := a.lead.DrainProgress(nil, e)
 			v.Evacuation = &controlv1.Evacuation{
-				Cause: e.Cause, BeganUs: e.Began, ReturnsUs: unixMicro(n.Returns), Blockers: p.Blockers,
+				Cause: e.Cause, BeganUs: e.Began, ReturnsUs: unixMicro(n.Returns), Blockers: describeObstacles(slices.Concat(p.Blockers, p.Kept)),
 				Recurrences: int32(e.Recurrences), Primaries: int32(p.Primaries), Standbys: int32(p.Standbys), //nolint:gosec // counts
 			}
 		}
 		out.Verdicts = append(out.Verdicts, v)
-		addVerdictFindings(out, v, n)
+		if !n.InMaintenance(recorded) {
+			addVerdictFindings(out, v, n)
+		} else if n.State == state.Degraded {
+			out.Warnings = append(out.Warnings, fmt.Sprintf("%s %s is drained and %s: %s", v.GetKind(), n.Name, health.Describe(n.State, n.Cause),
+				strings.Join(n.Evidence, "; ")))
+		}
 		applyToRoles(out, n)
 	}
 	out.Warnings = append(out.Warnings, a.lead.Verdicts().Warnings...)
@@ -216,7 +221,7 @@ func (a *Server) SetEvacuationPause(
 	out := &controlv1.SetEvacuationPauseResponse{}
 	a.n.FSM.Read(func(s *state.State) {
 		if r.GetPaused() {
-			out.Returned = collect.Map(s.Health.Evacuating(), func(e state.Evacuation) string { return e.Target })
+			out.Returned = collect.Map(s.Health.Evacuating(), func(e state.Drain) string { return e.Target })
 		}
 	})
 	var err error

@@ -72,7 +72,9 @@ func checkCell(s *state.State, w state.Workspace, t state.Type, cell string) err
 		return nil
 	}
 	var err error = problem.New(problem.Conflict, "no cell is eligible for a new standby")
-	if cell != "" {
+	if s.CellClosed(cell) {
+		return problem.New(problem.Conflict, "cell %s is drained", cell)
+	} else if cell != "" {
 		err = s.CheckStandbyCell(w, cell)
 	}
 	target := s.OperationTarget(w)

@@ -127,7 +127,7 @@ func (d *Driver) cellViews(s *state.State) map[string]CellView {
 	for cell := range s.Cells {
 		h := d.health[cell]
 		out[cell] = CellView{
-			Damaged: s.ScrubOf(cell).Damage != "", Evacuated: s.CellEvacuated(cell),
+			Damaged: s.ScrubOf(cell).Damage != "", Evacuated: s.CellEvacuated(cell), Drained: s.CellDrained(cell), Closed: s.CellClosed(cell),
 			Polled: !h.At.IsZero(), Up: h.Up(), Repairs: h.Report.Repairs, Compares: h.Report.Compares,
 		}
 	}

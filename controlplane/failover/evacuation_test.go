@@ -5,6 +5,7 @@ import (
 	"testing"
 	"time"
 
+	"parley/controlplane/drain"
 	"parley/controlplane/failover"
 	"parley/controlplane/health"
 	"parley/controlplane/state"
@@ -27,9 +28,10 @@ func (k *cluster) evacuate(cell string, manual bool, limit time.Duration) (done 
 		}
 	}
 	for began := time.Now(); time.Since(began) < limit; k.pause(250 * time.Millisecond) {
-		var p health.Plan
+		var p drain.Plan
 		k.with(func() {
-			p = health.PlanEvacuation(k.state, k.state.Health.Evacuations[cell], verdicts, manual, time.Now())
+			e, _ := k.state.Health.EvacuationOf(cell)
+			p = drain.Next(k.state, e, drain.Env{Now: time.Now(), Verdicts: verdicts, ManualFailover: manual})
 		})
 		if p.Primaries == 0 {
 			return true
@@ -47,7 +49,7 @@ func (k *cluster) evacuate(cell string, manual bool, limit time.Duration) (done 
 // holdSwap begins a swap of an evacuation of cell a that never reaches its cutover.
 func (k *cluster) holdSwap(id string) {
 	k.recordEvacuation("a")
-	k.must(state.BeginMove, state.MoveBody{ID: id, To: "b", Actor: health.Actor, NotBefore: time.Now().Add(time.Hour).UnixMicro()})
+	k.must(state.BeginMove, state.MoveBody{ID: id, To: "b", Actor: state.Evacuation, NotBefore: time.Now().Add(time.Hour).UnixMicro()})
 }
 
 func TestEvacuation_SwapsPrimariesWithTheirStandbys(t *testing.T) {
@@ -99,7 +101,7 @@ func entriesFor(r state.Replication, k failover.Known) (entries []string) {
 	v := failover.View{
 		Replication: r, State: state.WorkspaceActive, PrimaryUp: true, Rewinds: []string{"a"},
 		Assignment: cellapi.Assignment{Primary: "b", Epoch: 2, Version: 5},
-		Cells:      map[string]failover.CellView{"a": {Polled: true, Up: true, Repairs: true, Evacuated: true}, "b": up, "c": up},
+		Cells:      map[string]failover.CellView{"a": {Polled: true, Up: true, Repairs: true, Evacuated: true, Drained: true}, "b": up, "c": up},
 	}
 	actions, _ := failover.Plan(v, k, time.Now())
 	for _, a := range actions {

@@ -85,8 +85,8 @@ func (p *planner) isReusable(f state.FormerCopy) bool {
 // prefers reports whether a former copy, which lacks only recent changes, is better than the standby.
 func (p *planner) prefers(f state.FormerCopy) bool {
 	behind := !p.b.Waits() && p.b.Rewound == 0 && p.v.Replacement.Cell == "" && (p.b.ReadyUntil == 0 || !p.v.Cells[p.b.Cell].Up)
-	if p.v.Cells[f.Cell].Evacuated { // a slow standby is better than none
-		return p.needsCell(f) && (p.b.Cell == "" || p.v.Policy.Cell == f.Cell)
+	if cell := p.v.Cells[f.Cell]; cell.Drained { // a slow or drained standby is better than none
+		return !cell.Closed && p.needsCell(f) && (p.b.Cell == "" || p.v.Policy.Cell == f.Cell)
 	}
 	return p.needsCell(f) || p.b.Cell == "" || behind && !f.Rejected
 }

@@ -155,13 +155,15 @@ type Progress struct {
 	State cellapi.AssignmentState // the standby's latest response
 	At    time.Time               // of that response; zero if there is none
 	Error string                  // why no standby is attached, or the last delivery error
+	// Refused means that Error is why no new standby can be placed.
+	Refused bool
 	// Advanced is as in Known.
 	Advanced time.Time
 }
 
 // progress returns the part of k that concerns the current standby and primary.
 func (k Known) progress(primary string, standby state.Standby) Progress {
-	p := Progress{Error: k.Refused}
+	p := Progress{Error: k.Refused, Refused: k.Refused != ""}
 	if standby.Cell != "" && k.Standby == standby.ID {
 		p.State, p.At, p.Advanced = k.State, k.Heard, k.Advanced
 	}

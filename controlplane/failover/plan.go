@@ -48,7 +48,9 @@ type View struct {
 // CellView is what the planner knows about a cell.
 type CellView struct {
 	Damaged   bool
-	Evacuated bool
+	Evacuated bool // its automatic standbys must be replaced now
+	Drained   bool // it gets a standby only if no other cell is eligible
+	Closed    bool // it gets none at all
 
 	Polled   bool // it has responded to this leader; the following fields are false until then
 	Up       bool
@@ -198,7 +200,7 @@ func (p *planner) attach() {
 	case v.Policy.Mode != state.StandbyAuto:
 	case v.Cells[p.b.Cell].Evacuated: // a ready standby stays until the new one is ready, or if no other cell is eligible
 		if p.healthy(v.PrimaryUp && (p.primaryCell().Repairs || !p.b.Ready())) {
-			p.propose(p.attachType(), "", "the standby's cell is evacuated")
+			p.propose(p.attachType(), "", "the standby's cell is drained or evacuated")
 		}
 	case !p.b.Ready():
 		if p.healthy(v.StandbyLost && v.PrimaryUp) {

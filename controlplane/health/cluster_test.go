@@ -54,6 +54,7 @@ type machine struct {
 
 	// The cluster's mutex guards these.
 	faults
+	zone     string
 	report   *cellapi.ProcessReport // as the leader last received it
 	reported time.Time
 }
@@ -124,6 +125,14 @@ func (c *cluster) inject(name string, f faults) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.machine(name).faults = f
+}
+
+func (c *cluster) setZones(zones ...string) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for i, zone := range zones {
+		c.machines[i].zone = zone
+	}
 }
 
 func (c *cluster) injectLink(from, to string, r rhythm) {
@@ -247,7 +256,7 @@ func (c *cluster) apply(t state.Type, body any) {
 func (c *cluster) observations() (o health.Observations) {
 	for i, m := range c.machines {
 		age := time.Since(m.reported)
-		n := health.Node{Name: m.name, Region: m.region, Cell: m.name, Edge: m.name, Control: m.name, Leader: i == 0}
+		n := health.Node{Name: m.name, Region: m.region, Zone: m.zone, Cell: m.name, Edge: m.name, Control: m.name, Leader: i == 0}
 		n.Report, n.Heard = m.report, age < 2500*time.Millisecond
 		o.Nodes = append(o.Nodes, n)
 		var paths []cellapi.PathReport

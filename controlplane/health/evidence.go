@@ -139,6 +139,10 @@ func Summarize(e state.Event) string {
 		return e.Target + " has returned to service"
 	case state.EventFailover:
 		return fmt.Sprintf("%d workspace(s) failed over from %s to %s", e.Count, e.Target, e.To)
+	case state.EventDrain:
+		return e.Cause + " " + e.Target + " is being drained"
+	case state.EventUndrain:
+		return "the drain of " + e.Cause + " " + e.Target + " was undone"
 	case state.EventPause:
 		return "evacuation was paused"
 	default:

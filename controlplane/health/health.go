@@ -39,6 +39,42 @@ type Node struct {
 	EngineError string
 }
 
+// IsDrained reports whether a drain or an evacuation takes the node out of service.
+func (n *Node) IsDrained(recorded state.Health) bool {
+	return n.hasDrain(recorded, func(state.Drain) bool { return true })
+}
+
+// IsEdgeDrained is like IsDrained for the node's edge, which can also be drained alone.
+func (n *Node) IsEdgeDrained(recorded state.Health) bool {
+	d, alone := recorded.Drains[state.DrainTarget{Kind: state.DrainEdge, Target: n.Edge}.String()]
+	return n.Edge != "" && (alone && d.Ended == 0 || n.IsDrained(recorded))
+}
+
+// InMaintenance reports whether an operator has drained the node, or the edge that is its only role.
+func (n *Node) InMaintenance(recorded state.Health) bool {
+	if n.Cell == "" && n.Control == "" && n.IsEdgeDrained(recorded) && !n.IsDrained(recorded) {
+		return true
+	}
+	return n.hasDrain(recorded, state.Drain.Planned)
+}
+
+func (n *Node) hasDrain(recorded state.Health, match func(state.Drain) bool) bool {
+	for _, d := range recorded.Drains {
+		if d.Ended == 0 && d.Covers(n.Name, n.Region, n.Zone) && match(d) {
+			return true
+		}
+	}
+	return false
+}
+
+// zoneID returns the node's zone with its region, or "" if it has none.
+func (n *Node) zoneID() string {
+	if n.Zone == "" {
+		return ""
+	}
+	return n.Region + "/" + n.Zone
+}
+
 // Path is what one node has observed of its calls to another, or to its own gateway.
 type Path struct {
 	From, To string

@@ -267,7 +267,7 @@ func TestSimulation_TwoSickMachines(t *testing.T) {
 			c.inject("m4", faults{inbound: c.stalls(3 * time.Minute)})
 			c.run(45 * time.Second)
 			c.expectEvacuations("m2 network")
-			if s := c.status("m4"); !strings.Contains(s.NotEvacuated, "only one is evacuated at a time") {
+			if s := c.status("m4"); !strings.Contains(s.NotEvacuated, "only one machine or zone is evacuated at a time") {
 				c.t.Errorf("m4 is %s, and not evacuated because %q", s.State, s.NotEvacuated)
 			}
 			c.run(time.Minute)
@@ -275,6 +275,32 @@ func TestSimulation_TwoSickMachines(t *testing.T) {
 			c.expectBlamed("m2", "m4")
 		})
 	})
+}
+
+func TestSimulation_TheSickMachinesOfOneZoneAreOneFault(t *testing.T) {
+	for cause, fault := range map[string]func(rhythm) faults{
+		health.Disk:    func(r rhythm) faults { return faults{disk: r} },
+		health.Network: func(r rhythm) faults { return faults{inbound: r} },
+	} {
+		t.Run(cause, func(t *testing.T) {
+			simulate(t, slices.Repeat([]string{"eu"}, 6), func(c *cluster) {
+				c.setZones("a", "a", "b", "b", "c", "c")
+				stalls := c.stalls(2 * time.Minute)
+				c.inject("m3", fault(stalls))
+				c.inject("m4", fault(stalls))
+				c.run(detectionLimit)
+				if n := len(c.events(state.EventEvacuation)); n != 2 || len(c.events(state.EventReturn)) > 0 {
+					c.t.Fatalf("%d machines are evacuated; verdicts: %+v", n, c.events(state.EventVerdict))
+				}
+				c.inject("m5", faults{disk: c.stalls(time.Minute)})
+				c.run(45 * time.Second)
+				if n := len(c.events(state.EventEvacuation)); n != 2 {
+					c.t.Errorf("a machine of another zone was evacuated too")
+				}
+				c.expectBlamed("m3", "m4", "m5")
+			})
+		})
+	}
 }
 
 func TestSimulation_AFaultThatComesAndGoesDoublesTheHold(t *testing.T) {

@@ -163,46 +163,57 @@ func (t *Tracker) verdictChanges(r Report, recorded state.Health) (changes []sta
 	return changes
 }
 
-// decide ends the evacuation of a node that has recovered, and begins that of at most one slow node.
+// decide ends the evacuation of the nodes that have recovered, and begins that of one slow node, or of those in one zone.
 func (t *Tracker) decide(r *Report, recorded state.Health, now time.Time) {
-	end := func(target, why string) {
-		r.Changes = append(r.Changes, state.HealthChange{Kind: state.EventReturn, Target: target, Evidence: []string{why}})
-	}
-	current := ""
-	for _, e := range recorded.Evacuating() {
-		hold := min(firstHold<<min(e.Recurrences, 10), maxHold)
-		returns := cmp.Or(t.unhealthy[e.Target], t.began).Add(hold)
-		if !now.Before(returns) {
-			end(e.Target, "it has been healthy for "+hold.String())
-			continue
-		}
-		current = e.Target
-		if i := slices.IndexFunc(r.Nodes, func(n Status) bool { return n.Name == e.Target }); i >= 0 && r.Nodes[i].State == state.Healthy {
-			r.Nodes[i].Returns = returns
-		}
-	}
-	yields := now.Sub(cmp.Or(t.slow[current], t.began)) >= yieldAfter
+	current := t.endRecovered(r, recorded, now)
+	yields := !slices.ContainsFunc(current, func(e state.Drain) bool { return now.Sub(cmp.Or(t.slow[e.Target], t.began)) < yieldAfter })
 	for i := range r.Nodes {
 		n := &r.Nodes[i]
 		if n.State != state.Degraded || recorded.IsEvacuated(n.Name) {
 			continue
 		}
+		separate := len(current) > 0 && (n.Zone == "" || n.zoneID() != current[0].Zone)
 		switch n.NotEvacuated = r.obstacle(*n, recorded); {
 		case n.NotEvacuated != "":
-		case current != "" && !yields:
-			n.NotEvacuated = "only one is evacuated at a time, and that is " + current
+		case separate && !yields:
+			n.NotEvacuated = "only one machine or zone is evacuated at a time, and that is " + current[0].Target
 		case !n.Active:
 			n.NotEvacuated = "it shows no fault at the moment"
 		case now.Sub(n.Since) >= confirmAfter:
-			if current != "" {
-				end(current, "it is no longer slow, and "+n.Name+" is")
+			if separate {
+				for _, e := range current {
+					r.end(e.Target, "it is no longer slow, and "+n.Name+" is")
+				}
+				current = nil
 			}
-			c := state.HealthChange{
-				Kind: state.EventEvacuation, Target: n.Name, Cause: n.Cause, Evidence: n.Evidence, Cell: n.Cell, Stay: r.keepsWorkspaces(*n),
-			}
-			r.Changes, current, yields = append(r.Changes, c), n.Name, false
+			r.Changes = append(r.Changes, state.HealthChange{
+				Kind: state.EventEvacuation, Target: n.Name, Zone: n.zoneID(), Cause: n.Cause, Evidence: n.Evidence,
+				Cell: n.Cell, Stay: r.keepsWorkspaces(*n),
+			})
+			current, yields = append(current, state.Drain{Target: n.Name, Zone: n.zoneID()}), false
 		}
 	}
+}
+
+// endRecovered ends the evacuation of the nodes that have been healthy for long enough, and returns the others.
+func (t *Tracker) endRecovered(r *Report, recorded state.Health, now time.Time) (current []state.Drain) {
+	for _, e := range recorded.Evacuating() {
+		hold := min(firstHold<<min(e.Recurrences, 10), maxHold)
+		returns := cmp.Or(t.unhealthy[e.Target], t.began).Add(hold)
+		if !now.Before(returns) {
+			r.end(e.Target, "it has been healthy for "+hold.String())
+			continue
+		}
+		current = append(current, e)
+		if i := slices.IndexFunc(r.Nodes, func(n Status) bool { return n.Name == e.Target }); i >= 0 && r.Nodes[i].State == state.Healthy {
+			r.Nodes[i].Returns = returns
+		}
+	}
+	return current
+}
+
+func (r *Report) end(target, why string) {
+	r.Changes = append(r.Changes, state.HealthChange{Kind: state.EventReturn, Target: target, Evidence: []string{why}})
 }
 
 // obstacle returns why the evacuation of a degraded node would not help, or "".
@@ -221,6 +232,8 @@ func (r *Report) obstacle(n Status, recorded state.Health) string {
 	switch {
 	case !n.Slow:
 		return "evacuation applies only to slowness"
+	case n.hasDrain(recorded, func(d state.Drain) bool { return d.Kind == state.DrainZone }):
+		return "its zone is drained"
 	case recorded.Pause != nil:
 		return "evacuation is paused"
 	case !slices.ContainsFunc(r.Nodes, func(o Status) bool { return o.Name != n.Name && sharesRole(o) }):
@@ -229,7 +242,7 @@ func (r *Report) obstacle(n Status, recorded state.Health) string {
 		return "most machines look slow, so nothing is moved"
 	case n.Cause == Engine && !r.HasHealthy(func(o Status) bool { return o.Cell == n.Cell && !o.Suspect }):
 		return "the engine is slow for its whole cell"
-	case !r.HasHealthy(sharesRole):
+	case !r.HasHealthy(func(o Status) bool { return sharesRole(o) && !o.InMaintenance(recorded) }):
 		return "nothing healthy can take over"
 	default:
 		return ""

@@ -115,7 +115,7 @@ func misplacedStandbys(s *state.State) (ids []string) {
 		case r.Policy.Mode != state.StandbyAuto || r.Standby.Cell == "":
 		case !r.Newest().Ready():
 			return nil
-		case !inPreferredRegion(s, w, r, r.Standby.Cell) && slices.ContainsFunc(machines, suits) && s.CanAttach(w):
+		case !inPreferredRegion(s, w, r, r.Standby.Cell) && slices.ContainsFunc(machines, suits) && s.CanAttach(w) && !s.IsReturning(id):
 			ids = append(ids, id)
 		}
 	}

@@ -20,6 +20,7 @@ const (
 	ConditionDegraded    = "degraded"
 	conditionDamaged     = "damaged"
 	conditionEvacuated   = "evacuated"
+	conditionDrained     = "drained"
 	ConditionLost        = "lost"
 	ConditionUnreachable = "unreachable"
 	ConditionStopped     = "stopped"

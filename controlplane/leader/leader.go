@@ -69,6 +69,7 @@ type Leader struct {
 	Stores   StoreChecks
 	Scrubs   ScrubProgress
 	Restores Restores
+	Refusals Refusals
 	added    []func(context.Context) // see AddTasks
 }
 

@@ -50,7 +50,7 @@ func planReturns(s *state.State, now time.Time) (swaps []state.MoveBody) {
 		last, _ := s.MoveOf(w.ID)
 		settled := now.Sub(time.UnixMicro(max(r.Standby.Since, last.Begun, last.Decided))) >= returnDelay
 		accepts := s.Cells[origin].State == state.CellActive && s.ScrubOf(origin).Damage == "" && (w.Pin == "" || w.Pin == origin)
-		if origin == r.Standby.Cell && r.Newest().Ready() && settled && accepts && !s.CellEvacuated(origin) && s.CanAttach(w) {
+		if origin == r.Standby.Cell && r.Newest().Ready() && settled && accepts && !s.CellDrained(origin) && s.CanAttach(w) {
 			swaps = append(swaps, state.MoveBody{ID: w.ID, To: origin, Actor: "control plane", Expected: w.Version})
 		}
 	}

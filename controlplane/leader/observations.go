@@ -43,6 +43,7 @@ type edgeReport struct {
 	expected time.Time // since when the edge should have reported
 	at       time.Time
 	report   *cellapi.ProcessReport
+	sockets  int
 	waitsAt  time.Time
 	waits    map[topology.WorkspaceID]cellapi.Slowness
 }
@@ -78,7 +79,7 @@ func (o *observations) probe(ctx context.Context, t observe.Target, p *observe.P
 	for _, r := range result.Edges {
 		e, at := o.edges[r.ID], now.Add(-r.Age)
 		if at.After(e.at) {
-			e.at, e.report = at, &r.Report
+			e.at, e.report, e.sockets = at, &r.Report, r.Sockets
 		}
 		if r.Waits != nil && at.After(e.waitsAt) {
 			e.waitsAt, e.waits = at, r.Waits
@@ -128,6 +129,16 @@ func (o *observations) waits(now time.Time) map[string]cellapi.Slowness {
 		}
 	}
 	return all
+}
+
+// sockets returns the number of sockets in an edge's recent report, or 0 if there is none.
+func (o *observations) sockets(edge string, now time.Time) int {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	if e := o.edges[topology.EdgeID(edge)]; now.Sub(e.at) <= freshFor {
+		return e.sockets
+	}
+	return 0
 }
 
 // forget drops the reports of the gateways and edges that are no longer listed. The caller must hold o.mu.

@@ -222,25 +222,31 @@ func (set *nodeSet) input() (in health.Observations) {
 	return in
 }
 
-// evacuatedRoles returns the gateways and edges of the evacuated nodes. An edge stays in service unless a healthy one is in its
-// region, or behind the same URL.
+// evacuatedRoles returns the gateways and edges that drains and evacuations take out of service.
 func (set *nodeSet) evacuatedRoles(recorded state.Health, r *health.Report) *cellapi.Evacuated {
 	out := &cellapi.Evacuated{}
+	if len(recorded.Drains) == 0 {
+		return out
+	}
 	for ref, name := range set.gateways {
-		if ref.ID != "" && recorded.IsEvacuated(name) {
+		if ref.ID != "" && set.nodes[name].IsDrained(recorded) {
 			out.Gateways = append(out.Gateways, ref)
 		}
 	}
-	for _, evacuation := range recorded.Evacuating() {
-		n := set.nodes[evacuation.Target]
-		i := slices.IndexFunc(set.edges, func(e regions.Edge) bool { return n != nil && string(e.ID) == n.Edge })
-		if i >= 0 && slices.ContainsFunc(set.edges, func(e regions.Edge) bool {
-			own := set.edges[i]
-			return e.ID != own.ID && (e.Region == own.Region || e.URL == own.URL) &&
-				r.HasHealthy(func(o health.Status) bool { return o.Edge == string(e.ID) && !o.Stopping })
-		}) {
-			out.Edges = append(out.Edges, set.edges[i].ID)
+	for _, n := range r.Nodes {
+		if n.IsEdgeDrained(recorded) && HasOtherEdge(n.Edge, set.edges, recorded, r) {
+			out.Edges = append(out.Edges, topology.EdgeID(n.Edge))
 		}
 	}
 	return out
+}
+
+// HasOtherEdge reports whether an edge's clients have a healthy one in service, in its region or behind the same URL. A drained
+// edge stays in service otherwise.
+func HasOtherEdge(id string, edges []regions.Edge, recorded state.Health, r *health.Report) bool {
+	i := slices.IndexFunc(edges, func(e regions.Edge) bool { return string(e.ID) == id })
+	return i >= 0 && slices.ContainsFunc(edges, func(e regions.Edge) bool {
+		return e.ID != edges[i].ID && (e.Region == edges[i].Region || e.URL == edges[i].URL) &&
+			r.HasHealthy(func(o health.Status) bool { return o.Edge == string(e.ID) && !o.Stopping && !o.IsEdgeDrained(recorded) })
+	})
 }

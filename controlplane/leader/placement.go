@@ -62,10 +62,14 @@ func conditionOf(s *state.State, c state.Cell, lost bool) string {
 		return conditionDamaged
 	case s.CellStopping(c.ID):
 		return node.MachineStopping
-	case c.State == state.CellActive && s.CellEvacuated(c.ID):
-		return conditionEvacuated
-	default:
+	case c.State != state.CellActive || !s.CellDrained(c.ID):
 		return c.State
+	case s.CellClosed(c.ID):
+		return state.CellCordoned
+	case s.WithDrain(c).State == state.CellCordoned:
+		return conditionDrained
+	default:
+		return conditionEvacuated
 	}
 }
 

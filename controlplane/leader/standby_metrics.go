@@ -72,7 +72,7 @@ func (v *standbyCollector) Collect(to chan<- prometheus.Metric) {
 			if w.State != state.WorkspaceDeleting {
 				statuses[StandbyStatus(r)]++
 			}
-			if r.Unready != 0 {
+			if r.Unready != 0 && !s.StandbyWaived(id) {
 				oldest = max(oldest, now.Sub(time.UnixMicro(r.Unready)))
 			}
 		}

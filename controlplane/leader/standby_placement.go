@@ -35,6 +35,9 @@ func (l *Leader) chooseStandbys(ids, avoid []string) (cells map[string]string, r
 		if d.Cell == "" && !protected[r.Workspace] { // a slow standby is better than none
 			d = placement.DecideStandby(IncludingSlow(in), r)
 		}
+		if d.Cell == "" && !protected[r.Workspace] { // and so is one on a drained machine
+			d = placement.DecideStandby(including(in, conditionDrained), r)
+		}
 		if d.Cell == "" {
 			refused[string(r.Workspace)] = NoStandbyCellError(slugs[r.Workspace], d)
 			continue
@@ -62,9 +65,14 @@ func (l *Leader) excludeSlow(cells []placement.Cell) {
 
 // IncludingSlow returns a copy of in whose slow and evacuated cells accept workspaces.
 func IncludingSlow(in placement.State) placement.State {
+	return including(in, conditionEvacuated, ConditionDegraded)
+}
+
+// including returns a copy of in whose cells in the given conditions accept workspaces.
+func including(in placement.State, conditions ...placement.CellState) placement.State {
 	in.Cells = slices.Clone(in.Cells)
 	for i := range in.Cells {
-		if s := in.Cells[i].State; s == conditionEvacuated || s == ConditionDegraded {
+		if slices.Contains(conditions, in.Cells[i].State) {
 			in.Cells[i].State = placement.Active
 		}
 	}

@@ -13,7 +13,6 @@ import (
 	"parley/controlplane/node"
 	"parley/controlplane/state"
 	"parley/internal/auth/pki"
-	"parley/internal/problem"
 	"parley/internal/sleep"
 	"parley/internal/transport/link"
 	"parley/internal/wire/cellapi"
@@ -83,7 +82,7 @@ func (l *Leader) Waits() map[string]cellapi.Slowness {
 	return nil
 }
 
-// act records a round's changes and takes the next steps of an evacuation. The next round repeats what fails.
+// act records a round's changes and takes the next steps of the drains. The next round repeats what fails.
 func (l *Leader) act(ctx context.Context, r *health.Report) {
 	body := state.HealthBody{Changes: r.Changes, Waits: l.dueWaits()}
 	if len(body.Changes)+len(body.Waits) > 0 {
@@ -98,40 +97,7 @@ func (l *Leader) act(ctx context.Context, r *health.Report) {
 	if ctx.Err() != nil || l.handOverLeadership(r, recorded) {
 		return
 	}
-	for _, e := range recorded.Evacuating() {
-		p := l.PlanEvacuation(e)
-		var steps sync.WaitGroup // Raft commits concurrent entries together
-		for _, swap := range p.Swaps {
-			steps.Go(func() { l.proposeStep(state.BeginMove, swap) })
-		}
-		for _, f := range p.Failovers {
-			steps.Go(func() {
-				if l.proposeStep(state.Failover, f) {
-					l.n.CountFailovers(node.FailoverAutomatic, len(f.Workspaces))
-				}
-			})
-		}
-		steps.Wait()
-	}
-}
-
-// proposeStep appends a step of an evacuation, and reports whether it applied. The next round plans it again otherwise.
-func (l *Leader) proposeStep(t state.Type, body any) bool {
-	_, _, err := l.n.Propose(t, node.CallerInfo{Actor: health.Actor}, body)
-	if err != nil && !problem.Is(err, problem.Conflict) && !problem.Is(err, problem.Precond) { // those are lost races
-		l.n.Log.Warn("failed to append an entry for an evacuation; retrying", "entry", string(t), "err", err)
-	}
-	return err == nil
-}
-
-// PlanEvacuation returns the next steps of an evacuation, and what remains.
-func (l *Leader) PlanEvacuation(e state.Evacuation) (p health.Plan) {
-	l.n.FSM.Read(func(s *state.State) {
-		if !s.Reconciling() {
-			p = health.PlanEvacuation(s, e, l.Verdicts(), l.n.Config.ManualFailover, l.n.Deps.Now())
-		}
-	})
-	return p
+	l.swapDrained(ctx, recorded)
 }
 
 // logEvents logs the verdicts and evacuations that were recorded after was.
@@ -175,23 +141,32 @@ func (l *Leader) WaitsOf(e state.Event) map[string]int64 {
 	return waits
 }
 
-// handOverLeadership makes a healthy voter the leader if this node is evacuated, or is so cut off that it cannot judge the
-// others. It reports whether it has.
+// handOverLeadership makes a healthy voter the leader if this node is drained or evacuated, or is so cut off that it cannot
+// judge the others. It reports whether it has.
 func (l *Leader) handOverLeadership(r *health.Report, recorded state.Health) bool {
 	isSelf := func(n health.Status) bool { return n.Leader }
 	i := slices.IndexFunc(r.Nodes, isSelf)
-	if i < 0 || recorded.Pause != nil || !recorded.IsEvacuated(r.Nodes[i].Name) && !r.Nodes[i].Isolated {
+	if i < 0 || !r.Nodes[i].IsDrained(recorded) && (recorded.Pause != nil || !r.Nodes[i].Isolated) {
 		return false
 	}
-	for _, m := range l.n.Members().Voters() {
-		if !r.HasHealthy(func(n health.Status) bool { return n.Control == m.ID && l.mayLead(n, recorded) }) {
-			continue
-		}
-		err := l.n.Await(l.n.Raft.LeadershipTransferToServer(raft.ServerID(m.ID), raft.ServerAddress(m.RaftAddr)))
-		l.n.Log.Info("transferring the leadership away from this slow node", "to", m.ID, "err", err)
-		return err == nil
+	m, ok := l.Successor()
+	if !ok {
+		return false
 	}
-	return false
+	err := l.n.Await(l.n.Raft.LeadershipTransferToServer(raft.ServerID(m.ID), raft.ServerAddress(m.RaftAddr)))
+	l.n.Log.Info("transferring the leadership away from this slow or drained node", "to", m.ID, "err", err)
+	return err == nil
+}
+
+// Successor returns a healthy voter that can take over the leadership.
+func (l *Leader) Successor() (node.Member, bool) {
+	r, recorded := l.Verdicts(), l.recordedHealth()
+	for _, m := range l.n.Members().Voters() {
+		if r.HasHealthy(func(n health.Status) bool { return n.Control == m.ID && l.mayLead(n, recorded) }) {
+			return m, true
+		}
+	}
+	return node.Member{}, false
 }
 
 func (l *Leader) mayLead(n health.Status, recorded state.Health) bool {
@@ -199,5 +174,5 @@ func (l *Leader) mayLead(n health.Status, recorded state.Health) bool {
 	wasDegraded := slices.ContainsFunc(recorded.Events, func(e state.Event) bool {
 		return e.At > since && e.Target == n.Name && e.State == state.Degraded && e.Cause == health.Network
 	})
-	return !n.Leader && !n.Stopping && n.Unresponsive == 0 && !recorded.IsEvacuated(n.Name) && !wasDegraded
+	return !n.Leader && !n.Stopping && n.Unresponsive == 0 && !n.IsDrained(recorded) && !wasDegraded
 }

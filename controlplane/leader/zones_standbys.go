@@ -78,7 +78,7 @@ func standbysInPrimaryZone(s *state.State) (ids []string) {
 	for id, r := range s.Replication {
 		w := s.Workspaces[id]
 		shared := zones[w.Cell].name != "" && zones[w.Cell] == zones[r.Standby.Cell]
-		if shared && r.Policy.Mode == state.StandbyAuto && r.Standby.Ready() && r.Replacement.Cell == "" && s.CanAttach(w) {
+		if shared && r.Policy.Mode == state.StandbyAuto && r.Standby.Ready() && r.Replacement.Cell == "" && s.CanAttach(w) && !s.IsReturning(id) {
 			ids = append(ids, id)
 		}
 	}

@@ -33,6 +33,9 @@ const KindRevocation = "revocation"
 // kindStandby is the kind of a change to a workspace's standby or former copies.
 const kindStandby = "standby"
 
+// kindDrain is the kind of a change to an operator's drain.
+const kindDrain = "drain"
+
 // changesMax is the minimum number of changes retained; the maximum is twice that. A reader that
 // falls further behind must reload the full state.
 const changesMax = 10_000
@@ -101,6 +104,10 @@ func (f *FSM) Apply(l *raft.Log) any {
 		return applyResult{}
 	}
 	kind, action, _ := strings.Cut(string(e.Type), ".")
+	if kind == kindDrain {
+		f.recordChange(f.drainChanges(l.Index, e, action)...)
+		return applyResult{}
+	}
 	if kind == kindStandby {
 		f.recordChange(f.standbyChanges(l.Index, e.Type, action)...)
 		return applyResult{}
@@ -133,6 +140,17 @@ func (f *FSM) recordRevokedTokens(index uint64, e state.Entry) {
 	for _, k := range state.Sorted(f.state.Keys, "", len(f.state.Keys)) {
 		f.recordChange(Change{Index: index, Kind: "signing_key", Action: "update", ID: k.KID})
 	}
+}
+
+// drainChanges returns the change of a drain, and one for each of its cells. The caller must hold f.mu.
+func (f *FSM) drainChanges(index uint64, e state.Entry, action string) []Change {
+	var b state.DrainBody
+	_ = json.Unmarshal(e.Body, &b) // the state has decoded it
+	out := []Change{{Index: index, Kind: kindDrain, Action: action, ID: b.String()}}
+	for _, cell := range f.state.CellsOf(state.Drain{DrainTarget: b.DrainTarget}) {
+		out = append(out, Change{Index: index, Kind: "cell", Action: "state", ID: cell})
+	}
+	return out
 }
 
 // standbyChanges returns a change for each workspace that an entry for standbys has affected. Its kind

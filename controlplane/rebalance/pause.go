@@ -12,6 +12,9 @@ import (
 // returnPeriod exceeds the time from a ready standby until its workspace has returned to a restarted machine.
 const returnPeriod = 2 * time.Minute
 
+// drainPeriod is how long a drain, or its undoing, pauses rebalancing at most.
+const drainPeriod = 15 * time.Minute
+
 // Paused returns why no automatic move may begin for the time being, or "". In these situations the load is about to
 // shift by itself, or a move could take a workspace to a cell that cannot serve it for long.
 func Paused(s *state.State, reports map[topology.CellID]regions.Load, now time.Time) string {
@@ -24,6 +27,8 @@ func Paused(s *state.State, reports map[topology.CellID]regions.Load, now time.T
 		return "a machine is stopped"
 	case awaitsReturn(s, now):
 		return "workspaces are returning to a restarted machine"
+	case draining(s, now):
+		return "a drain is moving workspaces"
 	default:
 		return ""
 	}
@@ -44,6 +49,16 @@ func upgrading(s *state.State, reports map[topology.CellID]regions.Load) bool {
 		versions[r.Version] = true
 	}
 	return len(builds) > 1 || len(versions) > 1
+}
+
+// draining reports whether an operator's drain is unfinished, unless that has lasted so long that it may be stuck.
+func draining(s *state.State, now time.Time) bool {
+	for _, d := range s.Health.Drains {
+		if d.Planned() && (d.Finished == 0 || d.Returning()) && now.Sub(time.UnixMicro(max(d.Began, d.Ended))) < drainPeriod {
+			return true
+		}
+	}
+	return false
 }
 
 // awaitsReturn reports whether a machine has handed a workspace over, and is about to get it back.

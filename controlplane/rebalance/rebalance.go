@@ -116,6 +116,8 @@ func tenantOf(s *state.State, w *record, now time.Time) placement.Tenant {
 		t.Blocked = "its latest move has not ended"
 	case s.IsRestoring(w.ID):
 		t.Blocked = "it is being restored"
+	case s.IsReturning(w.ID):
+		t.Blocked = "it is returning after a drain"
 	case t.StandbyMovingTo != "":
 		t.Blocked = "its standby is being replaced"
 	case t.Standby != "" && !w.copies.Standby.Ready():

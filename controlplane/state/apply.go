@@ -41,6 +41,7 @@ func appliers() map[Type]applier {
 	maps.Copy(all, standbyAppliers())
 	maps.Copy(all, concurrentAppliers())
 	maps.Copy(all, machineAppliers())
+	maps.Copy(all, drainAppliers())
 	maps.Copy(all, workspaceRestoreAppliers())
 	all[ChangeStandby] = recordingStandbyMoves(all[ChangeStandby])
 	return all
@@ -69,6 +70,7 @@ func (s *State) Apply(index uint64, e Entry) error {
 	if err != nil {
 		return err
 	}
+	s.deleteOrphanedDrains()
 	if e.Audit != "" {
 		action := string(e.Type)
 		if e.Type == Note {

@@ -142,6 +142,8 @@ type (
 		To       string `json:"to"`
 		Actor    string `json:"actor"`
 		Expected uint64 `json:"expected"` // version of the workspace; 0 = any
+		// ByOperator means that the workspace does not return after a drain.
+		ByOperator bool `json:"by_operator,omitempty"`
 		migration.Pace
 	}
 	// NoteBody is the body of Note.

@@ -13,6 +13,8 @@ const (
 	EventFailover   = "failover"
 	EventPause      = "pause"
 	EventResume     = "resume"
+	EventDrain      = "drain" // its cause is the kind of the drain
+	EventUndrain    = "undrain"
 )
 
 // Limits of the history. The oldest events are dropped when it has too many events, or they name too many workspaces.
@@ -22,7 +24,7 @@ const (
 	allWorkspacesMax   = 50_000
 )
 
-// Event is a change of a verdict, a step of an evacuation, or a failover.
+// Event is a change of a verdict, a step of a drain or an evacuation, or a failover.
 type Event struct {
 	ID       uint64   `json:"id"` // ascending
 	At       int64    `json:"at"` // µs

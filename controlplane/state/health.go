@@ -19,13 +19,13 @@ const (
 	Down     = "down"
 )
 
-// Health holds the verdicts, the evacuations and their history. Its maps and slices are replaced, never modified in
-// place. Release 0.3.0 ignores it, so no entry's result may depend on it.
+// Health holds the verdicts, the drains and their history. Its maps and slices are replaced, never modified in
+// place. Release 0.3.0 ignores it, so the result of no entry that it knows may depend on it.
 type Health struct { //nolint:recvcheck // it is passed by value, and only the methods that change it take a pointer
-	Verdicts    map[string]Verdict    `json:"verdicts,omitempty"`    // by target; only those that are not healthy
-	Evacuations map[string]Evacuation `json:"evacuations,omitempty"` // by target; the latest of each
-	Pause       *EvacuationPause      `json:"pause,omitempty"`
-	Events      []Event               `json:"events,omitempty"` // oldest first
+	Verdicts map[string]Verdict `json:"verdicts,omitempty"` // by target; only those that are not healthy
+	Drains   map[string]Drain   `json:"drains,omitempty"`   // by DrainTarget.String; the latest of each
+	Pause    *EvacuationPause   `json:"pause,omitempty"`
+	Events   []Event            `json:"events,omitempty"` // oldest first
 }
 
 // Verdict is the recorded health of a target: a machine, or a process that belongs to none.
@@ -34,17 +34,6 @@ type Verdict struct {
 	Cause string `json:"cause,omitempty"`
 	Slow  bool   `json:"slow,omitempty"` // it is degraded because its callers wait, and not because of errors
 	Since int64  `json:"since"`          // µs
-}
-
-// Evacuation keeps users and workspaces away from a target.
-type Evacuation struct {
-	Target string `json:"target"`
-	Cell   string `json:"cell,omitempty"` // whose workspaces leave; empty if the target runs none alone
-	Cause  string `json:"cause"`
-	Began  int64  `json:"began"`           // µs
-	Ended  int64  `json:"ended,omitempty"` // 0 while it lasts
-	// Recurrences counts the target's earlier evacuations, as far as less than recurrencePeriod lay between them.
-	Recurrences int `json:"recurrences,omitempty"`
 }
 
 const recurrencePeriod = 24 * time.Hour
@@ -57,25 +46,21 @@ type EvacuationPause struct {
 }
 
 // Evacuating returns the evacuations that last, sorted by target.
-func (h Health) Evacuating() []Evacuation {
-	return slices.DeleteFunc(Sorted(h.Evacuations, "", len(h.Evacuations)), func(e Evacuation) bool { return e.Ended != 0 })
+func (h Health) Evacuating() []Drain { return slices.DeleteFunc(h.Draining(), Drain.Planned) }
+
+// EvacuationOf returns the evacuation of a target, if one lasts.
+func (h Health) EvacuationOf(target string) (Drain, bool) {
+	e, ok := h.Drains[evacuationOf(target).String()]
+	return e, ok && e.Ended == 0
 }
 
 // IsEvacuated reports whether a target is evacuated.
 func (h Health) IsEvacuated(target string) bool {
-	e, ok := h.Evacuations[target]
-	return ok && e.Ended == 0
+	_, ok := h.EvacuationOf(target)
+	return ok
 }
 
-// CellEvacuated reports whether the workspaces of a cell must leave it.
-func (s *State) CellEvacuated(cell string) bool {
-	for _, e := range s.Health.Evacuations {
-		if e.Ended == 0 && e.Cell != "" && e.Cell == cell {
-			return true
-		}
-	}
-	return false
-}
+func evacuationOf(target string) DrainTarget { return DrainTarget{Kind: Evacuation, Target: target} }
 
 // HealthBody is the part of a Note that changes State.Health.
 type HealthBody struct {
@@ -93,6 +78,8 @@ type HealthChange struct {
 	Cause    string   `json:"cause,omitempty"`
 	Slow     bool     `json:"slow,omitempty"`
 	Evidence []string `json:"evidence,omitempty"`
+	// Zone is the target's zone with its region, for an evacuation.
+	Zone string `json:"zone,omitempty"`
 	// Stay means that an evacuation leaves the workspaces in Cell.
 	Stay bool `json:"stay,omitempty"`
 }
@@ -116,10 +103,13 @@ func (s *State) recordHealth(b HealthBody, index uint64, at int64) {
 	s.Health.addWaits(b.Waits)
 }
 
-// WorkspacesIn returns the workspaces with their primary or their standby in a cell, sorted by ID.
-func (s *State) WorkspacesIn(cell string) (found []Workspace) {
+// WorkspacesIn returns the workspaces with their primary or their standby in one of the cells, sorted by ID.
+func (s *State) WorkspacesIn(cells ...string) (found []Workspace) {
+	if !slices.ContainsFunc(cells, func(cell string) bool { return s.placed[cell] > 0 }) {
+		return nil
+	}
 	for id, w := range s.Workspaces {
-		if cell != "" && (w.Cell == cell || s.Replication[id].HasStandbyIn(cell)) {
+		if slices.Contains(cells, w.Cell) || slices.ContainsFunc(cells, s.Replication[id].HasStandbyIn) {
 			found = append(found, w)
 		}
 	}
@@ -137,31 +127,33 @@ func (h *Health) setVerdict(c HealthChange, at int64) (changed bool) {
 	return was.State != c.State || was.Cause != c.Cause
 }
 
-// beginEvacuation refuses to begin during a pause or another evacuation, which may have begun after the leader's decision.
+// beginEvacuation refuses to begin during a pause, or an evacuation outside the target's zone, which may have begun after the
+// leader's decision.
 func (h *Health) beginEvacuation(c HealthChange, at int64) (changed bool) {
-	if h.Pause != nil || len(h.Evacuating()) > 0 {
+	conflicts := func(e Drain) bool { return e.Target == c.Target || e.Zone == "" || e.Zone != c.Zone }
+	if h.Pause != nil || slices.ContainsFunc(h.Evacuating(), conflicts) {
 		return false
 	}
-	recent := without(h.Evacuations, func(_ string, e Evacuation) bool { return at-e.Ended > recurrencePeriod.Microseconds() })
-	next := Evacuation{Target: c.Target, Cell: c.Cell, Cause: c.Cause, Began: at}
+	recent := without(h.Drains, func(_ string, e Drain) bool {
+		return !e.Planned() && e.Ended != 0 && at-e.Ended > recurrencePeriod.Microseconds()
+	})
+	next := Drain{DrainTarget: evacuationOf(c.Target), Cell: c.Cell, Zone: c.Zone, Cause: c.Cause, Began: at}
 	if c.Stay {
 		next.Cell = ""
 	}
-	if was, ok := recent[c.Target]; ok {
+	if was, ok := recent[next.String()]; ok {
 		next.Recurrences = was.Recurrences + 1
 	}
-	h.Evacuations = with(recent, c.Target, next)
+	h.Drains = with(recent, next.String(), next)
 	return true
 }
 
 func (h *Health) endEvacuation(target string, at int64) (changed bool) {
-	if !h.IsEvacuated(target) {
-		return false
+	e, ok := h.EvacuationOf(target)
+	if e.Ended = at; ok {
+		h.Drains = with(h.Drains, e.String(), e)
 	}
-	e := h.Evacuations[target]
-	e.Ended = at
-	h.Evacuations = with(h.Evacuations, target, e)
-	return true
+	return ok
 }
 
 // PauseBody is the body of PauseEvacuation.

@@ -31,7 +31,7 @@ func TestHealth_RecordsEachChangeOnce(t *testing.T) {
 	}
 	p.do(state.Note, healthNote(state.HealthChange{Kind: state.EventEvacuation, Target: "u", Cell: "u"}))
 	if !p.CellEvacuated("a") || p.CellEvacuated("u") {
-		t.Errorf("evacuations: %+v", p.Health.Evacuations)
+		t.Errorf("evacuations: %+v", p.Health.Drains)
 	}
 	p.do(state.Failover, state.FailoverBody{From: "a", To: "u", Why: "it is slow"})
 	failover := p.Health.Events[2]
@@ -43,8 +43,8 @@ func TestHealth_RecordsEachChangeOnce(t *testing.T) {
 	p.do(state.Note, healthNote(healthy, state.HealthChange{Kind: state.EventReturn, Target: "a"}))
 	p.do(state.Note, healthNote(evacuate))
 	want := []string{"verdict", "evacuation", "failover", "verdict", "return", "evacuation"}
-	if got := p.eventKinds(); !slices.Equal(got, want) || p.Health.Evacuations["a"].Recurrences != 1 {
-		t.Errorf("events %q, want %q; evacuations: %+v", got, want, p.Health.Evacuations)
+	if got := p.eventKinds(); !slices.Equal(got, want) || p.Health.Drains["evacuation a"].Recurrences != 1 {
+		t.Errorf("events %q, want %q; evacuations: %+v", got, want, p.Health.Drains)
 	}
 }
 

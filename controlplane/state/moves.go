@@ -60,6 +60,9 @@ func beginMove(s *State, index uint64, at int64, b MoveBody) (string, error) {
 		}
 	}
 	s.cancelReplacement(w, index, at)
+	if b.ByOperator {
+		s.changeOrigin(w.ID, func(o *Origin) { o.Primary, o.Standby = "", "" })
+	}
 	s.pruneMoves()
 	s.putMove(m)
 	s.latestMove[w.ID] = index

@@ -13,7 +13,7 @@ import (
 
 // SnapshotVersion is the highest format version that Read accepts. A snapshot is one line of JSON
 // followed by a line with its hex SHA-256. Write uses the version of 0.3.0 unless the state has retired
-// keys, a paused evacuation or a replacement during a move, so that 0.3.0 rejects a snapshot only if it would misread it.
+// keys, a drain, a paused evacuation or a replacement during a move, so that 0.3.0 rejects a snapshot only if it would misread it.
 // What Note entries record does not count, because the leader records it again after an upgrade.
 const (
 	SnapshotVersion        = 11
@@ -30,7 +30,7 @@ type snapshot struct {
 func (s *State) Write(w io.Writer) error {
 	h := sha256.New()
 	v := snapshotWithoutRetired
-	if s != nil && (s.hasRetiredKeys() || s.Health.Pause != nil || s.replacesDuringMove()) {
+	if s != nil && (s.hasRetiredKeys() || s.Health.Pause != nil || s.Health.HasPlannedDrains() || s.replacesDuringMove()) {
 		v = SnapshotVersion
 	}
 	if err := json.NewEncoder(io.MultiWriter(w, h)).Encode(snapshot{V: v, State: s}); err != nil {

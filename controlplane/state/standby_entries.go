@@ -54,6 +54,8 @@ type (
 		Expected uint64        `json:"expected,omitempty"` // version of the workspace; 0 = any
 		Policy   StandbyPolicy `json:"policy"`
 		Cell     string        `json:"cell,omitempty"` // for StandbyAuto: where to put the standby now
+		// ByOperator means that the standby does not return after a drain.
+		ByOperator bool `json:"by_operator,omitempty"`
 
 		gradual bool // a ready standby stays until the new one is ready
 		reuses  bool // the leader attaches a standby in a cell that has a former copy
@@ -142,6 +144,9 @@ func (s *State) changeStandby(index uint64, at int64, c StandbyChange) error {
 		} else {
 			s.overrideStandby(&r, w, cell, index, at)
 		}
+	}
+	if c.ByOperator {
+		s.changeOrigin(w.ID, func(o *Origin) { o.Standby = "" })
 	}
 	r.Policy, w.NoStandby, w.Version = c.Policy, c.Policy.Mode == StandbyNone, index
 	s.Workspaces[w.ID] = w

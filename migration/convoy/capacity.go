@@ -114,7 +114,7 @@ func (p *planner) checkCapacity() error {
 	for _, region := range slices.Sorted(maps.Keys(p.capacity)) {
 		r := p.capacity[region]
 		what, t := "workspaces would", &r.workspaces
-		if !t.exceeded() && p.drain.Region != "" {
+		if !t.exceeded() && p.Region != "" {
 			what, t = "user connections would", &r.connections
 		}
 		if t.exceeded() {

@@ -13,6 +13,7 @@ import (
 
 	controlv1 "parley/internal/gen/parley/control/v1"
 	"parley/internal/gen/parley/control/v1/controlv1connect"
+	"parley/internal/operator"
 	"parley/internal/topology"
 	"parley/placement"
 )
@@ -32,6 +33,9 @@ type control struct {
 	headroom   *float64          // the placement policy's headroom
 	refuses    string            // if set, every cell rejects workspaces with this reason
 	atOnce     int               // peak number of concurrent moves
+
+	started  *controlv1.Drain
+	progress []*controlv1.Drain
 
 	abortPhase string                                        // the last phase of an aborted move; default "stayed"
 	contents   map[string]*controlv1.GetCellContentsResponse // what cells report; empty by default
@@ -114,22 +118,23 @@ func (c *control) GetPlacementPolicy(context.Context, *controlv1.GetPlacementPol
 	return &controlv1.GetPlacementPolicyResponse{Policy: &controlv1.PlacementPolicy{Headroom: c.headroom}}, nil
 }
 
-func (c *control) SetCellState(_ context.Context, r *controlv1.SetCellStateRequest) (*controlv1.SetCellStateResponse, error) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	c.at(r.GetId()).State = r.GetState()
-	c.log = append(c.log, r.GetId()+" "+r.GetState())
-	return &controlv1.SetCellStateResponse{Done: &controlv1.Done{AuditId: "A1"}}, nil
+func (c *control) StartDrain(_ context.Context, r *controlv1.StartDrainRequest) (*controlv1.StartDrainResponse, error) {
+	c.log = append(c.log, fmt.Sprint(operator.DrainName(r.GetDrain()), " drained ", r.GetRegions()))
+	c.started = r.GetDrain()
+	return &controlv1.StartDrainResponse{Drain: r.GetDrain()}, nil
 }
 
-func (c *control) CancelMigration(_ context.Context, r *controlv1.CancelMigrationRequest) (*controlv1.CancelMigrationResponse, error) {
-	m := c.moves[r.GetNumber()-1]
-	if m.GetPhase() == "committed" {
-		return nil, refuse(connect.CodeAlreadyExists, "migration %d is committed", m.GetNumber())
+// ListDrains returns the next of c.progress, and then repeats the last. nil stands for an election.
+func (c *control) ListDrains(context.Context, *controlv1.ListDrainsRequest) (*controlv1.ListDrainsResponse, error) {
+	d := &controlv1.Drain{Phase: operator.Drained}
+	if len(c.progress) > 0 {
+		d, c.progress = c.progress[0], c.progress[min(1, len(c.progress)-1):]
 	}
-	m.Phase = "aborted"
-	c.log = append(c.log, m.GetSlug()+" cancelled")
-	return &controlv1.CancelMigrationResponse{Migration: m, Done: &controlv1.Done{AuditId: "A1"}}, nil
+	if d == nil {
+		return nil, refuse(connect.CodeUnavailable, "no leader for now")
+	}
+	d.Kind, d.Target = c.started.GetKind(), c.started.GetTarget()
+	return &controlv1.ListDrainsResponse{Drains: []*controlv1.Drain{d}}, nil
 }
 
 func (c *control) MoveWorkspace(_ context.Context, r *controlv1.MoveWorkspaceRequest) (*controlv1.MoveWorkspaceResponse, error) {

@@ -1,6 +1,5 @@
-// Package convoy runs migration batches: it moves many workspaces through the control API with
-// bounded concurrency. A batch drains a cell or region, or executes a rebalancing plan. The CLI and
-// the Terraform provider use this package.
+// Package convoy plans and follows migration batches through the control API. It checks that every workspace can leave before a
+// drain starts, waits for the drain, and executes a rebalancing plan. The CLI and the Terraform provider use this package.
 package convoy
 
 import (
@@ -30,16 +29,13 @@ const (
 // Pace limits the concurrency, write pause and copy rate of a batch.
 type Pace struct {
 	AtOnce    int           // number of concurrent moves
-	PauseMax  time.Duration // a move that needs a longer write pause is aborted, and the batch stops
+	PauseMax  time.Duration // a move that needs a longer write pause is aborted
 	BytesPerS int64         // copy rate limit per move; 0 means unlimited
 }
 
 func (p Pace) withDefaults() Pace {
 	return Pace{AtOnce: cmp.Or(p.AtOnce, AtOnceNormal), PauseMax: cmp.Or(p.PauseMax, PauseMaxNormal), BytesPerS: p.BytesPerS}
 }
-
-// Note is a callback that reports each change made. done is nil if the change was no longer needed.
-type Note func(done *controlv1.Done, what string)
 
 // Plan is a batch of workspace moves. It can be run once.
 type Plan struct {
@@ -48,30 +44,8 @@ type Plan struct {
 	// StandbyMoves holds the standbys that a rebalancing plan moves after its workspaces.
 	StandbyMoves []*controlv1.PlannedMove
 	// Moves holds the latest state of each workspace's move. Moves with a number have started. The
-	// others only name a target cell, which for a drain is the best one at planning time.
+	// others only name a target cell.
 	Moves []*controlv1.Migration
-	// Standbys holds the standbys that a drain plans to replace and, once it has moved all workspaces,
-	// those that it has replaced.
-	Standbys []Replacement
-	// LostProtections lists, by workspace slug, what the planned moves of a drain would lose.
-	LostProtections map[string][]string
-
-	AllowProtectionLoss bool // as in Drain
-
-	sources []string          // cells to drain, in order
-	machine bool              // see Drain.Machine
-	regions map[string]string // target region by workspace
-	closed  bool
-	note    Note // from the first call of Close
-}
-
-// Regions returns the number of workspaces that a drain moves to each region.
-func (p *Plan) Regions() map[string]int {
-	out := map[string]int{}
-	for _, m := range p.Moves {
-		out[p.regions[m.GetWorkspace()]]++
-	}
-	return out
 }
 
 // Halt is the error for a batch that stopped early because a move failed or exceeded the write
@@ -99,60 +73,28 @@ func (w *Waited) Error() string {
 // pollInterval is how often a running move is polled.
 const pollInterval = 100 * time.Millisecond
 
-// Run cordons the cells being drained, moves all workspaces, one source cell at a time, and then
-// replaces the standbys in those cells. It calls progress, never concurrently, for each completed or
-// aborted move. When ctx is done it starts no more moves. Running moves continue, and planning the
-// same drain again picks them up. A drain succeeds only if the drained cells confirm that they are
-// empty.
+// Run moves all workspaces, and then the standbys. It calls progress, never concurrently, for each completed or aborted move. When ctx is done
+// it starts no more moves, and the running ones continue.
 func (p *Plan) Run(ctx context.Context, progress func(done, all int, m *controlv1.Migration)) error {
-	if err := p.Close(ctx, func(*controlv1.Done, string) {}); err != nil {
-		return err
-	}
-	wave := func(m *controlv1.Migration) int { return slices.Index(p.sources, m.GetFrom()) }
-	slices.SortStableFunc(p.Moves, func(a, b *controlv1.Migration) int { // running moves come first
-		return cmp.Or(cmp.Compare(wave(a), wave(b)), int(min(b.GetNumber(), 1))-int(min(a.GetNumber(), 1)))
-	})
 	r := &execution{Plan: p, pace: p.Pace.withDefaults(), progress: progress}
-	for r.next < len(p.Moves) && r.shouldContinue(ctx) {
-		r.end = r.next + 1
-		for r.end < len(p.Moves) && wave(p.Moves[r.end]) == wave(p.Moves[r.next]) {
-			r.end++
-		}
-		var work sync.WaitGroup
-		for range min(r.pace.AtOnce, r.end-r.next) {
-			work.Go(func() {
-				for i, ok := r.claimNext(ctx); ok; i, ok = r.claimNext(ctx) {
-					r.move(ctx, i)
-				}
-			})
-		}
-		work.Wait()
+	var work sync.WaitGroup
+	for range min(r.pace.AtOnce, len(p.Moves)) {
+		work.Go(func() {
+			for i, ok := r.claimNext(ctx); ok; i, ok = r.claimNext(ctx) {
+				r.move(ctx, i)
+			}
+		})
 	}
-	r.replaceStandbys(ctx)
+	work.Wait()
 	r.moveStandbys(ctx)
 	switch {
 	case ctx.Err() != nil:
 		return ctx.Err()
 	case len(r.errs) > 0:
 		return &Halt{r.errs}
+	default:
+		return nil
 	}
-	if err := p.checkSources(ctx, false); err != nil {
-		return &Halt{[]error{err}}
-	}
-	return nil
-}
-
-// moveRequest builds the request that starts a workspace's move.
-func (p *Plan) moveRequest(m *controlv1.Migration, mutation *controlv1.Mutation) *controlv1.MoveWorkspaceRequest {
-	pace := p.Pace.withDefaults()
-	r := &controlv1.MoveWorkspaceRequest{Workspace: m.GetWorkspace(), MaxBytesPerS: pace.BytesPerS, PauseMaxUs: pace.PauseMax.Microseconds(), Mutation: mutation}
-	r.AllowProtectionLoss = p.AllowProtectionLoss
-	if region := p.regions[m.GetWorkspace()]; region != "" { // the best cell changes as other workspaces arrive
-		r.ToRegion = region
-	} else {
-		r.ToCell = m.GetTo()
-	}
-	return r
 }
 
 // execution is the state of a running Plan.
@@ -163,7 +105,6 @@ type execution struct {
 
 	mu   sync.Mutex
 	next int // index of the first unclaimed move
-	end  int // end index of the current source cell's moves
 	done int
 	errs []error // if non-empty, no more moves are started
 }
@@ -178,7 +119,7 @@ func (r *execution) shouldContinue(ctx context.Context) bool {
 func (r *execution) claimNext(ctx context.Context) (i int, ok bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if r.next == r.end || len(r.errs) > 0 || ctx.Err() != nil {
+	if r.next == len(r.Moves) || len(r.errs) > 0 || ctx.Err() != nil {
 		return 0, false
 	}
 	r.next++
@@ -189,7 +130,9 @@ func (r *execution) claimNext(ctx context.Context) (i int, ok bool) {
 func (r *execution) move(ctx context.Context, i int) {
 	m := r.Moves[i]
 	if m.GetNumber() == 0 {
-		begun, err := r.Client.MoveWorkspace(ctx, r.moveRequest(m, nil))
+		begun, err := r.Client.MoveWorkspace(ctx, &controlv1.MoveWorkspaceRequest{
+			Workspace: m.GetWorkspace(), ToCell: m.GetTo(), MaxBytesPerS: r.pace.BytesPerS, PauseMaxUs: r.pace.PauseMax.Microseconds(),
+		})
 		if err != nil {
 			r.stop(err)
 			return

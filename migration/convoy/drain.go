@@ -3,7 +3,6 @@ package convoy
 import (
 	"cmp"
 	"context"
-	"fmt"
 	"slices"
 
 	controlv1 "parley/internal/gen/parley/control/v1"
@@ -18,17 +17,19 @@ type Drain struct {
 	// Exactly one of Cell and Region must be set.
 	Cell   string
 	Region string
+	// Machine means that Cell is that of a machine, whose edge and leadership are drained too. It implies OtherRegions.
+	Machine bool
 	// ToRegion becomes the home region of all moved workspaces. If it is empty, a cell drain keeps
 	// workspaces in their home regions, and a region drain moves each to the region with the most
 	// free capacity that its data residency allows.
 	ToRegion string
 	Pace     Pace
-	// Machine lets a cell drain use other regions if the home region has no room, and leave a default
+	// OtherRegions lets a cell drain use other regions if the home region has no room, and leave a default
 	// standby that no other cell can hold.
-	Machine bool
-	// AllowProtectionLoss lets a workspace move to a cell in which it loses a protection, such as its backups, if no
-	// other cell keeps them.
+	OtherRegions bool
+	// AllowProtectionLoss lets a workspace lose a protection, such as its backups or its standby, if no other cell provides it.
 	AllowProtectionLoss bool
+	Reason              string
 }
 
 func (d Drain) validate() error {
@@ -44,16 +45,24 @@ func (d Drain) validate() error {
 	}
 }
 
-// describe names the drained cell or region for use in messages.
-func (d Drain) describe() string {
-	if d.Region != "" {
-		return "region " + d.Region
+// record returns the drain as the control plane stores it.
+func (d Drain) record() *controlv1.Drain {
+	out := &controlv1.Drain{
+		Kind: "cell", Target: d.Cell, Reason: d.Reason, ToRegion: d.ToRegion, OtherRegions: d.OtherRegions, AllowProtectionLoss: d.AllowProtectionLoss,
+		AtOnce: int32(d.Pace.AtOnce), PauseMaxUs: d.Pace.PauseMax.Microseconds(), MaxBytesPerS: d.Pace.BytesPerS, //nolint:gosec // see validate
 	}
-	return "cell " + d.Cell
+	if d.Machine {
+		out.Kind = "machine"
+	} else if d.Region != "" {
+		out.Kind, out.Target = "region", d.Region
+	}
+	return out
 }
 
-// cells returns the IDs of the cells to drain, and all cells. Cells with the fewest connections are
-// drained first, so that problems surface while few users are affected.
+// describe names the drained cell or region for use in messages.
+func (d Drain) describe() string { return operator.DrainName(d.record()) }
+
+// cells returns the IDs of the cells to drain, and all cells.
 func (d Drain) cells(ctx context.Context) (sources []string, all []*controlv1.Cell, err error) {
 	if d.Cell != "" {
 		if _, err := d.Client.GetCell(ctx, &controlv1.GetCellRequest{Id: d.Cell}); err != nil {
@@ -71,9 +80,7 @@ func (d Drain) cells(ctx context.Context) (sources []string, all []*controlv1.Ce
 	if all, err = operator.Cells(ctx, d.Client); err != nil {
 		return nil, nil, err
 	}
-	for _, c := range slices.SortedStableFunc(slices.Values(all), func(a, b *controlv1.Cell) int {
-		return cmp.Compare(a.GetLoad().GetConnections(), b.GetLoad().GetConnections())
-	}) {
+	for _, c := range all {
 		if c.GetId() == d.Cell || d.Region != "" && c.GetRegion() == d.Region {
 			sources = append(sources, c.GetId())
 		}
@@ -81,87 +88,84 @@ func (d Drain) cells(ctx context.Context) (sources []string, all []*controlv1.Ce
 	return sources, all, nil
 }
 
-// Close cordons the cells being drained and cancels the pre-copying moves that target them. Run
-// calls it unless it has already been called, and reports the standbys that it replaces to note.
-func (p *Plan) Close(ctx context.Context, note Note) error {
-	if p.closed || len(p.sources) == 0 {
-		return nil
-	}
-	for _, cell := range p.sources {
-		r, err := p.Client.SetCellState(ctx, &controlv1.SetCellStateRequest{Id: cell, State: "cordoned"})
-		if err != nil {
-			return err
-		}
-		note(r.GetDone(), "cell "+cell+" is cordoned and accepts no new workspaces")
-	}
-	rows, err := operator.Migrations(ctx, p.Client, "")
-	if err != nil {
-		return err
-	}
-	for _, m := range rows {
-		if !slices.Contains(p.sources, m.GetTo()) || m.GetAheadUntilUs() == 0 || m.GetPhase() != "copying" {
-			continue
-		}
-		r, err := p.Client.CancelMigration(ctx, &controlv1.CancelMigrationRequest{Number: m.GetNumber()})
-		if err != nil {
-			return err
-		}
-		note(r.GetDone(), fmt.Sprintf("stopped updating the precopy of workspace %s in the cordoned cell", m.GetSlug()))
-	}
-	p.closed, p.note = true, note
-	return nil
+// DrainPlan is a drain for which every workspace has a place to go.
+type DrainPlan struct {
+	Drain
+	// Moves has the moves in progress, which have a number, and the best target of each other workspace at planning time.
+	Moves []*controlv1.Migration
+	// Standbys holds the standbys that the drain replaces.
+	Standbys []Replacement
+	// LostProtections lists, by workspace slug, what the drain would lose.
+	LostProtections map[string][]string
+
+	sources []string          // cells to drain
+	regions map[string]string // target region by workspace
+	homes   map[string]string // home region by workspace
 }
 
-// Undoes returns the moves that Undo would cancel: outgoing moves that are neither committed nor
-// aborted.
-func (d Drain) Undoes(ctx context.Context) ([]*controlv1.Migration, error) {
-	if err := d.validate(); err != nil {
-		return nil, err
+// Regions returns the number of workspaces that the drain moves to each region.
+func (p *DrainPlan) Regions() map[string]int {
+	out := map[string]int{}
+	for _, m := range p.Moves {
+		out[p.regions[m.GetWorkspace()]]++
 	}
-	sources, _, err := d.cells(ctx)
-	if err != nil {
-		return nil, err
-	}
-	return d.outgoingMoves(ctx, sources)
+	return out
 }
 
-func (d Drain) outgoingMoves(ctx context.Context, sources []string) ([]*controlv1.Migration, error) {
-	rows, err := operator.Migrations(ctx, d.Client, "")
-	return slices.DeleteFunc(rows, func(m *controlv1.Migration) bool { return !slices.Contains(sources, m.GetFrom()) || !inProgress(m) }), err
+// Start records the drain. The leader then carries it out, whether or not the caller waits.
+func (p *DrainPlan) Start(ctx context.Context) (*controlv1.StartDrainResponse, error) {
+	r := &controlv1.StartDrainRequest{Drain: p.record(), Regions: map[string]string{}}
+	for id, region := range p.regions {
+		if region != cmp.Or(p.ToRegion, p.homes[id]) {
+			r.Regions[id] = region
+		}
+	}
+	return p.Client.StartDrain(ctx, r)
 }
 
-// Undo uncordons the cells and cancels outgoing moves that are neither committed nor aborted. It
-// returns the canceled moves.
-func (d Drain) Undo(ctx context.Context, note Note) ([]*controlv1.Migration, error) {
-	if err := d.validate(); err != nil {
-		return nil, err
-	}
-	sources, _, err := d.cells(ctx)
+// Await waits for the drain that Start has returned, as the function Await does. It succeeds only if the drained cells
+// confirm that they are empty.
+func (p *DrainPlan) Await(ctx context.Context, started *controlv1.Drain, progress func(*controlv1.Drain)) (*controlv1.Drain, error) {
+	last, err := Await(ctx, p.Client, started, progress)
 	if err != nil {
-		return nil, err
+		return last, err
 	}
-	for _, cell := range sources {
-		r, err := d.Client.SetCellState(ctx, &controlv1.SetCellStateRequest{Id: cell, State: "active"})
-		if err != nil {
-			return nil, err
+	return last, p.checkSources(ctx, false)
+}
+
+// Run starts the drain and waits for it.
+func (p *DrainPlan) Run(ctx context.Context, progress func(*controlv1.Drain)) error {
+	started, err := p.Start(ctx)
+	if err == nil {
+		_, err = p.Await(ctx, started.GetDrain(), progress)
+	}
+	return err
+}
+
+// Outcome returns the moves that the drain has made, and the planned standbys that have left, with their new cells.
+func (p *DrainPlan) Outcome(ctx context.Context, started *controlv1.Drain) (moves []*controlv1.Migration, replaced []Replacement, err error) {
+	if moves, err = MovesOf(ctx, p.Client, started); err != nil || len(p.Standbys) == 0 {
+		return moves, nil, err
+	}
+	rows, err := operator.Workspaces(ctx, p.Client)
+	cells := map[string]string{}
+	for _, w := range rows {
+		cells[w.GetId()] = w.GetStandby().GetCell()
+	}
+	for _, s := range p.Standbys {
+		if s.To = cells[s.Workspace]; s.To != "" && s.To != s.From {
+			replaced = append(replaced, s)
 		}
-		note(r.GetDone(), "cell "+cell+" accepts new workspaces")
 	}
-	rows, err := d.outgoingMoves(ctx, sources)
-	if err != nil {
-		return nil, err
-	}
-	var out []*controlv1.Migration
-	for _, m := range rows {
-		r, err := d.Client.CancelMigration(ctx, &controlv1.CancelMigrationRequest{Number: m.GetNumber()})
-		if isConflict(err) { // the move was committed or aborted in the meantime
-			note(nil, errorMessage(err))
-			continue
-		}
-		if err != nil {
-			return out, err
-		}
-		out = append(out, r.GetMigration())
-	}
-	return out, nil
+	return moves, replaced, err
+}
+
+// MovesOf returns the moves that a drain has started in its current direction, oldest first.
+func MovesOf(ctx context.Context, c controlv1connect.ControlServiceClient, d *controlv1.Drain) ([]*controlv1.Migration, error) {
+	rows, err := operator.Migrations(ctx, c, "")
+	rows = slices.DeleteFunc(rows, func(m *controlv1.Migration) bool {
+		return m.GetActor() != d.GetMoveActor() || m.GetBegunUs() < max(d.GetBeganUs(), d.GetUndoneUs())
+	})
+	slices.Reverse(rows)
+	return rows, err
 }

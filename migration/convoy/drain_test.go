@@ -11,11 +11,13 @@ import (
 	"time"
 
 	controlv1 "parley/internal/gen/parley/control/v1"
+	"parley/internal/operator"
 	"parley/internal/problem"
+	"parley/internal/testkit/testutil"
 	"parley/migration/convoy"
 )
 
-func plan(t *testing.T, d convoy.Drain) *convoy.Plan {
+func plan(t *testing.T, d convoy.Drain) *convoy.DrainPlan {
 	t.Helper()
 	p, err := d.Plan(t.Context())
 	if err != nil {
@@ -46,53 +48,48 @@ func logged(t *testing.T, c *control, want ...string) {
 	}
 }
 
-// Planning changes nothing. Running the plan cordons the cell first and moves the workspaces with
-// the most connections last.
+func ignore(*controlv1.Drain) {}
+
+// Planning changes nothing, and lists the workspaces with the most connections last.
 func TestDrain(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		c := (&control{}).cell("eu-1", "eu", 0).cell("eu-2", "eu", 0)
 		c.workspace("large", "eu-1", 500)
 		c.workspace("small", "eu-1", 2)
-		c.workspace("other", "eu-2", 0)
-		c.begin(&controlv1.Migration{Workspace: "W-other", Slug: "other", From: "eu-2", To: "eu-1", Phase: "copying", AheadUntilUs: 1})
-		d := convoy.Drain{Client: c, Cell: "eu-1", Pace: convoy.Pace{AtOnce: 1}}
-		p := plan(t, d)
-		if len(p.Moves) != 2 || p.Moves[0].GetTo() != "eu-2" || p.Moves[0].GetNumber() != 0 {
+		p := plan(t, convoy.Drain{Client: c, Cell: "eu-1"})
+		if len(p.Moves) != 2 || p.Moves[0].GetSlug() != "small" || p.Moves[0].GetTo() != "eu-2" || p.Moves[0].GetNumber() != 0 {
 			t.Errorf("the plan is %v", p.Moves)
 		}
 		logged(t, c)
-		var told []string
-		if err := p.Run(t.Context(), func(done, all int, m *controlv1.Migration) {
-			told = append(told, m.GetSlug()+strings.Repeat("+", done)+strings.Repeat("-", all-done))
-		}); err != nil {
-			t.Fatal(err)
-		}
-		logged(t, c, "eu-1 cordoned", "other cancelled", "small to eu-2", "large to eu-2")
-		if !slices.Equal(told, []string{"small+-", "large++"}) {
-			t.Errorf("progress was %q", told)
-		}
-		if p := plan(t, d); len(p.Moves) != 0 {
-			t.Errorf("the cell is empty, and the next plan has %v", p.Moves)
-		}
+		testutil.Must(t, p.Run(t.Context(), ignore))
+		logged(t, c, "cell eu-1 drained map[]")
 	})
 }
 
-// A drain runs the configured number of moves concurrently.
-func TestDrain_RunsMovesConcurrently(t *testing.T) {
+func TestAwait(t *testing.T) {
 	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
-		c := (&control{}).cell("eu-1", "eu", 0).cell("eu-2", "eu", 0)
-		for _, slug := range []string{"a", "b", "c", "d", "e", "f", "g"} {
-			c.workspace(slug, "eu-1", 0)
-		}
-		if err := plan(t, convoy.Drain{Client: c, Cell: "eu-1", Pace: convoy.Pace{AtOnce: 3}}).Run(t.Context(), nil); err != nil {
-			t.Fatal(err)
-		}
-		if c.atOnce != 3 || strings.Contains(c.homes(), "eu-1") {
-			t.Errorf("got %d concurrent moves, want 3; placements: %s", c.atOnce, c.homes())
-		}
-	})
+	stuck := &controlv1.Drain{Phase: operator.Draining, Stuck: true, Blockers: []string{"workspace acme: it is pinned"}}
+	for name, tc := range map[string]struct {
+		progress []*controlv1.Drain
+		want     string
+	}{
+		"an election":             {[]*controlv1.Drain{nil, nil, {Phase: operator.Drained}}, ""},
+		"a brief obstacle":        {[]*controlv1.Drain{stuck, {Phase: operator.Drained}}, ""},
+		"clients that stay":       {[]*controlv1.Drain{{Phase: operator.Drained, Sockets: 3}}, ""},
+		"a lasting obstacle":      {[]*controlv1.Drain{stuck}, "it is pinned\nthe cluster keeps trying; to undo it, run: parley cell undrain eu-1"},
+		"a lasting outage":        {[]*controlv1.Drain{nil}, "no leader for now"},
+		"another operator's stop": {[]*controlv1.Drain{{Phase: operator.Draining, StoppedBy: "bob"}}, "bob has stopped the drain"},
+		"another operator's undo": {[]*controlv1.Drain{{Phase: operator.Returning}}, "has reversed the drain"},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			c := (&control{progress: tc.progress}).cell("eu-1", "eu", 0)
+			err := plan(t, convoy.Drain{Client: c, Cell: "eu-1"}).Run(t.Context(), ignore)
+			if (err == nil) != (tc.want == "") || err != nil && !strings.Contains(err.Error(), tc.want) {
+				t.Errorf("%s: got %v, want %q", name, err, tc.want)
+			}
+		})
+	}
 }
 
 // If a workspace cannot move, the error names it and nothing changes.
@@ -115,17 +112,39 @@ func TestDrain_RejectsAnUnmovableWorkspace(t *testing.T) {
 	logged(t, c)
 }
 
-// A drain starts no more moves after one is aborted or exceeds the write pause limit.
-func TestDrain_Halts(t *testing.T) {
+// batch returns a plan that moves the workspaces to cell eu-2.
+func batch(c *control, pace convoy.Pace) *convoy.Plan {
+	p := &convoy.Plan{Client: c, Pace: pace}
+	for _, w := range c.workspaces {
+		p.Moves = append(p.Moves, &controlv1.Migration{Workspace: w.GetId(), Slug: w.GetSlug(), To: "eu-2"})
+	}
+	return p
+}
+
+func TestBatch_RunsMovesConcurrently(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		c := (&control{}).cell("eu-1", "eu", 0).cell("eu-2", "eu", 0)
+		for _, slug := range []string{"a", "b", "c", "d", "e", "f", "g"} {
+			c.workspace(slug, "eu-1", 0)
+		}
+		testutil.Must(t, batch(c, convoy.Pace{AtOnce: 3}).Run(t.Context(), nil))
+		if c.atOnce != 3 || strings.Contains(c.homes(), "eu-1") {
+			t.Errorf("got %d concurrent moves, want 3; placements: %s", c.atOnce, c.homes())
+		}
+	})
+}
+
+// A batch starts no more moves after one is aborted or exceeds the write pause limit.
+func TestBatch_Halts(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		c := (&control{stays: map[string]string{"a": "cell eu-2 runs an earlier build"}}).cell("eu-1", "eu", 0).cell("eu-2", "eu", 0)
 		c.workspace("a", "eu-1", 0)
 		c.workspace("b", "eu-1", 1)
-		d := convoy.Drain{Client: c, Cell: "eu-1", Pace: convoy.Pace{AtOnce: 1, PauseMax: time.Second}}
 		halted := func(want string) {
 			t.Helper()
-			err := plan(t, d).Run(t.Context(), nil)
+			err := batch(c, convoy.Pace{AtOnce: 1, PauseMax: time.Second}).Run(t.Context(), nil)
 			if h, ok := errors.AsType[*convoy.Halt](err); !ok || h.Error() != want {
 				t.Errorf("Run returned %v, want %s", err, want)
 			}
@@ -137,43 +156,6 @@ func TestDrain_Halts(t *testing.T) {
 			t.Errorf("unexpected placements: %s", at)
 		}
 	})
-}
-
-// Moves in progress continue when a drain is interrupted, and the next drain waits for them.
-func TestDrain_Interrupted(t *testing.T) {
-	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
-		c := (&control{}).cell("eu-1", "eu", 0).cell("eu-2", "eu", 0)
-		c.workspace("a", "eu-1", 0)
-		c.workspace("b", "eu-1", 1)
-		d := convoy.Drain{Client: c, Cell: "eu-1", Pace: convoy.Pace{AtOnce: 1}}
-		ctx, cancel := context.WithTimeout(t.Context(), 50*time.Millisecond)
-		defer cancel()
-		if err := plan(t, d).Run(ctx, nil); !errors.Is(err, context.DeadlineExceeded) {
-			t.Errorf("interrupted drain returned %v", err)
-		}
-		p := plan(t, d)
-		if len(p.Moves) != 2 || p.Moves[0].GetNumber() != 1 || p.Moves[1].GetNumber() != 0 {
-			t.Errorf("the next plan is %v", p.Moves)
-		}
-		if err := p.Run(t.Context(), nil); err != nil || len(c.moves) != 2 {
-			t.Errorf("Run returned %v after %d moves", err, len(c.moves))
-		}
-	})
-}
-
-// Undo uncordons the cell, cancels its uncommitted outgoing moves and reports the changes.
-func TestDrain_Undo(t *testing.T) {
-	t.Parallel()
-	c := (&control{}).cell("eu-1", "eu", 0).cell("eu-2", "eu", 0)
-	c.begin(&controlv1.Migration{Workspace: "W-a", Slug: "a", From: "eu-1", To: "eu-2", Phase: "copying"})
-	c.begin(&controlv1.Migration{Workspace: "W-b", Slug: "b", From: "eu-2", To: "eu-1", Phase: "copying"})
-	var notes []string
-	rows, err := convoy.Drain{Client: c, Cell: "eu-1"}.Undo(t.Context(), func(_ *controlv1.Done, what string) { notes = append(notes, what) })
-	if err != nil || len(rows) != 1 || rows[0].GetSlug() != "a" || !slices.Equal(notes, []string{"cell eu-1 accepts new workspaces"}) {
-		t.Errorf("cancelled: %v, %v; notes: %q", rows, err, notes)
-	}
-	logged(t, c, "eu-1 active", "a cancelled")
 }
 
 // A reason that applies to many workspaces appears only once in the error.
@@ -190,14 +172,14 @@ func TestDrain_ReportsASharedReasonOnce(t *testing.T) {
 }
 
 // A cell that is down never confirms the abort, so the move does not reach phase "stayed".
-func TestDrainStopsAtAnUnconfirmedAbort(t *testing.T) {
+func TestBatch_StopsAtAnUnconfirmedAbort(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		c := (&control{stays: map[string]string{"acme": "the disk is gone"}, abortPhase: "aborted"}).cell("eu-1", "eu", 0).cell("eu-2", "eu", 0)
 		c.workspace("acme", "eu-1", 0)
 		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 		defer cancel()
-		if err := plan(t, convoy.Drain{Client: c, Cell: "eu-1"}).Run(ctx, nil); err == nil || !strings.Contains(err.Error(), "the disk is gone") {
+		if err := batch(c, convoy.Pace{}).Run(ctx, nil); err == nil || !strings.Contains(err.Error(), "the disk is gone") {
 			t.Errorf("Run returned %v", err)
 		}
 	})
@@ -220,7 +202,7 @@ func TestDrain_KeepsProtectionsOrNeedsConfirmation(t *testing.T) {
 		refused(t, d, problem.Conflict, "workspace acme would lose", "backups", "--allow-protection-loss")
 		d.AllowProtectionLoss = true
 		p := plan(t, d)
-		if err := p.Run(t.Context(), nil); err != nil || !slices.Equal(p.LostProtections["acme"], []string{"backups"}) {
+		if err := p.Run(t.Context(), ignore); err != nil || !c.started.GetAllowProtectionLoss() || !slices.Equal(p.LostProtections["acme"], []string{"backups"}) {
 			t.Errorf("the confirmed drain returned %v and loses %v", err, p.LostProtections)
 		}
 	})

@@ -43,7 +43,7 @@ func firstNames(names []string) string {
 
 // checkSources asks the drained cells what they store. If the drain has moves left, it fails only
 // for workspaces that those moves would leave behind.
-func (p *Plan) checkSources(ctx context.Context, movesLeft bool) error {
+func (p *DrainPlan) checkSources(ctx context.Context, movesLeft bool) error {
 	for _, cell := range p.sources {
 		r, err := p.Client.GetCellContents(ctx, &controlv1.GetCellContentsRequest{Cell: cell})
 		if err != nil {

@@ -25,7 +25,7 @@ func TestDrainAsksTheCell(t *testing.T) {
 		c.workspace("known", "eu-1", 0)
 		p := plan(t, convoy.Drain{Client: c, Cell: "eu-1"})
 		c.contents["eu-1"] = unlisted
-		if err := p.Run(t.Context(), nil); err == nil || !strings.Contains(err.Error(), "acme") {
+		if err := p.Run(t.Context(), ignore); err == nil || !strings.Contains(err.Error(), "acme") {
 			t.Errorf("a drain that left a workspace behind returned %v", err)
 		}
 	})
@@ -39,7 +39,7 @@ func TestPendingPurgeBlocksDeletionButNotADrain(t *testing.T) {
 	}
 	c := (&control{}).cell("eu-1", "eu", 0)
 	c.contents = map[string]*controlv1.GetCellContentsResponse{"eu-1": contents}
-	if err := plan(t, convoy.Drain{Client: c, Cell: "eu-1"}).Run(t.Context(), nil); err != nil {
+	if err := plan(t, convoy.Drain{Client: c, Cell: "eu-1"}).Run(t.Context(), ignore); err != nil {
 		t.Errorf("the drain returned %v", err)
 	}
 }

@@ -15,10 +15,9 @@ import (
 	"parley/internal/problem"
 )
 
-// planner builds the Plan for a drain.
+// planner builds a DrainPlan.
 type planner struct {
-	*Plan
-	drain    Drain
+	*DrainPlan
 	cells    []*controlv1.Cell
 	running  map[string]*controlv1.Migration // running moves by workspace
 	capacity map[string]*regionCapacity      // by region, excluding the cells being drained
@@ -28,7 +27,8 @@ type planner struct {
 // Plan finds a target for each workspace using dry runs, without changing anything. If the drain is
 // impossible, it returns a Conflict error that lists the workspaces that cannot move or the free
 // capacity.
-func (d Drain) Plan(ctx context.Context) (*Plan, error) {
+func (d Drain) Plan(ctx context.Context) (*DrainPlan, error) {
+	d.OtherRegions = d.OtherRegions || d.Machine
 	if err := d.validate(); err != nil {
 		return nil, err
 	}
@@ -49,17 +49,18 @@ func (d Drain) Plan(ctx context.Context) (*Plan, error) {
 		return nil, err
 	}
 	p := &planner{
-		Plan:  &Plan{Client: d.Client, Pace: d.Pace, sources: sources, machine: d.Machine, regions: map[string]string{}},
-		drain: d, cells: cells, running: map[string]*controlv1.Migration{}, capacity: capacityByRegion(rules, cells, sources),
+		DrainPlan: &DrainPlan{
+			Drain: d, LostProtections: map[string][]string{}, sources: sources, regions: map[string]string{}, homes: map[string]string{},
+		},
+		cells: cells, running: map[string]*controlv1.Migration{}, capacity: capacityByRegion(rules, cells, sources),
 	}
-	p.AllowProtectionLoss, p.LostProtections = d.AllowProtectionLoss, map[string][]string{}
 	p.recordRunning(moves)
 	rows := slices.DeleteFunc(slices.Clone(all), func(w *controlv1.Workspace) bool {
 		return !slices.Contains(sources, w.GetCell()) || w.GetState() == "deleting"
 	})
 	online := map[string]int64{}
 	for _, w := range rows {
-		online[w.GetId()] = w.GetConnections()
+		online[w.GetId()], p.homes[w.GetId()] = w.GetConnections(), w.GetHomeRegion()
 	}
 	slices.SortStableFunc(rows, func(a, b *controlv1.Workspace) int { // place the most constrained workspaces first
 		return cmp.Or(cmp.Compare(len(p.candidateRegions(a)), len(p.candidateRegions(b))), cmp.Compare(a.GetConnections(), b.GetConnections()))
@@ -84,7 +85,7 @@ func (d Drain) Plan(ctx context.Context) (*Plan, error) {
 	if err := p.checkSources(ctx, len(p.Moves) > 0); err != nil {
 		return nil, err
 	}
-	return p.Plan, nil
+	return p.DrainPlan, nil
 }
 
 // recordRunning records the running moves that leave the drained cells or enter the drained region.
@@ -92,7 +93,7 @@ func (p *planner) recordRunning(moves []*controlv1.Migration) {
 	for _, m := range moves {
 		switch {
 		case !inProgress(m):
-		case p.drain.Region != "" && slices.Contains(p.sources, m.GetTo()):
+		case p.Region != "" && slices.Contains(p.sources, m.GetTo()):
 			p.addBlocker(m.GetSlug(), "workspace %s is being moved to cell %s: wait for the move to finish, or run parley migration cancel %d", m.GetSlug(), m.GetTo(), m.GetNumber())
 			p.running[m.GetWorkspace()] = m
 		case slices.Contains(p.sources, m.GetFrom()):
@@ -107,18 +108,18 @@ func (p *planner) recordRunning(moves []*controlv1.Migration) {
 // candidateRegions returns the regions that a workspace may move to.
 func (p *planner) candidateRegions(w *controlv1.Workspace) (regions []string) {
 	switch {
-	case p.drain.ToRegion != "":
-		return []string{p.drain.ToRegion}
-	case p.drain.Region == "" && !p.drain.Machine:
+	case p.ToRegion != "":
+		return []string{p.ToRegion}
+	case p.Region == "" && !p.OtherRegions:
 		return []string{w.GetHomeRegion()}
 	}
 	for region := range p.capacity {
-		if allowed := w.GetResidency(); region != cmp.Or(p.drain.Region, w.GetHomeRegion()) && (len(allowed) == 0 || slices.Contains(allowed, region)) {
+		if allowed := w.GetResidency(); region != cmp.Or(p.Region, w.GetHomeRegion()) && (len(allowed) == 0 || slices.Contains(allowed, region)) {
 			regions = append(regions, region)
 		}
 	}
 	slices.SortFunc(regions, func(a, b string) int { return cmp.Or(p.capacity[b].compare(p.capacity[a]), cmp.Compare(a, b)) })
-	if p.drain.Machine {
+	if p.OtherRegions {
 		return append([]string{w.GetHomeRegion()}, regions...)
 	}
 	return regions
@@ -141,8 +142,10 @@ func (p *planner) place(ctx context.Context, w *controlv1.Workspace) error {
 	var best *controlv1.MoveWorkspaceResponse
 	var bestRegion string
 	for _, region := range candidates {
-		p.regions[w.GetId()] = region
-		r, err := p.Client.MoveWorkspace(ctx, p.moveRequest(&controlv1.Migration{Workspace: w.GetId()}, &controlv1.Mutation{DryRun: true}))
+		r, err := p.Client.MoveWorkspace(ctx, &controlv1.MoveWorkspaceRequest{
+			Workspace: w.GetId(), ToRegion: region, MaxBytesPerS: p.Pace.BytesPerS, PauseMaxUs: p.Pace.PauseMax.Microseconds(),
+			Mutation: &controlv1.Mutation{DryRun: true},
+		})
 		switch {
 		case isConflict(err):
 			why = append(why, p.filterVerdicts(region, errorMessage(err)))
@@ -195,7 +198,7 @@ func residencySuffix(residency []string) string {
 // filterVerdicts removes, for a region drain, the placement verdicts of cells outside the requested
 // region. They only state that the cell is in another region.
 func (p *planner) filterVerdicts(region, verdicts string) string {
-	if p.drain.Region == "" {
+	if p.Region == "" {
 		return verdicts
 	}
 	var out strings.Builder

@@ -37,17 +37,3 @@ func TestRebalance(t *testing.T) {
 		t.Errorf("workspace in neither the source nor the target cell: %v", err)
 	}
 }
-
-// Undoes lists the moves that Undo would cancel without changing them.
-func TestDrain_Undoes(t *testing.T) {
-	t.Parallel()
-	c := (&control{}).cell("eu-1", "eu", 0).cell("eu-2", "eu", 0)
-	c.begin(&controlv1.Migration{Slug: "out", From: "eu-1", To: "eu-2", Phase: "copying"})
-	c.begin(&controlv1.Migration{Slug: "in", From: "eu-2", To: "eu-1", Phase: "copying"})
-	c.begin(&controlv1.Migration{Slug: "gone", From: "eu-1", To: "eu-2", Phase: "moved"})
-	moves, err := convoy.Drain{Client: c, Cell: "eu-1"}.Undoes(t.Context())
-	if err != nil || len(moves) != 1 || moves[0].GetSlug() != "out" {
-		t.Errorf("Undoes returned %v, %v", moves, err)
-	}
-	logged(t, c)
-}

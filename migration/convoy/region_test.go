@@ -2,7 +2,6 @@ package convoy_test
 
 import (
 	"maps"
-	"strings"
 	"testing"
 	"testing/synctest"
 
@@ -11,8 +10,7 @@ import (
 	"parley/migration/convoy"
 )
 
-// Each workspace moves to the region with the most free capacity that its residency allows. The
-// drain cordons all cells first and then empties them one at a time.
+// Each workspace moves to the region with the most free capacity that its residency allows.
 func TestDrain_Region(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
@@ -28,18 +26,10 @@ func TestDrain_Region(t *testing.T) {
 			t.Errorf("unexpected target regions: %v", to)
 		}
 		logged(t, c)
-		if err := p.Run(t.Context(), nil); err != nil {
+		if err := p.Run(t.Context(), ignore); err != nil {
 			t.Fatal(err)
 		}
-		if at := c.homes(); at != "free:us-1 asian:ap-1 american:us-1 there:us-1 " {
-			t.Errorf("unexpected placements: %s", at)
-		}
-		if done := strings.Join(c.log, ", "); !strings.HasPrefix(done, "eu-2 cordoned, eu-1 cordoned, american to us-1, ") {
-			t.Errorf("unexpected changes: %s", done)
-		}
-		if _, err := d.Undo(t.Context(), func(*controlv1.Done, string) {}); err != nil || c.at("eu-1").GetState()+c.at("eu-2").GetState() != "activeactive" {
-			t.Errorf("undone: %v, cells: %v", err, c.cells)
-		}
+		logged(t, c, "region eu drained map[W-american:us W-asian:ap W-free:us]")
 	})
 }
 

@@ -2,18 +2,9 @@ package convoy
 
 import (
 	"context"
-	"fmt"
 	"slices"
-	"sync"
-	"time"
-
-	"connectrpc.com/connect"
 
 	controlv1 "parley/internal/gen/parley/control/v1"
-	"parley/internal/operator"
-	"parley/internal/problem"
-	"parley/internal/sleep"
-	"parley/internal/wire/cellapi"
 )
 
 // Replacement is a standby that a drain moves to another cell.
@@ -21,11 +12,8 @@ type Replacement struct {
 	Workspace string `json:"workspace"`
 	Slug      string `json:"slug"`
 	From      string `json:"from"`
-	To        string `json:"to"` // the best cell at planning time, until the standby has been replaced
+	To        string `json:"to"` // the best cell at planning time
 }
-
-// seedStallTimeout is how long a drain waits for a new standby that makes no progress.
-const seedStallTimeout = 5 * time.Minute
 
 // planStandbys finds a cell for each standby that is in a drained cell, or will be after its
 // workspace has swapped roles with it.
@@ -49,9 +37,12 @@ func (p *planner) planStandbys(ctx context.Context, rows []*controlv1.Workspace)
 			Workspace: w.GetId(), ExcludeCells: exclude, Mutation: &controlv1.Mutation{DryRun: true},
 		})
 		switch {
-		case p.keepsStandby(w, err):
+		case isConflict(err) && p.AllowProtectionLoss:
+			p.LostProtections[w.GetSlug()] = append(p.LostProtections[w.GetSlug()], "standby: no other cell can hold it; it returns after the drain")
+		case isConflict(err) && p.OtherRegions && w.GetStandbyDefault():
 		case isConflict(err):
-			p.addBlocker(w.GetSlug(), "%s\nadd a cell, or drain without a standby: parley workspace update WORKSPACE --standby none", errorMessage(err))
+			p.addBlocker(w.GetSlug(), "%s\nadd a cell, or accept the loss of the standby with --allow-protection-loss (allow_protection_loss in the API)",
+				errorMessage(err))
 		case err != nil:
 			return err
 		default:
@@ -59,88 +50,4 @@ func (p *planner) planStandbys(ctx context.Context, rows []*controlv1.Workspace)
 		}
 	}
 	return nil
-}
-
-// replaceStandbys replaces the standbys that are now in the drained cells. Each worker waits until
-// its new standby is ready, so that at most Pace.AtOnce standbys are seeded at a time.
-func (r *execution) replaceStandbys(ctx context.Context) {
-	if len(r.sources) == 0 || !r.shouldContinue(ctx) {
-		return
-	}
-	rows, err := operator.Workspaces(ctx, r.Client)
-	if err != nil {
-		r.stop(err)
-		return
-	}
-	r.Standbys = nil
-	next := make(chan *controlv1.Workspace)
-	var work sync.WaitGroup
-	for range r.pace.AtOnce {
-		work.Go(func() {
-			for w := range next {
-				if !r.shouldContinue(ctx) {
-					continue
-				}
-				if err := r.replaceStandby(ctx, w); err != nil {
-					r.stop(err)
-				}
-			}
-		})
-	}
-	for _, w := range rows {
-		if slices.Contains(r.sources, w.GetStandby().GetCell()) && w.GetState() != "deleting" {
-			next <- w
-		}
-	}
-	close(next)
-	work.Wait()
-}
-
-func (r *execution) replaceStandby(ctx context.Context, w *controlv1.Workspace) error {
-	res, err := r.Client.ReplaceStandby(ctx, &controlv1.ReplaceStandbyRequest{Workspace: w.GetId(), ExcludeCells: r.sources})
-	if r.keepsStandby(w, err) {
-		return nil
-	}
-	if err != nil {
-		return err
-	}
-	done := Replacement{Workspace: w.GetId(), Slug: w.GetSlug(), From: w.GetStandby().GetCell(), To: res.GetCell()}
-	r.mu.Lock()
-	r.Standbys = append(r.Standbys, done)
-	if r.note != nil {
-		r.note(res.GetDone(), fmt.Sprintf("replacing the standby of workspace %s in cell %s with one in cell %s", done.Slug, done.From, done.To))
-	}
-	r.mu.Unlock()
-	return r.awaitStandby(ctx, done)
-}
-
-// awaitStandby waits until a workspace's standby is ready or no longer wanted.
-func (r *execution) awaitStandby(ctx context.Context, s Replacement) error {
-	var last *controlv1.Standby
-	for progressed := time.Now(); time.Since(progressed) < seedStallTimeout; {
-		if err := sleep.For(ctx, pollInterval); err != nil {
-			return err
-		}
-		res, err := r.Client.GetWorkspace(ctx, &controlv1.GetWorkspaceRequest{Workspace: s.Workspace})
-		if connect.CodeOf(err) == connect.CodeNotFound {
-			return nil
-		}
-		if err != nil { // keep polling through a control plane outage
-			continue
-		}
-		now := res.GetWorkspace().GetStandby()
-		if now.GetStatus() == string(cellapi.StandbyReady) || res.GetWorkspace().GetStandbyPolicy() == "none" {
-			return nil
-		}
-		if now.GetBytesCopied() != last.GetBytesCopied() && now.GetError() == "" {
-			progressed = time.Now()
-		}
-		last = now
-	}
-	return problem.New(problem.Conflict, "the new standby of workspace %s in cell %s has made no progress for %s; see: parley workspace show %s", s.Slug, s.To, seedStallTimeout, s.Slug)
-}
-
-// keepsStandby reports whether a drain continues although the replacement of a standby failed with err.
-func (p *Plan) keepsStandby(w *controlv1.Workspace, err error) bool {
-	return p.machine && w.GetStandbyDefault() && isConflict(err)
 }

@@ -137,7 +137,17 @@ func (s *cell) Read(ctx context.Context, q resource.ReadRequest, r *resource.Rea
 		r.State.RemoveResource(ctx)
 		return
 	}
-	state.Region, state.DesiredState = types.StringValue(current.GetRegion()), types.StringValue(stateOf(current, state.DesiredState.ValueString()))
+	own, err := s.hasOwnDrain(ctx, current)
+	if err != nil {
+		addError(&r.Diagnostics, "Cannot list drains", err)
+		return
+	}
+	if current.GetDrain() != "" && !own {
+		r.Diagnostics.AddWarning("Cell "+current.GetId()+" is drained",
+			"An operator has drained "+current.GetDrain()+". Terraform does not undo that; see `parley status`.")
+	}
+	state.Region = types.StringValue(current.GetRegion())
+	state.DesiredState = types.StringValue(stateOf(current, state.DesiredState.ValueString(), own))
 	state.Capacity = capacityOf(&r.Diagnostics, current.GetCapacity())
 	labels, diags := types.MapValueFrom(ctx, types.StringType, orEmpty(current.GetLabels()))
 	r.Diagnostics.Append(diags...)
@@ -151,12 +161,16 @@ func (s *cell) Read(ctx context.Context, q resource.ReadRequest, r *resource.Rea
 	r.Diagnostics.Append(r.State.Set(ctx, state)...)
 }
 
-// stateOf maps a cell's state to a desired_state value.
-func stateOf(c *controlv1.Cell, wanted string) string {
-	if c.GetState() == cordoned && wanted == drained && c.GetWorkspaces() == 0 {
+// stateOf maps a cell's state to a desired_state value. An operator's drain is no drift.
+func stateOf(c *controlv1.Cell, wanted string, ownDrain bool) string {
+	switch {
+	case c.GetState() == cordoned && wanted == drained && c.GetWorkspaces() == 0:
 		return drained
+	case c.GetDrain() == "" || ownDrain || c.GetCordoned():
+		return c.GetState()
+	default:
+		return active
 	}
-	return c.GetState()
 }
 
 // Update implements resource.Resource.
@@ -211,6 +225,9 @@ func (s *cell) updateState(ctx context.Context, d *diag.Diagnostics, prior, plan
 	case drained:
 		return s.drain(ctx, d, plan)
 	default:
+		if err := s.undrain(ctx, plan.ID.ValueString(), to == cordoned); err != nil {
+			return err
+		}
 		return s.setState(ctx, plan.ID.ValueString(), to)
 	}
 }

@@ -2,6 +2,7 @@ package provider
 
 import (
 	"context"
+	"slices"
 	"time"
 
 	"github.com/hashicorp/terraform-plugin-framework/diag"
@@ -23,7 +24,7 @@ func (s *cell) drainConfig(ctx context.Context, d *diag.Diagnostics, m cellModel
 		Pace:                convoy.Pace{AtOnce: int(cfg.AtOnce.ValueInt64()), PauseMax: time.Duration(cfg.PauseMaxMS.ValueInt64()) * time.Millisecond, BytesPerS: cfg.BytesPerS.ValueInt64()},
 		AllowProtectionLoss: cfg.AllowProtectionLoss.ValueBool(),
 		// A cell that joined machines run is often the only one in its region, so its workspaces may have to leave that.
-		Machine: !m.Stores.IsNull() || m.StoresVersion.ValueInt64() > 0,
+		OtherRegions: !m.Stores.IsNull() || m.StoresVersion.ValueInt64() > 0,
 	}
 }
 
@@ -33,18 +34,65 @@ func (s *cell) drain(ctx context.Context, d *diag.Diagnostics, m cellModel) erro
 }
 
 func (c *controlClient) drain(ctx context.Context, cfg convoy.Drain) error {
-	cfg.Client = c
+	cfg.Client, cfg.Reason = c, drainReason
 	return retry(ctx, func() error {
 		plan, err := cfg.Plan(ctx)
 		if err != nil {
 			return err
 		}
-		return plan.Run(ctx, func(done, all int, m *controlv1.Migration) {
-			tflog.Info(ctx, "workspace moved out of cell", map[string]any{
-				"cell": cfg.Cell, "workspace": m.GetSlug(), "to": m.GetTo(), "phase": m.GetPhase(), "done": done, "all": all,
-			})
-		})
+		return plan.Run(ctx, logProgress(ctx))
 	}, idempotent)
+}
+
+// drainReason marks the provider's own drains. It leaves those of an operator alone.
+const drainReason = "Terraform"
+
+// logProgress returns a function that logs a drain whenever fewer copies are left.
+func logProgress(ctx context.Context) func(*controlv1.Drain) {
+	left := int32(-1)
+	return func(d *controlv1.Drain) {
+		if now := d.GetPrimaries() + d.GetStandbys(); now != left {
+			left = now
+			tflog.Info(ctx, "waiting for a drain", map[string]any{
+				"drain": operator.DrainName(d), "phase": d.GetPhase(), "primaries": d.GetPrimaries(), "standbys": d.GetStandbys(),
+			})
+		}
+	}
+}
+
+// hasOwnDrain reports whether the provider has drained a cell.
+func (s *cell) hasOwnDrain(ctx context.Context, c *controlv1.Cell) (own bool, _ error) {
+	if c.GetDrain() == "" {
+		return false, nil
+	}
+	err := retry(ctx, func() error {
+		r, err := s.control.ListDrains(ctx, &controlv1.ListDrainsRequest{})
+		own = slices.ContainsFunc(r.GetDrains(), func(d *controlv1.Drain) bool {
+			return d.GetKind() == "cell" && d.GetTarget() == c.GetId() && d.GetReason() == drainReason && d.GetPhase() != operator.Returning
+		})
+		return err
+	}, idempotent)
+	return own, err
+}
+
+// undrain ends the provider's own drain of a cell, if there is one. Unless keep is set, it waits until the workspaces have returned.
+func (s *cell) undrain(ctx context.Context, id string, keep bool) error {
+	current, err := s.get(ctx, id)
+	if err != nil {
+		return err
+	}
+	if own, err := s.hasOwnDrain(ctx, current); !own {
+		return err
+	}
+	var r *controlv1.UndrainResponse
+	if err := retry(ctx, func() (err error) {
+		r, err = s.control.Undrain(ctx, &controlv1.UndrainRequest{Cell: id, KeepWorkspaces: keep})
+		return err
+	}, idempotent); err != nil || r.GetDrain() == nil {
+		return err
+	}
+	_, err = convoy.Await(ctx, s.control, r.GetDrain(), logProgress(ctx))
+	return err
 }
 
 // drainRetryDelay is how long to wait for the concurrent deletion of workspaces that block a drain.

@@ -70,8 +70,9 @@ func (*cell) Schema(ctx context.Context, _ resource.SchemaRequest, r *resource.S
 			},
 			"desired_state": schema.StringAttribute{
 				Optional: true, Computed: true, Default: stringdefault.StaticString(active),
-				Validators:          []validator.String{stringvalidator.OneOf(active, cordoned, drained)},
-				MarkdownDescription: "`active`, `cordoned` (accepts no new workspaces) or `drained` (cordoned, with all workspaces moved to other cells). Default: `active`.",
+				Validators: []validator.String{stringvalidator.OneOf(active, cordoned, drained)},
+				MarkdownDescription: "`active`, `cordoned` (accepts no new workspaces) or `drained` (cordoned, with all workspaces moved to other cells). " +
+					"They return when it changes from `drained` to `active`. An operator's drain is no drift, and an apply does not undo it. Default: `active`.",
 			},
 			"capacity": schema.SingleNestedAttribute{
 				Optional: true, Computed: true, Default: objectdefault.StaticValue(none),

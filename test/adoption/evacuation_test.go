@@ -91,7 +91,7 @@ func TestEvacuation_AStarvedPrimaryIsEmptiedUnlessAnOperatorHasPaused(t *testing
 		s := w.third.awaitWorkspace("acme", "it is listed", func(shownWorkspace) bool { return true })
 		return s.Standby.Status == "ready" && s.Cell != "main-1" && s.Standby.Cell != "main-1"
 	})
-	w.primary.awaitReadiness("this edge is evacuated")
+	w.primary.awaitReadiness("evacuated because it was slow")
 	workload.Until(t, "the bot is asked to reconnect", func() bool { return bot() == "refresh_requested" })
 	var listed struct{ Events []listedEvent }
 	w.third.Decode(&listed, "events", "--workspace", "acme", "--kind", "evacuation")

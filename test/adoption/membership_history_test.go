@@ -78,7 +78,7 @@ func newHistory(t *testing.T, seed uint64) *faultHistory {
 	h := &faultHistory{fleet: f, random: rand.New(rand.NewPCG(seed, 0)), machines: map[string]fleetMachine{controlKey: control}}
 	h.machines["cell 1"], h.machines["cell 2"] = f.joinAgent(control.token("--roles", "cell")), f.joinAgent(control.token("--roles", "cell"))
 	h.machines[edgeKey] = f.joinAgent(control.token("--roles", "edge", "--machines", "2"))
-	control.Parley("node", "drain", "main-1")
+	control.Parley("cell", "drain", "main-1")
 	for slug, standby := range map[string]string{"acme": "auto", "solo": "none"} {
 		control.Eventually("workspace", "create", "--slug", slug, "--region", "main", "--standby", standby)
 		control.Eventually("user", "create", "ann", "--workspace", slug)

@@ -83,4 +83,6 @@ func checkMoves(t *testing.T, d *dev, k *talk) {
 		t.Errorf("drain without an available target cell returned %v\n%s", err, out)
 	}
 	d.must(t, nil, "cell", "undrain", here)
+	is(here)
+	k.says(t, k.gus, "and back again")
 }

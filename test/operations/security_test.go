@@ -117,7 +117,10 @@ const mattermostExport = `{"type":"version","version":1}
 // scope.
 func TestScopes(t *testing.T) {
 	t.Parallel()
-	c := startCluster(t, shape{cells: 2})
+	c := newCluster(t)
+	c.addNodes(shape{cells: 2, edges: 2})
+	c.Node("eu-edge-2").Config["zone"] = "b"
+	c.startNodes()
 	c.createWorkspace("acme", "eu-1")
 	users := c.startUsers("acme")
 	writeSlackExport(c, "export.zip")
@@ -158,7 +161,8 @@ func TestScopes(t *testing.T) {
 		o.can("migration switch "+n, "migration watch "+n, "migration reverse "+n)
 		last = o.move("--to eu-2")
 		o.can("migration watch "+last, "migration finalize "+last)
-		o.can("cell drain eu-2 --dry-run", "cell drain eu-2", "cell undrain eu-2", "region undrain eu")
+		o.can("cell drain eu-2 --dry-run", "cell drain eu-2", "cell undrain eu-2 --keep", "region undrain eu")
+		o.can("zone drain b", "zone undrain b", "edge drain eu-edge-2", "edge undrain eu-edge-2")
 		c.Parley("region", "create", "ap", "--etcd", spareEtcd.Addr(testcluster.EtcdClientPort))
 		c.Parley("cell", "create", "ap-1", "--region", "ap")
 		o.can("region drain ap", "region undrain ap", "cell failover ap-1", "region failover ap")

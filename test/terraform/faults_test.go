@@ -147,6 +147,20 @@ func TestFaults(t *testing.T) { //nolint:tparallel // the subtests change one cl
 		}
 		m.edit(t, "places", drained, "")
 		m.apply(t)
+		if c.parley(t, &cells, "cell", "list"); cells.Cells[0].State != "active" || cells.Cells[0].Workspaces == "0" {
+			t.Errorf("the workspaces have not returned: %+v", cells)
+		}
+	})
+	t.Run("an operator's drain is no drift", func(t *testing.T) {
+		var cell struct{ Drain string }
+		c.parley(t, new(any), "cell", "drain", "eu-1", "--concurrency", "12")
+		if out := m.apply(t); !strings.Contains(out, "An operator has drained cell eu-1") || !strings.Contains(out, "0 changed") {
+			t.Errorf("the apply does not warn of the drain, or changes something:\n%s", out)
+		}
+		if c.parley(t, &cell, "cell", "show", "eu-1"); cell.Drain != "cell eu-1" {
+			t.Errorf("after the apply, the cell's drain is %q", cell.Drain)
+		}
+		c.parley(t, new(any), "cell", "undrain", "eu-1")
 	})
 	t.Run("a workspace whose cell hangs", func(t *testing.T) {
 		m.write(t, "slow", "resource \"parley_workspace\" \"slow\" {\n slug = \"slow\"\n home_region = \"eu\"\n protected = false\n timeouts = { create = \"5s\", update = \"3m\" }\n}")

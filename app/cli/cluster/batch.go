@@ -1,7 +1,6 @@
 package cluster
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -49,17 +48,8 @@ type replanFunc func(ctx context.Context) (*convoy.Plan, error)
 // the reasons, and resumeCmd.
 func runBatch(ctx context.Context, cmd *cobra.Command, p *convoy.Plan, replan replanFunc, summary, resumeCmd string) error {
 	bar := cmdutil.NewProgress(cmd.ErrOrStderr(), "workspaces moved:", int64(p.Len()))
-	last := p
-	begun, err := runWithFailover(ctx, p, func(ctx context.Context) (*convoy.Plan, error) {
-		next, err := replan(ctx)
-		last = cmp.Or(next, last)
-		return next, err
-	}, func() { bar.Add(1) })
+	begun, err := runWithFailover(ctx, p, replan, func() { bar.Add(1) })
 	bar.Stop()
-	var replaced []convoy.Replacement
-	if err == nil { // otherwise the plan may still hold the intended replacements
-		replaced = last.Standbys
-	}
 	if ctx.Err() != nil {
 		fmt.Fprintf(cmd.ErrOrStderr(), "moves in progress continue in the background; to start the remaining moves, run: %s\n", cmdutil.WithProgramName(cmd, resumeCmd))
 		return ctx.Err()
@@ -68,7 +58,7 @@ func runBatch(ctx context.Context, cmd *cobra.Command, p *convoy.Plan, replan re
 	if err != nil && !halted {
 		return err
 	}
-	if err := showBatch(cmd, begun, replaced); err != nil {
+	if err := showMoves(cmd, begun); err != nil {
 		return err
 	}
 	if halted {
@@ -136,15 +126,4 @@ func formatHaltReasons(h *convoy.Halt) string {
 		lines = append(lines, line)
 	}
 	return strings.Join(lines, "\n")
-}
-
-// changePrinter returns a callback that prints each change that a drain makes.
-func changePrinter(cmd *cobra.Command) convoy.Note {
-	return func(done *controlv1.Done, what string) {
-		if done == nil {
-			fmt.Fprintln(cmd.ErrOrStderr(), what)
-			return
-		}
-		cmdutil.PrintChange(cmd, done, what)
-	}
 }

@@ -6,7 +6,8 @@ import "github.com/spf13/cobra"
 // Commands returns the top-level commands that manage a cluster, except WorkspaceCommand.
 func Commands() []*cobra.Command {
 	return []*cobra.Command{
-		nodeCommand(), regionCommand(), migrationCommand(), rebalanceCommand(), policyCommand(), storeCommand(), scrubCommand(),
+		nodeCommand(), zoneCommand(), regionCommand(),
+		migrationCommand(), rebalanceCommand(), policyCommand(), storeCommand(), scrubCommand(),
 		raftCommand(), tokenCommand(), keyCommand(), auditCommand(), eventsCommand(), evacuationCommand(), consoleCommand(),
 		statusCommand(),
 	}

@@ -1,7 +1,6 @@
 package cluster
 
 import (
-	"context"
 	"fmt"
 	"maps"
 	"slices"
@@ -12,8 +11,48 @@ import (
 	"parley/app/cli/cmdutil"
 	controlv1 "parley/internal/gen/parley/control/v1"
 	"parley/internal/gen/parley/control/v1/controlv1connect"
+	"parley/internal/operator"
 	"parley/migration/convoy"
 )
+
+// drainHelp ends the help of each drain command. It takes the name of the command group.
+const drainHelp = "\n\nThe cluster carries out the drain even if the command is interrupted or the leader changes, and retries\n" +
+	"failed moves. The command exits with code 4 if the drain stays stuck. Undo it with `parley %s undrain`."
+
+func zoneCommand() *cobra.Command {
+	drain := &cobra.Command{
+		Use: "drain ZONE", Short: "Take a zone out of service in seconds, while users stay connected", Args: cmdutil.ExactArgs("ZONE"),
+		Long: "Swap the zone's primaries with their standbys, move the leadership, and make its edges fail their\n" +
+			"readiness check and send their clients elsewhere. Then replace its standbys. A workspace fails over\n" +
+			"instead if its machine is too slow for a swap or does not respond. Nothing acknowledged is lost.\n\n" +
+			"ZONE is a name, or REGION/ZONE if several regions have that name." + fmt.Sprintf(drainHelp, "zone"),
+		Example: "  parley zone drain eu-west-1a --dry-run\n  parley zone drain eu-west-1a --reason \"packet loss\"",
+	}
+	d := addDrainFlags(drain)
+	drain.Flags().BoolVar(&d.allowLoss, allowProtectionLossFlag, false, allowProtectionLossUsage)
+	drain.RunE = cmdutil.WithControl(func(cmd *cobra.Command, c controlv1connect.ControlServiceClient, args []string) error {
+		return d.start(cmd, c, "zone", args[0])
+	})
+	undo := undrain("ZONE", "a zone", "parley zone undrain eu-west-1a", func(r *controlv1.UndrainRequest, name string) { r.Zone = name })
+	return cmdutil.Group("zone", "Drain an availability zone, or return it to service", drain, undo)
+}
+
+// EdgeCommands returns the subcommands of `parley edge` that use the control API.
+func EdgeCommands() []*cobra.Command {
+	drain := &cobra.Command{
+		Use: "drain EDGE", Short: "Take an edge out of service without stopping it", Args: cmdutil.ExactArgs("EDGE"),
+		Long: "Make an edge fail its readiness check, and ask its clients and bots to reconnect elsewhere. It closes no\n" +
+			"connection. `parley status` lists the edges. Undo it with `parley edge undrain`.",
+		Example: "  parley edge drain eu-edge-1",
+	}
+	d := addDrainFlags(drain)
+	drain.RunE = cmdutil.WithControl(func(cmd *cobra.Command, c controlv1connect.ControlServiceClient, args []string) error {
+		return d.start(cmd, c, "edge", args[0])
+	})
+	undo := undrain("EDGE", "an edge", "parley edge undrain eu-edge-1", func(r *controlv1.UndrainRequest, name string) { r.Edge = name })
+	undo.Short, undo.Long = "Return an edge to service", ""
+	return []*cobra.Command{drain, undo}
+}
 
 func cellDrain() *cobra.Command {
 	cmd := &cobra.Command{
@@ -21,27 +60,16 @@ func cellDrain() *cobra.Command {
 		Long: "Cordon a cell and move each of its workspaces to the best cell in the workspace's home region.\n" +
 			"Several moves run concurrently, and workspaces with the most connected users move last. If a\n" +
 			"workspace cannot be placed elsewhere, the command reports why and changes nothing. The drain then\n" +
-			"replaces the standbys in the cell, and waits until each new one is ready.\n\n" +
-			"After Ctrl-C, or after a move fails or exceeds --max-pause, no new moves start; moves in progress\n" +
-			"continue. Run the command again to resume, or `parley cell undrain` to cancel.",
+			"replaces the standbys in the cell, and waits until each new one is ready." + fmt.Sprintf(drainHelp, "cell"),
 		Example: `  # Preview the moves
   parley cell drain eu-1 --dry-run
 
   # Move two workspaces at a time, pausing writes for at most 1 s each
   parley cell drain eu-1 --concurrency 2 --max-pause 1s`,
 	}
-	d := addDrainFlags(cmd, "move all workspaces to this region and make it their home region")
+	d := addDrainFlags(cmd).withMoves(cmd, "move all workspaces to this region and make it their home region")
 	cmd.RunE = cmdutil.WithControl(func(cmd *cobra.Command, c controlv1connect.ControlServiceClient, args []string) error {
-		cell := args[0]
-		plan, err := d.plan(cmd, c, convoy.Drain{Cell: cell})
-		if err != nil {
-			return err
-		}
-		if d.dry {
-			cmdutil.PrintChange(cmd, nil, fmt.Sprintf("%d workspaces would be moved out of cell %s", len(plan.Moves), cell))
-			return showBatch(cmd, plan.Moves, plan.Standbys)
-		}
-		return d.run(cmd, c, convoy.Drain{Cell: cell}, plan, "cell "+cell, "parley cell drain "+cell)
+		return d.planAndStart(cmd, c, convoy.Drain{Cell: args[0]}, "out of cell "+args[0])
 	})
 	return cmd
 }
@@ -49,68 +77,111 @@ func cellDrain() *cobra.Command {
 func regionDrain() *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "drain REGION", Short: "Move all workspaces out of a region while users stay connected", Args: cmdutil.ExactArgs("REGION"),
-		Long: "Cordon all cells in a region and drain them one at a time, those with the most connected users last.\n" +
+		Long: "Cordon all cells in a region and move their workspaces, those with the most connected users last.\n" +
 			"Each workspace moves to the region with the most free capacity that its data residency allows, which\n" +
 			"becomes its home region. If a workspace cannot be placed elsewhere, or the other regions lack\n" +
-			"capacity, the command reports why and changes nothing.\n\n" +
-			"After Ctrl-C, or after a move fails or exceeds --max-pause, no new moves start; moves in progress\n" +
-			"continue. Run the command again to resume, or `parley region undrain` to cancel.",
+			"capacity, the command reports why and changes nothing. The region's edges stay in service." + fmt.Sprintf(drainHelp, "region"),
 		Example: `  # Preview the moves
   parley region drain eu --dry-run
 
   # Move all workspaces to region us
   parley region drain eu --to-region us`,
 	}
-	d := addDrainFlags(cmd, "move all workspaces to this region")
+	d := addDrainFlags(cmd).withMoves(cmd, "move all workspaces to this region")
 	cmd.RunE = cmdutil.WithControl(func(cmd *cobra.Command, c controlv1connect.ControlServiceClient, args []string) error {
-		region, resumeCmd := args[0], "parley region drain "+args[0]
-		if d.region != "" {
-			resumeCmd += " --to-region " + d.region
-		}
-		plan, err := d.plan(cmd, c, convoy.Drain{Region: region})
-		if err != nil {
-			return err
-		}
-		if d.dry {
-			cmdutil.PrintChange(cmd, nil, fmt.Sprintf("%d workspaces would be moved out of region %s%s", len(plan.Moves), region, formatTargetRegions(plan)))
-			return showBatch(cmd, plan.Moves, plan.Standbys)
-		}
-		fmt.Fprintf(cmd.ErrOrStderr(), "moving %d workspaces out of region %s%s\n", len(plan.Moves), region, formatTargetRegions(plan))
-		return d.run(cmd, c, convoy.Drain{Region: region}, plan, "region "+region, resumeCmd)
+		return d.planAndStart(cmd, c, convoy.Drain{Region: args[0]}, "out of region "+args[0])
 	})
 	return cmd
 }
 
 // drainFlags holds the flags of the drain commands.
 type drainFlags struct {
-	batch     batchFlags
-	region    string
-	dry       bool
-	allowLoss bool
+	batch          batchFlags
+	region, reason string
+	dry, noWait    bool
+	allowLoss      bool
 }
 
-func addDrainFlags(cmd *cobra.Command, toRegionUsage string) *drainFlags {
+const noWaitUsage = "return as soon as the cluster has recorded the change"
+
+func addDrainFlags(cmd *cobra.Command) *drainFlags {
 	d := &drainFlags{}
 	f := cmd.Flags()
-	f.StringVar(&d.region, "to-region", "", toRegionUsage)
-	d.batch.register(f)
-	f.BoolVar(&d.allowLoss, allowProtectionLossFlag, false, allowProtectionLossUsage)
-	f.BoolVar(&d.dry, "dry-run", false, "print the planned moves without starting them")
+	f.StringVar(&d.reason, "reason", "", "one line that `parley status` shows with the drain")
+	f.BoolVar(&d.noWait, "no-wait", false, noWaitUsage)
+	f.BoolVar(&d.dry, "dry-run", false, "show what would move, without changing anything")
 	return d
 }
 
-func (d *drainFlags) plan(cmd *cobra.Command, c controlv1connect.ControlServiceClient, drain convoy.Drain) (*convoy.Plan, error) {
-	if err := d.batch.validate(); err != nil {
-		return nil, err
+// withMoves adds the flags of a drain that moves workspaces at a limited pace.
+func (d *drainFlags) withMoves(cmd *cobra.Command, toRegionUsage string) *drainFlags {
+	f := cmd.Flags()
+	f.StringVar(&d.region, "to-region", "", toRegionUsage)
+	d.batch.register(f)
+	f.Lookup("max-pause").Usage = "abort a move, and retry it later, if its write pause would exceed this duration"
+	f.BoolVar(&d.allowLoss, allowProtectionLossFlag, false, allowProtectionLossUsage)
+	return d
+}
+
+// start starts a drain that needs no plan, and waits for it.
+func (d *drainFlags) start(cmd *cobra.Command, c controlv1connect.ControlServiceClient, kind, target string) error {
+	r, err := c.StartDrain(cmd.Context(), &controlv1.StartDrainRequest{
+		Mutation: &controlv1.Mutation{DryRun: d.dry},
+		Drain:    &controlv1.Drain{Kind: kind, Target: target, Reason: d.reason, AllowProtectionLoss: d.allowLoss},
+	})
+	if err != nil {
+		return err
 	}
-	drain.Client, drain.ToRegion, drain.Pace = c, d.region, d.batch.Pace
-	drain.AllowProtectionLoss = d.allowLoss
+	now := r.GetDrain()
+	cmdutil.PrintChange(cmd, r.GetDone(), "draining "+operator.DrainName(now))
+	if d.dry || d.noWait {
+		printWarnings(cmd, slices.Concat(now.GetBlockers(), now.GetWarnings()))
+	} else if now, err = followDrain(cmd, now, func(progress func(*controlv1.Drain)) (*controlv1.Drain, error) {
+		return convoy.Await(cmd.Context(), c, now, progress)
+	}); err != nil {
+		return err
+	}
+	return cmdutil.Show(cmd, &controlv1.StartDrainResponse{Done: r.GetDone(), Drain: now}, drainTable(now))
+}
+
+// planAndStart checks that every workspace can move, starts the drain, and waits for it. source completes "workspaces would be moved".
+func (d *drainFlags) planAndStart(cmd *cobra.Command, c controlv1connect.ControlServiceClient, drain convoy.Drain, source string) error {
+	if err := d.batch.validate(); err != nil {
+		return err
+	}
+	drain.Client, drain.ToRegion, drain.Pace, drain.AllowProtectionLoss, drain.Reason = c, d.region, d.batch.Pace, d.allowLoss, d.reason
 	p, err := drain.Plan(cmd.Context())
 	if err != nil {
-		return nil, err
+		return err
 	}
 	printWarnings(cmd, describeLosses(p.LostProtections))
-	return p, nil
+	what := fmt.Sprintf("%d workspaces", len(p.Moves))
+	if drain.Machine {
+		what += fmt.Sprintf(" and %d standbys", len(p.Standbys))
+	} else if drain.Region != "" {
+		source += formatTargetRegions(p)
+	}
+	if d.dry {
+		cmdutil.PrintChange(cmd, nil, what+" would be moved "+source)
+		return showBatch(cmd, p.Moves, p.Standbys)
+	}
+	r, err := p.Start(cmd.Context())
+	if err != nil {
+		return err
+	}
+	if cmdutil.PrintChange(cmd, r.GetDone(), "moving "+what+" "+source); d.noWait {
+		return showBatch(cmd, p.Moves, p.Standbys)
+	}
+	if _, err := followDrain(cmd, r.GetDrain(), func(progress func(*controlv1.Drain)) (*controlv1.Drain, error) {
+		return p.Await(cmd.Context(), r.GetDrain(), progress)
+	}); err != nil {
+		return err
+	}
+	moves, standbys, err := p.Outcome(cmd.Context(), r.GetDrain())
+	if err != nil {
+		return err
+	}
+	return showBatch(cmd, moves, standbys)
 }
 
 // describeLosses returns one warning for each loss, because hundreds of workspaces may share it.
@@ -132,7 +203,7 @@ func describeLosses(bySlug map[string][]string) (warnings []string) {
 }
 
 // formatTargetRegions formats the number of workspaces that move to each region.
-func formatTargetRegions(p *convoy.Plan) string {
+func formatTargetRegions(p *convoy.DrainPlan) string {
 	var parts []string
 	to := p.Regions()
 	for _, region := range slices.Sorted(maps.Keys(to)) {
@@ -144,45 +215,52 @@ func formatTargetRegions(p *convoy.Plan) string {
 	return ": " + strings.Join(parts, ", ")
 }
 
-// run cordons the source cells and runs the planned moves.
-func (d *drainFlags) run(cmd *cobra.Command, c controlv1connect.ControlServiceClient, drain convoy.Drain, p *convoy.Plan, source, resumeCmd string) error {
-	if err := p.Close(cmd.Context(), changePrinter(cmd)); err != nil {
-		return err
-	}
-	if d.allowLoss {
-		resumeCmd += " --" + allowProtectionLossFlag
-	}
-	replan := func(context.Context) (*convoy.Plan, error) { return d.plan(cmd, c, drain) }
-	return runBatch(cmd.Context(), cmd, p, replan, source+" is not fully drained", resumeCmd)
-}
-
 func cellUndrain() *cobra.Command {
-	return undrain("undrain CELL", "Cancel a drain and uncordon the cell",
-		"Cancel all uncommitted moves out of a cell and allow new workspaces to be placed in it. Workspaces\n"+
-			"that have already moved are not moved back.",
-		"  parley cell undrain eu-1",
-		func(cell string) convoy.Drain { return convoy.Drain{Cell: cell} })
+	return undrain("CELL", "a cell", "parley cell undrain eu-1", func(r *controlv1.UndrainRequest, name string) { r.Cell = name })
 }
 
 func regionUndrain() *cobra.Command {
-	return undrain("undrain REGION", "Cancel a drain and uncordon the region's cells",
-		"Cancel all uncommitted moves out of a region's cells and allow new workspaces to be placed in them.\n"+
-			"Workspaces that have already moved are not moved back.",
-		"  parley region undrain eu",
-		func(region string) convoy.Drain { return convoy.Drain{Region: region} })
+	return undrain("REGION", "a region", "parley region undrain eu", func(r *controlv1.UndrainRequest, name string) { r.Region = name })
 }
 
-func undrain(use, short, long, example string, of func(name string) convoy.Drain) *cobra.Command {
-	_, name, _ := strings.Cut(use, " ")
-	return &cobra.Command{Use: use, Short: short, Long: long, Example: example, Args: cmdutil.ExactArgs(name), RunE: cmdutil.WithControl(func(cmd *cobra.Command, c controlv1connect.ControlServiceClient, args []string) error {
-		d := of(args[0])
-		d.Client = c
-		rows, err := d.Undo(cmd.Context(), changePrinter(cmd))
+// undrain returns the command that undoes one kind of drain. setTarget puts its argument into the request.
+func undrain(arg, what, example string, setTarget func(r *controlv1.UndrainRequest, name string)) *cobra.Command {
+	cmd := &cobra.Command{
+		Use: "undrain " + arg, Short: "Return " + what + " to service, and move its workspaces back", Args: cmdutil.ExactArgs(arg),
+		Long: "End the drain of " + what + ", cancel its uncommitted moves, and move the workspaces and standbys back to\n" +
+			"where they were, except those that an operator has moved since. The cluster does so even if the command\n" +
+			"is interrupted.",
+		Example: "  " + example,
+	}
+	req := &controlv1.UndrainRequest{Mutation: &controlv1.Mutation{}}
+	cmd.Flags().BoolVar(&req.Mutation.DryRun, "dry-run", false, "preview the change without applying it")
+	cmd.Flags().BoolVar(&req.KeepWorkspaces, "keep", false, "leave the workspaces where they are")
+	noWait := cmd.Flags().Bool("no-wait", false, noWaitUsage)
+	cmd.RunE = cmdutil.WithControl(func(cmd *cobra.Command, c controlv1connect.ControlServiceClient, args []string) error {
+		setTarget(req, args[0])
+		r, err := c.Undrain(cmd.Context(), req)
 		if err != nil {
 			return err
 		}
-		return showMoves(cmd, rows)
-	})}
+		text, moves := args[0]+" is in service", r.GetMigrations()
+		if d := r.GetDrain(); d.GetPrimaries()+d.GetStandbys() > 0 {
+			text += fmt.Sprintf("; %d workspaces and %d standbys return", d.GetPrimaries(), d.GetStandbys())
+		}
+		if cmdutil.PrintChange(cmd, r.GetDone(), text); r.GetDrain() == nil || *noWait || req.GetMutation().GetDryRun() {
+			return showMoves(cmd, moves)
+		}
+		if _, err := followDrain(cmd, r.GetDrain(), func(progress func(*controlv1.Drain)) (*controlv1.Drain, error) {
+			return convoy.Await(cmd.Context(), c, r.GetDrain(), progress)
+		}); err != nil {
+			return err
+		}
+		returned, err := convoy.MovesOf(cmd.Context(), c, r.GetDrain())
+		if err != nil {
+			return err
+		}
+		return showMoves(cmd, append(moves, returned...))
+	})
+	return cmd
 }
 
 // showBatch is like showMoves, and also shows the standbys that a drain replaces.
@@ -198,5 +276,9 @@ func showBatch(cmd *cobra.Command, moves []*controlv1.Migration, standbys []conv
 }
 
 func showMoves(cmd *cobra.Command, rows []*controlv1.Migration) error {
-	return cmdutil.Show(cmd, &controlv1.ListMigrationsResponse{Migrations: rows}, migrationTable(rows...))
+	table := migrationTable(rows...)
+	if len(rows) == 0 { // the command has said what it did instead
+		table = cmdutil.Table{}
+	}
+	return cmdutil.Show(cmd, &controlv1.ListMigrationsResponse{Migrations: rows}, table)
 }

@@ -28,7 +28,7 @@ func eventsCommand() *cobra.Command {
 	q := &controlv1.ListEventsRequest{Page: &log.page}
 	f.StringVar(&q.Workspace, "workspace", "", "filter by workspace (ID or slug)")
 	f.StringVar(&q.Target, "target", "", "filter by machine, cell or edge")
-	f.StringVar(&q.Kind, "kind", "", "filter by kind: verdict, evacuation, return, failover, pause or resume")
+	f.StringVar(&q.Kind, "kind", "", "filter by kind: verdict, evacuation, return, failover, pause, resume, drain or undrain")
 	cmd.RunE = cmdutil.WithControl(func(cmd *cobra.Command, c controlv1connect.ControlServiceClient, _ []string) (err error) {
 		if q.FromUs, q.UntilUs, err = log.timeRange(); err != nil {
 			return err

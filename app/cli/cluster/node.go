@@ -196,52 +196,37 @@ func hasOwnCell(n *controlv1.Node) bool {
 
 func nodeDrain() *cobra.Command {
 	cmd := &cobra.Command{
-		Use: "drain MACHINE", Short: "Move all workspaces and standbys off a machine while users stay connected",
+		Use: "drain MACHINE", Short: "Move all workspaces, standbys and clients off a machine while users stay connected",
 		Args: cmdutil.ExactArgs("MACHINE"),
 		Long: "Move a machine's workspaces and standbys to the other machines, in the same region if possible, and\n" +
-			"place no new ones on it. A default standby stays if no other machine can hold it. The machine still\n" +
-			"serves users and votes. A restart needs no drain.\n\n" +
-			"MACHINE is a name, an address or a host name. Run the command again to resume, or `parley node undrain` to cancel.",
+			"place no new ones on it. A default standby stays if no other machine can hold it. Its clients, its shards\n" +
+			"and the leadership move too, as far as others can take them. It still votes. A restart needs no drain.\n\n" +
+			"MACHINE is a name, an address or a host name." + fmt.Sprintf(drainHelp, "node"),
 		Example: "  parley node drain main-2 --dry-run\n  parley node drain main-2",
 	}
-	d := addDrainFlags(cmd, "move all workspaces to this region and make it their home region")
+	d := addDrainFlags(cmd).withMoves(cmd, "move all workspaces to this region and make it their home region")
 	cmd.RunE = cmdutil.WithControl(func(cmd *cobra.Command, c controlv1connect.ControlServiceClient, args []string) error {
 		n, err := findNode(cmd.Context(), c, args[0])
 		if err != nil {
 			return err
 		}
-		if n.GetWitness() {
-			fmt.Fprintf(cmd.ErrOrStderr(), "%s is a witness and has no workspaces\n", n.GetName())
-			return showMoves(cmd, nil)
-		}
 		if !hasOwnCell(n) {
-			fmt.Fprintf(cmd.ErrOrStderr(), "%s keeps no data; it hands over its clients and channels when it is stopped or removed\n", n.GetName())
-			return showMoves(cmd, nil)
+			return d.start(cmd, c, "machine", n.GetName())
 		}
-		drain := convoy.Drain{Cell: n.GetName(), Machine: true}
-		plan, err := d.plan(cmd, c, drain)
-		if err != nil {
-			return err
-		}
-		if d.dry {
-			cmdutil.PrintChange(cmd, nil, fmt.Sprintf("%d workspaces and %d standbys would be moved off machine %s", len(plan.Moves), len(plan.Standbys), n.GetName()))
-			return showBatch(cmd, plan.Moves, plan.Standbys)
-		}
-		return d.run(cmd, c, drain, plan, "machine "+n.GetName(), "parley node drain "+n.GetName())
+		return d.planAndStart(cmd, c, convoy.Drain{Cell: n.GetName(), Machine: true}, "off machine "+n.GetName())
 	})
 	return cmd
 }
 
 func nodeUndrain() *cobra.Command {
-	cmd := cellUndrain()
-	undrainCell := cmd.RunE
-	cmd.Use, cmd.Short, cmd.Args, cmd.Example = "undrain MACHINE", "Cancel a drain and let the machine hold workspaces again", cmdutil.ExactArgs("MACHINE"), "  parley node undrain main-2"
+	cmd := undrain("MACHINE", "a machine", "parley node undrain main-2", func(r *controlv1.UndrainRequest, name string) { r.Machine = name })
+	byName := cmd.RunE
 	cmd.RunE = cmdutil.WithControl(func(cmd *cobra.Command, c controlv1connect.ControlServiceClient, args []string) error {
 		n, err := findNode(cmd.Context(), c, args[0])
 		if err != nil {
 			return err
 		}
-		return undrainCell(cmd, []string{n.GetName()})
+		return byName(cmd, []string{n.GetName()})
 	})
 	return cmd
 }

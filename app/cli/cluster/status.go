@@ -32,8 +32,8 @@ func statusCommand() *cobra.Command {
 			"serves. Exits with code 1 and a summary if anything is unhealthy, and with 5 if no control node\n" +
 			"responds. Without a leader, it shows only the machines and the control nodes.\n\n" +
 			"It also fails if a machine is slow, users keep waiting, a standby stays unready without progress,\n" +
-			"backups have stopped, a workspace is locked, or a background job keeps failing. It only warns if\n" +
-			"packets are being lost, evacuation is paused, backups were never configured, a standby is still being\n" +
+			"backups have stopped, a workspace is locked, a drain is stuck, or a background job keeps failing. It only warns if\n" +
+			"a drained machine is down, packets are being lost, evacuation is paused, backups were never configured, a standby is still being\n" +
 			"seeded, or losing one region would lose the control plane's quorum.\n\n" + healthHelp + "\n\n" + cellHealthHelp,
 		Example: `  # Check the local development cluster
   parley status
@@ -116,6 +116,7 @@ func (s *statusOutput) tables() []cmdutil.Table {
 	if nodes := s.health.GetNodes(); len(nodes) > 1 { // a machine's row covers its control node and its etcd
 		all = []cmdutil.Table{nodeTable(nodes, s.health.GetFaultTolerance()), cells, edges, unservedTable(s.health)}
 	}
+	all = append(all, drainTable(s.health.GetDrains()...))
 	if slices.ContainsFunc(s.backups, func(c *controlv1.CellBackup) bool { return c.GetDestination() != "" }) {
 		all = append(all, cmdutil.CellBackupTable(s.backups))
 	}

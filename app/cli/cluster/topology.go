@@ -130,10 +130,30 @@ func cellState(use, short, example, to string) *cobra.Command {
 		if err != nil {
 			return err
 		}
+		if to == "active" && r.GetCell().GetDrain() != "" {
+			if r.Cell, err = endOwnDrain(cmd, c, r.GetCell(), m.GetDryRun()); err != nil {
+				return err
+			}
+		}
 		cmdutil.PrintChange(cmd, r.GetDone(), "cell "+args[0]+" is "+to)
 		return cmdutil.Show(cmd, r, cellTable(r.GetCell()))
 	})
 	return cmd
+}
+
+// endOwnDrain ends the drain of a cell or of its machine, without moving workspaces back. It fails if a wider drain covers the cell.
+func endOwnDrain(cmd *cobra.Command, c controlv1connect.ControlServiceClient, cell *controlv1.Cell, dryRun bool) (*controlv1.Cell, error) {
+	if kind, _, _ := strings.Cut(cell.GetDrain(), " "); kind == "cell" || kind == "machine" {
+		req := &controlv1.UndrainRequest{Cell: cell.GetId(), KeepWorkspaces: true, Mutation: &controlv1.Mutation{DryRun: dryRun}}
+		if _, err := c.Undrain(cmd.Context(), req); err != nil || dryRun {
+			return cell, err
+		}
+		r, err := c.GetCell(cmd.Context(), &controlv1.GetCellRequest{Id: cell.GetId()})
+		if cell = r.GetCell(); err != nil || cell.GetDrain() == "" {
+			return cell, err
+		}
+	}
+	return nil, problem.New(problem.Conflict, "cell %s accepts no workspaces while %s is drained; see: parley status", cell.GetId(), cell.GetDrain())
 }
 
 func cellDelete() *cobra.Command {

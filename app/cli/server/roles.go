@@ -62,9 +62,10 @@ func controlCommand() *cobra.Command {
 	return cmd
 }
 
-func edgeCommand() *cobra.Command {
+// EdgeCommand returns the command that runs an edge. The caller adds the subcommands that manage edges.
+func EdgeCommand() *cobra.Command {
 	cmd := role[roles.Edge]{
-		use: "edge", short: "Run an edge proxy", defaults: roles.DefaultEdge(), run: roles.RunEdge,
+		use: "edge", short: "Run an edge proxy, or drain one", defaults: roles.DefaultEdge(), run: roles.RunEdge,
 		example: "id: eu-edge-1\nregion: eu\ndir: /var/lib/parley/edge\ncert_dir: /etc/parley/eu-edge-1\nlisten: 0.0.0.0:443\nurl: https://eu.chat.example\n" +
 			"etcd: [10.0.1.1:2379, 10.0.1.2:2379, 10.0.1.3:2379]\nadmin: 127.0.0.1:9420",
 	}.command()

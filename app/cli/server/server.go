@@ -10,7 +10,7 @@ import (
 // Commands returns the commands that run processes, except CellCommand. version is this build's version, and
 // newRoot returns a new command tree, in which `parley kubernetes sync` runs other commands.
 func Commands(version string, newRoot func() *cobra.Command) []*cobra.Command {
-	return []*cobra.Command{serveCommand(version), devCommand(), controlCommand(), edgeCommand(), kubernetesCommand(newRoot)}
+	return []*cobra.Command{serveCommand(version), devCommand(), controlCommand(), kubernetesCommand(newRoot)}
 }
 
 // ToolCommands returns the commands that test a server's settings, and the hidden password hash worker.

@@ -2,6 +2,7 @@
 package status
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -43,10 +44,17 @@ func Check(ctx context.Context, c controlv1connect.ControlServiceClient, control
 		r.addHealth(ctx, c)
 		r.addBackups(ctx, c)
 	}
-	if text := PeerProblem(r.Peers); text != "" {
+	if text := PeerProblem(slices.DeleteFunc(slices.Clone(r.Peers), r.isExcused)); text != "" {
 		r.Health.Problems = slices.Insert(r.Health.GetProblems(), 0, text)
 	}
 	return r, nil
+}
+
+// isExcused reports whether a control node may be down, because an operator has drained it.
+func (r *Report) isExcused(p *controlv1.Peer) bool {
+	return !p.GetLeader() && slices.ContainsFunc(r.Health.GetDrains(), func(d *controlv1.Drain) bool {
+		return (d.GetKind() == "zone" || d.GetKind() == "machine") && slices.Contains(d.GetMembers(), cmp.Or(p.GetMachine(), p.GetId()))
+	})
 }
 
 func (r *Report) addHealth(ctx context.Context, c controlv1connect.ControlServiceClient) {

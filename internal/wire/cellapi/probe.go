@@ -58,6 +58,8 @@ type EdgeReport struct {
 	ID     topology.EdgeID `json:"id"`
 	Age    time.Duration   `json:"age_ns,omitempty"`
 	Report ProcessReport   `json:"report"`
+	// Sockets is the number of its clients.
+	Sockets int `json:"sockets,omitempty"`
 	// Waits has the workspaces whose users have waited recently. Only some of an edge's reports have it.
 	Waits map[topology.WorkspaceID]Slowness `json:"waits,omitempty"`
 }

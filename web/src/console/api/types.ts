@@ -284,6 +284,8 @@ export interface ControlService {
   CancelMigration: [CancelMigrationRequest, CancelMigrationResponse]
   TuneMigration: [TuneMigrationRequest, TuneMigrationResponse]
   FinalizeMigration: [FinalizeMigrationRequest, FinalizeMigrationResponse]
+  StartDrain: [StartDrainRequest, StartDrainResponse]
+  ListDrains: [ListDrainsRequest, ListDrainsResponse]
   StartConvoy: [StartConvoyRequest, StartConvoyResponse]
   ListConvoys: [ListConvoysRequest, ListConvoysResponse]
   StopConvoy: [StopConvoyRequest, StopConvoyResponse]
@@ -356,6 +358,8 @@ export interface Cell {
   appliedStoresVersion?: Digits
   storesError?: string
   machines?: string[]
+  drain?: string
+  cordoned?: boolean
 }
 
 export interface CellStores {
@@ -631,10 +635,16 @@ export interface UndrainRequest {
   cell?: string
   region?: string
   mutation?: Mutation
+  machine?: string
+  edge?: string
+  zone?: string
+  keepWorkspaces?: boolean
 }
 
 export interface UndrainResponse {
   migrations?: Migration[]
+  done?: Done
+  drain?: Drain
 }
 
 export interface Edge {
@@ -1108,6 +1118,52 @@ export interface WatchResponse {
   action?: string
 }
 
+export interface Drain {
+  kind?: string
+  target?: string
+  region?: string
+  reason?: string
+  toRegion?: string
+  atOnce?: number
+  pauseMaxUs?: Digits
+  maxBytesPerS?: Digits
+  allowProtectionLoss?: boolean
+  otherRegions?: boolean
+  actor?: string
+  beganUs?: Digits
+  undoneUs?: Digits
+  phase?: string
+  cells?: string[]
+  members?: string[]
+  workspaces?: number
+  primaries?: number
+  standbys?: number
+  sockets?: number
+  leader?: boolean
+  blockers?: string[]
+  warnings?: string[]
+  stuck?: boolean
+  stoppedBy?: string
+  moveActor?: string
+}
+
+export interface StartDrainRequest {
+  mutation?: Mutation
+  drain?: Drain
+  regions?: Record<string, string>
+}
+
+export interface StartDrainResponse {
+  done?: Done
+  drain?: Drain
+}
+
+export type ListDrainsRequest = Record<string, never>
+
+export interface ListDrainsResponse {
+  drains?: Drain[]
+}
+
 export interface RecordDrillEventRequest {
   event?: string
   text?: string
@@ -1298,6 +1354,7 @@ export interface GetHealthResponse {
   evacuationPause?: EvacuationPause
   waiting?: WorkspaceWait[]
   locked?: string[]
+  drains?: Drain[]
 }
 
 export interface CellHealth {

@@ -247,7 +247,7 @@ type Cell struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
 	Id     string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
 	Region string                 `protobuf:"bytes,2,opt,name=region,proto3" json:"region,omitempty"`
-	// active or cordoned.
+	// active or cordoned. A drained cell is cordoned.
 	State      string    `protobuf:"bytes,3,opt,name=state,proto3" json:"state,omitempty"`
 	Capacity   *Capacity `protobuf:"bytes,4,opt,name=capacity,proto3" json:"capacity,omitempty"`
 	Version    uint64    `protobuf:"varint,5,opt,name=version,proto3" json:"version,omitempty"`
@@ -285,7 +285,11 @@ type Cell struct {
 	// Why a replica cannot run stores_version. The rollout has then stopped.
 	StoresError string `protobuf:"bytes,23,opt,name=stores_error,json=storesError,proto3" json:"stores_error,omitempty"`
 	// The machines that run the cell, sorted by name.
-	Machines      []string `protobuf:"bytes,24,rep,name=machines,proto3" json:"machines,omitempty"`
+	Machines []string `protobuf:"bytes,24,rep,name=machines,proto3" json:"machines,omitempty"`
+	// The operator's drain that covers the cell, such as "region eu"; empty if there is none.
+	Drain string `protobuf:"bytes,25,opt,name=drain,proto3" json:"drain,omitempty"`
+	// Whether the cell is cordoned regardless of any drain.
+	Cordoned      bool `protobuf:"varint,26,opt,name=cordoned,proto3" json:"cordoned,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -486,6 +490,20 @@ func (x *Cell) GetMachines() []string {
 		return x.Machines
 	}
 	return nil
+}
+
+func (x *Cell) GetDrain() string {
+	if x != nil {
+		return x.Drain
+	}
+	return ""
+}
+
+func (x *Cell) GetCordoned() bool {
+	if x != nil {
+		return x.Cordoned
+	}
+	return false
 }
 
 // CellStores configures the machines that run a cell. It holds secrets, so no response includes it.
@@ -2689,8 +2707,8 @@ type Convoy struct {
 	ToRegion string `protobuf:"bytes,5,opt,name=to_region,json=toRegion,proto3" json:"to_region,omitempty"`
 	// Number of concurrent moves: 1 to 20; 0 = 2.
 	AtOnce int32 `protobuf:"varint,6,opt,name=at_once,json=atOnce,proto3" json:"at_once,omitempty"`
-	// Maximum write pause; 0 = 2 s. A move that would exceed it is aborted, and no further moves
-	// start.
+	// Maximum write pause; 0 = 2 s. A move that would exceed it is aborted. A drain retries it, and a
+	// plan starts no further moves.
 	PauseMaxUs int64 `protobuf:"varint,7,opt,name=pause_max_us,json=pauseMaxUs,proto3" json:"pause_max_us,omitempty"`
 	// Copy rate limit of each move, in bytes per second; 0 = unlimited.
 	MaxBytesPerS int64  `protobuf:"varint,8,opt,name=max_bytes_per_s,json=maxBytesPerS,proto3" json:"max_bytes_per_s,omitempty"`
@@ -3128,12 +3146,17 @@ func (x *StopConvoyResponse) GetConvoy() *Convoy {
 
 type UndrainRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Set exactly one of cell and region.
-	Cell          string    `protobuf:"bytes,1,opt,name=cell,proto3" json:"cell,omitempty"`
-	Region        string    `protobuf:"bytes,2,opt,name=region,proto3" json:"region,omitempty"`
-	Mutation      *Mutation `protobuf:"bytes,3,opt,name=mutation,proto3" json:"mutation,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	// Set exactly one of cell, region, machine, edge and zone. With a zone, region can name its region.
+	Cell     string    `protobuf:"bytes,1,opt,name=cell,proto3" json:"cell,omitempty"`
+	Region   string    `protobuf:"bytes,2,opt,name=region,proto3" json:"region,omitempty"`
+	Mutation *Mutation `protobuf:"bytes,3,opt,name=mutation,proto3" json:"mutation,omitempty"`
+	Machine  string    `protobuf:"bytes,4,opt,name=machine,proto3" json:"machine,omitempty"`
+	Edge     string    `protobuf:"bytes,5,opt,name=edge,proto3" json:"edge,omitempty"`
+	Zone     string    `protobuf:"bytes,6,opt,name=zone,proto3" json:"zone,omitempty"`
+	// Leave the workspaces where they are.
+	KeepWorkspaces bool `protobuf:"varint,7,opt,name=keep_workspaces,json=keepWorkspaces,proto3" json:"keep_workspaces,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
 }
 
 func (x *UndrainRequest) Reset() {
@@ -3187,10 +3210,41 @@ func (x *UndrainRequest) GetMutation() *Mutation {
 	return nil
 }
 
+func (x *UndrainRequest) GetMachine() string {
+	if x != nil {
+		return x.Machine
+	}
+	return ""
+}
+
+func (x *UndrainRequest) GetEdge() string {
+	if x != nil {
+		return x.Edge
+	}
+	return ""
+}
+
+func (x *UndrainRequest) GetZone() string {
+	if x != nil {
+		return x.Zone
+	}
+	return ""
+}
+
+func (x *UndrainRequest) GetKeepWorkspaces() bool {
+	if x != nil {
+		return x.KeepWorkspaces
+	}
+	return false
+}
+
 type UndrainResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The cancelled moves.
-	Migrations    []*Migration `protobuf:"bytes,1,rep,name=migrations,proto3" json:"migrations,omitempty"`
+	Migrations []*Migration `protobuf:"bytes,1,rep,name=migrations,proto3" json:"migrations,omitempty"`
+	Done       *Done        `protobuf:"bytes,2,opt,name=done,proto3" json:"done,omitempty"`
+	// Unset if no workspace returns.
+	Drain         *Drain `protobuf:"bytes,3,opt,name=drain,proto3" json:"drain,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3228,6 +3282,20 @@ func (*UndrainResponse) Descriptor() ([]byte, []int) {
 func (x *UndrainResponse) GetMigrations() []*Migration {
 	if x != nil {
 		return x.Migrations
+	}
+	return nil
+}
+
+func (x *UndrainResponse) GetDone() *Done {
+	if x != nil {
+		return x.Done
+	}
+	return nil
+}
+
+func (x *UndrainResponse) GetDrain() *Drain {
+	if x != nil {
+		return x.Drain
 	}
 	return nil
 }
@@ -8180,7 +8248,7 @@ var File_parley_control_v1_control_proto protoreflect.FileDescriptor
 
 const file_parley_control_v1_control_proto_rawDesc = "" +
 	"\n" +
-	"\x1fparley/control/v1/control.proto\x12\x11parley.control.v1\x1a\x1eparley/control/v1/backup.proto\x1a\x1eparley/control/v1/common.proto\x1a\x1dparley/control/v1/drill.proto\x1a\x1cparley/control/v1/etcd.proto\x1a\"parley/control/v1/evacuation.proto\x1a\x1eparley/control/v1/health.proto\x1a!parley/control/v1/integrity.proto\x1a\x1cparley/control/v1/lost.proto\x1a\x1cparley/control/v1/node.proto\x1a\x1fparley/control/v1/restore.proto\x1a\x1fparley/control/v1/standby.proto\x1a\x1eparley/control/v1/stores.proto\x1a\x1dparley/control/v1/usage.proto\"x\n" +
+	"\x1fparley/control/v1/control.proto\x12\x11parley.control.v1\x1a\x1eparley/control/v1/backup.proto\x1a\x1eparley/control/v1/common.proto\x1a\x1dparley/control/v1/drain.proto\x1a\x1dparley/control/v1/drill.proto\x1a\x1cparley/control/v1/etcd.proto\x1a\"parley/control/v1/evacuation.proto\x1a\x1eparley/control/v1/health.proto\x1a!parley/control/v1/integrity.proto\x1a\x1cparley/control/v1/lost.proto\x1a\x1cparley/control/v1/node.proto\x1a\x1fparley/control/v1/restore.proto\x1a\x1fparley/control/v1/standby.proto\x1a\x1eparley/control/v1/stores.proto\x1a\x1dparley/control/v1/usage.proto\"x\n" +
 	"\x06Region\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12%\n" +
 	"\x0eetcd_endpoints\x18\x02 \x03(\tR\retcdEndpoints\x12\x18\n" +
@@ -8200,7 +8268,7 @@ const file_parley_control_v1_control_proto_rawDesc = "" +
 	"\vreported_us\x18\x04 \x01(\x03R\n" +
 	"reportedUs\x12$\n" +
 	"\x0esearches_per_s\x18\x05 \x01(\x01R\fsearchesPerS\x12!\n" +
-	"\fbytes_stored\x18\x06 \x01(\x03R\vbytesStored\"\xc0\a\n" +
+	"\fbytes_stored\x18\x06 \x01(\x03R\vbytesStored\"\xf2\a\n" +
 	"\x04Cell\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x16\n" +
 	"\x06region\x18\x02 \x01(\tR\x06region\x12\x14\n" +
@@ -8230,7 +8298,9 @@ const file_parley_control_v1_control_proto_rawDesc = "" +
 	"\x0estores_version\x18\x15 \x01(\x04R\rstoresVersion\x124\n" +
 	"\x16applied_stores_version\x18\x16 \x01(\x04R\x14appliedStoresVersion\x12!\n" +
 	"\fstores_error\x18\x17 \x01(\tR\vstoresError\x12\x1a\n" +
-	"\bmachines\x18\x18 \x03(\tR\bmachines\x1a9\n" +
+	"\bmachines\x18\x18 \x03(\tR\bmachines\x12\x14\n" +
+	"\x05drain\x18\x19 \x01(\tR\x05drain\x12\x1a\n" +
+	"\bcordoned\x18\x1a \x01(\bR\bcordoned\x1a9\n" +
 	"\vLabelsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\x9a\x01\n" +
@@ -8480,15 +8550,21 @@ const file_parley_control_v1_control_proto_rawDesc = "" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x127\n" +
 	"\bmutation\x18\x02 \x01(\v2\x1b.parley.control.v1.MutationR\bmutation\"G\n" +
 	"\x12StopConvoyResponse\x121\n" +
-	"\x06convoy\x18\x01 \x01(\v2\x19.parley.control.v1.ConvoyR\x06convoy\"u\n" +
+	"\x06convoy\x18\x01 \x01(\v2\x19.parley.control.v1.ConvoyR\x06convoy\"\xe0\x01\n" +
 	"\x0eUndrainRequest\x12\x12\n" +
 	"\x04cell\x18\x01 \x01(\tR\x04cell\x12\x16\n" +
 	"\x06region\x18\x02 \x01(\tR\x06region\x127\n" +
-	"\bmutation\x18\x03 \x01(\v2\x1b.parley.control.v1.MutationR\bmutation\"O\n" +
+	"\bmutation\x18\x03 \x01(\v2\x1b.parley.control.v1.MutationR\bmutation\x12\x18\n" +
+	"\amachine\x18\x04 \x01(\tR\amachine\x12\x12\n" +
+	"\x04edge\x18\x05 \x01(\tR\x04edge\x12\x12\n" +
+	"\x04zone\x18\x06 \x01(\tR\x04zone\x12'\n" +
+	"\x0fkeep_workspaces\x18\a \x01(\bR\x0ekeepWorkspaces\"\xac\x01\n" +
 	"\x0fUndrainResponse\x12<\n" +
 	"\n" +
 	"migrations\x18\x01 \x03(\v2\x1c.parley.control.v1.MigrationR\n" +
-	"migrations\"(\n" +
+	"migrations\x12+\n" +
+	"\x04done\x18\x02 \x01(\v2\x17.parley.control.v1.DoneR\x04done\x12.\n" +
+	"\x05drain\x18\x03 \x01(\v2\x18.parley.control.v1.DrainR\x05drain\"(\n" +
 	"\x04Edge\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x10\n" +
 	"\x03url\x18\x02 \x01(\tR\x03url\"\x80\x01\n" +
@@ -8826,7 +8902,7 @@ const file_parley_control_v1_control_proto_rawDesc = "" +
 	"\x05index\x18\x01 \x01(\x04R\x05index\x12\x12\n" +
 	"\x04kind\x18\x02 \x01(\tR\x04kind\x12\x0e\n" +
 	"\x02id\x18\x03 \x01(\tR\x02id\x12\x16\n" +
-	"\x06action\x18\x04 \x01(\tR\x06action2\xfc=\n" +
+	"\x06action\x18\x04 \x01(\tR\x06action2\xb2?\n" +
 	"\x0eControlService\x12V\n" +
 	"\tGetStatus\x12#.parley.control.v1.GetStatusRequest\x1a$.parley.control.v1.GetStatusResponse\x12V\n" +
 	"\tGetHealth\x12#.parley.control.v1.GetHealthRequest\x1a$.parley.control.v1.GetHealthResponse\x12Y\n" +
@@ -8887,7 +8963,11 @@ const file_parley_control_v1_control_proto_rawDesc = "" +
 	"\fGetMigration\x12&.parley.control.v1.GetMigrationRequest\x1a'.parley.control.v1.GetMigrationResponse\x12h\n" +
 	"\x0fCancelMigration\x12).parley.control.v1.CancelMigrationRequest\x1a*.parley.control.v1.CancelMigrationResponse\x12b\n" +
 	"\rTuneMigration\x12'.parley.control.v1.TuneMigrationRequest\x1a(.parley.control.v1.TuneMigrationResponse\x12n\n" +
-	"\x11FinalizeMigration\x12+.parley.control.v1.FinalizeMigrationRequest\x1a,.parley.control.v1.FinalizeMigrationResponse\x12\\\n" +
+	"\x11FinalizeMigration\x12+.parley.control.v1.FinalizeMigrationRequest\x1a,.parley.control.v1.FinalizeMigrationResponse\x12Y\n" +
+	"\n" +
+	"StartDrain\x12$.parley.control.v1.StartDrainRequest\x1a%.parley.control.v1.StartDrainResponse\x12Y\n" +
+	"\n" +
+	"ListDrains\x12$.parley.control.v1.ListDrainsRequest\x1a%.parley.control.v1.ListDrainsResponse\x12\\\n" +
 	"\vStartConvoy\x12%.parley.control.v1.StartConvoyRequest\x1a&.parley.control.v1.StartConvoyResponse\x12\\\n" +
 	"\vListConvoys\x12%.parley.control.v1.ListConvoysRequest\x1a&.parley.control.v1.ListConvoysResponse\x12Y\n" +
 	"\n" +
@@ -9069,68 +9149,73 @@ var file_parley_control_v1_control_proto_goTypes = []any{
 	(*RetainedCopy)(nil),                // 131: parley.control.v1.RetainedCopy
 	(*Mutation)(nil),                    // 132: parley.control.v1.Mutation
 	(*Done)(nil),                        // 133: parley.control.v1.Done
-	(*Page)(nil),                        // 134: parley.control.v1.Page
-	(*RestoreReport)(nil),               // 135: parley.control.v1.RestoreReport
-	(*GetHealthRequest)(nil),            // 136: parley.control.v1.GetHealthRequest
-	(*ListEventsRequest)(nil),           // 137: parley.control.v1.ListEventsRequest
-	(*SetEvacuationPauseRequest)(nil),   // 138: parley.control.v1.SetEvacuationPauseRequest
-	(*ListNodesRequest)(nil),            // 139: parley.control.v1.ListNodesRequest
-	(*GetNodeRequest)(nil),              // 140: parley.control.v1.GetNodeRequest
-	(*RemoveNodeRequest)(nil),           // 141: parley.control.v1.RemoveNodeRequest
-	(*CreateJoinTokenRequest)(nil),      // 142: parley.control.v1.CreateJoinTokenRequest
-	(*ListJoinTokensRequest)(nil),       // 143: parley.control.v1.ListJoinTokensRequest
-	(*RevokeJoinTokenRequest)(nil),      // 144: parley.control.v1.RevokeJoinTokenRequest
-	(*ListEtcdMembersRequest)(nil),      // 145: parley.control.v1.ListEtcdMembersRequest
-	(*AddEtcdMemberRequest)(nil),        // 146: parley.control.v1.AddEtcdMemberRequest
-	(*PromoteEtcdMemberRequest)(nil),    // 147: parley.control.v1.PromoteEtcdMemberRequest
-	(*RemoveEtcdMemberRequest)(nil),     // 148: parley.control.v1.RemoveEtcdMemberRequest
-	(*ClaimEtcdRequest)(nil),            // 149: parley.control.v1.ClaimEtcdRequest
-	(*RemoveLostCellRequest)(nil),       // 150: parley.control.v1.RemoveLostCellRequest
-	(*GetCellContentsRequest)(nil),      // 151: parley.control.v1.GetCellContentsRequest
-	(*GetCellUsageRequest)(nil),         // 152: parley.control.v1.GetCellUsageRequest
-	(*FailoverRequest)(nil),             // 153: parley.control.v1.FailoverRequest
-	(*ReplaceStandbyRequest)(nil),       // 154: parley.control.v1.ReplaceStandbyRequest
-	(*DiscardCopyRequest)(nil),          // 155: parley.control.v1.DiscardCopyRequest
-	(*ListCopiesRequest)(nil),           // 156: parley.control.v1.ListCopiesRequest
-	(*StartScrubRequest)(nil),           // 157: parley.control.v1.StartScrubRequest
-	(*GetScrubStatusRequest)(nil),       // 158: parley.control.v1.GetScrubStatusRequest
-	(*ExportLostChangesRequest)(nil),    // 159: parley.control.v1.ExportLostChangesRequest
-	(*BeginBackupRequest)(nil),          // 160: parley.control.v1.BeginBackupRequest
-	(*ReadBackupRequest)(nil),           // 161: parley.control.v1.ReadBackupRequest
-	(*GetBackupStatusRequest)(nil),      // 162: parley.control.v1.GetBackupStatusRequest
-	(*TakeOverStoresRequest)(nil),       // 163: parley.control.v1.TakeOverStoresRequest
-	(*ReconcileRequest)(nil),            // 164: parley.control.v1.ReconcileRequest
-	(*RecordDrillEventRequest)(nil),     // 165: parley.control.v1.RecordDrillEventRequest
-	(*GetHealthResponse)(nil),           // 166: parley.control.v1.GetHealthResponse
-	(*ListEventsResponse)(nil),          // 167: parley.control.v1.ListEventsResponse
-	(*SetEvacuationPauseResponse)(nil),  // 168: parley.control.v1.SetEvacuationPauseResponse
-	(*ListNodesResponse)(nil),           // 169: parley.control.v1.ListNodesResponse
-	(*GetNodeResponse)(nil),             // 170: parley.control.v1.GetNodeResponse
-	(*RemoveNodeResponse)(nil),          // 171: parley.control.v1.RemoveNodeResponse
-	(*CreateJoinTokenResponse)(nil),     // 172: parley.control.v1.CreateJoinTokenResponse
-	(*ListJoinTokensResponse)(nil),      // 173: parley.control.v1.ListJoinTokensResponse
-	(*RevokeJoinTokenResponse)(nil),     // 174: parley.control.v1.RevokeJoinTokenResponse
-	(*ListEtcdMembersResponse)(nil),     // 175: parley.control.v1.ListEtcdMembersResponse
-	(*AddEtcdMemberResponse)(nil),       // 176: parley.control.v1.AddEtcdMemberResponse
-	(*PromoteEtcdMemberResponse)(nil),   // 177: parley.control.v1.PromoteEtcdMemberResponse
-	(*RemoveEtcdMemberResponse)(nil),    // 178: parley.control.v1.RemoveEtcdMemberResponse
-	(*ClaimEtcdResponse)(nil),           // 179: parley.control.v1.ClaimEtcdResponse
-	(*RemoveLostCellResponse)(nil),      // 180: parley.control.v1.RemoveLostCellResponse
-	(*GetCellContentsResponse)(nil),     // 181: parley.control.v1.GetCellContentsResponse
-	(*GetCellUsageResponse)(nil),        // 182: parley.control.v1.GetCellUsageResponse
-	(*FailoverResponse)(nil),            // 183: parley.control.v1.FailoverResponse
-	(*ReplaceStandbyResponse)(nil),      // 184: parley.control.v1.ReplaceStandbyResponse
-	(*DiscardCopyResponse)(nil),         // 185: parley.control.v1.DiscardCopyResponse
-	(*ListCopiesResponse)(nil),          // 186: parley.control.v1.ListCopiesResponse
-	(*StartScrubResponse)(nil),          // 187: parley.control.v1.StartScrubResponse
-	(*GetScrubStatusResponse)(nil),      // 188: parley.control.v1.GetScrubStatusResponse
-	(*ExportLostChangesResponse)(nil),   // 189: parley.control.v1.ExportLostChangesResponse
-	(*BeginBackupResponse)(nil),         // 190: parley.control.v1.BeginBackupResponse
-	(*ReadBackupResponse)(nil),          // 191: parley.control.v1.ReadBackupResponse
-	(*GetBackupStatusResponse)(nil),     // 192: parley.control.v1.GetBackupStatusResponse
-	(*TakeOverStoresResponse)(nil),      // 193: parley.control.v1.TakeOverStoresResponse
-	(*ReconcileResponse)(nil),           // 194: parley.control.v1.ReconcileResponse
-	(*RecordDrillEventResponse)(nil),    // 195: parley.control.v1.RecordDrillEventResponse
+	(*Drain)(nil),                       // 134: parley.control.v1.Drain
+	(*Page)(nil),                        // 135: parley.control.v1.Page
+	(*RestoreReport)(nil),               // 136: parley.control.v1.RestoreReport
+	(*GetHealthRequest)(nil),            // 137: parley.control.v1.GetHealthRequest
+	(*ListEventsRequest)(nil),           // 138: parley.control.v1.ListEventsRequest
+	(*SetEvacuationPauseRequest)(nil),   // 139: parley.control.v1.SetEvacuationPauseRequest
+	(*ListNodesRequest)(nil),            // 140: parley.control.v1.ListNodesRequest
+	(*GetNodeRequest)(nil),              // 141: parley.control.v1.GetNodeRequest
+	(*RemoveNodeRequest)(nil),           // 142: parley.control.v1.RemoveNodeRequest
+	(*CreateJoinTokenRequest)(nil),      // 143: parley.control.v1.CreateJoinTokenRequest
+	(*ListJoinTokensRequest)(nil),       // 144: parley.control.v1.ListJoinTokensRequest
+	(*RevokeJoinTokenRequest)(nil),      // 145: parley.control.v1.RevokeJoinTokenRequest
+	(*ListEtcdMembersRequest)(nil),      // 146: parley.control.v1.ListEtcdMembersRequest
+	(*AddEtcdMemberRequest)(nil),        // 147: parley.control.v1.AddEtcdMemberRequest
+	(*PromoteEtcdMemberRequest)(nil),    // 148: parley.control.v1.PromoteEtcdMemberRequest
+	(*RemoveEtcdMemberRequest)(nil),     // 149: parley.control.v1.RemoveEtcdMemberRequest
+	(*ClaimEtcdRequest)(nil),            // 150: parley.control.v1.ClaimEtcdRequest
+	(*RemoveLostCellRequest)(nil),       // 151: parley.control.v1.RemoveLostCellRequest
+	(*GetCellContentsRequest)(nil),      // 152: parley.control.v1.GetCellContentsRequest
+	(*GetCellUsageRequest)(nil),         // 153: parley.control.v1.GetCellUsageRequest
+	(*FailoverRequest)(nil),             // 154: parley.control.v1.FailoverRequest
+	(*ReplaceStandbyRequest)(nil),       // 155: parley.control.v1.ReplaceStandbyRequest
+	(*DiscardCopyRequest)(nil),          // 156: parley.control.v1.DiscardCopyRequest
+	(*ListCopiesRequest)(nil),           // 157: parley.control.v1.ListCopiesRequest
+	(*StartScrubRequest)(nil),           // 158: parley.control.v1.StartScrubRequest
+	(*GetScrubStatusRequest)(nil),       // 159: parley.control.v1.GetScrubStatusRequest
+	(*ExportLostChangesRequest)(nil),    // 160: parley.control.v1.ExportLostChangesRequest
+	(*StartDrainRequest)(nil),           // 161: parley.control.v1.StartDrainRequest
+	(*ListDrainsRequest)(nil),           // 162: parley.control.v1.ListDrainsRequest
+	(*BeginBackupRequest)(nil),          // 163: parley.control.v1.BeginBackupRequest
+	(*ReadBackupRequest)(nil),           // 164: parley.control.v1.ReadBackupRequest
+	(*GetBackupStatusRequest)(nil),      // 165: parley.control.v1.GetBackupStatusRequest
+	(*TakeOverStoresRequest)(nil),       // 166: parley.control.v1.TakeOverStoresRequest
+	(*ReconcileRequest)(nil),            // 167: parley.control.v1.ReconcileRequest
+	(*RecordDrillEventRequest)(nil),     // 168: parley.control.v1.RecordDrillEventRequest
+	(*GetHealthResponse)(nil),           // 169: parley.control.v1.GetHealthResponse
+	(*ListEventsResponse)(nil),          // 170: parley.control.v1.ListEventsResponse
+	(*SetEvacuationPauseResponse)(nil),  // 171: parley.control.v1.SetEvacuationPauseResponse
+	(*ListNodesResponse)(nil),           // 172: parley.control.v1.ListNodesResponse
+	(*GetNodeResponse)(nil),             // 173: parley.control.v1.GetNodeResponse
+	(*RemoveNodeResponse)(nil),          // 174: parley.control.v1.RemoveNodeResponse
+	(*CreateJoinTokenResponse)(nil),     // 175: parley.control.v1.CreateJoinTokenResponse
+	(*ListJoinTokensResponse)(nil),      // 176: parley.control.v1.ListJoinTokensResponse
+	(*RevokeJoinTokenResponse)(nil),     // 177: parley.control.v1.RevokeJoinTokenResponse
+	(*ListEtcdMembersResponse)(nil),     // 178: parley.control.v1.ListEtcdMembersResponse
+	(*AddEtcdMemberResponse)(nil),       // 179: parley.control.v1.AddEtcdMemberResponse
+	(*PromoteEtcdMemberResponse)(nil),   // 180: parley.control.v1.PromoteEtcdMemberResponse
+	(*RemoveEtcdMemberResponse)(nil),    // 181: parley.control.v1.RemoveEtcdMemberResponse
+	(*ClaimEtcdResponse)(nil),           // 182: parley.control.v1.ClaimEtcdResponse
+	(*RemoveLostCellResponse)(nil),      // 183: parley.control.v1.RemoveLostCellResponse
+	(*GetCellContentsResponse)(nil),     // 184: parley.control.v1.GetCellContentsResponse
+	(*GetCellUsageResponse)(nil),        // 185: parley.control.v1.GetCellUsageResponse
+	(*FailoverResponse)(nil),            // 186: parley.control.v1.FailoverResponse
+	(*ReplaceStandbyResponse)(nil),      // 187: parley.control.v1.ReplaceStandbyResponse
+	(*DiscardCopyResponse)(nil),         // 188: parley.control.v1.DiscardCopyResponse
+	(*ListCopiesResponse)(nil),          // 189: parley.control.v1.ListCopiesResponse
+	(*StartScrubResponse)(nil),          // 190: parley.control.v1.StartScrubResponse
+	(*GetScrubStatusResponse)(nil),      // 191: parley.control.v1.GetScrubStatusResponse
+	(*ExportLostChangesResponse)(nil),   // 192: parley.control.v1.ExportLostChangesResponse
+	(*StartDrainResponse)(nil),          // 193: parley.control.v1.StartDrainResponse
+	(*ListDrainsResponse)(nil),          // 194: parley.control.v1.ListDrainsResponse
+	(*BeginBackupResponse)(nil),         // 195: parley.control.v1.BeginBackupResponse
+	(*ReadBackupResponse)(nil),          // 196: parley.control.v1.ReadBackupResponse
+	(*GetBackupStatusResponse)(nil),     // 197: parley.control.v1.GetBackupStatusResponse
+	(*TakeOverStoresResponse)(nil),      // 198: parley.control.v1.TakeOverStoresResponse
+	(*ReconcileResponse)(nil),           // 199: parley.control.v1.ReconcileResponse
+	(*RecordDrillEventResponse)(nil),    // 200: parley.control.v1.RecordDrillEventResponse
 }
 var file_parley_control_v1_control_proto_depIdxs = []int32{
 	1,   // 0: parley.control.v1.Cell.capacity:type_name -> parley.control.v1.Capacity
@@ -9165,265 +9250,271 @@ var file_parley_control_v1_control_proto_depIdxs = []int32{
 	27,  // 29: parley.control.v1.StopConvoyResponse.convoy:type_name -> parley.control.v1.Convoy
 	132, // 30: parley.control.v1.UndrainRequest.mutation:type_name -> parley.control.v1.Mutation
 	18,  // 31: parley.control.v1.UndrainResponse.migrations:type_name -> parley.control.v1.Migration
-	36,  // 32: parley.control.v1.Sighting.edges:type_name -> parley.control.v1.Edge
-	37,  // 33: parley.control.v1.ListSightingsResponse.sightings:type_name -> parley.control.v1.Sighting
-	40,  // 34: parley.control.v1.ListTrendsResponse.trends:type_name -> parley.control.v1.Trend
-	133, // 35: parley.control.v1.CreateConsoleLinkResponse.done:type_name -> parley.control.v1.Done
-	134, // 36: parley.control.v1.ListMigrationsRequest.page:type_name -> parley.control.v1.Page
-	18,  // 37: parley.control.v1.ListMigrationsResponse.migrations:type_name -> parley.control.v1.Migration
-	18,  // 38: parley.control.v1.GetMigrationResponse.migration:type_name -> parley.control.v1.Migration
-	132, // 39: parley.control.v1.CancelMigrationRequest.mutation:type_name -> parley.control.v1.Mutation
-	18,  // 40: parley.control.v1.CancelMigrationResponse.migration:type_name -> parley.control.v1.Migration
-	133, // 41: parley.control.v1.CancelMigrationResponse.done:type_name -> parley.control.v1.Done
-	132, // 42: parley.control.v1.TuneMigrationRequest.mutation:type_name -> parley.control.v1.Mutation
-	18,  // 43: parley.control.v1.TuneMigrationResponse.migration:type_name -> parley.control.v1.Migration
-	133, // 44: parley.control.v1.TuneMigrationResponse.done:type_name -> parley.control.v1.Done
-	132, // 45: parley.control.v1.FinalizeMigrationRequest.mutation:type_name -> parley.control.v1.Mutation
-	18,  // 46: parley.control.v1.FinalizeMigrationResponse.migration:type_name -> parley.control.v1.Migration
-	133, // 47: parley.control.v1.FinalizeMigrationResponse.done:type_name -> parley.control.v1.Done
-	127, // 48: parley.control.v1.GetStatusResponse.published:type_name -> parley.control.v1.GetStatusResponse.PublishedEntry
-	134, // 49: parley.control.v1.ListRegionsRequest.page:type_name -> parley.control.v1.Page
-	0,   // 50: parley.control.v1.ListRegionsResponse.regions:type_name -> parley.control.v1.Region
-	0,   // 51: parley.control.v1.GetRegionResponse.region:type_name -> parley.control.v1.Region
-	0,   // 52: parley.control.v1.CreateRegionRequest.region:type_name -> parley.control.v1.Region
-	132, // 53: parley.control.v1.CreateRegionRequest.mutation:type_name -> parley.control.v1.Mutation
-	0,   // 54: parley.control.v1.CreateRegionResponse.region:type_name -> parley.control.v1.Region
-	133, // 55: parley.control.v1.CreateRegionResponse.done:type_name -> parley.control.v1.Done
-	132, // 56: parley.control.v1.UpdateRegionRequest.mutation:type_name -> parley.control.v1.Mutation
-	0,   // 57: parley.control.v1.UpdateRegionResponse.region:type_name -> parley.control.v1.Region
-	133, // 58: parley.control.v1.UpdateRegionResponse.done:type_name -> parley.control.v1.Done
-	132, // 59: parley.control.v1.DeleteRegionRequest.mutation:type_name -> parley.control.v1.Mutation
-	133, // 60: parley.control.v1.DeleteRegionResponse.done:type_name -> parley.control.v1.Done
-	134, // 61: parley.control.v1.ListCellsRequest.page:type_name -> parley.control.v1.Page
-	3,   // 62: parley.control.v1.ListCellsResponse.cells:type_name -> parley.control.v1.Cell
-	3,   // 63: parley.control.v1.GetCellResponse.cell:type_name -> parley.control.v1.Cell
-	3,   // 64: parley.control.v1.CreateCellRequest.cell:type_name -> parley.control.v1.Cell
-	132, // 65: parley.control.v1.CreateCellRequest.mutation:type_name -> parley.control.v1.Mutation
-	4,   // 66: parley.control.v1.CreateCellRequest.stores:type_name -> parley.control.v1.CellStores
-	3,   // 67: parley.control.v1.CreateCellResponse.cell:type_name -> parley.control.v1.Cell
-	133, // 68: parley.control.v1.CreateCellResponse.done:type_name -> parley.control.v1.Done
-	132, // 69: parley.control.v1.SetCellStateRequest.mutation:type_name -> parley.control.v1.Mutation
-	3,   // 70: parley.control.v1.SetCellStateResponse.cell:type_name -> parley.control.v1.Cell
-	133, // 71: parley.control.v1.SetCellStateResponse.done:type_name -> parley.control.v1.Done
-	1,   // 72: parley.control.v1.UpdateCellRequest.capacity:type_name -> parley.control.v1.Capacity
-	5,   // 73: parley.control.v1.UpdateCellRequest.labels:type_name -> parley.control.v1.Labels
-	132, // 74: parley.control.v1.UpdateCellRequest.mutation:type_name -> parley.control.v1.Mutation
-	4,   // 75: parley.control.v1.UpdateCellRequest.stores:type_name -> parley.control.v1.CellStores
-	3,   // 76: parley.control.v1.UpdateCellResponse.cell:type_name -> parley.control.v1.Cell
-	133, // 77: parley.control.v1.UpdateCellResponse.done:type_name -> parley.control.v1.Done
-	132, // 78: parley.control.v1.DeleteCellRequest.mutation:type_name -> parley.control.v1.Mutation
-	133, // 79: parley.control.v1.DeleteCellResponse.done:type_name -> parley.control.v1.Done
-	134, // 80: parley.control.v1.ListWorkspacesRequest.page:type_name -> parley.control.v1.Page
-	7,   // 81: parley.control.v1.ListWorkspacesResponse.workspaces:type_name -> parley.control.v1.Workspace
-	7,   // 82: parley.control.v1.GetWorkspaceResponse.workspace:type_name -> parley.control.v1.Workspace
-	7,   // 83: parley.control.v1.CreateWorkspaceRequest.workspace:type_name -> parley.control.v1.Workspace
-	132, // 84: parley.control.v1.CreateWorkspaceRequest.mutation:type_name -> parley.control.v1.Mutation
-	7,   // 85: parley.control.v1.CreateWorkspaceResponse.workspace:type_name -> parley.control.v1.Workspace
-	133, // 86: parley.control.v1.CreateWorkspaceResponse.done:type_name -> parley.control.v1.Done
-	9,   // 87: parley.control.v1.CreateWorkspaceResponse.verdicts:type_name -> parley.control.v1.Verdict
-	6,   // 88: parley.control.v1.UpdateWorkspaceRequest.residency:type_name -> parley.control.v1.Regions
-	132, // 89: parley.control.v1.UpdateWorkspaceRequest.mutation:type_name -> parley.control.v1.Mutation
-	7,   // 90: parley.control.v1.UpdateWorkspaceResponse.workspace:type_name -> parley.control.v1.Workspace
-	133, // 91: parley.control.v1.UpdateWorkspaceResponse.done:type_name -> parley.control.v1.Done
-	9,   // 92: parley.control.v1.UpdateWorkspaceResponse.standby_verdicts:type_name -> parley.control.v1.Verdict
-	132, // 93: parley.control.v1.DeleteWorkspaceRequest.mutation:type_name -> parley.control.v1.Mutation
-	7,   // 94: parley.control.v1.DeleteWorkspaceResponse.workspace:type_name -> parley.control.v1.Workspace
-	133, // 95: parley.control.v1.DeleteWorkspaceResponse.done:type_name -> parley.control.v1.Done
-	8,   // 96: parley.control.v1.GetPlacementPolicyResponse.policy:type_name -> parley.control.v1.PlacementPolicy
-	8,   // 97: parley.control.v1.SetPlacementPolicyRequest.policy:type_name -> parley.control.v1.PlacementPolicy
-	132, // 98: parley.control.v1.SetPlacementPolicyRequest.mutation:type_name -> parley.control.v1.Mutation
-	8,   // 99: parley.control.v1.SetPlacementPolicyResponse.policy:type_name -> parley.control.v1.PlacementPolicy
-	133, // 100: parley.control.v1.SetPlacementPolicyResponse.done:type_name -> parley.control.v1.Done
-	7,   // 101: parley.control.v1.ExplainPlacementResponse.workspace:type_name -> parley.control.v1.Workspace
-	9,   // 102: parley.control.v1.ExplainPlacementResponse.verdicts:type_name -> parley.control.v1.Verdict
-	9,   // 103: parley.control.v1.ExplainPlacementResponse.standby_verdicts:type_name -> parley.control.v1.Verdict
-	133, // 104: parley.control.v1.IssueTokenResponse.done:type_name -> parley.control.v1.Done
-	134, // 105: parley.control.v1.ListOperatorTokensRequest.page:type_name -> parley.control.v1.Page
-	10,  // 106: parley.control.v1.ListOperatorTokensResponse.tokens:type_name -> parley.control.v1.OperatorToken
-	132, // 107: parley.control.v1.CreateOperatorTokenRequest.mutation:type_name -> parley.control.v1.Mutation
-	10,  // 108: parley.control.v1.CreateOperatorTokenResponse.operator_token:type_name -> parley.control.v1.OperatorToken
-	133, // 109: parley.control.v1.CreateOperatorTokenResponse.done:type_name -> parley.control.v1.Done
-	132, // 110: parley.control.v1.RevokeOperatorTokenRequest.mutation:type_name -> parley.control.v1.Mutation
-	133, // 111: parley.control.v1.RevokeOperatorTokenResponse.done:type_name -> parley.control.v1.Done
-	16,  // 112: parley.control.v1.ListPeersResponse.peers:type_name -> parley.control.v1.Peer
-	128, // 113: parley.control.v1.ListPeersResponse.published:type_name -> parley.control.v1.ListPeersResponse.PublishedEntry
-	132, // 114: parley.control.v1.AddPeerRequest.mutation:type_name -> parley.control.v1.Mutation
-	133, // 115: parley.control.v1.AddPeerResponse.done:type_name -> parley.control.v1.Done
-	132, // 116: parley.control.v1.RemovePeerRequest.mutation:type_name -> parley.control.v1.Mutation
-	133, // 117: parley.control.v1.RemovePeerResponse.done:type_name -> parley.control.v1.Done
-	132, // 118: parley.control.v1.RevokeCertificatesRequest.mutation:type_name -> parley.control.v1.Mutation
-	133, // 119: parley.control.v1.RevokeCertificatesResponse.done:type_name -> parley.control.v1.Done
-	133, // 120: parley.control.v1.RestoreSnapshotResponse.done:type_name -> parley.control.v1.Done
-	135, // 121: parley.control.v1.RestoreSnapshotResponse.report:type_name -> parley.control.v1.RestoreReport
-	119, // 122: parley.control.v1.CompareSnapshotResponse.differences:type_name -> parley.control.v1.SnapshotDifference
-	135, // 123: parley.control.v1.CompareSnapshotResponse.report:type_name -> parley.control.v1.RestoreReport
-	134, // 124: parley.control.v1.ListAuditRequest.page:type_name -> parley.control.v1.Page
-	17,  // 125: parley.control.v1.ListAuditResponse.entries:type_name -> parley.control.v1.AuditEntry
-	55,  // 126: parley.control.v1.ControlService.GetStatus:input_type -> parley.control.v1.GetStatusRequest
-	136, // 127: parley.control.v1.ControlService.GetHealth:input_type -> parley.control.v1.GetHealthRequest
-	137, // 128: parley.control.v1.ControlService.ListEvents:input_type -> parley.control.v1.ListEventsRequest
-	138, // 129: parley.control.v1.ControlService.SetEvacuationPause:input_type -> parley.control.v1.SetEvacuationPauseRequest
-	139, // 130: parley.control.v1.ControlService.ListNodes:input_type -> parley.control.v1.ListNodesRequest
-	140, // 131: parley.control.v1.ControlService.GetNode:input_type -> parley.control.v1.GetNodeRequest
-	141, // 132: parley.control.v1.ControlService.RemoveNode:input_type -> parley.control.v1.RemoveNodeRequest
-	142, // 133: parley.control.v1.ControlService.CreateJoinToken:input_type -> parley.control.v1.CreateJoinTokenRequest
-	143, // 134: parley.control.v1.ControlService.ListJoinTokens:input_type -> parley.control.v1.ListJoinTokensRequest
-	144, // 135: parley.control.v1.ControlService.RevokeJoinToken:input_type -> parley.control.v1.RevokeJoinTokenRequest
-	57,  // 136: parley.control.v1.ControlService.ListRegions:input_type -> parley.control.v1.ListRegionsRequest
-	59,  // 137: parley.control.v1.ControlService.GetRegion:input_type -> parley.control.v1.GetRegionRequest
-	61,  // 138: parley.control.v1.ControlService.CreateRegion:input_type -> parley.control.v1.CreateRegionRequest
-	63,  // 139: parley.control.v1.ControlService.UpdateRegion:input_type -> parley.control.v1.UpdateRegionRequest
-	65,  // 140: parley.control.v1.ControlService.DeleteRegion:input_type -> parley.control.v1.DeleteRegionRequest
-	145, // 141: parley.control.v1.ControlService.ListEtcdMembers:input_type -> parley.control.v1.ListEtcdMembersRequest
-	146, // 142: parley.control.v1.ControlService.AddEtcdMember:input_type -> parley.control.v1.AddEtcdMemberRequest
-	147, // 143: parley.control.v1.ControlService.PromoteEtcdMember:input_type -> parley.control.v1.PromoteEtcdMemberRequest
-	148, // 144: parley.control.v1.ControlService.RemoveEtcdMember:input_type -> parley.control.v1.RemoveEtcdMemberRequest
-	149, // 145: parley.control.v1.ControlService.ClaimEtcd:input_type -> parley.control.v1.ClaimEtcdRequest
-	67,  // 146: parley.control.v1.ControlService.ListCells:input_type -> parley.control.v1.ListCellsRequest
-	69,  // 147: parley.control.v1.ControlService.GetCell:input_type -> parley.control.v1.GetCellRequest
-	71,  // 148: parley.control.v1.ControlService.CreateCell:input_type -> parley.control.v1.CreateCellRequest
-	73,  // 149: parley.control.v1.ControlService.SetCellState:input_type -> parley.control.v1.SetCellStateRequest
-	75,  // 150: parley.control.v1.ControlService.UpdateCell:input_type -> parley.control.v1.UpdateCellRequest
-	77,  // 151: parley.control.v1.ControlService.DeleteCell:input_type -> parley.control.v1.DeleteCellRequest
-	150, // 152: parley.control.v1.ControlService.RemoveLostCell:input_type -> parley.control.v1.RemoveLostCellRequest
-	151, // 153: parley.control.v1.ControlService.GetCellContents:input_type -> parley.control.v1.GetCellContentsRequest
-	152, // 154: parley.control.v1.ControlService.GetCellUsage:input_type -> parley.control.v1.GetCellUsageRequest
-	79,  // 155: parley.control.v1.ControlService.ListWorkspaces:input_type -> parley.control.v1.ListWorkspacesRequest
-	81,  // 156: parley.control.v1.ControlService.GetWorkspace:input_type -> parley.control.v1.GetWorkspaceRequest
-	83,  // 157: parley.control.v1.ControlService.CreateWorkspace:input_type -> parley.control.v1.CreateWorkspaceRequest
-	85,  // 158: parley.control.v1.ControlService.UpdateWorkspace:input_type -> parley.control.v1.UpdateWorkspaceRequest
-	87,  // 159: parley.control.v1.ControlService.DeleteWorkspace:input_type -> parley.control.v1.DeleteWorkspaceRequest
-	19,  // 160: parley.control.v1.ControlService.MoveWorkspace:input_type -> parley.control.v1.MoveWorkspaceRequest
-	153, // 161: parley.control.v1.ControlService.Failover:input_type -> parley.control.v1.FailoverRequest
-	154, // 162: parley.control.v1.ControlService.ReplaceStandby:input_type -> parley.control.v1.ReplaceStandbyRequest
-	155, // 163: parley.control.v1.ControlService.DiscardCopy:input_type -> parley.control.v1.DiscardCopyRequest
-	156, // 164: parley.control.v1.ControlService.ListCopies:input_type -> parley.control.v1.ListCopiesRequest
-	157, // 165: parley.control.v1.ControlService.StartScrub:input_type -> parley.control.v1.StartScrubRequest
-	158, // 166: parley.control.v1.ControlService.GetScrubStatus:input_type -> parley.control.v1.GetScrubStatusRequest
-	159, // 167: parley.control.v1.ControlService.ExportLostChanges:input_type -> parley.control.v1.ExportLostChangesRequest
-	22,  // 168: parley.control.v1.ControlService.PlanRebalance:input_type -> parley.control.v1.PlanRebalanceRequest
-	89,  // 169: parley.control.v1.ControlService.GetPlacementPolicy:input_type -> parley.control.v1.GetPlacementPolicyRequest
-	91,  // 170: parley.control.v1.ControlService.SetPlacementPolicy:input_type -> parley.control.v1.SetPlacementPolicyRequest
-	93,  // 171: parley.control.v1.ControlService.ExplainPlacement:input_type -> parley.control.v1.ExplainPlacementRequest
-	95,  // 172: parley.control.v1.ControlService.IssueToken:input_type -> parley.control.v1.IssueTokenRequest
-	45,  // 173: parley.control.v1.ControlService.ListMigrations:input_type -> parley.control.v1.ListMigrationsRequest
-	47,  // 174: parley.control.v1.ControlService.GetMigration:input_type -> parley.control.v1.GetMigrationRequest
-	49,  // 175: parley.control.v1.ControlService.CancelMigration:input_type -> parley.control.v1.CancelMigrationRequest
-	51,  // 176: parley.control.v1.ControlService.TuneMigration:input_type -> parley.control.v1.TuneMigrationRequest
-	53,  // 177: parley.control.v1.ControlService.FinalizeMigration:input_type -> parley.control.v1.FinalizeMigrationRequest
-	28,  // 178: parley.control.v1.ControlService.StartConvoy:input_type -> parley.control.v1.StartConvoyRequest
-	30,  // 179: parley.control.v1.ControlService.ListConvoys:input_type -> parley.control.v1.ListConvoysRequest
-	32,  // 180: parley.control.v1.ControlService.StopConvoy:input_type -> parley.control.v1.StopConvoyRequest
-	34,  // 181: parley.control.v1.ControlService.Undrain:input_type -> parley.control.v1.UndrainRequest
-	38,  // 182: parley.control.v1.ControlService.ListSightings:input_type -> parley.control.v1.ListSightingsRequest
-	41,  // 183: parley.control.v1.ControlService.ListTrends:input_type -> parley.control.v1.ListTrendsRequest
-	43,  // 184: parley.control.v1.ControlService.CreateConsoleLink:input_type -> parley.control.v1.CreateConsoleLinkRequest
-	97,  // 185: parley.control.v1.ControlService.ListOperatorTokens:input_type -> parley.control.v1.ListOperatorTokensRequest
-	99,  // 186: parley.control.v1.ControlService.CreateOperatorToken:input_type -> parley.control.v1.CreateOperatorTokenRequest
-	101, // 187: parley.control.v1.ControlService.RevokeOperatorToken:input_type -> parley.control.v1.RevokeOperatorTokenRequest
-	12,  // 188: parley.control.v1.ControlService.ListSigningKeys:input_type -> parley.control.v1.ListSigningKeysRequest
-	14,  // 189: parley.control.v1.ControlService.DropSigningKey:input_type -> parley.control.v1.DropSigningKeyRequest
-	103, // 190: parley.control.v1.ControlService.ListPeers:input_type -> parley.control.v1.ListPeersRequest
-	105, // 191: parley.control.v1.ControlService.AddPeer:input_type -> parley.control.v1.AddPeerRequest
-	107, // 192: parley.control.v1.ControlService.RemovePeer:input_type -> parley.control.v1.RemovePeerRequest
-	109, // 193: parley.control.v1.ControlService.RevokeCertificates:input_type -> parley.control.v1.RevokeCertificatesRequest
-	111, // 194: parley.control.v1.ControlService.TransferLeader:input_type -> parley.control.v1.TransferLeaderRequest
-	160, // 195: parley.control.v1.ControlService.BeginBackup:input_type -> parley.control.v1.BeginBackupRequest
-	161, // 196: parley.control.v1.ControlService.ReadBackup:input_type -> parley.control.v1.ReadBackupRequest
-	162, // 197: parley.control.v1.ControlService.GetBackupStatus:input_type -> parley.control.v1.GetBackupStatusRequest
-	163, // 198: parley.control.v1.ControlService.TakeOverStores:input_type -> parley.control.v1.TakeOverStoresRequest
-	113, // 199: parley.control.v1.ControlService.SaveSnapshot:input_type -> parley.control.v1.SaveSnapshotRequest
-	115, // 200: parley.control.v1.ControlService.RestoreSnapshot:input_type -> parley.control.v1.RestoreSnapshotRequest
-	117, // 201: parley.control.v1.ControlService.CompareSnapshot:input_type -> parley.control.v1.CompareSnapshotRequest
-	164, // 202: parley.control.v1.ControlService.Reconcile:input_type -> parley.control.v1.ReconcileRequest
-	165, // 203: parley.control.v1.ControlService.RecordDrillEvent:input_type -> parley.control.v1.RecordDrillEventRequest
-	120, // 204: parley.control.v1.ControlService.ListAudit:input_type -> parley.control.v1.ListAuditRequest
-	122, // 205: parley.control.v1.ControlService.Watch:input_type -> parley.control.v1.WatchRequest
-	56,  // 206: parley.control.v1.ControlService.GetStatus:output_type -> parley.control.v1.GetStatusResponse
-	166, // 207: parley.control.v1.ControlService.GetHealth:output_type -> parley.control.v1.GetHealthResponse
-	167, // 208: parley.control.v1.ControlService.ListEvents:output_type -> parley.control.v1.ListEventsResponse
-	168, // 209: parley.control.v1.ControlService.SetEvacuationPause:output_type -> parley.control.v1.SetEvacuationPauseResponse
-	169, // 210: parley.control.v1.ControlService.ListNodes:output_type -> parley.control.v1.ListNodesResponse
-	170, // 211: parley.control.v1.ControlService.GetNode:output_type -> parley.control.v1.GetNodeResponse
-	171, // 212: parley.control.v1.ControlService.RemoveNode:output_type -> parley.control.v1.RemoveNodeResponse
-	172, // 213: parley.control.v1.ControlService.CreateJoinToken:output_type -> parley.control.v1.CreateJoinTokenResponse
-	173, // 214: parley.control.v1.ControlService.ListJoinTokens:output_type -> parley.control.v1.ListJoinTokensResponse
-	174, // 215: parley.control.v1.ControlService.RevokeJoinToken:output_type -> parley.control.v1.RevokeJoinTokenResponse
-	58,  // 216: parley.control.v1.ControlService.ListRegions:output_type -> parley.control.v1.ListRegionsResponse
-	60,  // 217: parley.control.v1.ControlService.GetRegion:output_type -> parley.control.v1.GetRegionResponse
-	62,  // 218: parley.control.v1.ControlService.CreateRegion:output_type -> parley.control.v1.CreateRegionResponse
-	64,  // 219: parley.control.v1.ControlService.UpdateRegion:output_type -> parley.control.v1.UpdateRegionResponse
-	66,  // 220: parley.control.v1.ControlService.DeleteRegion:output_type -> parley.control.v1.DeleteRegionResponse
-	175, // 221: parley.control.v1.ControlService.ListEtcdMembers:output_type -> parley.control.v1.ListEtcdMembersResponse
-	176, // 222: parley.control.v1.ControlService.AddEtcdMember:output_type -> parley.control.v1.AddEtcdMemberResponse
-	177, // 223: parley.control.v1.ControlService.PromoteEtcdMember:output_type -> parley.control.v1.PromoteEtcdMemberResponse
-	178, // 224: parley.control.v1.ControlService.RemoveEtcdMember:output_type -> parley.control.v1.RemoveEtcdMemberResponse
-	179, // 225: parley.control.v1.ControlService.ClaimEtcd:output_type -> parley.control.v1.ClaimEtcdResponse
-	68,  // 226: parley.control.v1.ControlService.ListCells:output_type -> parley.control.v1.ListCellsResponse
-	70,  // 227: parley.control.v1.ControlService.GetCell:output_type -> parley.control.v1.GetCellResponse
-	72,  // 228: parley.control.v1.ControlService.CreateCell:output_type -> parley.control.v1.CreateCellResponse
-	74,  // 229: parley.control.v1.ControlService.SetCellState:output_type -> parley.control.v1.SetCellStateResponse
-	76,  // 230: parley.control.v1.ControlService.UpdateCell:output_type -> parley.control.v1.UpdateCellResponse
-	78,  // 231: parley.control.v1.ControlService.DeleteCell:output_type -> parley.control.v1.DeleteCellResponse
-	180, // 232: parley.control.v1.ControlService.RemoveLostCell:output_type -> parley.control.v1.RemoveLostCellResponse
-	181, // 233: parley.control.v1.ControlService.GetCellContents:output_type -> parley.control.v1.GetCellContentsResponse
-	182, // 234: parley.control.v1.ControlService.GetCellUsage:output_type -> parley.control.v1.GetCellUsageResponse
-	80,  // 235: parley.control.v1.ControlService.ListWorkspaces:output_type -> parley.control.v1.ListWorkspacesResponse
-	82,  // 236: parley.control.v1.ControlService.GetWorkspace:output_type -> parley.control.v1.GetWorkspaceResponse
-	84,  // 237: parley.control.v1.ControlService.CreateWorkspace:output_type -> parley.control.v1.CreateWorkspaceResponse
-	86,  // 238: parley.control.v1.ControlService.UpdateWorkspace:output_type -> parley.control.v1.UpdateWorkspaceResponse
-	88,  // 239: parley.control.v1.ControlService.DeleteWorkspace:output_type -> parley.control.v1.DeleteWorkspaceResponse
-	20,  // 240: parley.control.v1.ControlService.MoveWorkspace:output_type -> parley.control.v1.MoveWorkspaceResponse
-	183, // 241: parley.control.v1.ControlService.Failover:output_type -> parley.control.v1.FailoverResponse
-	184, // 242: parley.control.v1.ControlService.ReplaceStandby:output_type -> parley.control.v1.ReplaceStandbyResponse
-	185, // 243: parley.control.v1.ControlService.DiscardCopy:output_type -> parley.control.v1.DiscardCopyResponse
-	186, // 244: parley.control.v1.ControlService.ListCopies:output_type -> parley.control.v1.ListCopiesResponse
-	187, // 245: parley.control.v1.ControlService.StartScrub:output_type -> parley.control.v1.StartScrubResponse
-	188, // 246: parley.control.v1.ControlService.GetScrubStatus:output_type -> parley.control.v1.GetScrubStatusResponse
-	189, // 247: parley.control.v1.ControlService.ExportLostChanges:output_type -> parley.control.v1.ExportLostChangesResponse
-	23,  // 248: parley.control.v1.ControlService.PlanRebalance:output_type -> parley.control.v1.PlanRebalanceResponse
-	90,  // 249: parley.control.v1.ControlService.GetPlacementPolicy:output_type -> parley.control.v1.GetPlacementPolicyResponse
-	92,  // 250: parley.control.v1.ControlService.SetPlacementPolicy:output_type -> parley.control.v1.SetPlacementPolicyResponse
-	94,  // 251: parley.control.v1.ControlService.ExplainPlacement:output_type -> parley.control.v1.ExplainPlacementResponse
-	96,  // 252: parley.control.v1.ControlService.IssueToken:output_type -> parley.control.v1.IssueTokenResponse
-	46,  // 253: parley.control.v1.ControlService.ListMigrations:output_type -> parley.control.v1.ListMigrationsResponse
-	48,  // 254: parley.control.v1.ControlService.GetMigration:output_type -> parley.control.v1.GetMigrationResponse
-	50,  // 255: parley.control.v1.ControlService.CancelMigration:output_type -> parley.control.v1.CancelMigrationResponse
-	52,  // 256: parley.control.v1.ControlService.TuneMigration:output_type -> parley.control.v1.TuneMigrationResponse
-	54,  // 257: parley.control.v1.ControlService.FinalizeMigration:output_type -> parley.control.v1.FinalizeMigrationResponse
-	29,  // 258: parley.control.v1.ControlService.StartConvoy:output_type -> parley.control.v1.StartConvoyResponse
-	31,  // 259: parley.control.v1.ControlService.ListConvoys:output_type -> parley.control.v1.ListConvoysResponse
-	33,  // 260: parley.control.v1.ControlService.StopConvoy:output_type -> parley.control.v1.StopConvoyResponse
-	35,  // 261: parley.control.v1.ControlService.Undrain:output_type -> parley.control.v1.UndrainResponse
-	39,  // 262: parley.control.v1.ControlService.ListSightings:output_type -> parley.control.v1.ListSightingsResponse
-	42,  // 263: parley.control.v1.ControlService.ListTrends:output_type -> parley.control.v1.ListTrendsResponse
-	44,  // 264: parley.control.v1.ControlService.CreateConsoleLink:output_type -> parley.control.v1.CreateConsoleLinkResponse
-	98,  // 265: parley.control.v1.ControlService.ListOperatorTokens:output_type -> parley.control.v1.ListOperatorTokensResponse
-	100, // 266: parley.control.v1.ControlService.CreateOperatorToken:output_type -> parley.control.v1.CreateOperatorTokenResponse
-	102, // 267: parley.control.v1.ControlService.RevokeOperatorToken:output_type -> parley.control.v1.RevokeOperatorTokenResponse
-	13,  // 268: parley.control.v1.ControlService.ListSigningKeys:output_type -> parley.control.v1.ListSigningKeysResponse
-	15,  // 269: parley.control.v1.ControlService.DropSigningKey:output_type -> parley.control.v1.DropSigningKeyResponse
-	104, // 270: parley.control.v1.ControlService.ListPeers:output_type -> parley.control.v1.ListPeersResponse
-	106, // 271: parley.control.v1.ControlService.AddPeer:output_type -> parley.control.v1.AddPeerResponse
-	108, // 272: parley.control.v1.ControlService.RemovePeer:output_type -> parley.control.v1.RemovePeerResponse
-	110, // 273: parley.control.v1.ControlService.RevokeCertificates:output_type -> parley.control.v1.RevokeCertificatesResponse
-	112, // 274: parley.control.v1.ControlService.TransferLeader:output_type -> parley.control.v1.TransferLeaderResponse
-	190, // 275: parley.control.v1.ControlService.BeginBackup:output_type -> parley.control.v1.BeginBackupResponse
-	191, // 276: parley.control.v1.ControlService.ReadBackup:output_type -> parley.control.v1.ReadBackupResponse
-	192, // 277: parley.control.v1.ControlService.GetBackupStatus:output_type -> parley.control.v1.GetBackupStatusResponse
-	193, // 278: parley.control.v1.ControlService.TakeOverStores:output_type -> parley.control.v1.TakeOverStoresResponse
-	114, // 279: parley.control.v1.ControlService.SaveSnapshot:output_type -> parley.control.v1.SaveSnapshotResponse
-	116, // 280: parley.control.v1.ControlService.RestoreSnapshot:output_type -> parley.control.v1.RestoreSnapshotResponse
-	118, // 281: parley.control.v1.ControlService.CompareSnapshot:output_type -> parley.control.v1.CompareSnapshotResponse
-	194, // 282: parley.control.v1.ControlService.Reconcile:output_type -> parley.control.v1.ReconcileResponse
-	195, // 283: parley.control.v1.ControlService.RecordDrillEvent:output_type -> parley.control.v1.RecordDrillEventResponse
-	121, // 284: parley.control.v1.ControlService.ListAudit:output_type -> parley.control.v1.ListAuditResponse
-	123, // 285: parley.control.v1.ControlService.Watch:output_type -> parley.control.v1.WatchResponse
-	206, // [206:286] is the sub-list for method output_type
-	126, // [126:206] is the sub-list for method input_type
-	126, // [126:126] is the sub-list for extension type_name
-	126, // [126:126] is the sub-list for extension extendee
-	0,   // [0:126] is the sub-list for field type_name
+	133, // 32: parley.control.v1.UndrainResponse.done:type_name -> parley.control.v1.Done
+	134, // 33: parley.control.v1.UndrainResponse.drain:type_name -> parley.control.v1.Drain
+	36,  // 34: parley.control.v1.Sighting.edges:type_name -> parley.control.v1.Edge
+	37,  // 35: parley.control.v1.ListSightingsResponse.sightings:type_name -> parley.control.v1.Sighting
+	40,  // 36: parley.control.v1.ListTrendsResponse.trends:type_name -> parley.control.v1.Trend
+	133, // 37: parley.control.v1.CreateConsoleLinkResponse.done:type_name -> parley.control.v1.Done
+	135, // 38: parley.control.v1.ListMigrationsRequest.page:type_name -> parley.control.v1.Page
+	18,  // 39: parley.control.v1.ListMigrationsResponse.migrations:type_name -> parley.control.v1.Migration
+	18,  // 40: parley.control.v1.GetMigrationResponse.migration:type_name -> parley.control.v1.Migration
+	132, // 41: parley.control.v1.CancelMigrationRequest.mutation:type_name -> parley.control.v1.Mutation
+	18,  // 42: parley.control.v1.CancelMigrationResponse.migration:type_name -> parley.control.v1.Migration
+	133, // 43: parley.control.v1.CancelMigrationResponse.done:type_name -> parley.control.v1.Done
+	132, // 44: parley.control.v1.TuneMigrationRequest.mutation:type_name -> parley.control.v1.Mutation
+	18,  // 45: parley.control.v1.TuneMigrationResponse.migration:type_name -> parley.control.v1.Migration
+	133, // 46: parley.control.v1.TuneMigrationResponse.done:type_name -> parley.control.v1.Done
+	132, // 47: parley.control.v1.FinalizeMigrationRequest.mutation:type_name -> parley.control.v1.Mutation
+	18,  // 48: parley.control.v1.FinalizeMigrationResponse.migration:type_name -> parley.control.v1.Migration
+	133, // 49: parley.control.v1.FinalizeMigrationResponse.done:type_name -> parley.control.v1.Done
+	127, // 50: parley.control.v1.GetStatusResponse.published:type_name -> parley.control.v1.GetStatusResponse.PublishedEntry
+	135, // 51: parley.control.v1.ListRegionsRequest.page:type_name -> parley.control.v1.Page
+	0,   // 52: parley.control.v1.ListRegionsResponse.regions:type_name -> parley.control.v1.Region
+	0,   // 53: parley.control.v1.GetRegionResponse.region:type_name -> parley.control.v1.Region
+	0,   // 54: parley.control.v1.CreateRegionRequest.region:type_name -> parley.control.v1.Region
+	132, // 55: parley.control.v1.CreateRegionRequest.mutation:type_name -> parley.control.v1.Mutation
+	0,   // 56: parley.control.v1.CreateRegionResponse.region:type_name -> parley.control.v1.Region
+	133, // 57: parley.control.v1.CreateRegionResponse.done:type_name -> parley.control.v1.Done
+	132, // 58: parley.control.v1.UpdateRegionRequest.mutation:type_name -> parley.control.v1.Mutation
+	0,   // 59: parley.control.v1.UpdateRegionResponse.region:type_name -> parley.control.v1.Region
+	133, // 60: parley.control.v1.UpdateRegionResponse.done:type_name -> parley.control.v1.Done
+	132, // 61: parley.control.v1.DeleteRegionRequest.mutation:type_name -> parley.control.v1.Mutation
+	133, // 62: parley.control.v1.DeleteRegionResponse.done:type_name -> parley.control.v1.Done
+	135, // 63: parley.control.v1.ListCellsRequest.page:type_name -> parley.control.v1.Page
+	3,   // 64: parley.control.v1.ListCellsResponse.cells:type_name -> parley.control.v1.Cell
+	3,   // 65: parley.control.v1.GetCellResponse.cell:type_name -> parley.control.v1.Cell
+	3,   // 66: parley.control.v1.CreateCellRequest.cell:type_name -> parley.control.v1.Cell
+	132, // 67: parley.control.v1.CreateCellRequest.mutation:type_name -> parley.control.v1.Mutation
+	4,   // 68: parley.control.v1.CreateCellRequest.stores:type_name -> parley.control.v1.CellStores
+	3,   // 69: parley.control.v1.CreateCellResponse.cell:type_name -> parley.control.v1.Cell
+	133, // 70: parley.control.v1.CreateCellResponse.done:type_name -> parley.control.v1.Done
+	132, // 71: parley.control.v1.SetCellStateRequest.mutation:type_name -> parley.control.v1.Mutation
+	3,   // 72: parley.control.v1.SetCellStateResponse.cell:type_name -> parley.control.v1.Cell
+	133, // 73: parley.control.v1.SetCellStateResponse.done:type_name -> parley.control.v1.Done
+	1,   // 74: parley.control.v1.UpdateCellRequest.capacity:type_name -> parley.control.v1.Capacity
+	5,   // 75: parley.control.v1.UpdateCellRequest.labels:type_name -> parley.control.v1.Labels
+	132, // 76: parley.control.v1.UpdateCellRequest.mutation:type_name -> parley.control.v1.Mutation
+	4,   // 77: parley.control.v1.UpdateCellRequest.stores:type_name -> parley.control.v1.CellStores
+	3,   // 78: parley.control.v1.UpdateCellResponse.cell:type_name -> parley.control.v1.Cell
+	133, // 79: parley.control.v1.UpdateCellResponse.done:type_name -> parley.control.v1.Done
+	132, // 80: parley.control.v1.DeleteCellRequest.mutation:type_name -> parley.control.v1.Mutation
+	133, // 81: parley.control.v1.DeleteCellResponse.done:type_name -> parley.control.v1.Done
+	135, // 82: parley.control.v1.ListWorkspacesRequest.page:type_name -> parley.control.v1.Page
+	7,   // 83: parley.control.v1.ListWorkspacesResponse.workspaces:type_name -> parley.control.v1.Workspace
+	7,   // 84: parley.control.v1.GetWorkspaceResponse.workspace:type_name -> parley.control.v1.Workspace
+	7,   // 85: parley.control.v1.CreateWorkspaceRequest.workspace:type_name -> parley.control.v1.Workspace
+	132, // 86: parley.control.v1.CreateWorkspaceRequest.mutation:type_name -> parley.control.v1.Mutation
+	7,   // 87: parley.control.v1.CreateWorkspaceResponse.workspace:type_name -> parley.control.v1.Workspace
+	133, // 88: parley.control.v1.CreateWorkspaceResponse.done:type_name -> parley.control.v1.Done
+	9,   // 89: parley.control.v1.CreateWorkspaceResponse.verdicts:type_name -> parley.control.v1.Verdict
+	6,   // 90: parley.control.v1.UpdateWorkspaceRequest.residency:type_name -> parley.control.v1.Regions
+	132, // 91: parley.control.v1.UpdateWorkspaceRequest.mutation:type_name -> parley.control.v1.Mutation
+	7,   // 92: parley.control.v1.UpdateWorkspaceResponse.workspace:type_name -> parley.control.v1.Workspace
+	133, // 93: parley.control.v1.UpdateWorkspaceResponse.done:type_name -> parley.control.v1.Done
+	9,   // 94: parley.control.v1.UpdateWorkspaceResponse.standby_verdicts:type_name -> parley.control.v1.Verdict
+	132, // 95: parley.control.v1.DeleteWorkspaceRequest.mutation:type_name -> parley.control.v1.Mutation
+	7,   // 96: parley.control.v1.DeleteWorkspaceResponse.workspace:type_name -> parley.control.v1.Workspace
+	133, // 97: parley.control.v1.DeleteWorkspaceResponse.done:type_name -> parley.control.v1.Done
+	8,   // 98: parley.control.v1.GetPlacementPolicyResponse.policy:type_name -> parley.control.v1.PlacementPolicy
+	8,   // 99: parley.control.v1.SetPlacementPolicyRequest.policy:type_name -> parley.control.v1.PlacementPolicy
+	132, // 100: parley.control.v1.SetPlacementPolicyRequest.mutation:type_name -> parley.control.v1.Mutation
+	8,   // 101: parley.control.v1.SetPlacementPolicyResponse.policy:type_name -> parley.control.v1.PlacementPolicy
+	133, // 102: parley.control.v1.SetPlacementPolicyResponse.done:type_name -> parley.control.v1.Done
+	7,   // 103: parley.control.v1.ExplainPlacementResponse.workspace:type_name -> parley.control.v1.Workspace
+	9,   // 104: parley.control.v1.ExplainPlacementResponse.verdicts:type_name -> parley.control.v1.Verdict
+	9,   // 105: parley.control.v1.ExplainPlacementResponse.standby_verdicts:type_name -> parley.control.v1.Verdict
+	133, // 106: parley.control.v1.IssueTokenResponse.done:type_name -> parley.control.v1.Done
+	135, // 107: parley.control.v1.ListOperatorTokensRequest.page:type_name -> parley.control.v1.Page
+	10,  // 108: parley.control.v1.ListOperatorTokensResponse.tokens:type_name -> parley.control.v1.OperatorToken
+	132, // 109: parley.control.v1.CreateOperatorTokenRequest.mutation:type_name -> parley.control.v1.Mutation
+	10,  // 110: parley.control.v1.CreateOperatorTokenResponse.operator_token:type_name -> parley.control.v1.OperatorToken
+	133, // 111: parley.control.v1.CreateOperatorTokenResponse.done:type_name -> parley.control.v1.Done
+	132, // 112: parley.control.v1.RevokeOperatorTokenRequest.mutation:type_name -> parley.control.v1.Mutation
+	133, // 113: parley.control.v1.RevokeOperatorTokenResponse.done:type_name -> parley.control.v1.Done
+	16,  // 114: parley.control.v1.ListPeersResponse.peers:type_name -> parley.control.v1.Peer
+	128, // 115: parley.control.v1.ListPeersResponse.published:type_name -> parley.control.v1.ListPeersResponse.PublishedEntry
+	132, // 116: parley.control.v1.AddPeerRequest.mutation:type_name -> parley.control.v1.Mutation
+	133, // 117: parley.control.v1.AddPeerResponse.done:type_name -> parley.control.v1.Done
+	132, // 118: parley.control.v1.RemovePeerRequest.mutation:type_name -> parley.control.v1.Mutation
+	133, // 119: parley.control.v1.RemovePeerResponse.done:type_name -> parley.control.v1.Done
+	132, // 120: parley.control.v1.RevokeCertificatesRequest.mutation:type_name -> parley.control.v1.Mutation
+	133, // 121: parley.control.v1.RevokeCertificatesResponse.done:type_name -> parley.control.v1.Done
+	133, // 122: parley.control.v1.RestoreSnapshotResponse.done:type_name -> parley.control.v1.Done
+	136, // 123: parley.control.v1.RestoreSnapshotResponse.report:type_name -> parley.control.v1.RestoreReport
+	119, // 124: parley.control.v1.CompareSnapshotResponse.differences:type_name -> parley.control.v1.SnapshotDifference
+	136, // 125: parley.control.v1.CompareSnapshotResponse.report:type_name -> parley.control.v1.RestoreReport
+	135, // 126: parley.control.v1.ListAuditRequest.page:type_name -> parley.control.v1.Page
+	17,  // 127: parley.control.v1.ListAuditResponse.entries:type_name -> parley.control.v1.AuditEntry
+	55,  // 128: parley.control.v1.ControlService.GetStatus:input_type -> parley.control.v1.GetStatusRequest
+	137, // 129: parley.control.v1.ControlService.GetHealth:input_type -> parley.control.v1.GetHealthRequest
+	138, // 130: parley.control.v1.ControlService.ListEvents:input_type -> parley.control.v1.ListEventsRequest
+	139, // 131: parley.control.v1.ControlService.SetEvacuationPause:input_type -> parley.control.v1.SetEvacuationPauseRequest
+	140, // 132: parley.control.v1.ControlService.ListNodes:input_type -> parley.control.v1.ListNodesRequest
+	141, // 133: parley.control.v1.ControlService.GetNode:input_type -> parley.control.v1.GetNodeRequest
+	142, // 134: parley.control.v1.ControlService.RemoveNode:input_type -> parley.control.v1.RemoveNodeRequest
+	143, // 135: parley.control.v1.ControlService.CreateJoinToken:input_type -> parley.control.v1.CreateJoinTokenRequest
+	144, // 136: parley.control.v1.ControlService.ListJoinTokens:input_type -> parley.control.v1.ListJoinTokensRequest
+	145, // 137: parley.control.v1.ControlService.RevokeJoinToken:input_type -> parley.control.v1.RevokeJoinTokenRequest
+	57,  // 138: parley.control.v1.ControlService.ListRegions:input_type -> parley.control.v1.ListRegionsRequest
+	59,  // 139: parley.control.v1.ControlService.GetRegion:input_type -> parley.control.v1.GetRegionRequest
+	61,  // 140: parley.control.v1.ControlService.CreateRegion:input_type -> parley.control.v1.CreateRegionRequest
+	63,  // 141: parley.control.v1.ControlService.UpdateRegion:input_type -> parley.control.v1.UpdateRegionRequest
+	65,  // 142: parley.control.v1.ControlService.DeleteRegion:input_type -> parley.control.v1.DeleteRegionRequest
+	146, // 143: parley.control.v1.ControlService.ListEtcdMembers:input_type -> parley.control.v1.ListEtcdMembersRequest
+	147, // 144: parley.control.v1.ControlService.AddEtcdMember:input_type -> parley.control.v1.AddEtcdMemberRequest
+	148, // 145: parley.control.v1.ControlService.PromoteEtcdMember:input_type -> parley.control.v1.PromoteEtcdMemberRequest
+	149, // 146: parley.control.v1.ControlService.RemoveEtcdMember:input_type -> parley.control.v1.RemoveEtcdMemberRequest
+	150, // 147: parley.control.v1.ControlService.ClaimEtcd:input_type -> parley.control.v1.ClaimEtcdRequest
+	67,  // 148: parley.control.v1.ControlService.ListCells:input_type -> parley.control.v1.ListCellsRequest
+	69,  // 149: parley.control.v1.ControlService.GetCell:input_type -> parley.control.v1.GetCellRequest
+	71,  // 150: parley.control.v1.ControlService.CreateCell:input_type -> parley.control.v1.CreateCellRequest
+	73,  // 151: parley.control.v1.ControlService.SetCellState:input_type -> parley.control.v1.SetCellStateRequest
+	75,  // 152: parley.control.v1.ControlService.UpdateCell:input_type -> parley.control.v1.UpdateCellRequest
+	77,  // 153: parley.control.v1.ControlService.DeleteCell:input_type -> parley.control.v1.DeleteCellRequest
+	151, // 154: parley.control.v1.ControlService.RemoveLostCell:input_type -> parley.control.v1.RemoveLostCellRequest
+	152, // 155: parley.control.v1.ControlService.GetCellContents:input_type -> parley.control.v1.GetCellContentsRequest
+	153, // 156: parley.control.v1.ControlService.GetCellUsage:input_type -> parley.control.v1.GetCellUsageRequest
+	79,  // 157: parley.control.v1.ControlService.ListWorkspaces:input_type -> parley.control.v1.ListWorkspacesRequest
+	81,  // 158: parley.control.v1.ControlService.GetWorkspace:input_type -> parley.control.v1.GetWorkspaceRequest
+	83,  // 159: parley.control.v1.ControlService.CreateWorkspace:input_type -> parley.control.v1.CreateWorkspaceRequest
+	85,  // 160: parley.control.v1.ControlService.UpdateWorkspace:input_type -> parley.control.v1.UpdateWorkspaceRequest
+	87,  // 161: parley.control.v1.ControlService.DeleteWorkspace:input_type -> parley.control.v1.DeleteWorkspaceRequest
+	19,  // 162: parley.control.v1.ControlService.MoveWorkspace:input_type -> parley.control.v1.MoveWorkspaceRequest
+	154, // 163: parley.control.v1.ControlService.Failover:input_type -> parley.control.v1.FailoverRequest
+	155, // 164: parley.control.v1.ControlService.ReplaceStandby:input_type -> parley.control.v1.ReplaceStandbyRequest
+	156, // 165: parley.control.v1.ControlService.DiscardCopy:input_type -> parley.control.v1.DiscardCopyRequest
+	157, // 166: parley.control.v1.ControlService.ListCopies:input_type -> parley.control.v1.ListCopiesRequest
+	158, // 167: parley.control.v1.ControlService.StartScrub:input_type -> parley.control.v1.StartScrubRequest
+	159, // 168: parley.control.v1.ControlService.GetScrubStatus:input_type -> parley.control.v1.GetScrubStatusRequest
+	160, // 169: parley.control.v1.ControlService.ExportLostChanges:input_type -> parley.control.v1.ExportLostChangesRequest
+	22,  // 170: parley.control.v1.ControlService.PlanRebalance:input_type -> parley.control.v1.PlanRebalanceRequest
+	89,  // 171: parley.control.v1.ControlService.GetPlacementPolicy:input_type -> parley.control.v1.GetPlacementPolicyRequest
+	91,  // 172: parley.control.v1.ControlService.SetPlacementPolicy:input_type -> parley.control.v1.SetPlacementPolicyRequest
+	93,  // 173: parley.control.v1.ControlService.ExplainPlacement:input_type -> parley.control.v1.ExplainPlacementRequest
+	95,  // 174: parley.control.v1.ControlService.IssueToken:input_type -> parley.control.v1.IssueTokenRequest
+	45,  // 175: parley.control.v1.ControlService.ListMigrations:input_type -> parley.control.v1.ListMigrationsRequest
+	47,  // 176: parley.control.v1.ControlService.GetMigration:input_type -> parley.control.v1.GetMigrationRequest
+	49,  // 177: parley.control.v1.ControlService.CancelMigration:input_type -> parley.control.v1.CancelMigrationRequest
+	51,  // 178: parley.control.v1.ControlService.TuneMigration:input_type -> parley.control.v1.TuneMigrationRequest
+	53,  // 179: parley.control.v1.ControlService.FinalizeMigration:input_type -> parley.control.v1.FinalizeMigrationRequest
+	161, // 180: parley.control.v1.ControlService.StartDrain:input_type -> parley.control.v1.StartDrainRequest
+	162, // 181: parley.control.v1.ControlService.ListDrains:input_type -> parley.control.v1.ListDrainsRequest
+	28,  // 182: parley.control.v1.ControlService.StartConvoy:input_type -> parley.control.v1.StartConvoyRequest
+	30,  // 183: parley.control.v1.ControlService.ListConvoys:input_type -> parley.control.v1.ListConvoysRequest
+	32,  // 184: parley.control.v1.ControlService.StopConvoy:input_type -> parley.control.v1.StopConvoyRequest
+	34,  // 185: parley.control.v1.ControlService.Undrain:input_type -> parley.control.v1.UndrainRequest
+	38,  // 186: parley.control.v1.ControlService.ListSightings:input_type -> parley.control.v1.ListSightingsRequest
+	41,  // 187: parley.control.v1.ControlService.ListTrends:input_type -> parley.control.v1.ListTrendsRequest
+	43,  // 188: parley.control.v1.ControlService.CreateConsoleLink:input_type -> parley.control.v1.CreateConsoleLinkRequest
+	97,  // 189: parley.control.v1.ControlService.ListOperatorTokens:input_type -> parley.control.v1.ListOperatorTokensRequest
+	99,  // 190: parley.control.v1.ControlService.CreateOperatorToken:input_type -> parley.control.v1.CreateOperatorTokenRequest
+	101, // 191: parley.control.v1.ControlService.RevokeOperatorToken:input_type -> parley.control.v1.RevokeOperatorTokenRequest
+	12,  // 192: parley.control.v1.ControlService.ListSigningKeys:input_type -> parley.control.v1.ListSigningKeysRequest
+	14,  // 193: parley.control.v1.ControlService.DropSigningKey:input_type -> parley.control.v1.DropSigningKeyRequest
+	103, // 194: parley.control.v1.ControlService.ListPeers:input_type -> parley.control.v1.ListPeersRequest
+	105, // 195: parley.control.v1.ControlService.AddPeer:input_type -> parley.control.v1.AddPeerRequest
+	107, // 196: parley.control.v1.ControlService.RemovePeer:input_type -> parley.control.v1.RemovePeerRequest
+	109, // 197: parley.control.v1.ControlService.RevokeCertificates:input_type -> parley.control.v1.RevokeCertificatesRequest
+	111, // 198: parley.control.v1.ControlService.TransferLeader:input_type -> parley.control.v1.TransferLeaderRequest
+	163, // 199: parley.control.v1.ControlService.BeginBackup:input_type -> parley.control.v1.BeginBackupRequest
+	164, // 200: parley.control.v1.ControlService.ReadBackup:input_type -> parley.control.v1.ReadBackupRequest
+	165, // 201: parley.control.v1.ControlService.GetBackupStatus:input_type -> parley.control.v1.GetBackupStatusRequest
+	166, // 202: parley.control.v1.ControlService.TakeOverStores:input_type -> parley.control.v1.TakeOverStoresRequest
+	113, // 203: parley.control.v1.ControlService.SaveSnapshot:input_type -> parley.control.v1.SaveSnapshotRequest
+	115, // 204: parley.control.v1.ControlService.RestoreSnapshot:input_type -> parley.control.v1.RestoreSnapshotRequest
+	117, // 205: parley.control.v1.ControlService.CompareSnapshot:input_type -> parley.control.v1.CompareSnapshotRequest
+	167, // 206: parley.control.v1.ControlService.Reconcile:input_type -> parley.control.v1.ReconcileRequest
+	168, // 207: parley.control.v1.ControlService.RecordDrillEvent:input_type -> parley.control.v1.RecordDrillEventRequest
+	120, // 208: parley.control.v1.ControlService.ListAudit:input_type -> parley.control.v1.ListAuditRequest
+	122, // 209: parley.control.v1.ControlService.Watch:input_type -> parley.control.v1.WatchRequest
+	56,  // 210: parley.control.v1.ControlService.GetStatus:output_type -> parley.control.v1.GetStatusResponse
+	169, // 211: parley.control.v1.ControlService.GetHealth:output_type -> parley.control.v1.GetHealthResponse
+	170, // 212: parley.control.v1.ControlService.ListEvents:output_type -> parley.control.v1.ListEventsResponse
+	171, // 213: parley.control.v1.ControlService.SetEvacuationPause:output_type -> parley.control.v1.SetEvacuationPauseResponse
+	172, // 214: parley.control.v1.ControlService.ListNodes:output_type -> parley.control.v1.ListNodesResponse
+	173, // 215: parley.control.v1.ControlService.GetNode:output_type -> parley.control.v1.GetNodeResponse
+	174, // 216: parley.control.v1.ControlService.RemoveNode:output_type -> parley.control.v1.RemoveNodeResponse
+	175, // 217: parley.control.v1.ControlService.CreateJoinToken:output_type -> parley.control.v1.CreateJoinTokenResponse
+	176, // 218: parley.control.v1.ControlService.ListJoinTokens:output_type -> parley.control.v1.ListJoinTokensResponse
+	177, // 219: parley.control.v1.ControlService.RevokeJoinToken:output_type -> parley.control.v1.RevokeJoinTokenResponse
+	58,  // 220: parley.control.v1.ControlService.ListRegions:output_type -> parley.control.v1.ListRegionsResponse
+	60,  // 221: parley.control.v1.ControlService.GetRegion:output_type -> parley.control.v1.GetRegionResponse
+	62,  // 222: parley.control.v1.ControlService.CreateRegion:output_type -> parley.control.v1.CreateRegionResponse
+	64,  // 223: parley.control.v1.ControlService.UpdateRegion:output_type -> parley.control.v1.UpdateRegionResponse
+	66,  // 224: parley.control.v1.ControlService.DeleteRegion:output_type -> parley.control.v1.DeleteRegionResponse
+	178, // 225: parley.control.v1.ControlService.ListEtcdMembers:output_type -> parley.control.v1.ListEtcdMembersResponse
+	179, // 226: parley.control.v1.ControlService.AddEtcdMember:output_type -> parley.control.v1.AddEtcdMemberResponse
+	180, // 227: parley.control.v1.ControlService.PromoteEtcdMember:output_type -> parley.control.v1.PromoteEtcdMemberResponse
+	181, // 228: parley.control.v1.ControlService.RemoveEtcdMember:output_type -> parley.control.v1.RemoveEtcdMemberResponse
+	182, // 229: parley.control.v1.ControlService.ClaimEtcd:output_type -> parley.control.v1.ClaimEtcdResponse
+	68,  // 230: parley.control.v1.ControlService.ListCells:output_type -> parley.control.v1.ListCellsResponse
+	70,  // 231: parley.control.v1.ControlService.GetCell:output_type -> parley.control.v1.GetCellResponse
+	72,  // 232: parley.control.v1.ControlService.CreateCell:output_type -> parley.control.v1.CreateCellResponse
+	74,  // 233: parley.control.v1.ControlService.SetCellState:output_type -> parley.control.v1.SetCellStateResponse
+	76,  // 234: parley.control.v1.ControlService.UpdateCell:output_type -> parley.control.v1.UpdateCellResponse
+	78,  // 235: parley.control.v1.ControlService.DeleteCell:output_type -> parley.control.v1.DeleteCellResponse
+	183, // 236: parley.control.v1.ControlService.RemoveLostCell:output_type -> parley.control.v1.RemoveLostCellResponse
+	184, // 237: parley.control.v1.ControlService.GetCellContents:output_type -> parley.control.v1.GetCellContentsResponse
+	185, // 238: parley.control.v1.ControlService.GetCellUsage:output_type -> parley.control.v1.GetCellUsageResponse
+	80,  // 239: parley.control.v1.ControlService.ListWorkspaces:output_type -> parley.control.v1.ListWorkspacesResponse
+	82,  // 240: parley.control.v1.ControlService.GetWorkspace:output_type -> parley.control.v1.GetWorkspaceResponse
+	84,  // 241: parley.control.v1.ControlService.CreateWorkspace:output_type -> parley.control.v1.CreateWorkspaceResponse
+	86,  // 242: parley.control.v1.ControlService.UpdateWorkspace:output_type -> parley.control.v1.UpdateWorkspaceResponse
+	88,  // 243: parley.control.v1.ControlService.DeleteWorkspace:output_type -> parley.control.v1.DeleteWorkspaceResponse
+	20,  // 244: parley.control.v1.ControlService.MoveWorkspace:output_type -> parley.control.v1.MoveWorkspaceResponse
+	186, // 245: parley.control.v1.ControlService.Failover:output_type -> parley.control.v1.FailoverResponse
+	187, // 246: parley.control.v1.ControlService.ReplaceStandby:output_type -> parley.control.v1.ReplaceStandbyResponse
+	188, // 247: parley.control.v1.ControlService.DiscardCopy:output_type -> parley.control.v1.DiscardCopyResponse
+	189, // 248: parley.control.v1.ControlService.ListCopies:output_type -> parley.control.v1.ListCopiesResponse
+	190, // 249: parley.control.v1.ControlService.StartScrub:output_type -> parley.control.v1.StartScrubResponse
+	191, // 250: parley.control.v1.ControlService.GetScrubStatus:output_type -> parley.control.v1.GetScrubStatusResponse
+	192, // 251: parley.control.v1.ControlService.ExportLostChanges:output_type -> parley.control.v1.ExportLostChangesResponse
+	23,  // 252: parley.control.v1.ControlService.PlanRebalance:output_type -> parley.control.v1.PlanRebalanceResponse
+	90,  // 253: parley.control.v1.ControlService.GetPlacementPolicy:output_type -> parley.control.v1.GetPlacementPolicyResponse
+	92,  // 254: parley.control.v1.ControlService.SetPlacementPolicy:output_type -> parley.control.v1.SetPlacementPolicyResponse
+	94,  // 255: parley.control.v1.ControlService.ExplainPlacement:output_type -> parley.control.v1.ExplainPlacementResponse
+	96,  // 256: parley.control.v1.ControlService.IssueToken:output_type -> parley.control.v1.IssueTokenResponse
+	46,  // 257: parley.control.v1.ControlService.ListMigrations:output_type -> parley.control.v1.ListMigrationsResponse
+	48,  // 258: parley.control.v1.ControlService.GetMigration:output_type -> parley.control.v1.GetMigrationResponse
+	50,  // 259: parley.control.v1.ControlService.CancelMigration:output_type -> parley.control.v1.CancelMigrationResponse
+	52,  // 260: parley.control.v1.ControlService.TuneMigration:output_type -> parley.control.v1.TuneMigrationResponse
+	54,  // 261: parley.control.v1.ControlService.FinalizeMigration:output_type -> parley.control.v1.FinalizeMigrationResponse
+	193, // 262: parley.control.v1.ControlService.StartDrain:output_type -> parley.control.v1.StartDrainResponse
+	194, // 263: parley.control.v1.ControlService.ListDrains:output_type -> parley.control.v1.ListDrainsResponse
+	29,  // 264: parley.control.v1.ControlService.StartConvoy:output_type -> parley.control.v1.StartConvoyResponse
+	31,  // 265: parley.control.v1.ControlService.ListConvoys:output_type -> parley.control.v1.ListConvoysResponse
+	33,  // 266: parley.control.v1.ControlService.StopConvoy:output_type -> parley.control.v1.StopConvoyResponse
+	35,  // 267: parley.control.v1.ControlService.Undrain:output_type -> parley.control.v1.UndrainResponse
+	39,  // 268: parley.control.v1.ControlService.ListSightings:output_type -> parley.control.v1.ListSightingsResponse
+	42,  // 269: parley.control.v1.ControlService.ListTrends:output_type -> parley.control.v1.ListTrendsResponse
+	44,  // 270: parley.control.v1.ControlService.CreateConsoleLink:output_type -> parley.control.v1.CreateConsoleLinkResponse
+	98,  // 271: parley.control.v1.ControlService.ListOperatorTokens:output_type -> parley.control.v1.ListOperatorTokensResponse
+	100, // 272: parley.control.v1.ControlService.CreateOperatorToken:output_type -> parley.control.v1.CreateOperatorTokenResponse
+	102, // 273: parley.control.v1.ControlService.RevokeOperatorToken:output_type -> parley.control.v1.RevokeOperatorTokenResponse
+	13,  // 274: parley.control.v1.ControlService.ListSigningKeys:output_type -> parley.control.v1.ListSigningKeysResponse
+	15,  // 275: parley.control.v1.ControlService.DropSigningKey:output_type -> parley.control.v1.DropSigningKeyResponse
+	104, // 276: parley.control.v1.ControlService.ListPeers:output_type -> parley.control.v1.ListPeersResponse
+	106, // 277: parley.control.v1.ControlService.AddPeer:output_type -> parley.control.v1.AddPeerResponse
+	108, // 278: parley.control.v1.ControlService.RemovePeer:output_type -> parley.control.v1.RemovePeerResponse
+	110, // 279: parley.control.v1.ControlService.RevokeCertificates:output_type -> parley.control.v1.RevokeCertificatesResponse
+	112, // 280: parley.control.v1.ControlService.TransferLeader:output_type -> parley.control.v1.TransferLeaderResponse
+	195, // 281: parley.control.v1.ControlService.BeginBackup:output_type -> parley.control.v1.BeginBackupResponse
+	196, // 282: parley.control.v1.ControlService.ReadBackup:output_type -> parley.control.v1.ReadBackupResponse
+	197, // 283: parley.control.v1.ControlService.GetBackupStatus:output_type -> parley.control.v1.GetBackupStatusResponse
+	198, // 284: parley.control.v1.ControlService.TakeOverStores:output_type -> parley.control.v1.TakeOverStoresResponse
+	114, // 285: parley.control.v1.ControlService.SaveSnapshot:output_type -> parley.control.v1.SaveSnapshotResponse
+	116, // 286: parley.control.v1.ControlService.RestoreSnapshot:output_type -> parley.control.v1.RestoreSnapshotResponse
+	118, // 287: parley.control.v1.ControlService.CompareSnapshot:output_type -> parley.control.v1.CompareSnapshotResponse
+	199, // 288: parley.control.v1.ControlService.Reconcile:output_type -> parley.control.v1.ReconcileResponse
+	200, // 289: parley.control.v1.ControlService.RecordDrillEvent:output_type -> parley.control.v1.RecordDrillEventResponse
+	121, // 290: parley.control.v1.ControlService.ListAudit:output_type -> parley.control.v1.ListAuditResponse
+	123, // 291: parley.control.v1.ControlService.Watch:output_type -> parley.control.v1.WatchResponse
+	210, // [210:292] is the sub-list for method output_type
+	128, // [128:210] is the sub-list for method input_type
+	128, // [128:128] is the sub-list for extension type_name
+	128, // [128:128] is the sub-list for extension extendee
+	0,   // [0:128] is the sub-list for field type_name
 }
 
 func init() { file_parley_control_v1_control_proto_init() }
@@ -9433,6 +9524,7 @@ func file_parley_control_v1_control_proto_init() {
 	}
 	file_parley_control_v1_backup_proto_init()
 	file_parley_control_v1_common_proto_init()
+	file_parley_control_v1_drain_proto_init()
 	file_parley_control_v1_drill_proto_init()
 	file_parley_control_v1_etcd_proto_init()
 	file_parley_control_v1_evacuation_proto_init()

@@ -505,7 +505,7 @@ type ClusterEvent struct {
 	// A later event has a higher ID.
 	Id   uint64 `protobuf:"varint,1,opt,name=id,proto3" json:"id,omitempty"`
 	AtUs int64  `protobuf:"varint,2,opt,name=at_us,json=atUs,proto3" json:"at_us,omitempty"`
-	// verdict, evacuation, return, failover, pause or resume.
+	// verdict, evacuation, return, failover, pause, resume, drain or undrain. The cause of the last two is the kind of the drain.
 	Kind string `protobuf:"bytes,3,opt,name=kind,proto3" json:"kind,omitempty"`
 	// The machine, process or cell; for a failover, the former primary. Empty for a pause and a resume.
 	Target string `protobuf:"bytes,4,opt,name=target,proto3" json:"target,omitempty"`

@@ -81,7 +81,9 @@ type GetHealthResponse struct {
 	// The first 100 workspaces whose users keep waiting, those with the longest wait first.
 	Waiting []*WorkspaceWait `protobuf:"bytes,13,rep,name=waiting,proto3" json:"waiting,omitempty"`
 	// The IDs of the workspaces that are locked until an admin has reviewed them.
-	Locked        []string `protobuf:"bytes,14,rep,name=locked,proto3" json:"locked,omitempty"`
+	Locked []string `protobuf:"bytes,14,rep,name=locked,proto3" json:"locked,omitempty"`
+	// As in ListDrains.
+	Drains        []*Drain `protobuf:"bytes,15,rep,name=drains,proto3" json:"drains,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -210,6 +212,13 @@ func (x *GetHealthResponse) GetWaiting() []*WorkspaceWait {
 func (x *GetHealthResponse) GetLocked() []string {
 	if x != nil {
 		return x.Locked
+	}
+	return nil
+}
+
+func (x *GetHealthResponse) GetDrains() []*Drain {
+	if x != nil {
+		return x.Drains
 	}
 	return nil
 }
@@ -878,8 +887,8 @@ var File_parley_control_v1_health_proto protoreflect.FileDescriptor
 
 const file_parley_control_v1_health_proto_rawDesc = "" +
 	"\n" +
-	"\x1eparley/control/v1/health.proto\x12\x11parley.control.v1\x1a\x1eparley/control/v1/common.proto\x1a\x1cparley/control/v1/etcd.proto\x1a\"parley/control/v1/evacuation.proto\x1a\x1cparley/control/v1/node.proto\x1a\x1fparley/control/v1/standby.proto\"\x12\n" +
-	"\x10GetHealthRequest\"\xec\x05\n" +
+	"\x1eparley/control/v1/health.proto\x12\x11parley.control.v1\x1a\x1eparley/control/v1/common.proto\x1a\x1dparley/control/v1/drain.proto\x1a\x1cparley/control/v1/etcd.proto\x1a\"parley/control/v1/evacuation.proto\x1a\x1cparley/control/v1/node.proto\x1a\x1fparley/control/v1/standby.proto\"\x12\n" +
+	"\x10GetHealthRequest\"\x9e\x06\n" +
 	"\x11GetHealthResponse\x123\n" +
 	"\x05cells\x18\x01 \x03(\v2\x1d.parley.control.v1.CellHealthR\x05cells\x123\n" +
 	"\x05edges\x18\x02 \x03(\v2\x1d.parley.control.v1.EdgeHealthR\x05edges\x121\n" +
@@ -897,7 +906,8 @@ const file_parley_control_v1_health_proto_rawDesc = "" +
 	"\bverdicts\x18\v \x03(\v2 .parley.control.v1.HealthVerdictR\bverdicts\x12M\n" +
 	"\x10evacuation_pause\x18\f \x01(\v2\".parley.control.v1.EvacuationPauseR\x0fevacuationPause\x12:\n" +
 	"\awaiting\x18\r \x03(\v2 .parley.control.v1.WorkspaceWaitR\awaiting\x12\x16\n" +
-	"\x06locked\x18\x0e \x03(\tR\x06locked\"\x84\x02\n" +
+	"\x06locked\x18\x0e \x03(\tR\x06locked\x120\n" +
+	"\x06drains\x18\x0f \x03(\v2\x18.parley.control.v1.DrainR\x06drains\"\x84\x02\n" +
 	"\n" +
 	"CellHealth\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x16\n" +
@@ -991,8 +1001,9 @@ var file_parley_control_v1_health_proto_goTypes = []any{
 	(*HealthVerdict)(nil),          // 14: parley.control.v1.HealthVerdict
 	(*EvacuationPause)(nil),        // 15: parley.control.v1.EvacuationPause
 	(*WorkspaceWait)(nil),          // 16: parley.control.v1.WorkspaceWait
-	(*Mutation)(nil),               // 17: parley.control.v1.Mutation
-	(*Done)(nil),                   // 18: parley.control.v1.Done
+	(*Drain)(nil),                  // 17: parley.control.v1.Drain
+	(*Mutation)(nil),               // 18: parley.control.v1.Mutation
+	(*Done)(nil),                   // 19: parley.control.v1.Done
 }
 var file_parley_control_v1_health_proto_depIdxs = []int32{
 	2,  // 0: parley.control.v1.GetHealthResponse.cells:type_name -> parley.control.v1.CellHealth
@@ -1005,16 +1016,17 @@ var file_parley_control_v1_health_proto_depIdxs = []int32{
 	14, // 7: parley.control.v1.GetHealthResponse.verdicts:type_name -> parley.control.v1.HealthVerdict
 	15, // 8: parley.control.v1.GetHealthResponse.evacuation_pause:type_name -> parley.control.v1.EvacuationPause
 	16, // 9: parley.control.v1.GetHealthResponse.waiting:type_name -> parley.control.v1.WorkspaceWait
-	17, // 10: parley.control.v1.RemoveLostCellRequest.mutation:type_name -> parley.control.v1.Mutation
-	18, // 11: parley.control.v1.RemoveLostCellResponse.done:type_name -> parley.control.v1.Done
-	7,  // 12: parley.control.v1.RemoveLostCellResponse.workspaces:type_name -> parley.control.v1.LostWorkspace
-	8,  // 13: parley.control.v1.RemoveLostCellResponse.moves:type_name -> parley.control.v1.EndedMove
-	9,  // 14: parley.control.v1.RemoveLostCellResponse.copies:type_name -> parley.control.v1.SurvivingCopy
-	15, // [15:15] is the sub-list for method output_type
-	15, // [15:15] is the sub-list for method input_type
-	15, // [15:15] is the sub-list for extension type_name
-	15, // [15:15] is the sub-list for extension extendee
-	0,  // [0:15] is the sub-list for field type_name
+	17, // 10: parley.control.v1.GetHealthResponse.drains:type_name -> parley.control.v1.Drain
+	18, // 11: parley.control.v1.RemoveLostCellRequest.mutation:type_name -> parley.control.v1.Mutation
+	19, // 12: parley.control.v1.RemoveLostCellResponse.done:type_name -> parley.control.v1.Done
+	7,  // 13: parley.control.v1.RemoveLostCellResponse.workspaces:type_name -> parley.control.v1.LostWorkspace
+	8,  // 14: parley.control.v1.RemoveLostCellResponse.moves:type_name -> parley.control.v1.EndedMove
+	9,  // 15: parley.control.v1.RemoveLostCellResponse.copies:type_name -> parley.control.v1.SurvivingCopy
+	16, // [16:16] is the sub-list for method output_type
+	16, // [16:16] is the sub-list for method input_type
+	16, // [16:16] is the sub-list for extension type_name
+	16, // [16:16] is the sub-list for extension extendee
+	0,  // [0:16] is the sub-list for field type_name
 }
 
 func init() { file_parley_control_v1_health_proto_init() }
@@ -1023,6 +1035,7 @@ func file_parley_control_v1_health_proto_init() {
 		return
 	}
 	file_parley_control_v1_common_proto_init()
+	file_parley_control_v1_drain_proto_init()
 	file_parley_control_v1_etcd_proto_init()
 	file_parley_control_v1_evacuation_proto_init()
 	file_parley_control_v1_node_proto_init()

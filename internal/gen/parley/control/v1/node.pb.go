@@ -38,7 +38,7 @@ type Node struct {
 	Leader    bool   `protobuf:"varint,8,opt,name=leader,proto3" json:"leader,omitempty"`
 	// up, down, stopping (it is handing over its workspaces) or joining.
 	Health string `protobuf:"bytes,9,opt,name=health,proto3" json:"health,omitempty"`
-	// Whether its cell is cordoned.
+	// Whether an operator has drained it or its zone, or its cell is cordoned.
 	Drained bool `protobuf:"varint,10,opt,name=drained,proto3" json:"drained,omitempty"`
 	// The Parley version that it last reported.
 	Build      string `protobuf:"bytes,11,opt,name=build,proto3" json:"build,omitempty"`

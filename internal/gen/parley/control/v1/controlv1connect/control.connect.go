@@ -193,6 +193,12 @@ const (
 	// ControlServiceFinalizeMigrationProcedure is the fully-qualified name of the ControlService's
 	// FinalizeMigration RPC.
 	ControlServiceFinalizeMigrationProcedure = "/parley.control.v1.ControlService/FinalizeMigration"
+	// ControlServiceStartDrainProcedure is the fully-qualified name of the ControlService's StartDrain
+	// RPC.
+	ControlServiceStartDrainProcedure = "/parley.control.v1.ControlService/StartDrain"
+	// ControlServiceListDrainsProcedure is the fully-qualified name of the ControlService's ListDrains
+	// RPC.
+	ControlServiceListDrainsProcedure = "/parley.control.v1.ControlService/ListDrains"
 	// ControlServiceStartConvoyProcedure is the fully-qualified name of the ControlService's
 	// StartConvoy RPC.
 	ControlServiceStartConvoyProcedure = "/parley.control.v1.ControlService/StartConvoy"
@@ -374,16 +380,20 @@ type ControlServiceClient interface {
 	// FinalizeMigration ends the one-day rollback window early, so that the source cell drops its
 	// copy now.
 	FinalizeMigration(context.Context, *v1.FinalizeMigrationRequest) (*v1.FinalizeMigrationResponse, error)
-	// StartConvoy starts a migration batch, which moves many workspaces with limited concurrency to
-	// drain a cell or region or to apply a rebalance plan. The batch runs on the leader and does not
-	// survive a leader change. Moves in progress continue; start the same batch again to move the
-	// remaining workspaces.
+	// StartDrain records a drain, or resumes one with new options. The leader continues it until it is undone.
+	StartDrain(context.Context, *v1.StartDrainRequest) (*v1.StartDrainResponse, error)
+	// ListDrains lists the drains and evacuations that are in force, and those whose workspaces are returning.
+	ListDrains(context.Context, *v1.ListDrainsRequest) (*v1.ListDrainsResponse, error)
+	// StartConvoy starts a migration batch, which moves many workspaces with limited concurrency. For a cell
+	// or a region, it checks that every workspace can move, and then acts as StartDrain. A batch that applies
+	// a rebalance plan does not survive a leader change; start it again to move the remaining workspaces.
 	StartConvoy(context.Context, *v1.StartConvoyRequest) (*v1.StartConvoyResponse, error)
-	// ListConvoys lists the migration batches started by the current leader, newest first.
+	// ListConvoys lists the drains of cells and regions, and the plans that the current leader has applied, newest first.
 	ListConvoys(context.Context, *v1.ListConvoysRequest) (*v1.ListConvoysResponse, error)
 	// StopConvoy stops a migration batch from starting further moves.
 	StopConvoy(context.Context, *v1.StopConvoyRequest) (*v1.StopConvoyResponse, error)
-	// Undrain uncordons the cells and cancels the uncommitted moves out of them.
+	// Undrain ends a drain, cancels its uncommitted moves and moves the workspaces back. It also uncordons the cells of a
+	// machine, cell or region.
 	Undrain(context.Context, *v1.UndrainRequest) (*v1.UndrainResponse, error)
 	// ListSightings returns the status of each region as observed by the leader: its edges, and when
 	// its etcd last responded.
@@ -759,6 +769,18 @@ func NewControlServiceClient(httpClient connect.HTTPClient, baseURL string, opts
 			connect.WithSchema(controlServiceMethods.ByName("FinalizeMigration")),
 			connect.WithClientOptions(opts...),
 		),
+		startDrain: connect.NewClient[v1.StartDrainRequest, v1.StartDrainResponse](
+			httpClient,
+			baseURL+ControlServiceStartDrainProcedure,
+			connect.WithSchema(controlServiceMethods.ByName("StartDrain")),
+			connect.WithClientOptions(opts...),
+		),
+		listDrains: connect.NewClient[v1.ListDrainsRequest, v1.ListDrainsResponse](
+			httpClient,
+			baseURL+ControlServiceListDrainsProcedure,
+			connect.WithSchema(controlServiceMethods.ByName("ListDrains")),
+			connect.WithClientOptions(opts...),
+		),
 		startConvoy: connect.NewClient[v1.StartConvoyRequest, v1.StartConvoyResponse](
 			httpClient,
 			baseURL+ControlServiceStartConvoyProcedure,
@@ -984,6 +1006,8 @@ type controlServiceClient struct {
 	cancelMigration     *connect.Client[v1.CancelMigrationRequest, v1.CancelMigrationResponse]
 	tuneMigration       *connect.Client[v1.TuneMigrationRequest, v1.TuneMigrationResponse]
 	finalizeMigration   *connect.Client[v1.FinalizeMigrationRequest, v1.FinalizeMigrationResponse]
+	startDrain          *connect.Client[v1.StartDrainRequest, v1.StartDrainResponse]
+	listDrains          *connect.Client[v1.ListDrainsRequest, v1.ListDrainsResponse]
 	startConvoy         *connect.Client[v1.StartConvoyRequest, v1.StartConvoyResponse]
 	listConvoys         *connect.Client[v1.ListConvoysRequest, v1.ListConvoysResponse]
 	stopConvoy          *connect.Client[v1.StopConvoyRequest, v1.StopConvoyResponse]
@@ -1478,6 +1502,24 @@ func (c *controlServiceClient) FinalizeMigration(ctx context.Context, req *v1.Fi
 	return nil, err
 }
 
+// StartDrain calls parley.control.v1.ControlService.StartDrain.
+func (c *controlServiceClient) StartDrain(ctx context.Context, req *v1.StartDrainRequest) (*v1.StartDrainResponse, error) {
+	response, err := c.startDrain.CallUnary(ctx, connect.NewRequest(req))
+	if response != nil {
+		return response.Msg, err
+	}
+	return nil, err
+}
+
+// ListDrains calls parley.control.v1.ControlService.ListDrains.
+func (c *controlServiceClient) ListDrains(ctx context.Context, req *v1.ListDrainsRequest) (*v1.ListDrainsResponse, error) {
+	response, err := c.listDrains.CallUnary(ctx, connect.NewRequest(req))
+	if response != nil {
+		return response.Msg, err
+	}
+	return nil, err
+}
+
 // StartConvoy calls parley.control.v1.ControlService.StartConvoy.
 func (c *controlServiceClient) StartConvoy(ctx context.Context, req *v1.StartConvoyRequest) (*v1.StartConvoyResponse, error) {
 	response, err := c.startConvoy.CallUnary(ctx, connect.NewRequest(req))
@@ -1808,16 +1850,20 @@ type ControlServiceHandler interface {
 	// FinalizeMigration ends the one-day rollback window early, so that the source cell drops its
 	// copy now.
 	FinalizeMigration(context.Context, *v1.FinalizeMigrationRequest) (*v1.FinalizeMigrationResponse, error)
-	// StartConvoy starts a migration batch, which moves many workspaces with limited concurrency to
-	// drain a cell or region or to apply a rebalance plan. The batch runs on the leader and does not
-	// survive a leader change. Moves in progress continue; start the same batch again to move the
-	// remaining workspaces.
+	// StartDrain records a drain, or resumes one with new options. The leader continues it until it is undone.
+	StartDrain(context.Context, *v1.StartDrainRequest) (*v1.StartDrainResponse, error)
+	// ListDrains lists the drains and evacuations that are in force, and those whose workspaces are returning.
+	ListDrains(context.Context, *v1.ListDrainsRequest) (*v1.ListDrainsResponse, error)
+	// StartConvoy starts a migration batch, which moves many workspaces with limited concurrency. For a cell
+	// or a region, it checks that every workspace can move, and then acts as StartDrain. A batch that applies
+	// a rebalance plan does not survive a leader change; start it again to move the remaining workspaces.
 	StartConvoy(context.Context, *v1.StartConvoyRequest) (*v1.StartConvoyResponse, error)
-	// ListConvoys lists the migration batches started by the current leader, newest first.
+	// ListConvoys lists the drains of cells and regions, and the plans that the current leader has applied, newest first.
 	ListConvoys(context.Context, *v1.ListConvoysRequest) (*v1.ListConvoysResponse, error)
 	// StopConvoy stops a migration batch from starting further moves.
 	StopConvoy(context.Context, *v1.StopConvoyRequest) (*v1.StopConvoyResponse, error)
-	// Undrain uncordons the cells and cancels the uncommitted moves out of them.
+	// Undrain ends a drain, cancels its uncommitted moves and moves the workspaces back. It also uncordons the cells of a
+	// machine, cell or region.
 	Undrain(context.Context, *v1.UndrainRequest) (*v1.UndrainResponse, error)
 	// ListSightings returns the status of each region as observed by the leader: its edges, and when
 	// its etcd last responded.
@@ -2189,6 +2235,18 @@ func NewControlServiceHandler(svc ControlServiceHandler, opts ...connect.Handler
 		connect.WithSchema(controlServiceMethods.ByName("FinalizeMigration")),
 		connect.WithHandlerOptions(opts...),
 	)
+	controlServiceStartDrainHandler := connect.NewUnaryHandlerSimple(
+		ControlServiceStartDrainProcedure,
+		svc.StartDrain,
+		connect.WithSchema(controlServiceMethods.ByName("StartDrain")),
+		connect.WithHandlerOptions(opts...),
+	)
+	controlServiceListDrainsHandler := connect.NewUnaryHandlerSimple(
+		ControlServiceListDrainsProcedure,
+		svc.ListDrains,
+		connect.WithSchema(controlServiceMethods.ByName("ListDrains")),
+		connect.WithHandlerOptions(opts...),
+	)
 	controlServiceStartConvoyHandler := connect.NewUnaryHandlerSimple(
 		ControlServiceStartConvoyProcedure,
 		svc.StartConvoy,
@@ -2463,6 +2521,10 @@ func NewControlServiceHandler(svc ControlServiceHandler, opts ...connect.Handler
 			controlServiceTuneMigrationHandler.ServeHTTP(w, r)
 		case ControlServiceFinalizeMigrationProcedure:
 			controlServiceFinalizeMigrationHandler.ServeHTTP(w, r)
+		case ControlServiceStartDrainProcedure:
+			controlServiceStartDrainHandler.ServeHTTP(w, r)
+		case ControlServiceListDrainsProcedure:
+			controlServiceListDrainsHandler.ServeHTTP(w, r)
 		case ControlServiceStartConvoyProcedure:
 			controlServiceStartConvoyHandler.ServeHTTP(w, r)
 		case ControlServiceListConvoysProcedure:
@@ -2734,6 +2796,14 @@ func (UnimplementedControlServiceHandler) TuneMigration(context.Context, *v1.Tun
 
 func (UnimplementedControlServiceHandler) FinalizeMigration(context.Context, *v1.FinalizeMigrationRequest) (*v1.FinalizeMigrationResponse, error) {
 	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("parley.control.v1.ControlService.FinalizeMigration is not implemented"))
+}
+
+func (UnimplementedControlServiceHandler) StartDrain(context.Context, *v1.StartDrainRequest) (*v1.StartDrainResponse, error) {
+	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("parley.control.v1.ControlService.StartDrain is not implemented"))
+}
+
+func (UnimplementedControlServiceHandler) ListDrains(context.Context, *v1.ListDrainsRequest) (*v1.ListDrainsResponse, error) {
+	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("parley.control.v1.ControlService.ListDrains is not implemented"))
 }
 
 func (UnimplementedControlServiceHandler) StartConvoy(context.Context, *v1.StartConvoyRequest) (*v1.StartConvoyResponse, error) {
