@@ -167,6 +167,7 @@ export const consoleScreens: readonly Screen[] = [
   { name: 'console-control', path: '/control', control: { long: true, outage: true } },
   { name: 'console-audit', path: '/audit', control: { long: true } },
   { name: 'console-viewer', path: '/cells/eu-1', control: { scopes: ['read'] } },
+  { name: 'console-drains', path: '/', control: { drains: true }, steps: heading('Drains') },
   { name: 'console-drain', path: '/cells/eu-1', control: {}, steps: preview('Drain cell') },
   {
     name: 'console-delete',

@@ -12,7 +12,7 @@ import type {
   WorkspaceBackup,
 } from '../../web/src/console/api/types'
 import { clusterEvents, healthyReport, incidentReport } from './screens.health'
-import { machineLists } from './screens.machines'
+import { drains, machineLists } from './screens.machines'
 
 /** The scenario for the mock control plane. */
 export interface Control {
@@ -24,6 +24,8 @@ export interface Control {
   readonly outage?: boolean
   /** Machines are degraded or down, and workspaces are unserved, locked or slow. */
   readonly incident?: boolean
+  /** Operators have drained a zone, a machine and a cell. */
+  readonly drains?: boolean
   /** An operator has paused evacuation. */
   readonly paused?: boolean
   /** There is no leader, so nodes serve only stale reads. */
@@ -293,6 +295,8 @@ function respond(scenario: Control, nodes: readonly string[], call: string, body
       }
     case 'ListMigrations':
       return { migrations: some(all.moves).filter((m) => !body.workspace || m.workspace === body.workspace) }
+    case 'ListDrains':
+      return { drains: scenario.drains ? drains : [] }
     case 'ListConvoys':
       return { convoys: some(all.convoys) }
     case 'GetPlacementPolicy':

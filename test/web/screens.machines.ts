@@ -1,4 +1,4 @@
-import type { ListNodesResponse, Node } from '../../web/src/console/api/types'
+import type { Drain, ListNodesResponse, Node } from '../../web/src/console/api/types'
 
 const machine = (name: string, n: number, more: Node): Node => ({
   name,
@@ -78,3 +78,30 @@ export const machineLists = {
     },
   },
 } satisfies Record<string, ListNodesResponse>
+
+const began = { actor: 'ann', beganUs: '1767258000000000' }
+
+/** The mock control plane's drains. */
+export const drains: Drain[] = [
+  { kind: 'cell', target: 'us-2', phase: 'returning', ...began, undoneUs: began.beganUs, workspaces: 8, primaries: 3 },
+  {
+    kind: 'machine',
+    target: 'eu-3',
+    phase: 'draining',
+    stuck: true,
+    ...began,
+    workspaces: 6,
+    primaries: 1,
+    blockers: ['workspace team-1: the workspace is pinned'],
+  },
+  {
+    kind: 'zone',
+    target: 'a',
+    region: 'eu',
+    phase: 'drained',
+    reason: 'packet loss',
+    ...began,
+    sockets: 12,
+    warnings: ['eu-1 stays the leader, because no other healthy voter is in service'],
+  },
+]

@@ -81,15 +81,6 @@ function drain(target: { cell?: string; region?: string }, title: string, region
   }
 }
 
-export const undrain = (target: { cell?: string; region?: string }): Action => ({
-  title: target.cell ? i18n.t.actions.undrain : i18n.t.actions.undrainRegion,
-  scope: 'move',
-  async run(_, mutation) {
-    const moves = (await call('Undrain', { ...target, mutation })).migrations ?? []
-    return { lines: [i18n.t.results.undrained(i18n.f.count(moves.length))], moves }
-  },
-})
-
 const capacityFields = (prefix: string): Field[] => {
   const { fields: t } = i18n.t
   return [

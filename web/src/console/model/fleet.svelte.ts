@@ -89,7 +89,7 @@ export function alertsOf(f: Fleet, now = Date.now()): Alert[] {
   if (stuck.length) out.push({ kind: 'trouble', subject: '', count: stuck.length, to: '/moves' })
   for (const c of f.cells) {
     const left = Number(c.workspaces ?? 0)
-    if (c.state === 'cordoned' && left > 0 && !drainOf(f, c))
+    if (c.state === 'cordoned' && left > 0 && !c.drain)
       out.push({ kind: 'drained', subject: c.id ?? '', count: left, to: `/cells/${c.id}` })
   }
   return out

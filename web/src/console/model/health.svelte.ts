@@ -1,4 +1,4 @@
-import type { GetHealthResponse, ListNodesResponse } from '../api/types'
+import type { GetHealthResponse, ListDrainsResponse, ListNodesResponse } from '../api/types'
 import { fleet } from './fleet.svelte'
 import { Poller } from './poller.svelte'
 import { cellBackups } from './protection.svelte'
@@ -12,6 +12,8 @@ export const health = new Poller<GetHealthResponse>((rpc) => rpc('GetHealth', {}
 
 /** The machines of a `parley serve` cluster. Unlike the health report, they are known without a leader. */
 export const machines = new Poller<ListNodesResponse>((rpc) => rpc('ListNodes', {}), machinesIntervalMs)
+
+export const drains = new Poller<ListDrainsResponse>((rpc) => rpc('ListDrains', {}), machinesIntervalMs)
 
 function whyMissing(): Report['missing'] {
   if (fleet.error?.kind === 'unreachable') return { reason: 'unreachable' }

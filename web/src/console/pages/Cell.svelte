@@ -1,7 +1,8 @@
 <script lang="ts">
   import Progress from '../../ui/Progress.svelte'
+  import { undrain, undrainOf } from '../actions/drains'
   import { failover } from '../actions/standby'
-  import { cordon, deleteCell, drainCell, protectCell, undrain, updateCell } from '../actions/topology'
+  import { cordon, deleteCell, drainCell, protectCell, updateCell } from '../actions/topology'
   import { listAll } from '../api/client'
   import type { CellHeat, SkippedMove, Workspace } from '../api/types'
   import { drainOf, trends, type Fleet } from '../model/fleet.svelte'
@@ -25,8 +26,8 @@
   const actions = $derived(
     cell
       ? [
-          ...(drain
-            ? [undrain({ cell: id })]
+          ...(cell.drain
+            ? [undrainOf(...cell.drain.split(' '))]
             : [
                 drainCell(
                   id,
@@ -34,7 +35,7 @@
                 ),
                 ...(cell.state === 'cordoned' ? [undrain({ cell: id })] : []),
               ]),
-          ...(drain ? [] : [cordon(cell)]),
+          ...(cell.drain ? [] : [cordon(cell)]),
           ...(cell.partners?.some((p) => Number(p.standbysThere ?? 0)) ? [failover({ cell: id })] : []),
           updateCell(cell),
           protectCell(cell),

@@ -1,8 +1,9 @@
 <script lang="ts">
   import { Globe } from 'lucide'
   import Empty from '../../ui/Empty.svelte'
+  import { drainZone, undrain } from '../actions/drains'
   import { failover } from '../actions/standby'
-  import { createCell, createRegion, deleteRegion, drainRegion, undrain, updateRegion } from '../actions/topology'
+  import { createCell, createRegion, deleteRegion, drainRegion, updateRegion } from '../actions/topology'
   import type { Cell, EdgeHealth, Region } from '../api/types'
   import { drainOf, fleet, isReachable, trends, type Fleet } from '../model/fleet.svelte'
   import { cluster } from '../model/health.svelte'
@@ -13,6 +14,7 @@
   import Badge from '../parts/Badge.svelte'
   import Chart from '../parts/Chart.svelte'
   import Actions from '../parts/Actions.svelte'
+  import Drains from '../parts/Drains.svelte'
   import FaultTolerance from '../parts/FaultTolerance.svelte'
   import Health from '../parts/Health.svelte'
   import Meter from '../parts/Meter.svelte'
@@ -34,9 +36,12 @@
     createCell(regions, r.id),
     updateRegion(r),
     ...(cellsOf(r).length && others(r).length ? [drainRegion(r.id ?? '', others(r)), failover({ region: r.id })] : []),
+    ...(zonesOf(r).length ? [drainZone(r.id ?? '', zonesOf(r))] : []),
     ...(isDrained(r) ? [undrain({ region: r.id })] : []),
     ...(cellsOf(r).length ? [] : [deleteRegion(r)]),
   ]
+  const zonesOf = (r: Region) =>
+    (report.health?.faultTolerance?.zones ?? []).filter((z) => z.region === r.id).map((z) => z.name ?? '')
   const isDrained = (r: Region) => cellsOf(r).length > 0 && cellsOf(r).every((c) => c.state === 'cordoned')
 
   /** Prefers the health report, which still lists an edge after it has failed. */
@@ -63,6 +68,8 @@
 {#if !regions.length}<Empty icon={Globe} title={t.region.none} />{/if}
 
 <Health />
+
+<Drains />
 
 <MissingBackups f={all} />
 

@@ -36,7 +36,7 @@
     {#if e.state}
       <Badge {...healthBadge(e.state, e.cause, t)} />
     {:else if e.cause}
-      <Badge text={nameOf(t.health.causes, e.cause)} />
+      <Badge text={nameOf(e.kind?.endsWith('drain') ? t.drain.kinds : t.health.causes, e.cause)} />
     {/if}
     <time class="actions quiet" datetime={new Date(Number(e.atUs ?? 0) / 1000).toISOString()}>{f.exact(e.atUs)}</time>
   </header>

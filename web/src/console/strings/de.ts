@@ -158,6 +158,8 @@ export const de: Strings = {
       failover: 'Failover',
       pause: 'Evakuierung pausiert',
       resume: 'Evakuierung fortgesetzt',
+      drain: 'Drain',
+      undrain: 'Drain aufgehoben',
     },
     affected: (n) => (n === 1 ? '1 Workspace.' : `${n} Workspaces.`),
     longestWait: (wait) => `Längste Wartezeit: ${wait}.`,
@@ -387,6 +389,18 @@ export const de: Strings = {
     },
   },
 
+  drain: {
+    title: 'Drains',
+    kinds: { machine: 'Maschine', edge: 'Edge', cell: 'Zelle', zone: 'Zone', region: 'Region' },
+    phases: { draining: 'Drain läuft', drained: 'geleert', returning: 'Rückkehr läuft' },
+    stuck: 'blockiert',
+    left: (primaries, standbys, clients) =>
+      `Noch zu verschieben: Primaries ${primaries}, Standbys ${standbys}${clients ? `, Clients ${clients}` : ''}.`,
+    blockers: 'Was nicht verschoben werden kann',
+    warnings: 'Was bleibt',
+    undone: (who, when) => `Aufgehoben von ${who}, ${when}`,
+  },
+
   batch: {
     title: 'Drains und Lastausgleich',
     cell: (id, over) => (over ? `Drain von Zelle ${id}` : `Drain von Zelle ${id} läuft`),
@@ -530,6 +544,7 @@ export const de: Strings = {
     to: 'Neuer Leader',
     any: 'Knoten mit dem neuesten Stand',
     reason: 'Grund',
+    keepWorkspaces: 'Workspaces an ihrem jetzigen Ort lassen',
     reasonHint: 'Bis zu 80 Zeichen. Andere Operatoren sehen ihn hier und in parley status.',
   },
 
@@ -538,13 +553,13 @@ export const de: Strings = {
     updateRegion: 'etcd-Endpunkte bearbeiten',
     deleteRegion: 'Region löschen',
     drainRegion: 'Drain der Region starten',
-    undrainRegion: 'Drain beenden',
+    drainZone: 'Drain der Zone starten',
     createCell: 'Zelle anlegen',
     updateCell: 'Kapazität und Labels bearbeiten',
     cordon: 'Für neue Workspaces sperren',
     uncordon: 'Für neue Workspaces freigeben',
     drain: 'Drain starten',
-    undrain: 'Drain beenden',
+    undrain: 'Drain aufheben',
     protect: 'Löschschutz aktivieren',
     unprotect: 'Löschschutz deaktivieren',
     deleteCell: 'Zelle löschen',
@@ -602,6 +617,8 @@ export const de: Strings = {
     dropped: (cell) => `Zelle ${cell} löscht ihre Kopie sofort statt nach dem eintägigen Rollback-Fenster.`,
     undrained: (n) =>
       `Neue Workspaces werden wieder angenommen. Noch nicht umgeschaltete Migrationen (${n}) werden abgebrochen.`,
+    returns: (primaries, standbys) => `Zurück migriert werden: Primaries ${primaries}, Standbys ${standbys}.`,
+    zoneDrains: (members) => `Benutzer, Workspaces und der Leader verlassen ${members}.`,
     batchStops: 'Laufende Migrationen werden fortgesetzt. Dieser Batch startet keine weiteren.',
     deleted: (slug) =>
       `Workspace ${slug} und seine Daten werden endgültig gelöscht. Alle Benutzer verlieren den Zugriff.`,

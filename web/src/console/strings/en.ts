@@ -157,6 +157,8 @@ export const en = {
       failover: 'Failover',
       pause: 'Evacuation paused',
       resume: 'Evacuation resumed',
+      drain: 'Drain',
+      undrain: 'Drain undone',
     },
     affected: (n: number) => (n === 1 ? '1 workspace.' : `${n} workspaces.`),
     longestWait: (wait: string) => `Longest wait: ${wait}.`,
@@ -380,6 +382,18 @@ export const en = {
     },
   },
 
+  drain: {
+    title: 'Drains',
+    kinds: { machine: 'Machine', edge: 'Edge', cell: 'Cell', zone: 'Zone', region: 'Region' },
+    phases: { draining: 'draining', drained: 'drained', returning: 'moving back' },
+    stuck: 'stuck',
+    left: (primaries: string, standbys: string, clients?: string) =>
+      `Left to move: primaries ${primaries}, standbys ${standbys}${clients ? `, clients ${clients}` : ''}.`,
+    blockers: 'What cannot move',
+    warnings: 'What stays',
+    undone: (who: string, when: string) => `Undone by ${who} at ${when}`,
+  },
+
   batch: {
     title: 'Drains and rebalancing',
     cell: (id: string, history: boolean) => (history ? `Drain of cell ${id}` : `Draining cell ${id}`),
@@ -522,6 +536,7 @@ export const en = {
     to: 'New leader',
     any: 'Most up-to-date node',
     reason: 'Reason',
+    keepWorkspaces: 'Leave the workspaces where they are',
     reasonHint: 'Up to 80 characters. Other operators see it here and in parley status.',
   },
 
@@ -530,13 +545,13 @@ export const en = {
     updateRegion: 'Edit etcd endpoints',
     deleteRegion: 'Delete region',
     drainRegion: 'Drain region',
-    undrainRegion: 'Stop drain',
+    drainZone: 'Drain zone',
     createCell: 'Create cell',
     updateCell: 'Edit capacity and labels',
     cordon: 'Cordon cell',
     uncordon: 'Uncordon cell',
     drain: 'Drain cell',
-    undrain: 'Stop drain',
+    undrain: 'Undo drain',
     protect: 'Enable deletion protection',
     unprotect: 'Disable deletion protection',
     deleteCell: 'Delete cell',
@@ -594,6 +609,8 @@ export const en = {
     switched: (slug: string, to: string) => `Workspace ${slug} will cut over to cell ${to} within seconds.`,
     dropped: (cell: string) => `Cell ${cell} will delete its copy now instead of after the one-day rollback window.`,
     undrained: (n: string) => `New workspaces will be accepted again. Uncommitted moves (${n}) will be canceled.`,
+    returns: (primaries: string, standbys: string) => `Will move back: primaries ${primaries}, standbys ${standbys}.`,
+    zoneDrains: (members: string) => `Users, workspaces and the leader will leave ${members}.`,
     batchStops: 'Moves in progress will continue. No further moves in this batch will start.',
     deleted: (slug: string) =>
       `Workspace ${slug} and its data will be permanently deleted. All its users will lose access.`,
