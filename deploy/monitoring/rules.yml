@@ -193,19 +193,28 @@ groups:
     rules:
       - alert: ParleyMachineDown
         # The delay allows for a reboot.
-        expr: max by (machine) (parley_control_machine_up) == 0
+        expr: |
+          max by (machine) (parley_control_machine_up) == 0
+          unless on (machine) label_replace(parley_control_drained == 1, "machine", "$1", "name", "(.*)")
         for: 5m
         labels: {severity: ticket}
         annotations:
           summary: "Machine {{ $labels.machine }} does not respond. Another failure may cause an outage."
           runbook_url: docs/runbooks/machine-down.md
       - alert: ParleyMachineDegraded
-        expr: max by (name, cause) (parley_control_verdict{state="degraded"}) == 1
+        expr: max by (name, cause) (parley_control_verdict{state="degraded"}) == 1 unless on (name) parley_control_drained == 1
         for: 5m
         labels: {severity: ticket}
         annotations:
           summary: "{{ $labels.name }} is degraded ({{ $labels.cause }})."
           runbook_url: docs/runbooks/machine-degraded.md
+      - alert: ParleyDrainStuck
+        expr: max by (kind, target) (parley_control_drain_stuck) == 1
+        for: 15m
+        labels: {severity: ticket}
+        annotations:
+          summary: "The drain of {{ $labels.kind }} {{ $labels.target }} cannot progress."
+          runbook_url: docs/runbooks/drain-stuck.md
       - alert: ParleyStandbyNotReady
         expr: max(parley_control_standby_not_ready_seconds) > 900
         for: 1m

@@ -466,6 +466,25 @@ tests:
               summary: "main-2 is degraded (disk)."
               runbook_url: docs/runbooks/machine-degraded.md
 
+  - name: a drain silences its machines, and alerts if it is stuck
+    interval: 1m
+    input_series:
+      - {series: 'parley_control_drained{name="main-2"}', values: '1x20'}
+      - {series: 'parley_control_machine_up{machine="main-2"}', values: '0x20'}
+      - {series: 'parley_control_verdict{name="main-2", state="degraded", cause="disk"}', values: '1x20'}
+      - {series: 'parley_control_drain_stuck{kind="zone", target="main/a"}', values: '1x20'}
+      - {series: 'parley_control_drain_stuck{kind="cell", target="eu-1"}', values: '1x5 0x14'}
+    alert_rule_test:
+      - {eval_time: 18m, alertname: ParleyMachineDown}
+      - {eval_time: 18m, alertname: ParleyMachineDegraded}
+      - eval_time: 18m
+        alertname: ParleyDrainStuck
+        exp_alerts:
+          - exp_labels: {severity: ticket, kind: zone, target: main/a}
+            exp_annotations:
+              summary: "The drain of zone main/a cannot progress."
+              runbook_url: docs/runbooks/drain-stuck.md
+
   - name: only the witness is running
     interval: 1m
     input_series:

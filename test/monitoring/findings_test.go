@@ -27,6 +27,7 @@ var findings = map[string]string{
 	// These alerts do not page, but their findings must stay too.
 	"ParleyProcessDown":     "cell %s has %d of %d replicas ready",
 	"ParleyMachineDegraded": "it is not evacuated, because",
+	"ParleyDrainStuck":      "the drain of %s is stuck",
 	"ParleyEngineAway":      "these engines fail their health check",
 	"ParleyStandbyNotReady": "standbys of cell %s in cell %s are not ready",
 	"ParleyBackupStale":     "backups of cell %s are late",
