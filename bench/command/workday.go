@@ -55,13 +55,15 @@ func workdayCommand(e *workload.Env) *cobra.Command {
 		"The defaults are 3 runs of 1m, after a warm-up of 15s. The first call takes minutes to create the data.\n" +
 		"It stays in --dir, or else in parley/ in the user's cache directory, until you delete it.\n\n" +
 		"The events slow-disk, which needs root, and starved-cpu stall a machine again and again for --duration. They\n" +
-		"measure the time until 95 % of the posts in every 5s take under 200 ms.\n\n" +
+		"measure the time until 95 % of the posts in every 5s take under 200 ms. The event zone-drain puts each\n" +
+		"machine into a zone, drains the one with the primaries, and measures until it is empty.\n\n" +
 		"With --workspace, the load goes to your own cluster instead. The benchmark adds its users, channels and\n" +
 		"messages to that workspace and leaves them there, so create one for the purpose."
 	cmd.Example = "  parley bench workday --quick --compare-with ./parley-previous\n" +
 		"  parley bench workday --search\n" +
 		"  parley bench workday --machines 3 --event machine-loss\n" +
 		"  parley bench workday --machines 3 --event slow-disk --target standby --workspaces 20 --sockets 1000\n" +
+		"  parley bench workday --machines 3 --event zone-drain --workspaces 100 --sockets 3000 --users 3000\n" +
 		"  parley bench workday --event seeding --load 0.02\n" +
 		"  parley bench workday --workspace load-test --edge https://chat.example.com --load 2"
 	f := cmd.Flags()
@@ -69,7 +71,7 @@ func workdayCommand(e *workload.Env) *cobra.Command {
 	f.Float64Var(&w.Load, "load", w.Load, "multiple of the working day's rates, except for heartbeats")
 	f.BoolVar(&w.Search, "search", false, "find the highest multiple that passes, starting at --load")
 	f.IntVar(&w.Machines, "machines", w.Machines, "number of servers, 1 or 3; with 3, the workspace has a standby")
-	f.StringVar(&w.Event, "event", "", "disrupt the machine that serves the workspace, and measure until --duration later: machine-loss, hang, move, restart or reboot; or seeding or scrub, which measure until a standby is ready or all cells are scrubbed; or slow-disk or starved-cpu")
+	f.StringVar(&w.Event, "event", "", "disrupt the machine that serves the workspace, and measure until --duration later: machine-loss, hang, move, restart or reboot; or seeding or scrub, which measure until a standby is ready or all cells are scrubbed; or slow-disk, starved-cpu or zone-drain")
 	f.StringVar(&w.Target, "target", "", "machine that slow-disk or starved-cpu hits: primary (default) or standby")
 	f.BoolVar(&w.Leader, "leader", false, "make the target the Raft leader, which it otherwise is not")
 	f.Uint64Var(&w.Seed, "seed", 0, "seed of the first run's stalls (default: a random one)")

@@ -72,6 +72,8 @@ func (w Workday) seeds() bool { return workday.Event(w.Event) == workday.Seeding
 
 func (w Workday) stalls() bool { return workday.Event(w.Event).IsGray() }
 
+func (w Workday) drains() bool { return workday.Event(w.Event) == workday.ZoneDrain }
+
 func (w Workday) target() workday.Target { return cmp.Or(workday.Target(w.Target), workday.Primary) }
 
 func (w Workday) validate(e *Env) error {
@@ -81,7 +83,7 @@ func (w Workday) validate(e *Env) error {
 	case !(w.Load >= minWorkdayLoad && w.Load <= maxWorkdayLoad):
 		return problem.Field("load", "must be 0.02 to 1,000")
 	case w.Event != "" && !slices.Contains(workday.Events(), workday.Event(w.Event)):
-		return problem.Field("event", "must be machine-loss, hang, move, restart, reboot, scrub, seeding, slow-disk or starved-cpu")
+		return problem.Field("event", "must be machine-loss, hang, move, restart, reboot, scrub, seeding, slow-disk, starved-cpu or zone-drain")
 	case w.seeds() && (w.Machines != 1 || w.Search || w.Cluster != nil):
 		return problem.Field("event", "seeding adds machines to one, so it excludes --machines, --search and --workspace")
 	case w.Event != "" && !w.seeds() && (w.Machines != 3 || w.Search):
@@ -100,8 +102,8 @@ const minStallPeriod = 25 * time.Second
 // validateStalls checks the options of gray failures, and that this host can cause the event.
 func (w Workday) validateStalls(e *Env) error {
 	switch {
-	case w.Workspaces > 1 && (w.Cluster != nil || w.Event != "" && !w.stalls()):
-		return problem.Field("workspaces", "excludes --workspace, and all events but slow-disk and starved-cpu")
+	case w.Workspaces > 1 && (w.Cluster != nil || w.Event != "" && !w.stalls() && !w.drains()):
+		return problem.Field("workspaces", "excludes --workspace, and all events but slow-disk, starved-cpu and zone-drain")
 	case !w.stalls() && w.Target != "":
 		return problem.Field("target", "needs --event slow-disk or starved-cpu")
 	case !w.stalls() && w.Leader:
@@ -129,6 +131,7 @@ type workdayRun struct {
 	plainDelivery               time.Duration // p99 without a scrub
 	eventBegan, eventEnded      time.Time
 	stalled                     workday.Stalled
+	drained                     workday.Drained
 	engines                     engineUsage
 }
 
@@ -212,7 +215,7 @@ func (r *workdayRunner) prepare(ctx context.Context) (err error) {
 	}
 	r.prepared, err = workday.Prepare(ctx, workday.PrepareConfig{
 		Population: r.population(), Binary: cmp.Or(e.Before, e.Parley), Dir: dir, Machines: r.Machines, Say: e.Say,
-		FreezableDisks: workday.Event(r.Event) == workday.SlowDisk,
+		FreezableDisks: workday.Event(r.Event) == workday.SlowDisk, Zones: r.drains(),
 	})
 	if err == nil {
 		r.company = r.prepared.Company
@@ -349,6 +352,9 @@ func (r *workdayRunner) observe(ctx context.Context, site *workday.Site, g *work
 		return err
 	case workday.SlowDisk, workday.StarvedCPU:
 		run.stalled, err = site.Stall(ctx, event, r.target(), r.seed, r.env.For, g)
+		return err
+	case workday.ZoneDrain:
+		run.drained, err = site.DrainZone(ctx, g)
 		return err
 	case workday.Reboot:
 		run.recovery, err = site.Reboot(ctx, g, r.env.Say)

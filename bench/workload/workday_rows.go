@@ -55,13 +55,16 @@ func (r *workdayRunner) rows(trials [2][][]workdayRun) []Row {
 			t.name += " and Raft leader"
 		}
 		t.addRecovery()
+	case r.drains():
+		t.name += ", " + r.Event
+		t.addDrain()
 	case r.Event != "":
 		t.name += ", " + r.Event
 		t.addEvent(workday.Event(r.Event))
 	default:
 		t.addActions()
 	}
-	if r.Cluster == nil && !r.Search && !r.seeds() && !r.stalls() && workday.Event(r.Event) != workday.Scrub {
+	if r.Cluster == nil && !r.Search && !r.seeds() && !r.stalls() && !r.drains() && workday.Event(r.Event) != workday.Scrub {
 		cpu := t.addRun("server CPU, cores", nil, func(run workdayRun) float64 { return run.serverCores })
 		if cpu.Against = earlierBuild; r.Event == "" && r.Machines == 1 && r.Load == 1 {
 			cpu.Targets = atMost(0.4, 0.25)
@@ -132,6 +135,19 @@ func (t *workdayTable) addRecovery() {
 	t.addRun("longest wait, s", nil, func(run workdayRun) float64 {
 		return max(run.Steady.LongestWait(), run.Displaced.LongestWait()).Seconds()
 	})
+	t.addFailedPosts()
+}
+
+func (t *workdayTable) addDrain() {
+	t.addRun("until the zone serves no user, s", atMost(30, 10), func(run workdayRun) float64 { return run.drained.Unused.Seconds() })
+	t.addRun("until its standbys have left too, s", nil, func(run workdayRun) float64 { return run.drained.Empty.Seconds() })
+	t.addRun("longest wait of a post, s", atMost(2, 0.5), func(run workdayRun) float64 {
+		return max(run.Steady[workday.Post].Max, run.Displaced[workday.Post].Max).Seconds()
+	})
+	t.addFailedPosts()
+}
+
+func (t *workdayTable) addFailedPosts() {
 	t.addRun("failed posts", atMost(0), func(run workdayRun) float64 {
 		return float64(run.Steady[workday.Post].Failed() + run.Displaced[workday.Post].Failed())
 	})
@@ -203,6 +219,9 @@ func (r *workdayRunner) describe(build string, run workdayRun) []string {
 			outcome = "did not recover before the fault ended"
 		}
 		notes[0] = fmt.Sprintf("%s %s, with %d of %d posts slow; %s", build, outcome, posts.Slow, posts.Posts, run.stalled.Description)
+	}
+	if r.drains() {
+		notes = append(notes, run.drained.Description)
 	}
 	for _, a := range workday.Actions() {
 		if o := run.Steady[a]; o.Failed() > 0 && !r.Search {

@@ -26,6 +26,7 @@ type Prepared struct {
 	slugs          []string
 	machines       int
 	freezableDisks bool
+	zones          bool
 	lock           *os.File
 	say            func(string)
 }
@@ -47,6 +48,8 @@ type PrepareConfig struct {
 	Say      func(progress string)
 	// FreezableDisks puts the machines of each run on disks that Site.Stall can freeze. It needs root.
 	FreezableDisks bool
+	// Zones gives each machine of a run a zone of its own.
+	Zones bool
 }
 
 // Prepare returns a company's data, and first creates what does not exist. The caller must call Close.
@@ -75,6 +78,7 @@ func Prepare(ctx context.Context, cfg PrepareConfig) (_ *Prepared, err error) {
 		return nil, errors.Join(err, p.lock.Close()) // the logs stay in the working copy
 	}
 	p.freezableDisks = cfg.FreezableDisks // not before, because a snapshot must contain the data itself
+	p.zones = cfg.Zones
 	return p, nil
 }
 
@@ -169,6 +173,9 @@ func (p *Prepared) start(ctx context.Context, binary string, machines int) (*Sit
 	s, err := newSite(binary, p.workingCopy(), p.Subnet, machines, p.slugs)
 	if err != nil {
 		return nil, err
+	}
+	for i := 0; p.zones && i < machines; i++ {
+		s.nodes[i].Config["zone"] = zoneOf(i)
 	}
 	if p.freezableDisks {
 		err = s.mountDisks(ctx)

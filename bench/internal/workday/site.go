@@ -177,11 +177,12 @@ const (
 	Scrub       Event = "scrub"        // see Site.Scrub
 	SlowDisk    Event = "slow-disk"    // its file system is frozen again and again; see Site.Stall
 	StarvedCPU  Event = "starved-cpu"  // its process is stopped again and again
+	ZoneDrain   Event = "zone-drain"   // see Site.DrainZone
 )
 
 // Events returns all events.
 func Events() []Event {
-	return []Event{MachineLoss, Hang, Move, Restart, Reboot, Scrub, Seeding, SlowDisk, StarvedCPU}
+	return []Event{MachineLoss, Hang, Move, Restart, Reboot, Scrub, Seeding, SlowDisk, StarvedCPU, ZoneDrain}
 }
 
 // IsGray reports whether the event makes a machine slow, and lasts.
@@ -237,7 +238,7 @@ func (s *Site) Disrupt(ctx context.Context, e Event, g *Generator) error {
 		if err = n.Stop(); err == nil {
 			err = n.Start(ctx)
 		}
-	case Seeding, Reboot, Scrub, SlowDisk, StarvedCPU:
+	case Seeding, Reboot, Scrub, SlowDisk, StarvedCPU, ZoneDrain:
 		err = fmt.Errorf("the event %s has a method of its own", e)
 	case Move:
 		var to string
