@@ -47,6 +47,7 @@ type Step struct {
 	Regions   []string // in which a primary may be placed, the best first
 	// Optional means that the standby stays, without blocking the drain, if no other cell can hold it.
 	Optional bool
+	Since    int64 // for Plan.Seeding: when the newest standby entered its status (µs)
 }
 
 // Obstacle is why a workspace or its standby does not move.
@@ -158,7 +159,7 @@ func (p *planner) awaitNewStandbys() {
 		case moved && !m.Over() && p.d.Owns(m):
 			p.Running++
 		case r.Policy.Mode != state.StandbyNone && !r.Standby.Ready() && !p.s.StandbyWaived(id):
-			p.Seeding = append(p.Seeding, Step{Workspace: w, Standby: true, Optional: r.Standby.Cell == ""})
+			p.awaitSeeding(Step{Workspace: w, Standby: true, Optional: r.Standby.Cell == ""})
 			p.Standbys++
 		}
 	}
@@ -221,7 +222,9 @@ func (p *planner) isBusy(w state.Workspace) bool {
 		p.block(w, "its move is paused or scheduled; resume or cancel it")
 	case moved && m.Ahead() && p.d.Returning():
 		p.block(w, "it has a precopy; switch or cancel it")
-	case moved && !m.Over(), w.State != state.WorkspaceActive, p.s.Replication[w.ID].Opening(), p.s.IsRestoring(w.ID):
+	case p.s.IsRestoring(w.ID):
+		p.block(w, "it is being restored")
+	case moved && !m.Over(), w.State != state.WorkspaceActive, p.s.Replication[w.ID].Opening():
 		p.Running++
 	default:
 		return false
@@ -231,6 +234,11 @@ func (p *planner) isBusy(w state.Workspace) bool {
 
 func (p *planner) block(w state.Workspace, why string) {
 	p.Blockers = append(p.Blockers, Obstacle{w.Slug, why})
+}
+
+func (p *planner) awaitSeeding(step Step) {
+	step.Since = p.s.Replication[step.Workspace.ID].Newest().Since
+	p.Seeding = append(p.Seeding, step)
 }
 
 func (p *planner) addStep(step Step) {
@@ -275,9 +283,9 @@ func (p *planner) planStandby(w state.Workspace) {
 	step := Step{Workspace: w, Standby: true, Optional: r.Policy.Default && (p.d.AdmitsStandbys() || p.d.OtherRegions)}
 	switch m, moved := p.s.MoveOf(w.ID); {
 	case !slices.Contains(p.cells, r.Newest().Cell), r.Policy.Cell != "" && !slices.Contains(p.cells, r.Policy.Cell):
-		p.Seeding = append(p.Seeding, step)
+		p.awaitSeeding(step)
 	case p.d.Urgent() && r.Policy.Mode == state.StandbyAuto && !p.d.AllowProtectionLoss: // package failover replaces all of these together
-		p.Seeding = append(p.Seeding, step)
+		p.awaitSeeding(step)
 	case !p.d.Planned():
 		p.block(w, "the standby policy names this cell")
 	case slices.Contains(p.cells, w.Cell) && !p.d.Urgent(): // its move comes first

@@ -52,7 +52,7 @@ func (p *planner) returnWorkspace(w state.Workspace, o state.Origin) (pending bo
 		p.block(w, "cell "+step.To+" is not healthy")
 	case p.isBusy(w):
 	case step.Standby && (r.Newest().Cell == step.To || r.Policy.Cell == step.To):
-		p.Seeding = append(p.Seeding, step)
+		p.awaitSeeding(step)
 	case hasFormer && !former.Retained && (!step.Standby || r.Policy.Mode == state.StandbyAuto): // the cell deletes it after a comparison
 		p.Running++
 	default:

@@ -88,7 +88,7 @@ func (l *Leader) planDrain(trial *state.State, d state.Drain, refusalAge time.Du
 	}
 	l.n.FSM.Read(plan)
 	p.Seeding = slices.DeleteFunc(p.Seeding, func(step drain.Step) bool {
-		why := whyNotSeeding(l.StandbyProgress(step.Workspace.ID))
+		why := whyNotSeeding(l.StandbyProgress(step.Workspace.ID), time.UnixMicro(max(d.Began, d.Ended, step.Since)))
 		if why != "" {
 			p.Refuse(step, why)
 		}
@@ -97,12 +97,12 @@ func (l *Leader) planDrain(trial *state.State, d state.Drain, refusalAge time.Du
 	return p, ok
 }
 
-// whyNotSeeding returns why a workspace gets no new standby, or "" if it does.
-func whyNotSeeding(p failover.Progress) string {
+// whyNotSeeding returns why a workspace gets no new standby, or "" if it does. since is when its drain began to wait.
+func whyNotSeeding(p failover.Progress, since time.Time) string {
 	switch {
 	case p.Refused:
 		return p.Error
-	case !p.Advanced.IsZero() && time.Since(p.Advanced) > seedStallAfter:
+	case min(time.Since(p.Advanced), time.Since(since)) > seedStallAfter:
 		return "the new standby makes no progress; see `parley workspace show`"
 	default:
 		return ""
