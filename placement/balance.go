@@ -19,6 +19,9 @@ type Tenant struct {
 	Avoid []topology.CellID
 	// MovableStandby is set if the standby's cell is not an operator's choice.
 	MovableStandby bool
+	// StandbyUnready keeps both copies in place, unless the workspace is throttled. The overload may be what has
+	// degraded the standby.
+	StandbyUnready bool
 
 	MovingTo        topology.CellID // target of a move in progress; "" = none
 	StandbyMovingTo topology.CellID // cell of the standby's replacement; "" = none

@@ -121,7 +121,7 @@ func groupByRegion(s State, tenants []Tenant) (out []*regionModel) {
 		}
 		if t.Stays {
 			byRegion[at.Region].rebalancing = true
-		} else if t.Blocked == "" {
+		} else if t.Blocked == "" && !t.StandbyUnready {
 			t.offer(at, standby)
 		}
 		t.countMoves(at, standby, byID)

@@ -222,7 +222,7 @@ func (v *View) Failures() (out []Failure) {
 	for i := range tenants { // a retry in progress has not relieved the cell yet
 		t := &tenants[i]
 		if moves := v.workspaces[string(t.Workspace)].moves; len(moves) > 0 && moves[len(moves)-1].automatic && !t.Stays {
-			t.Blocked, t.MovingTo, t.StandbyMovingTo, t.Deleting = "", "", "", nil
+			t.Blocked, t.MovingTo, t.StandbyMovingTo, t.StandbyUnready, t.Deleting = "", "", "", false, nil
 		}
 	}
 	needed := placement.BalanceAutomatically(in, tenants, cells, len(tenants)).Steps

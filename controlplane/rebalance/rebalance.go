@@ -107,6 +107,7 @@ func tenantOf(s *state.State, w *record, now time.Time) placement.Tenant {
 		MovableStandby: w.copies.Policy.Mode == state.StandbyAuto, StandbyMovingTo: topology.CellID(w.copies.Replacement.Cell),
 		Stays: w.moves.coolingDown(now) || w.copies.Opening(),
 	}
+	t.StandbyUnready = t.Standby != "" && !w.copies.Standby.Ready()
 	m, moved := s.MoveOf(w.ID)
 	if moved && m.Undecided() {
 		t.MovingTo = topology.CellID(m.To)
@@ -120,8 +121,6 @@ func tenantOf(s *state.State, w *record, now time.Time) placement.Tenant {
 		t.Blocked = "it is returning after a drain"
 	case t.StandbyMovingTo != "":
 		t.Blocked = "its standby is being replaced"
-	case t.Standby != "" && !w.copies.Standby.Ready():
-		t.Blocked = "its standby is not ready"
 	}
 	return t
 }

@@ -91,6 +91,22 @@ func TestBegin_Holds(t *testing.T) {
 	expect(t, "nothing holds it", c.run(time.Minute), "hot to b")
 }
 
+// An overload can degrade the standby, which must not keep the workspace from leaving.
+func TestBegin_MovesAThrottledWorkspaceWhoseStandbyIsDegraded(t *testing.T) {
+	t.Parallel()
+	c := withConnections(t, map[string]int{"hot": 0, "light": 0}, "b", "c")
+	c.protect("hot", "c", state.StandbyNamed)
+	c.apply("", state.StandbyDegraded, state.StepsBody{Steps: []state.Step{{ID: "hot", Standby: c.Replication["hot"].Standby.ID}}})
+	c.load = func(id string) regions.TopWorkspace {
+		if id == "hot" {
+			return regions.TopWorkspace{Usage: regions.Usage{RequestsPerS: 900, Cost: regions.Cost{Read: 4}, Throttled: 1}}
+		}
+		return regions.TopWorkspace{Usage: regions.Usage{RequestsPerS: 20, Cost: regions.Cost{Read: 0.1}}}
+	}
+	expect(t, "at first", c.run(18*time.Second))
+	expect(t, "after 20 s", c.run(3*time.Second), "hot to b")
+}
+
 func TestBegin_RespectsAnOperator(t *testing.T) {
 	t.Parallel()
 	c, _ := overloaded(t)
