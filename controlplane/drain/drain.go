@@ -166,18 +166,23 @@ func (p *planner) awaitNewStandbys() {
 }
 
 // cancelMoves cancels the precopies out of the drained cells, which would keep their workspaces from leaving. An operator's drain
-// also cancels the moves into them.
+// also cancels the moves into them, and its own moves into a cell that has failed.
 func (p *planner) cancelMoves() {
 	for _, m := range p.s.UndecidedMoves() {
 		arrives := p.d.Planned() && slices.Contains(p.cells, m.To)
 		switch {
 		case m.Ahead() && slices.Contains(p.cells, m.From), arrives && m.Phase == migration.Copying:
-			why := "cancelled by the " + p.d.MoveActor()
-			p.Cancels = append(p.Cancels, migration.Advance{Workspace: m.Workspace, Number: m.Number, To: migration.Aborted, Why: why})
+			p.cancel(m, "cancelled by the "+p.d.MoveActor())
+		case p.d.Planned() && p.d.Owns(m) && m.Phase == migration.Copying && p.isDown(m.To): // it would wait for that cell
+			p.cancel(m, "cell "+m.To+" is down")
 		case arrives: // it must leave again after its cutover
 			p.Running++
 		}
 	}
+}
+
+func (p *planner) cancel(m migration.Move, why string) {
+	p.Cancels = append(p.Cancels, migration.Advance{Workspace: m.Workspace, Number: m.Number, To: migration.Aborted, Why: why})
 }
 
 // readHistory counts the drain's failed moves, and reports whether the delay after the latest one has passed.

@@ -261,10 +261,12 @@ func TestAZoneReplacesALostStandbyWithoutWaitingForIt(t *testing.T) {
 	t.Parallel()
 	c := newCluster(t)
 	c.add("acme", "a1", "b1")
-	c.apply(state.StandbyDegraded, state.StepsBody{Steps: []state.Step{{ID: "acme", Standby: 1}}})
-	c.down = "b1"
 	c.begin(zone("a"))
-	if c.start(zone("a")); c.layout()["acme"] != "a1 c1" {
+	c.start(zone("a"))
+	c.down = "b1"
+	c.start(zone("a")) // cancels the swap
+	c.now = c.now.Add(2 * time.Second)
+	if c.start(zone("a")); c.s.Replication["acme"].Newest().Cell != "c1" {
 		t.Errorf("the layout is %v", c.layout())
 	}
 }

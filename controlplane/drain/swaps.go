@@ -97,13 +97,22 @@ func (sw *swapper) plan(w state.Workspace) (planned bool) {
 	return true
 }
 
-// hasLostStandby reports whether a workspace's automatic standby is not ready, and its cell outside the drain is down.
+// hasLostStandby reports whether a workspace's automatic standby is in a cell outside the drain that is down.
 func (sw *swapper) hasLostStandby(w state.Workspace) bool {
 	r := sw.s.Replication[w.ID]
 	cell := r.Newest().Cell
-	runs := func(n health.Status) bool { return n.Cell == cell && n.State != state.Down }
-	return r.Policy.Mode == state.StandbyAuto && cell != "" && !r.Standby.Ready() && !sw.s.CellDrained(cell) &&
-		!slices.ContainsFunc(sw.Verdicts.Nodes, runs)
+	return r.Policy.Mode == state.StandbyAuto && cell != "" && !sw.s.CellDrained(cell) && sw.isDown(cell)
+}
+
+// isDown reports whether all processes of a cell are known to be down.
+func (p *planner) isDown(cell string) (down bool) {
+	for _, n := range p.Verdicts.Nodes {
+		if n.Cell == cell && n.State != state.Down {
+			return false
+		}
+		down = down || n.Cell == cell
+	}
+	return down
 }
 
 func (sw *swapper) hasRoom(w state.Workspace) bool {
@@ -127,7 +136,7 @@ func (sw *swapper) obstacleTo(w state.Workspace) (why string, transient bool) {
 	case s.Cells[to].State != state.CellActive || s.CellStopping(to):
 		return "the standby's cell is cordoned or stopping", false
 	case !sw.canTakeOver(to):
-		return "the standby's cell is unhealthy or overloaded", false
+		return "the standby's cell is unhealthy or overloaded", inProgress(r.Replacement.Cell)
 	default:
 		return "", false
 	}

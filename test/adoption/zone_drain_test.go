@@ -179,7 +179,9 @@ func TestZoneDrain_NeedsNothingFromTheZoneAndSilencesItsAlerts(t *testing.T) {
 	testutil.Must(t, drained.Kill())
 	z.operator.awaitOutput("is drained and down", "status")
 	z.operator.Eventually("status")
-	drained.start()
+	drained.launch()
+	drained.awaitReadiness("this edge is drained")
+	z.operator.Parley("node", "wait")
 	z.operator.Parley("zone", "undrain", zone)
 	z.awaitLayout("the workspace has returned", func(_ string, c copies) bool { return c == before })
 
