@@ -269,6 +269,17 @@ func decodeSettings(encoded []byte) (settings state.Settings, _ error) {
 	return settings, settings.Check()
 }
 
+// restoreFindings names the workspaces that a restore in their own cell keeps offline.
+func restoreFindings(s *state.State) (findings []string) {
+	for _, r := range state.Sorted(s.Restores, 0, len(s.Restores)) {
+		if r.Phase == state.RestoreCopying && r.InPlace() && s.Superseded(r) == "" {
+			findings = append(findings, fmt.Sprintf("workspace %s is unavailable: restore %d is replacing its data in cell %s; "+
+				"wait for it or run: parley backup restore --workspace %[1]s --abort", r.Slug, r.Number, r.Cell))
+		}
+	}
+	return findings
+}
+
 // retainedCopyWarnings names the copies that a restore retains beside the data that it replaces.
 func retainedCopyWarnings(s *state.State, r state.WorkspaceRestore) (warnings []string) {
 	copies := s.Replication[r.ID]

@@ -18,6 +18,7 @@ import (
 func (a *Server) addFindings(out *controlv1.GetHealthResponse, loads map[topology.CellID]regions.Load) {
 	out.Problems = slices.Concat(out.GetProblems(), a.standbyFindings(), a.rebalanceFindings())
 	a.n.FSM.Read(func(s *state.State) {
+		out.Problems = append(out.Problems, restoreFindings(s)...)
 		for _, c := range state.Sorted(s.Cells, "", len(s.Cells)) {
 			load := loads[topology.CellID(c.ID)]
 			out.Problems = slices.Concat(out.GetProblems(), lockFindings(s, load), offboardingFindings(s, load), jobFindings(load))

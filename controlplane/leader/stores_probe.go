@@ -162,6 +162,11 @@ func (l *Leader) activeWorkspaces(since uint64) (byCell map[string][]state.Works
 				unsettled[w.ID] = true
 			}
 		}
+		for _, r := range s.Restores { // the cell has set the workspace aside
+			if r.InPlace() && s.Workspaces[r.ID].Cell == r.Cell && (r.Ended == 0 || r.Phase == state.RestoreAborted && r.Ended > recent) {
+				unsettled[r.ID] = true
+			}
+		}
 	})
 	return byCell, unsettled
 }

@@ -68,6 +68,9 @@ func TestProtection_PrimaryIsLostDuringARestore(t *testing.T) {
 	b := w.backUp(w.third, ann)
 	w.post(ann, 20)
 	finish := b.holdRestore()
+	if got := w.third.awaitOutput("is replacing its data in cell main-1", "status").Output(); strings.Contains(got, "remove-lost") {
+		t.Errorf("status takes the restore for a loss of data:\n%s", got)
+	}
 	w.primary.kill()
 	w.third.awaitServed("main-2")
 	w.post(ann, 5) // with her token from before the restore
