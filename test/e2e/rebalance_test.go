@@ -23,7 +23,7 @@ func TestRebalance_MovesStandbys(t *testing.T) {
 	d := start(t, t.TempDir(), "--regions", "eu", "--cells", "6", "--gateways", "1", "--servers", "1")
 	d.must(t, nil, "policy", "set", "--automatic=false")
 	eachCell := func(cells string, args ...string) {
-		for _, cell := range strings.Fields(cells) {
+		for cell := range strings.FieldsSeq(cells) {
 			d.must(t, nil, append(args, cell)...)
 		}
 	}
@@ -86,8 +86,8 @@ func keepPosting(t *testing.T, d *dev, slug string) {
 		Users    []struct{ Token string }
 		Channels []struct{ ID topology.ChannelID }
 	}
-	d.must(t, &seeded, "seed", "--workspace", slug, "--users", fmt.Sprint(users), "--channels", "1",
-		"--members-per-channel", fmt.Sprint(users), "-o", "json")
+	d.must(t, &seeded, "seed", "--workspace", slug, "--users", strconv.Itoa(users), "--channels", "1",
+		"--members-per-channel", strconv.Itoa(users), "-o", "json")
 	var posters sync.WaitGroup
 	for _, user := range seeded.Users {
 		c := d.with(t, user.Token, 0)
