@@ -20,15 +20,12 @@ func longMoves() map[string]func() migration.Pace {
 	}
 }
 
-// duringMove runs a scenario in which a workspace with an automatic standby in cell b is moving.
-func duringMove(t *testing.T, to string, pace func() migration.Pace, run func(k *cluster, id string)) {
-	t.Helper()
-	scenario(t, 1, failover.Config{ReplaceAfter: 15 * time.Second}, func(k *cluster, id string) {
-		k.protect(state.StandbyPolicy{Mode: state.StandbyAuto})
-		k.with(func() { k.write(id, true) })
-		k.must(state.BeginMove, state.MoveBody{ID: id, To: to, Pace: pace()})
-		run(k, id)
-	})
+// beginMove makes a workspace's standby in cell b automatic, and begins a move.
+func (k *cluster) beginMove(id, to string, pace migration.Pace) {
+	k.t.Helper()
+	k.protect(state.StandbyPolicy{Mode: state.StandbyAuto})
+	k.with(func() { k.write(id, true) })
+	k.must(state.BeginMove, state.MoveBody{ID: id, To: to, Pace: pace})
 }
 
 func (k *cluster) readyIn(id, cell string) func() bool {
@@ -51,7 +48,8 @@ func TestLostStandbyIsReplacedDuringMove(t *testing.T) {
 	t.Parallel()
 	for name, pace := range longMoves() {
 		t.Run(name, func(t *testing.T) {
-			duringMove(t, "c", pace, func(k *cluster, id string) {
+			scenario(t, 1, failover.Config{ReplaceAfter: 15 * time.Second}, func(k *cluster, id string) {
+				k.beginMove(id, "c", pace())
 				k.setDown("b", true)
 				k.await("a ready standby in cell d", time.Minute, k.readyIn(id, "d"))
 				k.with(func() { k.write(id, false) })
@@ -72,7 +70,8 @@ func TestMoveYieldsToTheStandby(t *testing.T) {
 	for name, pace := range longMoves() {
 		for to, why := range map[string]string{"c": "needed cell c", "b": "cell b"} {
 			t.Run(name+" to "+to, func(t *testing.T) {
-				duringMove(t, to, pace, func(k *cluster, id string) {
+				scenario(t, 1, failover.Config{ReplaceAfter: 15 * time.Second}, func(k *cluster, id string) {
+					k.beginMove(id, to, pace())
 					k.cordon("d")
 					k.setDown("b", true)
 					k.await("a ready standby in cell c", time.Minute, k.readyIn(id, "c"))
@@ -104,7 +103,8 @@ func TestRunningMoveYieldsAfterAGracePeriod(t *testing.T) {
 }
 
 func TestMoveDoesNotYieldWhileThePrimaryIsDown(t *testing.T) {
-	duringMove(t, "c", longMoves()["precopy"], func(k *cluster, id string) {
+	scenario(t, 1, failover.Config{ReplaceAfter: 15 * time.Second}, func(k *cluster, id string) {
+		k.beginMove(id, "c", longMoves()["precopy"]())
 		k.must(state.SetStandby, state.SetStandbyBody{Changes: []state.StandbyChange{{ID: id}}})
 		k.pause(5 * time.Second)
 		k.setDown("a", true)
@@ -117,7 +117,8 @@ func TestMoveDoesNotYieldWhileThePrimaryIsDown(t *testing.T) {
 }
 
 func TestMoveDoesNotYieldToAReplacement(t *testing.T) {
-	duringMove(t, "c", longMoves()["precopy"], func(k *cluster, id string) {
+	scenario(t, 1, failover.Config{ReplaceAfter: 15 * time.Second}, func(k *cluster, id string) {
+		k.beginMove(id, "c", longMoves()["precopy"]())
 		k.must(state.SetStandby, state.SetStandbyBody{Changes: []state.StandbyChange{{ID: id, Policy: named("c")}}})
 		k.pause(10 * time.Minute)
 		if !k.latestMove(id).Undecided() || !k.replication(id).Standby.Ready() {
@@ -127,7 +128,8 @@ func TestMoveDoesNotYieldToAReplacement(t *testing.T) {
 }
 
 func TestOlderControlNodeDelaysTheStandbyUntilItsUpgrade(t *testing.T) {
-	duringMove(t, "c", longMoves()["precopy"], func(k *cluster, id string) {
+	scenario(t, 1, failover.Config{ReplaceAfter: 15 * time.Second}, func(k *cluster, id string) {
+		k.beginMove(id, "c", longMoves()["precopy"]())
 		k.with(func() { k.old = true })
 		k.setDown("b", true)
 		k.pause(time.Minute)
