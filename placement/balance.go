@@ -34,6 +34,7 @@ type Tenant struct {
 type Step struct {
 	Workspace topology.WorkspaceID
 	Standby   bool // the workspace's standby moves, and its primary stays
+	Throttled bool // it moves because its cell throttles it
 	From, To  topology.CellID
 	Load      Load // load that leaves From
 	Why       string

@@ -75,7 +75,9 @@ func (r *regionModel) relieve(p *Plan, limit int) {
 				continue
 			}
 			c := workspaceCopy{Tenant: t}
-			p.Steps = append(p.Steps, Step{Workspace: t.Workspace, From: from.ID, To: to.ID, Load: c.movedTo(to.ID), Why: why})
+			p.Steps = append(p.Steps, Step{
+				Workspace: t.Workspace, Throttled: true, From: from.ID, To: to.ID, Load: c.movedTo(to.ID), Why: why,
+			})
 			from.held, to.throttling = true, true
 			r.move(c, from, to)
 		}

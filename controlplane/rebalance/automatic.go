@@ -1,6 +1,7 @@
 package rebalance
 
 import (
+	"cmp"
 	"fmt"
 	"maps"
 	"slices"
@@ -16,6 +17,9 @@ import (
 const (
 	// maxConcurrentMoves limits the automatic moves of workspaces and standbys together.
 	maxConcurrentMoves = 2
+	// confirmPeriod is how long plans must have wanted to relieve a cell. The report with which a new load begins to count
+	// may cover only a part of it, and a plan would then choose the wrong workspace or too small a target.
+	confirmPeriod = defaultReportPeriod
 	// offloadPeriod is how long after an automatic move its source counts as still being relieved.
 	offloadPeriod = 10 * time.Minute
 	// stallTimeout is how long an automatic move may run without progress. It then fails, which frees its place.
@@ -40,6 +44,19 @@ type progress struct {
 
 // Begin returns the moves that the policy allows to begin now.
 func (v *View) Begin() (actions []Action) {
+	for _, step := range v.confirmed(v.planAutomatically()) {
+		w := v.workspaces[string(step.Workspace)]
+		if step.Standby {
+			actions = append(actions, Action{step, state.ChangeStandby, w.standbyIn(string(step.To))})
+			continue
+		}
+		move := state.MoveBody{ID: w.ID, To: string(step.To), Actor: Actor, Expected: w.Version, PauseMax: v.policy.PauseMax}
+		actions = append(actions, Action{step, state.BeginMove, move})
+	}
+	return actions
+}
+
+func (v *View) planAutomatically() []placement.Step {
 	automatic := v.history.filter(func(m Move) bool { return m.automatic })
 	active := automatic.filter(func(m Move) bool { return m.outcome == running })
 	recent := automatic.filter(func(m Move) bool { return v.Now.Sub(m.begun) < time.Hour })
@@ -55,16 +72,24 @@ func (v *View) Begin() (actions []Action) {
 	}
 	cells, tenants := v.automaticInput()
 	v.applyBackoff(tenants)
-	for _, step := range placement.BalanceAutomatically(cells, tenants, offloading, limit).Steps {
-		w := v.workspaces[string(step.Workspace)]
-		if step.Standby {
-			actions = append(actions, Action{step, state.ChangeStandby, w.standbyIn(string(step.To))})
-			continue
-		}
-		move := state.MoveBody{ID: w.ID, To: string(step.To), Actor: Actor, Expected: w.Version, PauseMax: v.policy.PauseMax}
-		actions = append(actions, Action{step, state.BeginMove, move})
+	return placement.BalanceAutomatically(cells, tenants, offloading, limit).Steps
+}
+
+// confirmed returns the steps before the first one that must wait for confirmPeriod. That of a throttled workspace need not.
+func (v *View) confirmed(steps []placement.Step) []placement.Step {
+	v.r.mu.Lock()
+	defer v.r.mu.Unlock()
+	since := map[topology.CellID]time.Time{}
+	for _, step := range steps {
+		since[step.From] = cmp.Or(v.r.wanted[step.From], v.Now)
 	}
-	return actions
+	v.r.wanted = since
+	for i, step := range steps {
+		if !step.Throttled && v.Now.Sub(since[step.From]) < confirmPeriod {
+			return steps[:i]
+		}
+	}
+	return steps
 }
 
 func inWindow(windows []string, now time.Time) bool {

@@ -28,6 +28,7 @@ type Rebalancer struct {
 	cells      map[topology.CellID]cellLoad
 	workspaces map[topology.WorkspaceID]workspaceLoad
 	progress   map[uint64]progress                // of the automatic moves that are copying, by ID
+	wanted     map[topology.CellID]time.Time      // since when every plan has had a move out of the cell
 	refused    map[topology.WorkspaceID]time.Time // when a move could not begin
 }
 

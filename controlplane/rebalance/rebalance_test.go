@@ -54,8 +54,22 @@ func TestBegin_WaitsForALastingLoad(t *testing.T) {
 	c.run(5 * time.Minute)
 	expect(t, "a burst", c.begun)
 	connections["hot"] = 3900
-	expect(t, "a lasting load", c.run(30*time.Second), "hot to b")
+	expect(t, "a lasting load", c.run(33*time.Second), "hot to b")
 	expect(t, "during and after the move", c.run(3*time.Hour))
+}
+
+// The first report of a new load covers only a part of it, and is the first to count. A plan must not rely on that value.
+func TestBegin_WaitsForTheFullSizeOfANewLoad(t *testing.T) {
+	t.Parallel()
+	for _, first := range []int{0, 2400, 3500, 6000} {
+		connections := map[string]int{"hot": 0, "other": 3000}
+		c := withConnections(t, connections, "b", "c")
+		c.run(time.Minute)
+		connections["hot"] = first
+		c.step()
+		connections["hot"] = 6000
+		expect(t, fmt.Sprint("after a first report of ", first), c.run(time.Minute), "hot to b")
+	}
 }
 
 func TestBegin_Holds(t *testing.T) {
@@ -261,7 +275,7 @@ func TestCancel_AMoveOutOfOrIntoAStoppingCell(t *testing.T) {
 	t.Parallel()
 	for _, cell := range []string{"a", "b"} {
 		c, _ := overloaded(t)
-		c.step()
+		c.run(6 * time.Second)
 		c.conditions[cell] = "stopping"
 		c.step()
 		if m, _ := c.MoveOf("hot"); m.Phase != migration.Aborted || !strings.Contains(m.Why, "cell "+cell+" is stopping") {
@@ -273,7 +287,7 @@ func TestCancel_AMoveOutOfOrIntoAStoppingCell(t *testing.T) {
 func TestCancel_SparesAMoveThatAdvances(t *testing.T) {
 	t.Parallel()
 	c, _ := overloaded(t)
-	c.step()
+	c.run(6 * time.Second)
 	for minute := range int64(60) {
 		view := c.rebalancer.View(c.State, rebalance.Cluster{Placement: c.placement(), Now: c.now.Add(time.Duration(minute) * time.Minute)})
 		if canceled := len(view.Cancel(func(rebalance.Move) int64 { return min(minute, 30) })) > 0; canceled != (minute >= 35) {

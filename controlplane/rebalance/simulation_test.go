@@ -21,7 +21,8 @@ const (
 	seed                                = 0
 	simulatedCells, simulatedWorkspaces = 20, 300
 	day                                 = 24 * time.Hour
-	// After the day, the load keeps its level for settlingTime, and then for quietTime, in which nothing may move.
+	// After the day, the load keeps its level for settlingTime, and then for quietTime. Noise can still lift a cell from just
+	// below the threshold to above it, so the moves out of one cell are allowed in that time.
 	settlingTime, quietTime = 3 * time.Hour, 2 * time.Hour
 )
 
@@ -49,13 +50,13 @@ func TestSimulation_ADayOfShiftingLoad(t *testing.T) {
 	final, late := s.busiestCell(s.copies()), s.begun[len(moves)+settling:]
 
 	t.Logf("%s. Busiest cell relative to the mean, averaged over the day: %.2f, and %.2f without rebalancing. "+
-		"Under constant load: %.2f after %d more attempts", summarize(moves), with, without, final, settling)
+		"Under constant load: %.2f after %d more attempts, and %d late ones", summarize(moves), with, without, final, settling, len(late))
 	const tolerated = 1.3 // rebalancing starts at 1.25, and sees the load with noise
 	if with > tolerated || final > tolerated || without < tolerated {
 		t.Errorf("the busiest cell must stay below %v with rebalancing, and exceed it without", tolerated)
 	}
-	if late = slices.DeleteFunc(slices.Clone(late), func(a *attempt) bool { return a.Workspace == s.broken }); len(late) > 0 {
-		t.Errorf("moves began after %s of constant load: %v", settlingTime, late)
+	if slices.ContainsFunc(late, func(a *attempt) bool { return a.From != late[0].From }) {
+		t.Errorf("moves out of several cells began after %s of constant load: %v", settlingTime, late)
 	}
 	s.checkMoves()
 }
