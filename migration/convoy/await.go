@@ -36,7 +36,8 @@ func Await(
 			return w.last, err
 		}
 		r, err := c.ListDrains(ctx, &controlv1.ListDrainsRequest{})
-		if kind := operator.KindOf(err); err != nil && (kind == problem.Unavailable || kind == problem.Unknown) && time.Since(w.heard) < leaderTimeout {
+		kind := operator.KindOf(err)
+		if err != nil && (kind == problem.Unavailable || kind == problem.Unknown) && time.Since(w.heard) < leaderTimeout {
 			continue
 		} else if err != nil {
 			return w.last, err
@@ -65,7 +66,8 @@ func (w *watch) observe(all []*controlv1.Drain) (done bool, _ error) {
 		w.last.Primaries, w.last.Standbys, w.last.Blockers = 0, 0, nil
 		return true, nil
 	case i < 0 || w.returns != (all[i].GetPhase() == operator.Returning):
-		return false, problem.New(problem.Conflict, "another operator has reversed the drain of %s, or removed its target; see: parley events", name)
+		return false, problem.New(problem.Conflict,
+			"another operator has reversed the drain of %s, or removed its target; see: parley events", name)
 	}
 	d, now := all[i], time.Now()
 	if w.last, w.heard = d, now; !d.GetStuck() {

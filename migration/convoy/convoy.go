@@ -41,6 +41,8 @@ func (p Pace) withDefaults() Pace {
 type Plan struct {
 	Client controlv1connect.ControlServiceClient
 	Pace   Pace
+	// AllowProtectionLoss lets a workspace move to a cell in which it loses a protection, such as its backups.
+	AllowProtectionLoss bool
 	// StandbyMoves holds the standbys that a rebalancing plan moves after its workspaces.
 	StandbyMoves []*controlv1.PlannedMove
 	// Moves holds the latest state of each workspace's move. Moves with a number have started. The
@@ -73,8 +75,8 @@ func (w *Waited) Error() string {
 // pollInterval is how often a running move is polled.
 const pollInterval = 100 * time.Millisecond
 
-// Run moves all workspaces, and then the standbys. It calls progress, never concurrently, for each completed or aborted move. When ctx is done
-// it starts no more moves, and the running ones continue.
+// Run moves all workspaces, and then the standbys. It calls progress, never concurrently, for each completed or aborted move.
+// When ctx is done it starts no more moves, and the running ones continue.
 func (p *Plan) Run(ctx context.Context, progress func(done, all int, m *controlv1.Migration)) error {
 	r := &execution{Plan: p, pace: p.Pace.withDefaults(), progress: progress}
 	var work sync.WaitGroup
@@ -132,6 +134,7 @@ func (r *execution) move(ctx context.Context, i int) {
 	if m.GetNumber() == 0 {
 		begun, err := r.Client.MoveWorkspace(ctx, &controlv1.MoveWorkspaceRequest{
 			Workspace: m.GetWorkspace(), ToCell: m.GetTo(), MaxBytesPerS: r.pace.BytesPerS, PauseMaxUs: r.pace.PauseMax.Microseconds(),
+			AllowProtectionLoss: r.AllowProtectionLoss,
 		})
 		if err != nil {
 			r.stop(err)

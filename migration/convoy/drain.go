@@ -48,8 +48,9 @@ func (d Drain) validate() error {
 // record returns the drain as the control plane stores it.
 func (d Drain) record() *controlv1.Drain {
 	out := &controlv1.Drain{
-		Kind: "cell", Target: d.Cell, Reason: d.Reason, ToRegion: d.ToRegion, OtherRegions: d.OtherRegions, AllowProtectionLoss: d.AllowProtectionLoss,
-		AtOnce: int32(d.Pace.AtOnce), PauseMaxUs: d.Pace.PauseMax.Microseconds(), MaxBytesPerS: d.Pace.BytesPerS, //nolint:gosec // see validate
+		Kind: "cell", Target: d.Cell, Reason: d.Reason, ToRegion: d.ToRegion, OtherRegions: d.OtherRegions,
+		AllowProtectionLoss: d.AllowProtectionLoss,
+		AtOnce:              int32(d.Pace.AtOnce), PauseMaxUs: d.Pace.PauseMax.Microseconds(), MaxBytesPerS: d.Pace.BytesPerS, //nolint:gosec // see validate
 	}
 	if d.Machine {
 		out.Kind = "machine"
@@ -143,7 +144,9 @@ func (p *DrainPlan) Run(ctx context.Context, progress func(*controlv1.Drain)) er
 }
 
 // Outcome returns the moves that the drain has made, and the planned standbys that have left, with their new cells.
-func (p *DrainPlan) Outcome(ctx context.Context, started *controlv1.Drain) (moves []*controlv1.Migration, replaced []Replacement, err error) {
+func (p *DrainPlan) Outcome(
+	ctx context.Context, started *controlv1.Drain,
+) (moves []*controlv1.Migration, replaced []Replacement, err error) {
 	if moves, err = MovesOf(ctx, p.Client, started); err != nil || len(p.Standbys) == 0 {
 		return moves, nil, err
 	}

@@ -135,6 +135,21 @@ func TestBatch_RunsMovesConcurrently(t *testing.T) {
 	})
 }
 
+func TestBatch_PassesOnTheConfirmationOfALoss(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		c := (&control{loses: map[string][]string{"eu-2": {"backups"}}}).cell("eu-1", "eu", 0).cell("eu-2", "eu", 0)
+		c.workspace("acme", "eu-1", 0)
+		for _, allowed := range []bool{false, true} {
+			p := batch(c, convoy.Pace{})
+			p.AllowProtectionLoss = allowed
+			if err := p.Run(t.Context(), nil); (err == nil) != allowed {
+				t.Errorf("with AllowProtectionLoss %v, Run returned %v", allowed, err)
+			}
+		}
+	})
+}
+
 // A batch starts no more moves after one is aborted or exceeds the write pause limit.
 func TestBatch_Halts(t *testing.T) {
 	t.Parallel()

@@ -41,8 +41,8 @@ func (p *planner) planStandbys(ctx context.Context, rows []*controlv1.Workspace)
 			p.LostProtections[w.GetSlug()] = append(p.LostProtections[w.GetSlug()], "standby: no other cell can hold it; it returns after the drain")
 		case isConflict(err) && p.OtherRegions && w.GetStandbyDefault():
 		case isConflict(err):
-			p.addBlocker(w.GetSlug(), "%s\nadd a cell, or accept the loss of the standby with --allow-protection-loss (allow_protection_loss in the API)",
-				errorMessage(err))
+			p.addBlocker(w.GetSlug(), "%s\nadd a cell, or accept the loss of the standby with --allow-protection-loss "+
+				"(allow_protection_loss in the API)", errorMessage(err))
 		case err != nil:
 			return err
 		default:

@@ -107,7 +107,7 @@ func (s *workspace) move(ctx context.Context, current *controlv1.Workspace, cell
 		if err != nil {
 			return err
 		}
-		plan := convoy.Plan{Client: s.control, Moves: []*controlv1.Migration{r.GetMigration()}}
+		plan := convoy.Plan{Client: s.control, Moves: []*controlv1.Migration{r.GetMigration()}, AllowProtectionLoss: allowLoss}
 		return plan.Run(ctx, nil)
 	}, idempotent)
 }
