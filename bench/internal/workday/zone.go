@@ -32,9 +32,10 @@ func (s *Site) DrainZone(ctx context.Context, g *Generator) (out Drained, _ erro
 	began := time.Now()
 	watching, stop := context.WithCancel(ctx)
 	var watcher sync.WaitGroup
+	var socketsLeft, primariesLeft time.Duration
 	watcher.Go(func() {
 		for g.socketsAt(machine) > 0 && sleep.For(watching, silenceCheckInterval) == nil {
-			out.Unused = time.Since(began)
+			socketsLeft = time.Since(began)
 		}
 	})
 	err = operator.Run(ctx, copyTimeout, "zone", "drain", zoneOf(machine))
@@ -56,13 +57,14 @@ func (s *Site) DrainZone(ctx context.Context, g *Generator) (out Drained, _ erro
 		return out, err
 	}
 	for _, m := range moves.Migrations {
-		out.Unused = max(out.Unused, time.UnixMicro(m.EndedUS).Sub(began))
+		primariesLeft = max(primariesLeft, time.UnixMicro(m.EndedUS).Sub(began))
 	}
 	for _, e := range failovers.Events {
-		out.Unused = max(out.Unused, time.UnixMicro(e.AtUS).Sub(began))
+		primariesLeft = max(primariesLeft, time.UnixMicro(e.AtUS).Sub(began))
 	}
-	out.Description = fmt.Sprintf("the zone had %d primaries, %d standbys and %d sockets; %d moves and %d failovers emptied it",
-		roles.Workspaces, roles.Standbys, sockets, len(moves.Migrations), len(failovers.Events))
+	out.Unused = max(socketsLeft, primariesLeft)
+	out.Description = fmt.Sprintf("%d sockets left the zone in %.1f s, and %d primaries in %.1f s, by %d moves and %d failovers",
+		sockets, socketsLeft.Seconds(), roles.Workspaces, primariesLeft.Seconds(), len(moves.Migrations), len(failovers.Events))
 	return out, nil
 }
 
