@@ -21,7 +21,7 @@ const (
 
 const (
 	// urgentAtOnce replaces DefaultAtOnce for a zone.
-	urgentAtOnce = 8
+	urgentAtOnce = 32
 	// After a failed move, a drain starts no other for firstRetryDelay. That doubles with each further failure in a row.
 	firstRetryDelay, maxRetryDelay = 2 * time.Second, 5 * time.Minute
 	// lastingFailures is the number of failed moves in a row at which a drain is stuck.
@@ -145,7 +145,9 @@ func (p *planner) planExit() {
 			p.planStandby(w)
 		}
 	}
-	swaps.finish()
+	if swaps.finish(); swaps.running+len(p.Swaps) > 0 { // seeding would slow the swaps, for which users wait
+		p.Steps = slices.DeleteFunc(p.Steps, func(step Step) bool { return step.Standby && !slices.Contains(p.cells, step.Workspace.Cell) })
+	}
 	p.allot(mayMove)
 }
 
@@ -289,7 +291,7 @@ func (p *planner) planStandby(w state.Workspace) {
 	switch m, moved := p.s.MoveOf(w.ID); {
 	case !slices.Contains(p.cells, r.Newest().Cell), r.Policy.Cell != "" && !slices.Contains(p.cells, r.Policy.Cell):
 		p.awaitSeeding(step)
-	case p.d.Urgent() && r.Policy.Mode == state.StandbyAuto && !p.d.AllowProtectionLoss: // package failover replaces all of these together
+	case r.Policy.Mode == state.StandbyAuto && p.s.CellEvacuated(r.Newest().Cell) && !p.d.AllowProtectionLoss: // package failover replaces all of these together
 		p.awaitSeeding(step)
 	case !p.d.Planned():
 		p.block(w, "the standby policy names this cell")
@@ -323,7 +325,7 @@ func (p *planner) allot(mayMove bool) {
 		}
 	}
 	for _, step := range p.Seeding {
-		if r := p.s.Replication[step.Workspace.ID]; r.Newest().Cell != "" && !r.Newest().Ready() && (!p.d.Urgent() || p.d.Returning()) {
+		if r := p.s.Replication[step.Workspace.ID]; r.Newest().Cell != "" && !r.Newest().Ready() {
 			busy++
 		}
 	}

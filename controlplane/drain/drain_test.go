@@ -238,6 +238,19 @@ func TestAZoneStaggersItsSwapsAndAMachineLimitsItsMoves(t *testing.T) {
 	}
 }
 
+func TestAZoneSeedsNoStandbyWhileItsPrimariesSwap(t *testing.T) {
+	t.Parallel()
+	c := newCluster(t)
+	c.add("inside", "a1", "b1")
+	c.add("outside", "b1", "a1")
+	c.begin(zone("a"))
+	during := c.start(zone("a")) + c.start(zone("a"))
+	c.decide(always)
+	if after := c.start(zone("a")); during != 1 || after != 2 {
+		t.Errorf("%d steps began during the swap, and %d after it", during, after)
+	}
+}
+
 func TestAZoneFailsOverWhatItsMachinesCannotSwap(t *testing.T) {
 	t.Parallel()
 	c := newCluster(t)

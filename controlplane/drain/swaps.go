@@ -20,6 +20,8 @@ const (
 	maxSwaps       = 64
 	// attachTimeout is how long a workspace that should have a standby waits for one, before it is moved instead.
 	attachTimeout = 10 * time.Second
+	// maxHealthySwaps is lower, because swaps yield to users on a busy cell, and more of them would queue until they time out.
+	maxHealthySwaps = 32
 	// A zone's healthy cells begin swapsPerInterval swaps in each swapInterval, so that the cutovers do not wait for each other.
 	swapsPerInterval, swapInterval = 8, 200 * time.Millisecond
 )
@@ -36,7 +38,7 @@ type swapper struct {
 func (p *planner) newSwapper() *swapper {
 	sw := &swapper{planner: p, stuck: map[string]bool{}, failovers: map[[2]string][]string{}}
 	for _, m := range p.s.Moves {
-		if !m.Swap || !p.d.Owns(m) {
+		if !m.Swap || !p.d.Urgent() || !p.d.Owns(m) {
 			continue
 		}
 		age := p.Now.Sub(time.UnixMicro(m.Begun))
@@ -55,7 +57,8 @@ func (p *planner) newSwapper() *swapper {
 
 // isSlow reports whether a drained cell is evacuated, or has a verdict against it.
 func (p *planner) isSlow(cell string) bool {
-	return !p.d.Planned() || slices.ContainsFunc(p.Verdicts.Nodes, func(n health.Status) bool { return n.Cell == cell && n.State != state.Healthy })
+	unhealthy := func(n health.Status) bool { return n.Cell == cell && n.State != state.Healthy }
+	return !p.d.Planned() || slices.ContainsFunc(p.Verdicts.Nodes, unhealthy)
 }
 
 // plan plans how a primary leaves. It returns false if that takes an ordinary move.
@@ -81,7 +84,8 @@ func (sw *swapper) plan(w state.Workspace) (planned bool) {
 	}
 	age := sw.Now.Sub(time.UnixMicro(last.Begun))
 	occupied := moving && !own && !last.Ahead() || sw.s.IsRestoring(w.ID) // by an operation that may last for hours
-	givesUp := sw.stuck[w.Cell] || occupied && sw.isSlow(w.Cell) || sw.failures[w.ID] > 1 || own && last.Undecided() && age >= healthySwapTimeout
+	timedOut := own && last.Undecided() && age >= healthySwapTimeout
+	givesUp := sw.stuck[w.Cell] || occupied && sw.isSlow(w.Cell) || sw.failures[w.ID] > 1 || timedOut
 	switch {
 	case givesUp && (sw.d.Planned() || !sw.ManualFailover):
 		pair := [2]string{w.Cell, r.Standby.Cell}
@@ -116,7 +120,10 @@ func (p *planner) isDown(cell string) (down bool) {
 }
 
 func (sw *swapper) hasRoom(w state.Workspace) bool {
-	return sw.running+len(sw.Swaps) < maxSwaps && (sw.isSlow(w.Cell) || sw.recent+len(sw.Swaps) < swapsPerInterval)
+	if sw.isSlow(w.Cell) {
+		return sw.running+len(sw.Swaps) < maxSwaps
+	}
+	return sw.running+len(sw.Swaps) < maxHealthySwaps && sw.recent+len(sw.Swaps) < swapsPerInterval
 }
 
 // obstacleTo returns why a workspace's standby cannot take over, or "". A transient obstacle ends by itself.

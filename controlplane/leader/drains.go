@@ -16,8 +16,9 @@ import (
 )
 
 const (
-	// refusalTTL is how long a drain leaves a workspace alone after placement has refused its step.
-	refusalTTL = 5 * time.Second
+	// A drain leaves a workspace alone for minRefusalDelay after placement has refused its step, or for refusalSpacing for each
+	// refused workspace if that is longer. That bounds the work of a drain that stays stuck.
+	minRefusalDelay, refusalSpacing = 5 * time.Second, 100 * time.Millisecond
 	// seedStallAfter is how long a new standby may make no progress before it counts as blocking its drain.
 	seedStallAfter = 5 * time.Minute
 )
@@ -40,17 +41,20 @@ func (r *Refusals) Set(workspace, why string) {
 	if r.all == nil {
 		r.all = map[string]refusal{}
 	}
-	r.all[workspace] = refusal{why, time.Now()}
+	if r.all[workspace] = (refusal{why, time.Now()}); why == "" {
+		delete(r.all, workspace)
+	}
 }
 
-// younger returns the reasons that were recorded less than age ago.
-func (r *Refusals) younger(age time.Duration) map[string]string {
+// since returns the reasons that were recorded after a time. Unless withDue is set, it omits those that are due to be tried again.
+func (r *Refusals) since(t time.Time, withDue bool) map[string]string {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	maps.DeleteFunc(r.all, func(_ string, f refusal) bool { return time.Since(f.at) > 4*refusalTTL })
+	delay := max(minRefusalDelay, time.Duration(len(r.all))*refusalSpacing)
+	maps.DeleteFunc(r.all, func(_ string, f refusal) bool { return time.Since(f.at) > 4*delay })
 	out := map[string]string{}
 	for id, f := range r.all {
-		if time.Since(f.at) < age {
+		if f.at.After(t) && (withDue || time.Since(f.at) < delay) {
 			out[id] = f.why
 		}
 	}
@@ -59,17 +63,19 @@ func (r *Refusals) younger(age time.Duration) map[string]string {
 
 // PlanDrain returns the next steps of a drain. ok is false if the records may be wrong.
 func (l *Leader) PlanDrain(d state.Drain) (p drain.Plan, ok bool) {
-	return l.planDrain(nil, d, refusalTTL)
+	return l.planDrain(nil, d, false)
 }
 
 // DrainProgress is like PlanDrain, but a refused step stays a blocker while it is tried again. If trial is set, it replaces the state.
 func (l *Leader) DrainProgress(trial *state.State, d state.Drain) (p drain.Plan, ok bool) {
-	return l.planDrain(trial, d, 4*refusalTTL)
+	return l.planDrain(trial, d, true)
 }
 
-func (l *Leader) planDrain(trial *state.State, d state.Drain, refusalAge time.Duration) (p drain.Plan, ok bool) {
+func (l *Leader) planDrain(trial *state.State, d state.Drain, withDueRefusals bool) (p drain.Plan, ok bool) {
+	since := time.UnixMicro(max(d.Began, d.Ended))
 	env := drain.Env{
-		Now: l.n.Deps.Now(), Verdicts: l.Verdicts(), ManualFailover: l.n.Config.ManualFailover, Refused: l.Refusals.younger(refusalAge),
+		Now: l.n.Deps.Now(), Verdicts: l.Verdicts(), ManualFailover: l.n.Config.ManualFailover,
+		Refused: l.Refusals.since(since, withDueRefusals),
 	}
 	env.Connections = map[string]int{}
 	for _, load := range l.Loads() {

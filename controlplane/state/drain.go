@@ -193,9 +193,10 @@ func (s *State) WithDrain(c Cell) Cell {
 // CellDrained reports whether a drain or an evacuation is in force for a cell.
 func (s *State) CellDrained(cell string) bool { return len(s.DrainsOf(cell)) > 0 }
 
-// CellEvacuated reports whether the workspaces of a cell must leave it without delay.
+// CellEvacuated reports whether the standbys in a cell must leave it without delay: it is evacuated, or unhealthy in a drained zone.
 func (s *State) CellEvacuated(cell string) bool {
-	return slices.ContainsFunc(s.DrainsOf(cell), Drain.Urgent)
+	_, unhealthy := s.Health.Verdicts[cell]
+	return slices.ContainsFunc(s.DrainsOf(cell), func(d Drain) bool { return !d.Planned() || d.Urgent() && unhealthy })
 }
 
 // CellClosed reports whether a drain keeps even those standbys out of a cell that have no other.

@@ -33,7 +33,7 @@ type Drain struct {
 	Reason string `protobuf:"bytes,4,opt,name=reason,proto3" json:"reason,omitempty"`
 	// The region that the workspaces move to; empty = the best cells.
 	ToRegion string `protobuf:"bytes,5,opt,name=to_region,json=toRegion,proto3" json:"to_region,omitempty"`
-	// Number of concurrent moves: 1 to 20; 0 = 2, or 8 for a zone. It does not limit the swaps out of a zone.
+	// Number of concurrent moves: 1 to 20; 0 = 2, or 32 for a zone. It does not limit the swaps out of a zone.
 	AtOnce int32 `protobuf:"varint,6,opt,name=at_once,json=atOnce,proto3" json:"at_once,omitempty"`
 	// A move that would pause writes for longer is aborted and retried; 0 = 2 s.
 	PauseMaxUs int64 `protobuf:"varint,7,opt,name=pause_max_us,json=pauseMaxUs,proto3" json:"pause_max_us,omitempty"`
