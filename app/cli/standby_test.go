@@ -223,7 +223,7 @@ func TestStandbyPlacement(t *testing.T) {
 		step{"cell show eu-2 -o json", 0, `"workspaces": +"0"(.|\n)*"standbys": +"1",\s+"reserved_connections": +"90"`, ``},
 		step{"cell drain eu-2 --dry-run", 4, `^$`, `no cell can hold the standby of workspace acme(.|\n)*--allow-protection-loss`},
 		step{"cell drain eu-2 --allow-protection-loss", 0, ``, `workspace acme loses standby`},
-		step{"workspace show acme -o json", 0, `"standby_policy": +"auto",\s+"standby": +(null|\{\s+"cell": +"")`, ``},
+		step{"workspace show acme -o json", 0, `"standby_policy": +"auto"(.|\n)*"standby": +null`, ``},
 		step{"cell uncordon eu-2", 0, ``, ``},
 	)
 	awaitOutput(t, "workspace show acme", "eu-2", "ready")

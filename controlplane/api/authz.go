@@ -57,7 +57,8 @@ func alsoAllowed(call string) []state.Scope {
 	case "GetWorkspace":
 		return []state.Scope{state.ScopePlace, state.ScopeMove, state.ScopeIssue}
 	case "ListRegions", "GetRegion", "ListCells", "GetCell", "GetCellContents", "GetCellUsage", "ListWorkspaces", "ExplainPlacement", "GetPlacementPolicy",
-		"PlanRebalance", "ListMigrations", "GetMigration", "ListConvoys", "ListDrains", "ListSightings", "ListNodes", "GetNode", "ListCopies", "GetScrubStatus":
+		"PlanRebalance", "ListMigrations", "GetMigration", "ListConvoys", "ListDrains", "ListSightings", "ListNodes", "GetNode",
+		"ListCopies", "GetScrubStatus":
 		return []state.Scope{state.ScopePlace, state.ScopeMove}
 	case "ListEtcdMembers":
 		return []state.Scope{state.ScopePlace}

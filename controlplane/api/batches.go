@@ -147,7 +147,8 @@ func (a *Server) StartConvoy(ctx context.Context, r *controlv1.StartConvoyReques
 	if status.GetPlan() == "" {
 		return a.startDrainBatch(ctx, status, r.GetMutation().GetDryRun())
 	}
-	if u := a.batches.find(func(c *controlv1.Convoy) bool { return c.GetEndedUs() == 0 && c.GetPlan() == status.GetPlan() }); u != nil && !r.GetMutation().GetDryRun() {
+	isRunning := func(c *controlv1.Convoy) bool { return c.GetEndedUs() == 0 && c.GetPlan() == status.GetPlan() }
+	if u := a.batches.find(isRunning); u != nil && !r.GetMutation().GetDryRun() {
 		return nil, problem.New(problem.Conflict, "this migration batch is already running; it was started by %s", u.snapshot().GetActor())
 	}
 	plan, err := a.planBatch(ctx, status, who)
@@ -182,8 +183,8 @@ func paceOf(spec *controlv1.Convoy) convoy.Pace {
 // startDrainBatch checks that every workspace can leave a cell or a region, and starts its drain.
 func (a *Server) startDrainBatch(ctx context.Context, spec *controlv1.Convoy, dryRun bool) (*controlv1.StartConvoyResponse, error) {
 	plan, err := convoy.Drain{
-		Client: a.inProcessClient(callerOf(ctx)), Cell: spec.GetCell(), Region: spec.GetRegion(), ToRegion: spec.GetToRegion(), Pace: paceOf(spec),
-		AllowProtectionLoss: spec.GetAllowProtectionLoss(),
+		Client: a.inProcessClient(callerOf(ctx)), Cell: spec.GetCell(), Region: spec.GetRegion(), ToRegion: spec.GetToRegion(),
+		Pace: paceOf(spec), AllowProtectionLoss: spec.GetAllowProtectionLoss(),
 	}.Plan(ctx)
 	if err != nil {
 		return nil, err

@@ -38,7 +38,8 @@ func (a *Server) describeDrain(trial *state.State, d state.Drain) *controlv1.Dra
 		AllowProtectionLoss: d.AllowProtectionLoss, OtherRegions: d.OtherRegions, Actor: d.Actor, BeganUs: d.Began, UndoneUs: d.Ended,
 		StoppedBy: d.StoppedBy, MoveActor: d.MoveActor(), Phase: operator.Draining, Stuck: p.Stuck(),
 		Blockers: describeObstacles(p.Blockers), Warnings: describeObstacles(p.Kept),
-		AtOnce: int32(d.AtOnce), Workspaces: int32(d.Workspaces), Primaries: int32(p.Primaries), Standbys: int32(p.Standbys), //nolint:gosec // counts
+		AtOnce: int32(d.AtOnce), Workspaces: int32(d.Workspaces), //nolint:gosec // counts
+		Primaries: int32(p.Primaries), Standbys: int32(p.Standbys), //nolint:gosec // counts
 	}
 	if p.Failing != "" {
 		out.Blockers = append(out.Blockers, p.Failing)

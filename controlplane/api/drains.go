@@ -122,7 +122,8 @@ func (a *Server) checkOthersCanServe(s *state.State, d state.Drain) error {
 	edges, _, _, _ := a.lead.LiveEndpoints()
 	switch {
 	case d.Kind == state.DrainEdge && !leader.HasOtherEdge(d.Target, edges, s.Health, r):
-		return problem.New(problem.Conflict, "cannot drain edge %s: no other healthy edge is in its region or behind its URL; first add one", d.Target)
+		return problem.New(problem.Conflict,
+			"cannot drain edge %s: no other healthy edge is in its region or behind its URL; first add one", d.Target)
 	case d.Kind == state.DrainZone && !r.HasHealthy(func(n health.Status) bool { return n.Cell+n.Edge != "" && !n.IsDrained(s.Health) }):
 		return problem.New(problem.Conflict, "cannot drain zone %s: nothing healthy is in service outside it; see: parley status", d.Name())
 	default:

@@ -68,7 +68,23 @@ func (a *Server) GetHealth(ctx context.Context, _ *controlv1.GetHealthRequest) (
 	if n := out.GetUnservedCount(); n > 0 {
 		out.Problems = append(out.Problems, fmt.Sprintf("unserved workspaces: %d", n))
 	}
-	edges = groupEdges(regionRows, slices.Concat(edges...))
+	addEdgeHealth(out, regionRows, slices.Concat(edges...), inUse)
+	a.addCellZones(out)
+	a.addStorageHealth(ctx, out, loads)
+	a.addVerdicts(out, machines)
+	a.addMachineHealth(out, machines)
+	a.addDrains(out)
+	a.addProtection(out, regionRows)
+	a.addFindings(out, loads)
+	out.Warnings = append(out.Warnings, heartbeatWarnings(l.CellHealth())...)
+	registered, _, _, _ := l.LiveEndpoints()
+	out.Warnings = append(out.Warnings, machineURLWarnings(registered)...)
+	return out, nil
+}
+
+// addEdgeHealth adds the edges, and the problems of each region's edges and etcd. inUse holds the regions with workspaces.
+func addEdgeHealth(out *controlv1.GetHealthResponse, regionRows []state.Region, all []*controlv1.EdgeHealth, inUse map[string]bool) {
+	edges := groupEdges(regionRows, all)
 	out.Edges = slices.Concat(edges...)
 	for i, r := range regionRows {
 		for _, p := range out.GetEtcd()[i].GetProblems() {
@@ -81,17 +97,6 @@ func (a *Server) GetHealth(ctx context.Context, _ *controlv1.GetHealthRequest) (
 	if len(out.GetEdges()) == 0 && slices.ContainsFunc(regionRows, func(r state.Region) bool { return inUse[r.ID] }) {
 		out.Problems = append(out.Problems, "no edge is registered, so users cannot connect")
 	}
-	a.addCellZones(out)
-	a.addStorageHealth(ctx, out, loads)
-	a.addVerdicts(out, machines)
-	a.addMachineHealth(out, machines)
-	a.addDrains(out)
-	a.addProtection(out, regionRows)
-	a.addFindings(out, loads)
-	out.Warnings = append(out.Warnings, heartbeatWarnings(l.CellHealth())...)
-	registered, _, _, _ := l.LiveEndpoints()
-	out.Warnings = append(out.Warnings, machineURLWarnings(registered)...)
-	return out, nil
 }
 
 // machineURLWarnings names the edges that a client cannot tell from another one.

@@ -57,7 +57,8 @@ func (a *Server) describeMachines(survey node.MachineSurvey) (out []*controlv1.N
 				Name: m.Name, Region: m.Region, Address: m.Address, Hostname: m.Hostname, Witness: m.Witness, ControlId: m.Control,
 				Voter: m.Member.Voter, Leader: m.Responds() && m.Status.Leads, Health: m.Health(),
 				Drained: drained[m.Name] || s.WithDrain(s.Cells[m.Name]).State == state.CellCordoned,
-				Build:   m.Build, Workspaces: primaries[m.Name], Standbys: standbys[m.Name], SettingsError: m.SettingsError, Version: m.Version, CreatedUs: m.Created,
+				Build:   m.Build, Workspaces: primaries[m.Name], Standbys: standbys[m.Name],
+				SettingsError: m.SettingsError, Version: m.Version, CreatedUs: m.Created,
 			})
 		}
 	})

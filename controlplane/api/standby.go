@@ -289,7 +289,9 @@ func (a *Server) ReplaceStandby(ctx context.Context, r *controlv1.ReplaceStandby
 
 // planReplacement plans a new standby in a cell, or in the best one outside exclude if cell is empty. A policy that names a cell
 // then names the new one.
-func (a *Server) planReplacement(ctx context.Context, w state.Workspace, was state.Replication, cell string, exclude []string) (standbyPlan, error) {
+func (a *Server) planReplacement(
+	ctx context.Context, w state.Workspace, was state.Replication, cell string, exclude []string,
+) (standbyPlan, error) {
 	if cell == "" {
 		exclude = slices.Concat(exclude, was.StandbyCells())
 	}

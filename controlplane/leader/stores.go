@@ -31,8 +31,8 @@ func publishedCells(s *state.State, gateways map[topology.CellID][]regions.Gatew
 	for _, c := range state.Sorted(s.Cells, "", len(s.Cells)) {
 		id := topology.CellID(c.ID)
 		out = append(out, regions.Cell{
-			ID: id, Region: topology.RegionID(c.Region), State: s.WithDrain(c).State, Gateways: gateways[id], Store: regions.StoreID(c.Store), Retired: retired(c.ID),
-			Rollback: c.Rollback, Discard: regions.StoreID(c.Discard),
+			ID: id, Region: topology.RegionID(c.Region), State: s.WithDrain(c).State, Gateways: gateways[id],
+			Store: regions.StoreID(c.Store), Retired: retired(c.ID), Rollback: c.Rollback, Discard: regions.StoreID(c.Discard),
 		})
 	}
 	for _, id := range slices.Sorted(maps.Keys(s.Retired)) {

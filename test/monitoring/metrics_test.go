@@ -37,6 +37,8 @@ func TestMetrics_RulesAndDashboardsUseExportedMetrics(t *testing.T) {
 		c.Admin = append(c.Admin, devcluster.AdminInfo{URL: "http://" + n.Addr(testcluster.AdminPort)})
 	}
 	c.awaitSample(t, 1, `parley_control_machine_up{machine="main-2"} 1`)
+	c.Parley("cell", "drain", "eu-2", "--no-wait", "--allow-protection-loss")
+	c.awaitSample(t, 1, `parley_control_drain_stuck{kind="cell",target="eu-2"} 0`)
 	has := c.metrics(t)
 	for name, key := range map[string]string{ // only cells on engines export these
 		"parley_store_complete": "store", "parley_store_unrecoverable_losses_total": "store",

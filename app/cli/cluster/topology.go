@@ -153,7 +153,8 @@ func endOwnDrain(cmd *cobra.Command, c controlv1connect.ControlServiceClient, ce
 			return cell, err
 		}
 	}
-	return nil, problem.New(problem.Conflict, "cell %s accepts no workspaces while %s is drained; see: parley status", cell.GetId(), cell.GetDrain())
+	return nil, problem.New(problem.Conflict, "cell %s accepts no workspaces while %s is drained; see: parley status",
+		cell.GetId(), cell.GetDrain())
 }
 
 func cellDelete() *cobra.Command {
