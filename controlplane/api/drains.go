@@ -175,8 +175,10 @@ func (a *Server) Undrain(ctx context.Context, r *controlv1.UndrainRequest) (*con
 
 func undrainTarget(r *controlv1.UndrainRequest) (state.DrainTarget, error) {
 	named := []state.DrainTarget{
-		{Kind: state.DrainMachine, Target: r.GetMachine()}, {Kind: state.DrainEdge, Target: r.GetEdge()},
-		{Kind: state.DrainCell, Target: r.GetCell()}, {Kind: state.DrainZone, Target: r.GetZone(), Region: r.GetRegion()},
+		{Kind: state.DrainMachine, Target: r.GetMachine()},
+		{Kind: state.DrainEdge, Target: r.GetEdge()},
+		{Kind: state.DrainCell, Target: r.GetCell()},
+		{Kind: state.DrainZone, Target: r.GetZone(), Region: r.GetRegion()},
 	}
 	if r.GetZone() == "" {
 		named = append(named, state.DrainTarget{Kind: state.DrainRegion, Target: r.GetRegion()})

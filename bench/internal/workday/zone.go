@@ -18,7 +18,7 @@ type Drained struct {
 }
 
 // zoneOf returns the zone of a machine. Each has its own.
-func zoneOf(machine int) string { return string(rune('a' + machine)) }
+func zoneOf(machine int) string { return fmt.Sprint("zone-", machine+1) }
 
 // DrainZone drains the zone of the machine with the most primaries, and returns when it is empty.
 func (s *Site) DrainZone(ctx context.Context, g *Generator) (out Drained, _ error) {
