@@ -59,6 +59,7 @@ type declaredPlane struct {
 	cell    *controlv1.Cell
 	stores  *controlv1.CellStores
 	tokens  []*controlv1.JoinToken
+	drains  []*controlv1.Drain
 	issued  int
 	purging int // the number of dry runs of DeleteCell that still fail
 }
@@ -67,6 +68,17 @@ func (p *declaredPlane) with(do func()) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	do()
+}
+
+// StartDrain finishes at once, because the cell is empty.
+func (p *declaredPlane) StartDrain(_ context.Context, r *controlv1.StartDrainRequest) (*controlv1.StartDrainResponse, error) {
+	r.Drain.Phase = operator.Drained
+	p.drains = append(p.drains, r.GetDrain())
+	return &controlv1.StartDrainResponse{Drain: r.GetDrain()}, nil
+}
+
+func (p *declaredPlane) ListDrains(context.Context, *controlv1.ListDrainsRequest) (*controlv1.ListDrainsResponse, error) {
+	return &controlv1.ListDrainsResponse{Drains: p.drains}, nil
 }
 
 // serialize runs one request at a time, and copies its response before the next.
@@ -202,7 +214,7 @@ func startDeclaredPlane(t *testing.T) (*declaredPlane, *module) {
 	prefix, handler := controlv1connect.NewControlServiceHandler(p)
 	mux := http.NewServeMux()
 	mux.Handle(prefix, p.serialize(handler))
-	for method := range strings.FieldsSeq("ListNodes ListWorkspaces ListMigrations SetCellState GetCellContents") {
+	for method := range strings.FieldsSeq("ListNodes ListWorkspaces ListMigrations GetCellContents") {
 		mux.HandleFunc(prefix+method, func(w http.ResponseWriter, r *http.Request) {
 			w.Header().Set("Content-Type", r.Header.Get("Content-Type"))
 		})
