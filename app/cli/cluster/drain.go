@@ -26,7 +26,7 @@ func zoneCommand() *cobra.Command {
 			"readiness check and send their clients elsewhere. Then replace its standbys. A workspace fails over\n" +
 			"instead if its machine is too slow for a swap or does not respond. Nothing acknowledged is lost.\n\n" +
 			"ZONE is a name, or REGION/ZONE if several regions have that name." + fmt.Sprintf(drainHelp, "zone"),
-		Example: "  parley zone drain eu-west-1a --dry-run\n  parley zone drain eu-west-1a --reason \"packet loss\"",
+		Example: "  parley zone drain eu-west-1a --dry-run\n  parley zone drain eu-west-1a --reason maintenance",
 	}
 	d := addDrainFlags(drain)
 	drain.Flags().BoolVar(&d.allowLoss, allowProtectionLossFlag, false, allowProtectionLossUsage)

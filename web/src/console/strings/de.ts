@@ -65,7 +65,7 @@ export const de: Strings = {
     problems: (n) =>
       `Der Cluster ist gestört: ${n === 1 ? '1 Problem erfordert' : `${n} Probleme erfordern`} Aufmerksamkeit.`,
     drained: (cell, n) =>
-      `Zelle ${cell} ist gesperrt, aber nicht leer (verbleibende Workspaces: ${n}). Falls ein Drain unterbrochen wurde, starte ihn erneut, um den Rest zu migrieren.`,
+      `Zelle ${cell} ist gesperrt, aber nicht leer (verbleibende Workspaces: ${n}). Starte einen Drain, um sie zu migrieren.`,
     viewDetails: 'Details anzeigen',
   },
 

@@ -63,7 +63,7 @@ export const en = {
     problems: (n: number) =>
       `The cluster is unhealthy: ${n === 1 ? '1 problem needs' : `${n} problems need`} attention.`,
     drained: (cell: string, n: number) =>
-      `Cell ${cell} is cordoned but not empty (workspaces remaining: ${n}). If a drain was interrupted, start it again to move the rest.`,
+      `Cell ${cell} is cordoned but not empty (workspaces remaining: ${n}). Drain it to move them.`,
     viewDetails: 'View details',
   },
 
