@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"regexp"
 	"reflect"
 	"regexp"
 	"slices"
@@ -78,6 +79,7 @@ func wantNoPlaintext(t *testing.T, c *cell, secrets ...string) {
 	decoder, err := zstd.NewReader(nil)
 	testutil.Must(t, err)
 	defer decoder.Close()
+	ageKeys := regexp.MustCompile(`-> X25519 \S{43}\n\S{43}\n--- \S{43}\n`)
 	for _, path := range slices.Concat(c.objects("state"), c.objects("*/*")) {
 		b, err := os.ReadFile(path)
 		testutil.Must(t, err)
@@ -86,7 +88,9 @@ func wantNoPlaintext(t *testing.T, c *cell, secrets ...string) {
 			b, err = decoder.DecodeAll(body, nil)
 			testutil.Must(t, err)
 		}
-		// A random name can contain a short word by chance, so only whole parts of the path count.
+		// Random base64 text and random names can contain a short word by chance. The keys in an age header
+		// therefore do not count, and of the path only whole parts do.
+		b = ageKeys.ReplaceAll(b, nil)
 		parts := strings.FieldsFunc(strings.TrimPrefix(path, c.dir), func(r rune) bool { return strings.ContainsRune("/-_.", r) })
 		for _, secret := range secrets {
 			if bytes.Contains(b, []byte(secret)) || slices.Contains(parts, secret) {
