@@ -12,6 +12,7 @@ import (
 	"connectrpc.com/connect"
 
 	"parley/app/serve/internal/shared"
+	"parley/controlplane/node"
 	"parley/internal/auth/machinerole"
 	"parley/internal/auth/pki"
 	machinev1 "parley/internal/gen/parley/machine/v1"
@@ -98,6 +99,7 @@ func (s *server) runAgent(ctx context.Context, ready func()) error {
 	}
 	mux := http.NewServeMux()
 	mux.Handle(machinev1connect.NewAgentServiceHandler(agentAPI{s}, connect.WithReadMaxBytes(maxRequest)))
+	mux.Handle(node.PathLocal+"/", http.StripPrefix(node.PathLocal, s.localServices()))
 	web := &http.Server{
 		Handler: mux, TLSConfig: s.certs.bundles[agentCertDir].Server(pki.RoleControl), ReadHeaderTimeout: discoveryTimeout,
 		IdleTimeout: time.Minute, ErrorLog: panics.ServerLog(s.log), ConnState: s.certs.bundles[agentCertDir].WatchHTTP(),

@@ -194,7 +194,7 @@ func (s *server) control() roles.Control {
 	}
 	r.BootstrapTokenFile, r.OneProcess, r.PlainHTTP = oneprocess.OperatorTokenFile(s.Data), s.Advertise == "", true
 	r.BootstrapTokenTTL = 0 // it is the machine's own token
-	r.Machine = &node.MachineConfig{Build: s.Build, CADir: s.caDir(), Recover: func() { s.stop(errRecover) }}
+	r.Machine = &node.MachineConfig{Build: s.Build, CADir: s.caDir(), Local: s.localServices(), Recover: func() { s.stop(errRecover) }}
 	r.Machine.Moved, r.Machine.SetAuthority, r.Machine.CheckFit = s.movedPeer, s.setAuthority, s.checkFit
 	r.Machine.ValidateStores, r.Machine.CanWrite, r.Machine.Repaired = s.validateStores, s.canWrite, s.latestRepair
 	r.Machine.Started, r.Machine.Duplicate = s.started.Load, func(addr string) { s.stop(s.errDuplicate(addr)) }

@@ -40,6 +40,14 @@ func (a *Server) registerMachineServices(mux *http.ServeMux) {
 		}
 		machines.ServeHTTP(w, r)
 	})
+	local := http.StripPrefix(node.PathLocal, a.n.Config.Machine.Local)
+	mux.HandleFunc(node.PathLocal+"/", func(w http.ResponseWriter, r *http.Request) {
+		if !fromControlNode(r) {
+			a.writeError(w, r, problem.New(problem.Unauthentic, "a control node's certificate is required"))
+			return
+		}
+		local.ServeHTTP(w, r)
+	})
 }
 
 func machineRecord(m *machinev1.Machine) state.Machine {

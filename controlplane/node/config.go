@@ -97,6 +97,8 @@ type MachineConfig struct {
 	CADir string // holds the cluster's CA, which machines receive when they join
 	// LocalAddr, if set, is a loopback address on which the API listens too.
 	LocalAddr string
+	// Local serves the requests of control nodes about the machine itself, below PathLocal.
+	Local http.Handler
 	// Recover asks the process to stop this node, call Node.Recover, and start the node again.
 	Recover func()
 	// Moved, if set, returns a control node's new addresses, which the cluster has not recorded yet.

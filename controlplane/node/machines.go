@@ -138,6 +138,21 @@ func (n *Node) AgentClient(addr string) machinev1connect.AgentServiceClient { //
 	return machinev1connect.NewAgentServiceClient(&http.Client{Transport: n.AgentHTTP}, "https://"+addr, connect.WithReadMaxBytes(maxResponse))
 }
 
+// PathLocal is the prefix of the services with which a machine, with any roles, acts on itself. They require a control node's certificate.
+const PathLocal = "/local"
+
+// LocalEndpoint returns the first two arguments for the client of a service below PathLocal. The zero machine stands for this node's own.
+func (n *Node) LocalEndpoint(m state.Machine) (_ *http.Client, baseURL string) {
+	switch {
+	case m.IsAgent():
+		return &http.Client{Transport: n.AgentHTTP}, "https://" + m.ControlAddr + PathLocal
+	case m.Name == "" || m.Control == n.Config.ID:
+		return &http.Client{Transport: n.PeerHTTP}, n.Config.Self().APIURL + PathLocal
+	default:
+		return &http.Client{Transport: n.PeerHTTP}, "https://" + m.ControlAddr + PathLocal
+	}
+}
+
 // ProbeAgent returns the status of the agent at addr, or nil if none responds. It tells the agent this node's address.
 func (n *Node) ProbeAgent(ctx context.Context, addr string) *machinev1.GetAgentStatusResponse {
 	ctx, cancel := context.WithTimeout(ctx, ProbeTimeout)
