@@ -25,6 +25,6 @@ import (
 func Run(ctx context.Context, n *node.Node, ready func()) error {
 	lead := leader.New(n)
 	server := api.New(n, lead)
-	lead.AddTasks(server.RunBalancer, server.RunBatches, server.RunDrains)
+	lead.AddTasks(server.RunBalancer, server.RunBatches, server.RunDrains, server.RunUpgrades)
 	return n.Run(ctx, lead, server, ready)
 }

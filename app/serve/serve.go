@@ -20,6 +20,7 @@ import (
 	"parley/app/devcluster"
 	"parley/app/oneprocess"
 	"parley/app/roles"
+	"parley/app/serve/internal/program"
 	"parley/app/serve/internal/shared"
 	"parley/cell/copies/standby"
 	"parley/controlplane/node"
@@ -61,6 +62,7 @@ type server struct {
 	state    state
 	settings resolvedSettings // zero unless the machine is a member
 
+	program      program.Program
 	log          *slog.Logger
 	certs        *issuer
 	key          pki.Key // of an agent
@@ -99,7 +101,8 @@ type server struct {
 	reloaded           atomic.Bool // a reload signal has arrived since the last check of the settings
 }
 
-// Run runs the installation until ctx is done. It calls ready once users can connect.
+// Run runs the installation until ctx is done. It calls ready once users can connect. For an upgrade, it replaces
+// the process with the installed binary.
 func Run(ctx context.Context, c Config, log *slog.Logger, ready func(Started)) error {
 	if err := c.Validate(); err != nil {
 		return err
@@ -112,10 +115,18 @@ func Run(ctx context.Context, c Config, log *slog.Logger, ready func(Started)) e
 		return err
 	}
 	defer unlock()
+	self, err := program.Locate(os.Args)
+	if err != nil {
+		return err
+	}
 	var once sync.Once
 	for {
-		s := &server{Config: c, own: c, log: log}
+		s := &server{Config: c, own: c, log: log, program: self}
 		err := s.run(ctx, func(started Started) { once.Do(func() { ready(started) }) })
+		if ctx.Err() == nil && errors.Is(err, errUpgrade) {
+			execInstalled(&self, log) // that closes the lock's file
+			continue
+		}
 		if ctx.Err() == nil {
 			if err = s.prepareRestart(ctx, err); err == nil {
 				continue

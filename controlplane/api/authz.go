@@ -25,7 +25,7 @@ func requiredScopes() map[string]state.Scope {
 			"ListMigrations", "GetMigration", "ListOperatorTokens", "ListSigningKeys", "ListPeers", "ListAudit", "Watch",
 			"ListConvoys", "ListDrains", "ListSightings", "ListTrends", "CreateConsoleLink",
 			"GetHealth", "GetCellContents", "GetCellUsage", "ListEtcdMembers", "GetBackupStatus", "ListNodes", "GetNode", "ListJoinTokens",
-			"ListCopies", "GetScrubStatus", "ListEvents",
+			"ListCopies", "GetScrubStatus", "ListEvents", "GetUpgrade",
 		},
 		state.ScopePlace: {
 			"CreateRegion", "UpdateRegion", "DeleteRegion", "CreateCell", "UpdateCell", "SetCellState", "DeleteCell",
@@ -40,6 +40,7 @@ func requiredScopes() map[string]state.Scope {
 			"CreateOperatorToken", "RevokeOperatorToken", "DropSigningKey", "TransferLeader", "SaveSnapshot", "RestoreSnapshot", "CompareSnapshot",
 			"Reconcile", "RemoveLostCell", "AddPeer", "RemovePeer", "ClaimEtcd", "ExportLostChanges", "BeginBackup", "ReadBackup",
 			"CreateJoinToken", "RevokeJoinToken", "RemoveNode", "TakeOverStores", "RevokeCertificates",
+			"StartUpgrade", "CancelUpgrade",
 		},
 	} {
 		for _, c := range calls {

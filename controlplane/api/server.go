@@ -61,6 +61,7 @@ type Server struct {
 	plans      planCache
 	batches    batchList
 	backups    backupSessions
+	upgrading  upgradeProgress
 	announcing sync.Map     // by machine: a *sync.Mutex that serializes its announcements
 	service    http.Handler // ControlService, wrapped in authentication and authorization
 }

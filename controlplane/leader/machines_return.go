@@ -2,6 +2,7 @@ package leader
 
 import (
 	"context"
+	"slices"
 	"time"
 
 	"parley/controlplane/state"
@@ -24,7 +25,7 @@ func (l *Leader) returnWorkspaces(ctx context.Context) {
 	}
 }
 
-// planReturns returns the swaps that undo handovers. It returns none while a machine is stopping or a swap runs.
+// planReturns returns the swaps that undo handovers. It returns none while a machine is stopping, or a swap or an upgrade runs.
 func planReturns(s *state.State, now time.Time) (swaps []state.MoveBody) {
 	type began struct {
 		workspace string
@@ -42,6 +43,10 @@ func planReturns(s *state.State, now time.Time) (swaps []state.MoveBody) {
 	if len(handedOverBy) == 0 || s.AnyStopping() {
 		return nil
 	}
+	upgrade := s.Upgrade()
+	if upgrade.Running() {
+		return nil
+	}
 	for _, w := range state.Sorted(s.Workspaces, "", len(s.Workspaces)) {
 		origin, r := "", s.Replication[w.ID]
 		for epoch := w.Epoch; handedOverBy[began{w.ID, epoch}] != ""; epoch-- {
@@ -50,6 +55,9 @@ func planReturns(s *state.State, now time.Time) (swaps []state.MoveBody) {
 		last, _ := s.MoveOf(w.ID)
 		settled := now.Sub(time.UnixMicro(max(r.Standby.Since, last.Begun, last.Decided))) >= returnDelay
 		accepts := s.Cells[origin].State == state.CellActive && s.ScrubOf(origin).Damage == "" && (w.Pin == "" || w.Pin == origin)
+		if upgrade.FormatChange && s.Machines[origin].Build == upgrade.Version && slices.Contains(upgrade.Previous, s.Machines[w.Cell].Build) {
+			continue // the older machine could not be its standby
+		}
 		if origin == r.Standby.Cell && r.Newest().Ready() && settled && accepts && !s.CellDrained(origin) && s.CanAttach(w) {
 			swaps = append(swaps, state.MoveBody{ID: w.ID, To: origin, Actor: "control plane", Expected: w.Version})
 		}

@@ -2,6 +2,7 @@ package operator
 
 import (
 	"fmt"
+	"strings"
 
 	controlv1 "parley/internal/gen/parley/control/v1"
 )
@@ -31,4 +32,12 @@ func UnsettledReason(h *controlv1.GetHealthResponse) string {
 	default:
 		return ""
 	}
+}
+
+// ProblemKey returns the part of a health report's problem that stays the same while it lasts. Causes and remedies follow a
+// colon or a semicolon.
+func ProblemKey(text string) string {
+	text, _, _ = strings.Cut(text, ": ")
+	text, _, _ = strings.Cut(text, "; ")
+	return text
 }

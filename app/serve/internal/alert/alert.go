@@ -8,6 +8,8 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"parley/internal/operator"
 )
 
 const (
@@ -18,14 +20,6 @@ const (
 	// maxOpen limits the problems that a State remembers.
 	maxOpen = 200
 )
-
-// keyOf returns the part of a problem that stays the same while it lasts. Causes and remedies follow a colon or a
-// semicolon.
-func keyOf(problem string) string {
-	problem, _, _ = strings.Cut(problem, ": ")
-	problem, _, _ = strings.Cut(problem, "; ")
-	return problem
-}
 
 // Tracker filters out the problems, and the recoveries, that do not last.
 type Tracker struct {
@@ -48,7 +42,7 @@ func (t *Tracker) Observe(problems []string, now time.Time) {
 	}
 	found := map[string]bool{}
 	for _, text := range problems {
-		key := keyOf(text)
+		key := operator.ProblemKey(text)
 		s := t.seen[key]
 		if !s.present {
 			s.first = now
@@ -102,13 +96,13 @@ func (t *Tracker) Next(was State, site string, now time.Time) (m Message, next S
 	}
 	switch {
 	case len(added) > 0:
-		m.Subject = fmt.Sprintf("Parley at %s has a problem: %s", site, keyOf(added[0]))
+		m.Subject = fmt.Sprintf("Parley at %s has a problem: %s", site, operator.ProblemKey(added[0]))
 	case len(ended) > 0 && len(lasting) == 0:
 		m.Subject = fmt.Sprintf("Parley at %s has recovered", site)
 	case len(ended) > 0:
 		m.Subject = fmt.Sprintf("Parley at %s has partly recovered", site)
 	case len(lasting) > 0 && now.Sub(was.Sent) >= reminderInterval:
-		m.Subject = fmt.Sprintf("Parley at %s still has a problem: %s", site, keyOf(lasting[0]))
+		m.Subject = fmt.Sprintf("Parley at %s still has a problem: %s", site, operator.ProblemKey(lasting[0]))
 	default:
 		return m, was, false
 	}

@@ -284,6 +284,9 @@ export interface ControlService {
   CancelMigration: [CancelMigrationRequest, CancelMigrationResponse]
   TuneMigration: [TuneMigrationRequest, TuneMigrationResponse]
   FinalizeMigration: [FinalizeMigrationRequest, FinalizeMigrationResponse]
+  StartUpgrade: [StartUpgradeRequest, StartUpgradeResponse]
+  GetUpgrade: [GetUpgradeRequest, GetUpgradeResponse]
+  CancelUpgrade: [CancelUpgradeRequest, CancelUpgradeResponse]
   StartDrain: [StartDrainRequest, StartDrainResponse]
   ListDrains: [ListDrainsRequest, ListDrainsResponse]
   StartConvoy: [StartConvoyRequest, StartConvoyResponse]
@@ -1781,6 +1784,71 @@ export interface StoreOwner {
   owner?: string
   takenOver?: boolean
   error?: string
+}
+
+export interface Upgrade {
+  state?: string
+  version?: string
+  previousVersions?: string[]
+  actor?: string
+  beganUs?: Digits
+  endedUs?: Digits
+  done?: string[]
+  current?: string
+  pending?: string[]
+  reason?: string
+  rollbackAdvice?: string
+}
+
+export interface MachineVersions {
+  name?: string
+  roles?: string[]
+  running?: string
+  installed?: string
+  action?: string
+  reason?: string
+}
+
+export interface StartUpgradeRequest {
+  mutation?: Mutation
+  version?: string
+  only?: string[]
+  exclude?: string[]
+  minHealthyTimeUs?: Digits
+  healthyDeadlineUs?: Digits
+  allowDowntime?: boolean
+  allowUnhealthy?: boolean
+  allowNoBackup?: boolean
+  allowFormatChange?: boolean
+}
+
+export interface StartUpgradeResponse {
+  done?: Done
+  version?: string
+  rollback?: boolean
+  machines?: MachineVersions[]
+  formatChanges?: string[]
+  blockers?: string[]
+  warnings?: string[]
+  upgrade?: Upgrade
+}
+
+export interface GetUpgradeRequest {
+  machines?: boolean
+}
+
+export interface GetUpgradeResponse {
+  upgrade?: Upgrade
+  machines?: MachineVersions[]
+}
+
+export interface CancelUpgradeRequest {
+  mutation?: Mutation
+}
+
+export interface CancelUpgradeResponse {
+  done?: Done
+  upgrade?: Upgrade
 }
 
 export interface GetCellUsageRequest {

@@ -8248,7 +8248,7 @@ var File_parley_control_v1_control_proto protoreflect.FileDescriptor
 
 const file_parley_control_v1_control_proto_rawDesc = "" +
 	"\n" +
-	"\x1fparley/control/v1/control.proto\x12\x11parley.control.v1\x1a\x1eparley/control/v1/backup.proto\x1a\x1eparley/control/v1/common.proto\x1a\x1dparley/control/v1/drain.proto\x1a\x1dparley/control/v1/drill.proto\x1a\x1cparley/control/v1/etcd.proto\x1a\"parley/control/v1/evacuation.proto\x1a\x1eparley/control/v1/health.proto\x1a!parley/control/v1/integrity.proto\x1a\x1cparley/control/v1/lost.proto\x1a\x1cparley/control/v1/node.proto\x1a\x1fparley/control/v1/restore.proto\x1a\x1fparley/control/v1/standby.proto\x1a\x1eparley/control/v1/stores.proto\x1a\x1dparley/control/v1/usage.proto\"x\n" +
+	"\x1fparley/control/v1/control.proto\x12\x11parley.control.v1\x1a\x1eparley/control/v1/backup.proto\x1a\x1eparley/control/v1/common.proto\x1a\x1dparley/control/v1/drain.proto\x1a\x1dparley/control/v1/drill.proto\x1a\x1cparley/control/v1/etcd.proto\x1a\"parley/control/v1/evacuation.proto\x1a\x1eparley/control/v1/health.proto\x1a!parley/control/v1/integrity.proto\x1a\x1cparley/control/v1/lost.proto\x1a\x1cparley/control/v1/node.proto\x1a\x1fparley/control/v1/restore.proto\x1a\x1fparley/control/v1/standby.proto\x1a\x1eparley/control/v1/stores.proto\x1a\x1fparley/control/v1/upgrade.proto\x1a\x1dparley/control/v1/usage.proto\"x\n" +
 	"\x06Region\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12%\n" +
 	"\x0eetcd_endpoints\x18\x02 \x03(\tR\retcdEndpoints\x12\x18\n" +
@@ -8902,7 +8902,7 @@ const file_parley_control_v1_control_proto_rawDesc = "" +
 	"\x05index\x18\x01 \x01(\x04R\x05index\x12\x12\n" +
 	"\x04kind\x18\x02 \x01(\tR\x04kind\x12\x0e\n" +
 	"\x02id\x18\x03 \x01(\tR\x02id\x12\x16\n" +
-	"\x06action\x18\x04 \x01(\tR\x06action2\xb2?\n" +
+	"\x06action\x18\x04 \x01(\tR\x06action2\xd2A\n" +
 	"\x0eControlService\x12V\n" +
 	"\tGetStatus\x12#.parley.control.v1.GetStatusRequest\x1a$.parley.control.v1.GetStatusResponse\x12V\n" +
 	"\tGetHealth\x12#.parley.control.v1.GetHealthRequest\x1a$.parley.control.v1.GetHealthResponse\x12Y\n" +
@@ -8963,7 +8963,11 @@ const file_parley_control_v1_control_proto_rawDesc = "" +
 	"\fGetMigration\x12&.parley.control.v1.GetMigrationRequest\x1a'.parley.control.v1.GetMigrationResponse\x12h\n" +
 	"\x0fCancelMigration\x12).parley.control.v1.CancelMigrationRequest\x1a*.parley.control.v1.CancelMigrationResponse\x12b\n" +
 	"\rTuneMigration\x12'.parley.control.v1.TuneMigrationRequest\x1a(.parley.control.v1.TuneMigrationResponse\x12n\n" +
-	"\x11FinalizeMigration\x12+.parley.control.v1.FinalizeMigrationRequest\x1a,.parley.control.v1.FinalizeMigrationResponse\x12Y\n" +
+	"\x11FinalizeMigration\x12+.parley.control.v1.FinalizeMigrationRequest\x1a,.parley.control.v1.FinalizeMigrationResponse\x12_\n" +
+	"\fStartUpgrade\x12&.parley.control.v1.StartUpgradeRequest\x1a'.parley.control.v1.StartUpgradeResponse\x12Y\n" +
+	"\n" +
+	"GetUpgrade\x12$.parley.control.v1.GetUpgradeRequest\x1a%.parley.control.v1.GetUpgradeResponse\x12b\n" +
+	"\rCancelUpgrade\x12'.parley.control.v1.CancelUpgradeRequest\x1a(.parley.control.v1.CancelUpgradeResponse\x12Y\n" +
 	"\n" +
 	"StartDrain\x12$.parley.control.v1.StartDrainRequest\x1a%.parley.control.v1.StartDrainResponse\x12Y\n" +
 	"\n" +
@@ -9176,46 +9180,52 @@ var file_parley_control_v1_control_proto_goTypes = []any{
 	(*StartScrubRequest)(nil),           // 158: parley.control.v1.StartScrubRequest
 	(*GetScrubStatusRequest)(nil),       // 159: parley.control.v1.GetScrubStatusRequest
 	(*ExportLostChangesRequest)(nil),    // 160: parley.control.v1.ExportLostChangesRequest
-	(*StartDrainRequest)(nil),           // 161: parley.control.v1.StartDrainRequest
-	(*ListDrainsRequest)(nil),           // 162: parley.control.v1.ListDrainsRequest
-	(*BeginBackupRequest)(nil),          // 163: parley.control.v1.BeginBackupRequest
-	(*ReadBackupRequest)(nil),           // 164: parley.control.v1.ReadBackupRequest
-	(*GetBackupStatusRequest)(nil),      // 165: parley.control.v1.GetBackupStatusRequest
-	(*TakeOverStoresRequest)(nil),       // 166: parley.control.v1.TakeOverStoresRequest
-	(*ReconcileRequest)(nil),            // 167: parley.control.v1.ReconcileRequest
-	(*RecordDrillEventRequest)(nil),     // 168: parley.control.v1.RecordDrillEventRequest
-	(*GetHealthResponse)(nil),           // 169: parley.control.v1.GetHealthResponse
-	(*ListEventsResponse)(nil),          // 170: parley.control.v1.ListEventsResponse
-	(*SetEvacuationPauseResponse)(nil),  // 171: parley.control.v1.SetEvacuationPauseResponse
-	(*ListNodesResponse)(nil),           // 172: parley.control.v1.ListNodesResponse
-	(*GetNodeResponse)(nil),             // 173: parley.control.v1.GetNodeResponse
-	(*RemoveNodeResponse)(nil),          // 174: parley.control.v1.RemoveNodeResponse
-	(*CreateJoinTokenResponse)(nil),     // 175: parley.control.v1.CreateJoinTokenResponse
-	(*ListJoinTokensResponse)(nil),      // 176: parley.control.v1.ListJoinTokensResponse
-	(*RevokeJoinTokenResponse)(nil),     // 177: parley.control.v1.RevokeJoinTokenResponse
-	(*ListEtcdMembersResponse)(nil),     // 178: parley.control.v1.ListEtcdMembersResponse
-	(*AddEtcdMemberResponse)(nil),       // 179: parley.control.v1.AddEtcdMemberResponse
-	(*PromoteEtcdMemberResponse)(nil),   // 180: parley.control.v1.PromoteEtcdMemberResponse
-	(*RemoveEtcdMemberResponse)(nil),    // 181: parley.control.v1.RemoveEtcdMemberResponse
-	(*ClaimEtcdResponse)(nil),           // 182: parley.control.v1.ClaimEtcdResponse
-	(*RemoveLostCellResponse)(nil),      // 183: parley.control.v1.RemoveLostCellResponse
-	(*GetCellContentsResponse)(nil),     // 184: parley.control.v1.GetCellContentsResponse
-	(*GetCellUsageResponse)(nil),        // 185: parley.control.v1.GetCellUsageResponse
-	(*FailoverResponse)(nil),            // 186: parley.control.v1.FailoverResponse
-	(*ReplaceStandbyResponse)(nil),      // 187: parley.control.v1.ReplaceStandbyResponse
-	(*DiscardCopyResponse)(nil),         // 188: parley.control.v1.DiscardCopyResponse
-	(*ListCopiesResponse)(nil),          // 189: parley.control.v1.ListCopiesResponse
-	(*StartScrubResponse)(nil),          // 190: parley.control.v1.StartScrubResponse
-	(*GetScrubStatusResponse)(nil),      // 191: parley.control.v1.GetScrubStatusResponse
-	(*ExportLostChangesResponse)(nil),   // 192: parley.control.v1.ExportLostChangesResponse
-	(*StartDrainResponse)(nil),          // 193: parley.control.v1.StartDrainResponse
-	(*ListDrainsResponse)(nil),          // 194: parley.control.v1.ListDrainsResponse
-	(*BeginBackupResponse)(nil),         // 195: parley.control.v1.BeginBackupResponse
-	(*ReadBackupResponse)(nil),          // 196: parley.control.v1.ReadBackupResponse
-	(*GetBackupStatusResponse)(nil),     // 197: parley.control.v1.GetBackupStatusResponse
-	(*TakeOverStoresResponse)(nil),      // 198: parley.control.v1.TakeOverStoresResponse
-	(*ReconcileResponse)(nil),           // 199: parley.control.v1.ReconcileResponse
-	(*RecordDrillEventResponse)(nil),    // 200: parley.control.v1.RecordDrillEventResponse
+	(*StartUpgradeRequest)(nil),         // 161: parley.control.v1.StartUpgradeRequest
+	(*GetUpgradeRequest)(nil),           // 162: parley.control.v1.GetUpgradeRequest
+	(*CancelUpgradeRequest)(nil),        // 163: parley.control.v1.CancelUpgradeRequest
+	(*StartDrainRequest)(nil),           // 164: parley.control.v1.StartDrainRequest
+	(*ListDrainsRequest)(nil),           // 165: parley.control.v1.ListDrainsRequest
+	(*BeginBackupRequest)(nil),          // 166: parley.control.v1.BeginBackupRequest
+	(*ReadBackupRequest)(nil),           // 167: parley.control.v1.ReadBackupRequest
+	(*GetBackupStatusRequest)(nil),      // 168: parley.control.v1.GetBackupStatusRequest
+	(*TakeOverStoresRequest)(nil),       // 169: parley.control.v1.TakeOverStoresRequest
+	(*ReconcileRequest)(nil),            // 170: parley.control.v1.ReconcileRequest
+	(*RecordDrillEventRequest)(nil),     // 171: parley.control.v1.RecordDrillEventRequest
+	(*GetHealthResponse)(nil),           // 172: parley.control.v1.GetHealthResponse
+	(*ListEventsResponse)(nil),          // 173: parley.control.v1.ListEventsResponse
+	(*SetEvacuationPauseResponse)(nil),  // 174: parley.control.v1.SetEvacuationPauseResponse
+	(*ListNodesResponse)(nil),           // 175: parley.control.v1.ListNodesResponse
+	(*GetNodeResponse)(nil),             // 176: parley.control.v1.GetNodeResponse
+	(*RemoveNodeResponse)(nil),          // 177: parley.control.v1.RemoveNodeResponse
+	(*CreateJoinTokenResponse)(nil),     // 178: parley.control.v1.CreateJoinTokenResponse
+	(*ListJoinTokensResponse)(nil),      // 179: parley.control.v1.ListJoinTokensResponse
+	(*RevokeJoinTokenResponse)(nil),     // 180: parley.control.v1.RevokeJoinTokenResponse
+	(*ListEtcdMembersResponse)(nil),     // 181: parley.control.v1.ListEtcdMembersResponse
+	(*AddEtcdMemberResponse)(nil),       // 182: parley.control.v1.AddEtcdMemberResponse
+	(*PromoteEtcdMemberResponse)(nil),   // 183: parley.control.v1.PromoteEtcdMemberResponse
+	(*RemoveEtcdMemberResponse)(nil),    // 184: parley.control.v1.RemoveEtcdMemberResponse
+	(*ClaimEtcdResponse)(nil),           // 185: parley.control.v1.ClaimEtcdResponse
+	(*RemoveLostCellResponse)(nil),      // 186: parley.control.v1.RemoveLostCellResponse
+	(*GetCellContentsResponse)(nil),     // 187: parley.control.v1.GetCellContentsResponse
+	(*GetCellUsageResponse)(nil),        // 188: parley.control.v1.GetCellUsageResponse
+	(*FailoverResponse)(nil),            // 189: parley.control.v1.FailoverResponse
+	(*ReplaceStandbyResponse)(nil),      // 190: parley.control.v1.ReplaceStandbyResponse
+	(*DiscardCopyResponse)(nil),         // 191: parley.control.v1.DiscardCopyResponse
+	(*ListCopiesResponse)(nil),          // 192: parley.control.v1.ListCopiesResponse
+	(*StartScrubResponse)(nil),          // 193: parley.control.v1.StartScrubResponse
+	(*GetScrubStatusResponse)(nil),      // 194: parley.control.v1.GetScrubStatusResponse
+	(*ExportLostChangesResponse)(nil),   // 195: parley.control.v1.ExportLostChangesResponse
+	(*StartUpgradeResponse)(nil),        // 196: parley.control.v1.StartUpgradeResponse
+	(*GetUpgradeResponse)(nil),          // 197: parley.control.v1.GetUpgradeResponse
+	(*CancelUpgradeResponse)(nil),       // 198: parley.control.v1.CancelUpgradeResponse
+	(*StartDrainResponse)(nil),          // 199: parley.control.v1.StartDrainResponse
+	(*ListDrainsResponse)(nil),          // 200: parley.control.v1.ListDrainsResponse
+	(*BeginBackupResponse)(nil),         // 201: parley.control.v1.BeginBackupResponse
+	(*ReadBackupResponse)(nil),          // 202: parley.control.v1.ReadBackupResponse
+	(*GetBackupStatusResponse)(nil),     // 203: parley.control.v1.GetBackupStatusResponse
+	(*TakeOverStoresResponse)(nil),      // 204: parley.control.v1.TakeOverStoresResponse
+	(*ReconcileResponse)(nil),           // 205: parley.control.v1.ReconcileResponse
+	(*RecordDrillEventResponse)(nil),    // 206: parley.control.v1.RecordDrillEventResponse
 }
 var file_parley_control_v1_control_proto_depIdxs = []int32{
 	1,   // 0: parley.control.v1.Cell.capacity:type_name -> parley.control.v1.Capacity
@@ -9398,120 +9408,126 @@ var file_parley_control_v1_control_proto_depIdxs = []int32{
 	49,  // 177: parley.control.v1.ControlService.CancelMigration:input_type -> parley.control.v1.CancelMigrationRequest
 	51,  // 178: parley.control.v1.ControlService.TuneMigration:input_type -> parley.control.v1.TuneMigrationRequest
 	53,  // 179: parley.control.v1.ControlService.FinalizeMigration:input_type -> parley.control.v1.FinalizeMigrationRequest
-	161, // 180: parley.control.v1.ControlService.StartDrain:input_type -> parley.control.v1.StartDrainRequest
-	162, // 181: parley.control.v1.ControlService.ListDrains:input_type -> parley.control.v1.ListDrainsRequest
-	28,  // 182: parley.control.v1.ControlService.StartConvoy:input_type -> parley.control.v1.StartConvoyRequest
-	30,  // 183: parley.control.v1.ControlService.ListConvoys:input_type -> parley.control.v1.ListConvoysRequest
-	32,  // 184: parley.control.v1.ControlService.StopConvoy:input_type -> parley.control.v1.StopConvoyRequest
-	34,  // 185: parley.control.v1.ControlService.Undrain:input_type -> parley.control.v1.UndrainRequest
-	38,  // 186: parley.control.v1.ControlService.ListSightings:input_type -> parley.control.v1.ListSightingsRequest
-	41,  // 187: parley.control.v1.ControlService.ListTrends:input_type -> parley.control.v1.ListTrendsRequest
-	43,  // 188: parley.control.v1.ControlService.CreateConsoleLink:input_type -> parley.control.v1.CreateConsoleLinkRequest
-	97,  // 189: parley.control.v1.ControlService.ListOperatorTokens:input_type -> parley.control.v1.ListOperatorTokensRequest
-	99,  // 190: parley.control.v1.ControlService.CreateOperatorToken:input_type -> parley.control.v1.CreateOperatorTokenRequest
-	101, // 191: parley.control.v1.ControlService.RevokeOperatorToken:input_type -> parley.control.v1.RevokeOperatorTokenRequest
-	12,  // 192: parley.control.v1.ControlService.ListSigningKeys:input_type -> parley.control.v1.ListSigningKeysRequest
-	14,  // 193: parley.control.v1.ControlService.DropSigningKey:input_type -> parley.control.v1.DropSigningKeyRequest
-	103, // 194: parley.control.v1.ControlService.ListPeers:input_type -> parley.control.v1.ListPeersRequest
-	105, // 195: parley.control.v1.ControlService.AddPeer:input_type -> parley.control.v1.AddPeerRequest
-	107, // 196: parley.control.v1.ControlService.RemovePeer:input_type -> parley.control.v1.RemovePeerRequest
-	109, // 197: parley.control.v1.ControlService.RevokeCertificates:input_type -> parley.control.v1.RevokeCertificatesRequest
-	111, // 198: parley.control.v1.ControlService.TransferLeader:input_type -> parley.control.v1.TransferLeaderRequest
-	163, // 199: parley.control.v1.ControlService.BeginBackup:input_type -> parley.control.v1.BeginBackupRequest
-	164, // 200: parley.control.v1.ControlService.ReadBackup:input_type -> parley.control.v1.ReadBackupRequest
-	165, // 201: parley.control.v1.ControlService.GetBackupStatus:input_type -> parley.control.v1.GetBackupStatusRequest
-	166, // 202: parley.control.v1.ControlService.TakeOverStores:input_type -> parley.control.v1.TakeOverStoresRequest
-	113, // 203: parley.control.v1.ControlService.SaveSnapshot:input_type -> parley.control.v1.SaveSnapshotRequest
-	115, // 204: parley.control.v1.ControlService.RestoreSnapshot:input_type -> parley.control.v1.RestoreSnapshotRequest
-	117, // 205: parley.control.v1.ControlService.CompareSnapshot:input_type -> parley.control.v1.CompareSnapshotRequest
-	167, // 206: parley.control.v1.ControlService.Reconcile:input_type -> parley.control.v1.ReconcileRequest
-	168, // 207: parley.control.v1.ControlService.RecordDrillEvent:input_type -> parley.control.v1.RecordDrillEventRequest
-	120, // 208: parley.control.v1.ControlService.ListAudit:input_type -> parley.control.v1.ListAuditRequest
-	122, // 209: parley.control.v1.ControlService.Watch:input_type -> parley.control.v1.WatchRequest
-	56,  // 210: parley.control.v1.ControlService.GetStatus:output_type -> parley.control.v1.GetStatusResponse
-	169, // 211: parley.control.v1.ControlService.GetHealth:output_type -> parley.control.v1.GetHealthResponse
-	170, // 212: parley.control.v1.ControlService.ListEvents:output_type -> parley.control.v1.ListEventsResponse
-	171, // 213: parley.control.v1.ControlService.SetEvacuationPause:output_type -> parley.control.v1.SetEvacuationPauseResponse
-	172, // 214: parley.control.v1.ControlService.ListNodes:output_type -> parley.control.v1.ListNodesResponse
-	173, // 215: parley.control.v1.ControlService.GetNode:output_type -> parley.control.v1.GetNodeResponse
-	174, // 216: parley.control.v1.ControlService.RemoveNode:output_type -> parley.control.v1.RemoveNodeResponse
-	175, // 217: parley.control.v1.ControlService.CreateJoinToken:output_type -> parley.control.v1.CreateJoinTokenResponse
-	176, // 218: parley.control.v1.ControlService.ListJoinTokens:output_type -> parley.control.v1.ListJoinTokensResponse
-	177, // 219: parley.control.v1.ControlService.RevokeJoinToken:output_type -> parley.control.v1.RevokeJoinTokenResponse
-	58,  // 220: parley.control.v1.ControlService.ListRegions:output_type -> parley.control.v1.ListRegionsResponse
-	60,  // 221: parley.control.v1.ControlService.GetRegion:output_type -> parley.control.v1.GetRegionResponse
-	62,  // 222: parley.control.v1.ControlService.CreateRegion:output_type -> parley.control.v1.CreateRegionResponse
-	64,  // 223: parley.control.v1.ControlService.UpdateRegion:output_type -> parley.control.v1.UpdateRegionResponse
-	66,  // 224: parley.control.v1.ControlService.DeleteRegion:output_type -> parley.control.v1.DeleteRegionResponse
-	178, // 225: parley.control.v1.ControlService.ListEtcdMembers:output_type -> parley.control.v1.ListEtcdMembersResponse
-	179, // 226: parley.control.v1.ControlService.AddEtcdMember:output_type -> parley.control.v1.AddEtcdMemberResponse
-	180, // 227: parley.control.v1.ControlService.PromoteEtcdMember:output_type -> parley.control.v1.PromoteEtcdMemberResponse
-	181, // 228: parley.control.v1.ControlService.RemoveEtcdMember:output_type -> parley.control.v1.RemoveEtcdMemberResponse
-	182, // 229: parley.control.v1.ControlService.ClaimEtcd:output_type -> parley.control.v1.ClaimEtcdResponse
-	68,  // 230: parley.control.v1.ControlService.ListCells:output_type -> parley.control.v1.ListCellsResponse
-	70,  // 231: parley.control.v1.ControlService.GetCell:output_type -> parley.control.v1.GetCellResponse
-	72,  // 232: parley.control.v1.ControlService.CreateCell:output_type -> parley.control.v1.CreateCellResponse
-	74,  // 233: parley.control.v1.ControlService.SetCellState:output_type -> parley.control.v1.SetCellStateResponse
-	76,  // 234: parley.control.v1.ControlService.UpdateCell:output_type -> parley.control.v1.UpdateCellResponse
-	78,  // 235: parley.control.v1.ControlService.DeleteCell:output_type -> parley.control.v1.DeleteCellResponse
-	183, // 236: parley.control.v1.ControlService.RemoveLostCell:output_type -> parley.control.v1.RemoveLostCellResponse
-	184, // 237: parley.control.v1.ControlService.GetCellContents:output_type -> parley.control.v1.GetCellContentsResponse
-	185, // 238: parley.control.v1.ControlService.GetCellUsage:output_type -> parley.control.v1.GetCellUsageResponse
-	80,  // 239: parley.control.v1.ControlService.ListWorkspaces:output_type -> parley.control.v1.ListWorkspacesResponse
-	82,  // 240: parley.control.v1.ControlService.GetWorkspace:output_type -> parley.control.v1.GetWorkspaceResponse
-	84,  // 241: parley.control.v1.ControlService.CreateWorkspace:output_type -> parley.control.v1.CreateWorkspaceResponse
-	86,  // 242: parley.control.v1.ControlService.UpdateWorkspace:output_type -> parley.control.v1.UpdateWorkspaceResponse
-	88,  // 243: parley.control.v1.ControlService.DeleteWorkspace:output_type -> parley.control.v1.DeleteWorkspaceResponse
-	20,  // 244: parley.control.v1.ControlService.MoveWorkspace:output_type -> parley.control.v1.MoveWorkspaceResponse
-	186, // 245: parley.control.v1.ControlService.Failover:output_type -> parley.control.v1.FailoverResponse
-	187, // 246: parley.control.v1.ControlService.ReplaceStandby:output_type -> parley.control.v1.ReplaceStandbyResponse
-	188, // 247: parley.control.v1.ControlService.DiscardCopy:output_type -> parley.control.v1.DiscardCopyResponse
-	189, // 248: parley.control.v1.ControlService.ListCopies:output_type -> parley.control.v1.ListCopiesResponse
-	190, // 249: parley.control.v1.ControlService.StartScrub:output_type -> parley.control.v1.StartScrubResponse
-	191, // 250: parley.control.v1.ControlService.GetScrubStatus:output_type -> parley.control.v1.GetScrubStatusResponse
-	192, // 251: parley.control.v1.ControlService.ExportLostChanges:output_type -> parley.control.v1.ExportLostChangesResponse
-	23,  // 252: parley.control.v1.ControlService.PlanRebalance:output_type -> parley.control.v1.PlanRebalanceResponse
-	90,  // 253: parley.control.v1.ControlService.GetPlacementPolicy:output_type -> parley.control.v1.GetPlacementPolicyResponse
-	92,  // 254: parley.control.v1.ControlService.SetPlacementPolicy:output_type -> parley.control.v1.SetPlacementPolicyResponse
-	94,  // 255: parley.control.v1.ControlService.ExplainPlacement:output_type -> parley.control.v1.ExplainPlacementResponse
-	96,  // 256: parley.control.v1.ControlService.IssueToken:output_type -> parley.control.v1.IssueTokenResponse
-	46,  // 257: parley.control.v1.ControlService.ListMigrations:output_type -> parley.control.v1.ListMigrationsResponse
-	48,  // 258: parley.control.v1.ControlService.GetMigration:output_type -> parley.control.v1.GetMigrationResponse
-	50,  // 259: parley.control.v1.ControlService.CancelMigration:output_type -> parley.control.v1.CancelMigrationResponse
-	52,  // 260: parley.control.v1.ControlService.TuneMigration:output_type -> parley.control.v1.TuneMigrationResponse
-	54,  // 261: parley.control.v1.ControlService.FinalizeMigration:output_type -> parley.control.v1.FinalizeMigrationResponse
-	193, // 262: parley.control.v1.ControlService.StartDrain:output_type -> parley.control.v1.StartDrainResponse
-	194, // 263: parley.control.v1.ControlService.ListDrains:output_type -> parley.control.v1.ListDrainsResponse
-	29,  // 264: parley.control.v1.ControlService.StartConvoy:output_type -> parley.control.v1.StartConvoyResponse
-	31,  // 265: parley.control.v1.ControlService.ListConvoys:output_type -> parley.control.v1.ListConvoysResponse
-	33,  // 266: parley.control.v1.ControlService.StopConvoy:output_type -> parley.control.v1.StopConvoyResponse
-	35,  // 267: parley.control.v1.ControlService.Undrain:output_type -> parley.control.v1.UndrainResponse
-	39,  // 268: parley.control.v1.ControlService.ListSightings:output_type -> parley.control.v1.ListSightingsResponse
-	42,  // 269: parley.control.v1.ControlService.ListTrends:output_type -> parley.control.v1.ListTrendsResponse
-	44,  // 270: parley.control.v1.ControlService.CreateConsoleLink:output_type -> parley.control.v1.CreateConsoleLinkResponse
-	98,  // 271: parley.control.v1.ControlService.ListOperatorTokens:output_type -> parley.control.v1.ListOperatorTokensResponse
-	100, // 272: parley.control.v1.ControlService.CreateOperatorToken:output_type -> parley.control.v1.CreateOperatorTokenResponse
-	102, // 273: parley.control.v1.ControlService.RevokeOperatorToken:output_type -> parley.control.v1.RevokeOperatorTokenResponse
-	13,  // 274: parley.control.v1.ControlService.ListSigningKeys:output_type -> parley.control.v1.ListSigningKeysResponse
-	15,  // 275: parley.control.v1.ControlService.DropSigningKey:output_type -> parley.control.v1.DropSigningKeyResponse
-	104, // 276: parley.control.v1.ControlService.ListPeers:output_type -> parley.control.v1.ListPeersResponse
-	106, // 277: parley.control.v1.ControlService.AddPeer:output_type -> parley.control.v1.AddPeerResponse
-	108, // 278: parley.control.v1.ControlService.RemovePeer:output_type -> parley.control.v1.RemovePeerResponse
-	110, // 279: parley.control.v1.ControlService.RevokeCertificates:output_type -> parley.control.v1.RevokeCertificatesResponse
-	112, // 280: parley.control.v1.ControlService.TransferLeader:output_type -> parley.control.v1.TransferLeaderResponse
-	195, // 281: parley.control.v1.ControlService.BeginBackup:output_type -> parley.control.v1.BeginBackupResponse
-	196, // 282: parley.control.v1.ControlService.ReadBackup:output_type -> parley.control.v1.ReadBackupResponse
-	197, // 283: parley.control.v1.ControlService.GetBackupStatus:output_type -> parley.control.v1.GetBackupStatusResponse
-	198, // 284: parley.control.v1.ControlService.TakeOverStores:output_type -> parley.control.v1.TakeOverStoresResponse
-	114, // 285: parley.control.v1.ControlService.SaveSnapshot:output_type -> parley.control.v1.SaveSnapshotResponse
-	116, // 286: parley.control.v1.ControlService.RestoreSnapshot:output_type -> parley.control.v1.RestoreSnapshotResponse
-	118, // 287: parley.control.v1.ControlService.CompareSnapshot:output_type -> parley.control.v1.CompareSnapshotResponse
-	199, // 288: parley.control.v1.ControlService.Reconcile:output_type -> parley.control.v1.ReconcileResponse
-	200, // 289: parley.control.v1.ControlService.RecordDrillEvent:output_type -> parley.control.v1.RecordDrillEventResponse
-	121, // 290: parley.control.v1.ControlService.ListAudit:output_type -> parley.control.v1.ListAuditResponse
-	123, // 291: parley.control.v1.ControlService.Watch:output_type -> parley.control.v1.WatchResponse
-	210, // [210:292] is the sub-list for method output_type
-	128, // [128:210] is the sub-list for method input_type
+	161, // 180: parley.control.v1.ControlService.StartUpgrade:input_type -> parley.control.v1.StartUpgradeRequest
+	162, // 181: parley.control.v1.ControlService.GetUpgrade:input_type -> parley.control.v1.GetUpgradeRequest
+	163, // 182: parley.control.v1.ControlService.CancelUpgrade:input_type -> parley.control.v1.CancelUpgradeRequest
+	164, // 183: parley.control.v1.ControlService.StartDrain:input_type -> parley.control.v1.StartDrainRequest
+	165, // 184: parley.control.v1.ControlService.ListDrains:input_type -> parley.control.v1.ListDrainsRequest
+	28,  // 185: parley.control.v1.ControlService.StartConvoy:input_type -> parley.control.v1.StartConvoyRequest
+	30,  // 186: parley.control.v1.ControlService.ListConvoys:input_type -> parley.control.v1.ListConvoysRequest
+	32,  // 187: parley.control.v1.ControlService.StopConvoy:input_type -> parley.control.v1.StopConvoyRequest
+	34,  // 188: parley.control.v1.ControlService.Undrain:input_type -> parley.control.v1.UndrainRequest
+	38,  // 189: parley.control.v1.ControlService.ListSightings:input_type -> parley.control.v1.ListSightingsRequest
+	41,  // 190: parley.control.v1.ControlService.ListTrends:input_type -> parley.control.v1.ListTrendsRequest
+	43,  // 191: parley.control.v1.ControlService.CreateConsoleLink:input_type -> parley.control.v1.CreateConsoleLinkRequest
+	97,  // 192: parley.control.v1.ControlService.ListOperatorTokens:input_type -> parley.control.v1.ListOperatorTokensRequest
+	99,  // 193: parley.control.v1.ControlService.CreateOperatorToken:input_type -> parley.control.v1.CreateOperatorTokenRequest
+	101, // 194: parley.control.v1.ControlService.RevokeOperatorToken:input_type -> parley.control.v1.RevokeOperatorTokenRequest
+	12,  // 195: parley.control.v1.ControlService.ListSigningKeys:input_type -> parley.control.v1.ListSigningKeysRequest
+	14,  // 196: parley.control.v1.ControlService.DropSigningKey:input_type -> parley.control.v1.DropSigningKeyRequest
+	103, // 197: parley.control.v1.ControlService.ListPeers:input_type -> parley.control.v1.ListPeersRequest
+	105, // 198: parley.control.v1.ControlService.AddPeer:input_type -> parley.control.v1.AddPeerRequest
+	107, // 199: parley.control.v1.ControlService.RemovePeer:input_type -> parley.control.v1.RemovePeerRequest
+	109, // 200: parley.control.v1.ControlService.RevokeCertificates:input_type -> parley.control.v1.RevokeCertificatesRequest
+	111, // 201: parley.control.v1.ControlService.TransferLeader:input_type -> parley.control.v1.TransferLeaderRequest
+	166, // 202: parley.control.v1.ControlService.BeginBackup:input_type -> parley.control.v1.BeginBackupRequest
+	167, // 203: parley.control.v1.ControlService.ReadBackup:input_type -> parley.control.v1.ReadBackupRequest
+	168, // 204: parley.control.v1.ControlService.GetBackupStatus:input_type -> parley.control.v1.GetBackupStatusRequest
+	169, // 205: parley.control.v1.ControlService.TakeOverStores:input_type -> parley.control.v1.TakeOverStoresRequest
+	113, // 206: parley.control.v1.ControlService.SaveSnapshot:input_type -> parley.control.v1.SaveSnapshotRequest
+	115, // 207: parley.control.v1.ControlService.RestoreSnapshot:input_type -> parley.control.v1.RestoreSnapshotRequest
+	117, // 208: parley.control.v1.ControlService.CompareSnapshot:input_type -> parley.control.v1.CompareSnapshotRequest
+	170, // 209: parley.control.v1.ControlService.Reconcile:input_type -> parley.control.v1.ReconcileRequest
+	171, // 210: parley.control.v1.ControlService.RecordDrillEvent:input_type -> parley.control.v1.RecordDrillEventRequest
+	120, // 211: parley.control.v1.ControlService.ListAudit:input_type -> parley.control.v1.ListAuditRequest
+	122, // 212: parley.control.v1.ControlService.Watch:input_type -> parley.control.v1.WatchRequest
+	56,  // 213: parley.control.v1.ControlService.GetStatus:output_type -> parley.control.v1.GetStatusResponse
+	172, // 214: parley.control.v1.ControlService.GetHealth:output_type -> parley.control.v1.GetHealthResponse
+	173, // 215: parley.control.v1.ControlService.ListEvents:output_type -> parley.control.v1.ListEventsResponse
+	174, // 216: parley.control.v1.ControlService.SetEvacuationPause:output_type -> parley.control.v1.SetEvacuationPauseResponse
+	175, // 217: parley.control.v1.ControlService.ListNodes:output_type -> parley.control.v1.ListNodesResponse
+	176, // 218: parley.control.v1.ControlService.GetNode:output_type -> parley.control.v1.GetNodeResponse
+	177, // 219: parley.control.v1.ControlService.RemoveNode:output_type -> parley.control.v1.RemoveNodeResponse
+	178, // 220: parley.control.v1.ControlService.CreateJoinToken:output_type -> parley.control.v1.CreateJoinTokenResponse
+	179, // 221: parley.control.v1.ControlService.ListJoinTokens:output_type -> parley.control.v1.ListJoinTokensResponse
+	180, // 222: parley.control.v1.ControlService.RevokeJoinToken:output_type -> parley.control.v1.RevokeJoinTokenResponse
+	58,  // 223: parley.control.v1.ControlService.ListRegions:output_type -> parley.control.v1.ListRegionsResponse
+	60,  // 224: parley.control.v1.ControlService.GetRegion:output_type -> parley.control.v1.GetRegionResponse
+	62,  // 225: parley.control.v1.ControlService.CreateRegion:output_type -> parley.control.v1.CreateRegionResponse
+	64,  // 226: parley.control.v1.ControlService.UpdateRegion:output_type -> parley.control.v1.UpdateRegionResponse
+	66,  // 227: parley.control.v1.ControlService.DeleteRegion:output_type -> parley.control.v1.DeleteRegionResponse
+	181, // 228: parley.control.v1.ControlService.ListEtcdMembers:output_type -> parley.control.v1.ListEtcdMembersResponse
+	182, // 229: parley.control.v1.ControlService.AddEtcdMember:output_type -> parley.control.v1.AddEtcdMemberResponse
+	183, // 230: parley.control.v1.ControlService.PromoteEtcdMember:output_type -> parley.control.v1.PromoteEtcdMemberResponse
+	184, // 231: parley.control.v1.ControlService.RemoveEtcdMember:output_type -> parley.control.v1.RemoveEtcdMemberResponse
+	185, // 232: parley.control.v1.ControlService.ClaimEtcd:output_type -> parley.control.v1.ClaimEtcdResponse
+	68,  // 233: parley.control.v1.ControlService.ListCells:output_type -> parley.control.v1.ListCellsResponse
+	70,  // 234: parley.control.v1.ControlService.GetCell:output_type -> parley.control.v1.GetCellResponse
+	72,  // 235: parley.control.v1.ControlService.CreateCell:output_type -> parley.control.v1.CreateCellResponse
+	74,  // 236: parley.control.v1.ControlService.SetCellState:output_type -> parley.control.v1.SetCellStateResponse
+	76,  // 237: parley.control.v1.ControlService.UpdateCell:output_type -> parley.control.v1.UpdateCellResponse
+	78,  // 238: parley.control.v1.ControlService.DeleteCell:output_type -> parley.control.v1.DeleteCellResponse
+	186, // 239: parley.control.v1.ControlService.RemoveLostCell:output_type -> parley.control.v1.RemoveLostCellResponse
+	187, // 240: parley.control.v1.ControlService.GetCellContents:output_type -> parley.control.v1.GetCellContentsResponse
+	188, // 241: parley.control.v1.ControlService.GetCellUsage:output_type -> parley.control.v1.GetCellUsageResponse
+	80,  // 242: parley.control.v1.ControlService.ListWorkspaces:output_type -> parley.control.v1.ListWorkspacesResponse
+	82,  // 243: parley.control.v1.ControlService.GetWorkspace:output_type -> parley.control.v1.GetWorkspaceResponse
+	84,  // 244: parley.control.v1.ControlService.CreateWorkspace:output_type -> parley.control.v1.CreateWorkspaceResponse
+	86,  // 245: parley.control.v1.ControlService.UpdateWorkspace:output_type -> parley.control.v1.UpdateWorkspaceResponse
+	88,  // 246: parley.control.v1.ControlService.DeleteWorkspace:output_type -> parley.control.v1.DeleteWorkspaceResponse
+	20,  // 247: parley.control.v1.ControlService.MoveWorkspace:output_type -> parley.control.v1.MoveWorkspaceResponse
+	189, // 248: parley.control.v1.ControlService.Failover:output_type -> parley.control.v1.FailoverResponse
+	190, // 249: parley.control.v1.ControlService.ReplaceStandby:output_type -> parley.control.v1.ReplaceStandbyResponse
+	191, // 250: parley.control.v1.ControlService.DiscardCopy:output_type -> parley.control.v1.DiscardCopyResponse
+	192, // 251: parley.control.v1.ControlService.ListCopies:output_type -> parley.control.v1.ListCopiesResponse
+	193, // 252: parley.control.v1.ControlService.StartScrub:output_type -> parley.control.v1.StartScrubResponse
+	194, // 253: parley.control.v1.ControlService.GetScrubStatus:output_type -> parley.control.v1.GetScrubStatusResponse
+	195, // 254: parley.control.v1.ControlService.ExportLostChanges:output_type -> parley.control.v1.ExportLostChangesResponse
+	23,  // 255: parley.control.v1.ControlService.PlanRebalance:output_type -> parley.control.v1.PlanRebalanceResponse
+	90,  // 256: parley.control.v1.ControlService.GetPlacementPolicy:output_type -> parley.control.v1.GetPlacementPolicyResponse
+	92,  // 257: parley.control.v1.ControlService.SetPlacementPolicy:output_type -> parley.control.v1.SetPlacementPolicyResponse
+	94,  // 258: parley.control.v1.ControlService.ExplainPlacement:output_type -> parley.control.v1.ExplainPlacementResponse
+	96,  // 259: parley.control.v1.ControlService.IssueToken:output_type -> parley.control.v1.IssueTokenResponse
+	46,  // 260: parley.control.v1.ControlService.ListMigrations:output_type -> parley.control.v1.ListMigrationsResponse
+	48,  // 261: parley.control.v1.ControlService.GetMigration:output_type -> parley.control.v1.GetMigrationResponse
+	50,  // 262: parley.control.v1.ControlService.CancelMigration:output_type -> parley.control.v1.CancelMigrationResponse
+	52,  // 263: parley.control.v1.ControlService.TuneMigration:output_type -> parley.control.v1.TuneMigrationResponse
+	54,  // 264: parley.control.v1.ControlService.FinalizeMigration:output_type -> parley.control.v1.FinalizeMigrationResponse
+	196, // 265: parley.control.v1.ControlService.StartUpgrade:output_type -> parley.control.v1.StartUpgradeResponse
+	197, // 266: parley.control.v1.ControlService.GetUpgrade:output_type -> parley.control.v1.GetUpgradeResponse
+	198, // 267: parley.control.v1.ControlService.CancelUpgrade:output_type -> parley.control.v1.CancelUpgradeResponse
+	199, // 268: parley.control.v1.ControlService.StartDrain:output_type -> parley.control.v1.StartDrainResponse
+	200, // 269: parley.control.v1.ControlService.ListDrains:output_type -> parley.control.v1.ListDrainsResponse
+	29,  // 270: parley.control.v1.ControlService.StartConvoy:output_type -> parley.control.v1.StartConvoyResponse
+	31,  // 271: parley.control.v1.ControlService.ListConvoys:output_type -> parley.control.v1.ListConvoysResponse
+	33,  // 272: parley.control.v1.ControlService.StopConvoy:output_type -> parley.control.v1.StopConvoyResponse
+	35,  // 273: parley.control.v1.ControlService.Undrain:output_type -> parley.control.v1.UndrainResponse
+	39,  // 274: parley.control.v1.ControlService.ListSightings:output_type -> parley.control.v1.ListSightingsResponse
+	42,  // 275: parley.control.v1.ControlService.ListTrends:output_type -> parley.control.v1.ListTrendsResponse
+	44,  // 276: parley.control.v1.ControlService.CreateConsoleLink:output_type -> parley.control.v1.CreateConsoleLinkResponse
+	98,  // 277: parley.control.v1.ControlService.ListOperatorTokens:output_type -> parley.control.v1.ListOperatorTokensResponse
+	100, // 278: parley.control.v1.ControlService.CreateOperatorToken:output_type -> parley.control.v1.CreateOperatorTokenResponse
+	102, // 279: parley.control.v1.ControlService.RevokeOperatorToken:output_type -> parley.control.v1.RevokeOperatorTokenResponse
+	13,  // 280: parley.control.v1.ControlService.ListSigningKeys:output_type -> parley.control.v1.ListSigningKeysResponse
+	15,  // 281: parley.control.v1.ControlService.DropSigningKey:output_type -> parley.control.v1.DropSigningKeyResponse
+	104, // 282: parley.control.v1.ControlService.ListPeers:output_type -> parley.control.v1.ListPeersResponse
+	106, // 283: parley.control.v1.ControlService.AddPeer:output_type -> parley.control.v1.AddPeerResponse
+	108, // 284: parley.control.v1.ControlService.RemovePeer:output_type -> parley.control.v1.RemovePeerResponse
+	110, // 285: parley.control.v1.ControlService.RevokeCertificates:output_type -> parley.control.v1.RevokeCertificatesResponse
+	112, // 286: parley.control.v1.ControlService.TransferLeader:output_type -> parley.control.v1.TransferLeaderResponse
+	201, // 287: parley.control.v1.ControlService.BeginBackup:output_type -> parley.control.v1.BeginBackupResponse
+	202, // 288: parley.control.v1.ControlService.ReadBackup:output_type -> parley.control.v1.ReadBackupResponse
+	203, // 289: parley.control.v1.ControlService.GetBackupStatus:output_type -> parley.control.v1.GetBackupStatusResponse
+	204, // 290: parley.control.v1.ControlService.TakeOverStores:output_type -> parley.control.v1.TakeOverStoresResponse
+	114, // 291: parley.control.v1.ControlService.SaveSnapshot:output_type -> parley.control.v1.SaveSnapshotResponse
+	116, // 292: parley.control.v1.ControlService.RestoreSnapshot:output_type -> parley.control.v1.RestoreSnapshotResponse
+	118, // 293: parley.control.v1.ControlService.CompareSnapshot:output_type -> parley.control.v1.CompareSnapshotResponse
+	205, // 294: parley.control.v1.ControlService.Reconcile:output_type -> parley.control.v1.ReconcileResponse
+	206, // 295: parley.control.v1.ControlService.RecordDrillEvent:output_type -> parley.control.v1.RecordDrillEventResponse
+	121, // 296: parley.control.v1.ControlService.ListAudit:output_type -> parley.control.v1.ListAuditResponse
+	123, // 297: parley.control.v1.ControlService.Watch:output_type -> parley.control.v1.WatchResponse
+	213, // [213:298] is the sub-list for method output_type
+	128, // [128:213] is the sub-list for method input_type
 	128, // [128:128] is the sub-list for extension type_name
 	128, // [128:128] is the sub-list for extension extendee
 	0,   // [0:128] is the sub-list for field type_name
@@ -9535,6 +9551,7 @@ func file_parley_control_v1_control_proto_init() {
 	file_parley_control_v1_restore_proto_init()
 	file_parley_control_v1_standby_proto_init()
 	file_parley_control_v1_stores_proto_init()
+	file_parley_control_v1_upgrade_proto_init()
 	file_parley_control_v1_usage_proto_init()
 	file_parley_control_v1_control_proto_msgTypes[8].OneofWrappers = []any{}
 	file_parley_control_v1_control_proto_msgTypes[51].OneofWrappers = []any{}

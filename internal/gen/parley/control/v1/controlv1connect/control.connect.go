@@ -193,6 +193,15 @@ const (
 	// ControlServiceFinalizeMigrationProcedure is the fully-qualified name of the ControlService's
 	// FinalizeMigration RPC.
 	ControlServiceFinalizeMigrationProcedure = "/parley.control.v1.ControlService/FinalizeMigration"
+	// ControlServiceStartUpgradeProcedure is the fully-qualified name of the ControlService's
+	// StartUpgrade RPC.
+	ControlServiceStartUpgradeProcedure = "/parley.control.v1.ControlService/StartUpgrade"
+	// ControlServiceGetUpgradeProcedure is the fully-qualified name of the ControlService's GetUpgrade
+	// RPC.
+	ControlServiceGetUpgradeProcedure = "/parley.control.v1.ControlService/GetUpgrade"
+	// ControlServiceCancelUpgradeProcedure is the fully-qualified name of the ControlService's
+	// CancelUpgrade RPC.
+	ControlServiceCancelUpgradeProcedure = "/parley.control.v1.ControlService/CancelUpgrade"
 	// ControlServiceStartDrainProcedure is the fully-qualified name of the ControlService's StartDrain
 	// RPC.
 	ControlServiceStartDrainProcedure = "/parley.control.v1.ControlService/StartDrain"
@@ -380,6 +389,11 @@ type ControlServiceClient interface {
 	// FinalizeMigration ends the one-day rollback window early, so that the source cell drops its
 	// copy now.
 	FinalizeMigration(context.Context, *v1.FinalizeMigrationRequest) (*v1.FinalizeMigrationResponse, error)
+	// StartUpgrade restarts the machines one at a time with the version that is installed on them.
+	StartUpgrade(context.Context, *v1.StartUpgradeRequest) (*v1.StartUpgradeResponse, error)
+	GetUpgrade(context.Context, *v1.GetUpgradeRequest) (*v1.GetUpgradeResponse, error)
+	// CancelUpgrade keeps further machines from restarting, or dismisses a failed upgrade.
+	CancelUpgrade(context.Context, *v1.CancelUpgradeRequest) (*v1.CancelUpgradeResponse, error)
 	// StartDrain records a drain, or resumes one with new options. The leader continues it until it is undone.
 	StartDrain(context.Context, *v1.StartDrainRequest) (*v1.StartDrainResponse, error)
 	// ListDrains lists the drains and evacuations that are in force, and those whose workspaces are returning.
@@ -769,6 +783,24 @@ func NewControlServiceClient(httpClient connect.HTTPClient, baseURL string, opts
 			connect.WithSchema(controlServiceMethods.ByName("FinalizeMigration")),
 			connect.WithClientOptions(opts...),
 		),
+		startUpgrade: connect.NewClient[v1.StartUpgradeRequest, v1.StartUpgradeResponse](
+			httpClient,
+			baseURL+ControlServiceStartUpgradeProcedure,
+			connect.WithSchema(controlServiceMethods.ByName("StartUpgrade")),
+			connect.WithClientOptions(opts...),
+		),
+		getUpgrade: connect.NewClient[v1.GetUpgradeRequest, v1.GetUpgradeResponse](
+			httpClient,
+			baseURL+ControlServiceGetUpgradeProcedure,
+			connect.WithSchema(controlServiceMethods.ByName("GetUpgrade")),
+			connect.WithClientOptions(opts...),
+		),
+		cancelUpgrade: connect.NewClient[v1.CancelUpgradeRequest, v1.CancelUpgradeResponse](
+			httpClient,
+			baseURL+ControlServiceCancelUpgradeProcedure,
+			connect.WithSchema(controlServiceMethods.ByName("CancelUpgrade")),
+			connect.WithClientOptions(opts...),
+		),
 		startDrain: connect.NewClient[v1.StartDrainRequest, v1.StartDrainResponse](
 			httpClient,
 			baseURL+ControlServiceStartDrainProcedure,
@@ -1006,6 +1038,9 @@ type controlServiceClient struct {
 	cancelMigration     *connect.Client[v1.CancelMigrationRequest, v1.CancelMigrationResponse]
 	tuneMigration       *connect.Client[v1.TuneMigrationRequest, v1.TuneMigrationResponse]
 	finalizeMigration   *connect.Client[v1.FinalizeMigrationRequest, v1.FinalizeMigrationResponse]
+	startUpgrade        *connect.Client[v1.StartUpgradeRequest, v1.StartUpgradeResponse]
+	getUpgrade          *connect.Client[v1.GetUpgradeRequest, v1.GetUpgradeResponse]
+	cancelUpgrade       *connect.Client[v1.CancelUpgradeRequest, v1.CancelUpgradeResponse]
 	startDrain          *connect.Client[v1.StartDrainRequest, v1.StartDrainResponse]
 	listDrains          *connect.Client[v1.ListDrainsRequest, v1.ListDrainsResponse]
 	startConvoy         *connect.Client[v1.StartConvoyRequest, v1.StartConvoyResponse]
@@ -1502,6 +1537,33 @@ func (c *controlServiceClient) FinalizeMigration(ctx context.Context, req *v1.Fi
 	return nil, err
 }
 
+// StartUpgrade calls parley.control.v1.ControlService.StartUpgrade.
+func (c *controlServiceClient) StartUpgrade(ctx context.Context, req *v1.StartUpgradeRequest) (*v1.StartUpgradeResponse, error) {
+	response, err := c.startUpgrade.CallUnary(ctx, connect.NewRequest(req))
+	if response != nil {
+		return response.Msg, err
+	}
+	return nil, err
+}
+
+// GetUpgrade calls parley.control.v1.ControlService.GetUpgrade.
+func (c *controlServiceClient) GetUpgrade(ctx context.Context, req *v1.GetUpgradeRequest) (*v1.GetUpgradeResponse, error) {
+	response, err := c.getUpgrade.CallUnary(ctx, connect.NewRequest(req))
+	if response != nil {
+		return response.Msg, err
+	}
+	return nil, err
+}
+
+// CancelUpgrade calls parley.control.v1.ControlService.CancelUpgrade.
+func (c *controlServiceClient) CancelUpgrade(ctx context.Context, req *v1.CancelUpgradeRequest) (*v1.CancelUpgradeResponse, error) {
+	response, err := c.cancelUpgrade.CallUnary(ctx, connect.NewRequest(req))
+	if response != nil {
+		return response.Msg, err
+	}
+	return nil, err
+}
+
 // StartDrain calls parley.control.v1.ControlService.StartDrain.
 func (c *controlServiceClient) StartDrain(ctx context.Context, req *v1.StartDrainRequest) (*v1.StartDrainResponse, error) {
 	response, err := c.startDrain.CallUnary(ctx, connect.NewRequest(req))
@@ -1850,6 +1912,11 @@ type ControlServiceHandler interface {
 	// FinalizeMigration ends the one-day rollback window early, so that the source cell drops its
 	// copy now.
 	FinalizeMigration(context.Context, *v1.FinalizeMigrationRequest) (*v1.FinalizeMigrationResponse, error)
+	// StartUpgrade restarts the machines one at a time with the version that is installed on them.
+	StartUpgrade(context.Context, *v1.StartUpgradeRequest) (*v1.StartUpgradeResponse, error)
+	GetUpgrade(context.Context, *v1.GetUpgradeRequest) (*v1.GetUpgradeResponse, error)
+	// CancelUpgrade keeps further machines from restarting, or dismisses a failed upgrade.
+	CancelUpgrade(context.Context, *v1.CancelUpgradeRequest) (*v1.CancelUpgradeResponse, error)
 	// StartDrain records a drain, or resumes one with new options. The leader continues it until it is undone.
 	StartDrain(context.Context, *v1.StartDrainRequest) (*v1.StartDrainResponse, error)
 	// ListDrains lists the drains and evacuations that are in force, and those whose workspaces are returning.
@@ -2235,6 +2302,24 @@ func NewControlServiceHandler(svc ControlServiceHandler, opts ...connect.Handler
 		connect.WithSchema(controlServiceMethods.ByName("FinalizeMigration")),
 		connect.WithHandlerOptions(opts...),
 	)
+	controlServiceStartUpgradeHandler := connect.NewUnaryHandlerSimple(
+		ControlServiceStartUpgradeProcedure,
+		svc.StartUpgrade,
+		connect.WithSchema(controlServiceMethods.ByName("StartUpgrade")),
+		connect.WithHandlerOptions(opts...),
+	)
+	controlServiceGetUpgradeHandler := connect.NewUnaryHandlerSimple(
+		ControlServiceGetUpgradeProcedure,
+		svc.GetUpgrade,
+		connect.WithSchema(controlServiceMethods.ByName("GetUpgrade")),
+		connect.WithHandlerOptions(opts...),
+	)
+	controlServiceCancelUpgradeHandler := connect.NewUnaryHandlerSimple(
+		ControlServiceCancelUpgradeProcedure,
+		svc.CancelUpgrade,
+		connect.WithSchema(controlServiceMethods.ByName("CancelUpgrade")),
+		connect.WithHandlerOptions(opts...),
+	)
 	controlServiceStartDrainHandler := connect.NewUnaryHandlerSimple(
 		ControlServiceStartDrainProcedure,
 		svc.StartDrain,
@@ -2521,6 +2606,12 @@ func NewControlServiceHandler(svc ControlServiceHandler, opts ...connect.Handler
 			controlServiceTuneMigrationHandler.ServeHTTP(w, r)
 		case ControlServiceFinalizeMigrationProcedure:
 			controlServiceFinalizeMigrationHandler.ServeHTTP(w, r)
+		case ControlServiceStartUpgradeProcedure:
+			controlServiceStartUpgradeHandler.ServeHTTP(w, r)
+		case ControlServiceGetUpgradeProcedure:
+			controlServiceGetUpgradeHandler.ServeHTTP(w, r)
+		case ControlServiceCancelUpgradeProcedure:
+			controlServiceCancelUpgradeHandler.ServeHTTP(w, r)
 		case ControlServiceStartDrainProcedure:
 			controlServiceStartDrainHandler.ServeHTTP(w, r)
 		case ControlServiceListDrainsProcedure:
@@ -2796,6 +2887,18 @@ func (UnimplementedControlServiceHandler) TuneMigration(context.Context, *v1.Tun
 
 func (UnimplementedControlServiceHandler) FinalizeMigration(context.Context, *v1.FinalizeMigrationRequest) (*v1.FinalizeMigrationResponse, error) {
 	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("parley.control.v1.ControlService.FinalizeMigration is not implemented"))
+}
+
+func (UnimplementedControlServiceHandler) StartUpgrade(context.Context, *v1.StartUpgradeRequest) (*v1.StartUpgradeResponse, error) {
+	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("parley.control.v1.ControlService.StartUpgrade is not implemented"))
+}
+
+func (UnimplementedControlServiceHandler) GetUpgrade(context.Context, *v1.GetUpgradeRequest) (*v1.GetUpgradeResponse, error) {
+	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("parley.control.v1.ControlService.GetUpgrade is not implemented"))
+}
+
+func (UnimplementedControlServiceHandler) CancelUpgrade(context.Context, *v1.CancelUpgradeRequest) (*v1.CancelUpgradeResponse, error) {
+	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("parley.control.v1.ControlService.CancelUpgrade is not implemented"))
 }
 
 func (UnimplementedControlServiceHandler) StartDrain(context.Context, *v1.StartDrainRequest) (*v1.StartDrainResponse, error) {
