@@ -39,15 +39,14 @@ type upgradeWait struct {
 	reason string
 }
 
-// RunUpgrades takes the steps of a running upgrade, while this node is the leader.
+// RunUpgrades takes the steps of a running upgrade, while this node is the leader. It polls, because a change of a shared
+// value wakes no watcher.
 func (a *Server) RunUpgrades(ctx context.Context) {
 	var watch upgrade.Watch
 	elected, since := a.n.Deps.Now(), int64(0)
 	for sleep.For(ctx, upgradeInterval) == nil {
 		var u state.Upgrade
-		changed := a.n.FSM.NextChange()
 		if a.n.FSM.Read(func(s *state.State) { u = s.Upgrade() }); !u.Running() {
-			_ = sleep.Until(ctx, changed) // the loop's condition handles ctx
 			continue
 		}
 		if u.Since != since {

@@ -85,7 +85,7 @@ func TestGuide_HighAvailability(t *testing.T) {
 		}},
 		{Block: "--cluster-port", Slow: true, Run: func(block string) { tryOnOneMachine(t, block, subnet+"4", protected) }},
 		{Block: "parley node settings", Run: func(block string) { c.Run(block, url) }},
-		{Block: "apt install", Elsewhere: "it needs systemd; make test-package upgrades three machines in turn"},
+		{Block: "apt install", Elsewhere: "it needs systemd; make test-package upgrades three machines"},
 		{Block: "parley node drain main-2", Slow: true, Run: func(block string) {
 			c.Repeat(block) // refused while a standby or a vote is changing machines
 			others[0].Wait()

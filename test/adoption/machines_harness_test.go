@@ -106,8 +106,8 @@ func (m fleetMachine) refused(code int, message string, flags ...string) {
 }
 
 type listedNode struct {
-	Name, Health string
-	Voter        bool
+	Name, Health  string
+	Voter, Leader bool
 }
 
 func (m fleetMachine) nodes() []listedNode {

@@ -215,6 +215,11 @@ func TestMachines_UpgradeFromThePreviousReleaseOneAtATime(t *testing.T) {
 		m.start()
 		m.Parley("node", "wait")
 		users.AwaitPosts()
+		if i == 0 { // the leader has handed over to an old machine
+			m.expectExit(4, "runs a release that cannot restart", "upgrade")
+			m.Eventually("raft", "transfer-leader", "--to", "control-1")
+			m.awaitOutput("main-2, main-3: it runs a release that cannot restart itself", "upgrade", "--dry-run")
+		}
 	}
 	users.Verify()
 	w.third.Eventually("raft", "transfer-leader", "--to", "main-3")

@@ -50,9 +50,7 @@ func growReplaceAndUpgrade(t *testing.T, regions ...string) {
 	// These users start on all three machines, and their latencies include no failover.
 	duringUpgrade := c.startUsers("globex")
 	c.awaitProtected(currentVersion)
-	for _, m := range c.machines {
-		c.upgrade(m, currentVersion, nextVersion)
-	}
+	c.rollOut(nextVersion)
 	c.awaitProtected(nextVersion)
 	t.Log("during the upgrade:")
 	duringUpgrade.Verify()
@@ -178,6 +176,22 @@ func (c *cluster) replace(i int) {
 	m.awaitReady()
 	c.awaitProtected(currentVersion)
 	c.t.Logf("destroyed %s: removed after %s, replaced after %s", lost.link.IP, removed.Round(time.Second), time.Since(began).Round(time.Second))
+}
+
+// rollOut installs a package everywhere, and runs `parley upgrade`. Each service must keep its process, and its watchdog.
+func (c *cluster) rollOut(version string) {
+	var pids []string
+	for _, m := range c.machines {
+		pids = append(pids, m.property("MainPID"))
+		m.install(version)
+	}
+	c.machines[0].Parley("upgrade", "--allow-no-backup")
+	for i, m := range c.machines {
+		m.awaitLog("restarting with the installed version")
+		if pid, state := m.property("MainPID"), m.property("ActiveState"); pid != pids[i] || state != "active" {
+			c.t.Errorf("the service on %s is %s with PID %s, want active with %s", m.link.IP, state, pid, pids[i])
+		}
+	}
 }
 
 // upgrade installs the new package, which must leave the restart to the operator.

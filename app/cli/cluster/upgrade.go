@@ -146,7 +146,7 @@ func getUpgrade(cmd *cobra.Command, c controlv1connect.ControlServiceClient, mac
 			leader = fmt.Sprintf("the leader, %s,", n.GetName())
 		}
 	}
-	return nil, problem.Wrap(err, problem.Precond, "%s runs a release that cannot restart machines. On each machine in turn, install the "+
+	return nil, problem.New(problem.Precond, "%s runs a release that cannot restart machines. On each machine in turn, install the "+
 		"new one, restart the service, and run `parley node wait`; `parley node list` shows their versions", leader)
 }
 

@@ -46,7 +46,7 @@ func followUpgrade(cmd *cobra.Command, c controlv1connect.ControlServiceClient, 
 		case err == nil:
 			u, responded = r.GetUpgrade(), time.Now()
 		case time.Since(responded) > upgradeOutageTimeout:
-			return u, problem.Wrap(err, problem.Unavailable, "cannot follow the upgrade: %s\nRun `parley upgrade status` on another machine, "+
+			return u, problem.New(problem.Unavailable, "cannot follow the upgrade: %s\nRun `parley upgrade status` on another machine, "+
 				"and check the log of the one that was restarted last. If the upgrade has failed: %s", cmdutil.FormatError(err), u.GetRollbackAdvice())
 		}
 	}

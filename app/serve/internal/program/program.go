@@ -59,10 +59,14 @@ func isRunning(path string) bool {
 func (p Program) Replaced() bool { return !isRunning(p.Path) }
 
 // Running describes the build of this process.
-func (Program) Running(ctx context.Context) (*machinev1.Build, error) { return describe(ctx, runningFile) }
+func (Program) Running(ctx context.Context) (*machinev1.Build, error) {
+	return describe(ctx, runningFile)
+}
 
 // Installed describes the build that Exec would run.
-func (p Program) Installed(ctx context.Context) (*machinev1.Build, error) { return describe(ctx, p.Path) }
+func (p Program) Installed(ctx context.Context) (*machinev1.Build, error) {
+	return describe(ctx, p.Path)
+}
 
 func describe(ctx context.Context, path string) (*machinev1.Build, error) {
 	out, err := run(ctx, path, "version", "--output", "json")
