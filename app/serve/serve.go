@@ -115,10 +115,7 @@ func Run(ctx context.Context, c Config, log *slog.Logger, ready func(Started)) e
 		return err
 	}
 	defer unlock()
-	self, err := program.Locate(os.Args)
-	if err != nil {
-		return err
-	}
+	self := program.Locate(os.Args)
 	var once sync.Once
 	for {
 		s := &server{Config: c, own: c, log: log, program: self}

@@ -265,7 +265,10 @@ func upgradeOneMachine(t *testing.T, next string) {
 	m.expectExit(4, "unavailable during the restart", "upgrade", "--allow-no-backup")
 	m.Eventually(append(upgrade, "--dry-run")...)
 	m.expectVersions(map[string]string{"main-1": version.Number})
-	m.Parley(upgrade...)
+	var shown shownUpgrade
+	if m.Decode(&shown, upgrade...); shown.Upgrade.State != "finished" || shown.Machines[0].Installed != nextVersion {
+		t.Errorf("got %+v, want the plan and its result", shown)
+	}
 	m.expectVersions(map[string]string{"main-1": nextVersion})
 	m.Parley("user", "list", "--workspace", "acme")
 }

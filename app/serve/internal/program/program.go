@@ -32,21 +32,21 @@ const (
 type Program struct {
 	// ID identifies this start. The PID does not, because Exec keeps it.
 	ID   string
-	Path string // absolute
+	Path string
 	args []string
 }
 
 // Locate returns the program that args started. Call it at startup, before the file can be replaced. It does not resolve
 // symbolic links, because an installation may point one at another release.
-func Locate(args []string) (Program, error) {
+func Locate(args []string) Program {
 	path, err := exec.LookPath(args[0])
-	if err != nil || !isRunning(path) { // a caller can pass any name
-		if path, err = os.Executable(); err != nil {
-			return Program{}, fmt.Errorf("cannot find the path of this program: %w", err)
-		}
+	if self, selfErr := os.Executable(); selfErr == nil && (err != nil || !isRunning(path)) { // a caller can pass any name
+		path = self
 	}
-	path, err = filepath.Abs(path)
-	return Program{ID: rand.Text(), Path: path, args: args[1:]}, err
+	if abs, err := filepath.Abs(path); err == nil {
+		path = abs
+	}
+	return Program{ID: rand.Text(), Path: path, args: args[1:]}
 }
 
 func isRunning(path string) bool {
