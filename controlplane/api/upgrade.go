@@ -97,16 +97,17 @@ func withPlan(u state.Upgrade, plan *controlv1.StartUpgradeResponse, h *controlv
 }
 
 // overrides lists the checks that a request turns off, for the audit log.
-func overrides(r *controlv1.StartUpgradeRequest) (text string) {
+func overrides(r *controlv1.StartUpgradeRequest) string {
+	var text strings.Builder
 	for _, o := range []struct {
 		set  bool
 		name string
 	}{{r.GetAllowDowntime(), "downtime"}, {r.GetAllowUnhealthy(), "unhealthy"}, {r.GetAllowNoBackup(), "no-backup"}} {
 		if o.set {
-			text += " --allow-" + o.name
+			text.WriteString(" --allow-" + o.name)
 		}
 	}
-	return text
+	return text.String()
 }
 
 // GetUpgrade implements ControlService.

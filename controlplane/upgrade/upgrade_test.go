@@ -41,7 +41,7 @@ func TestOrder(t *testing.T) {
 }
 
 func machine(name, running, installed string) upgrade.Machine {
-	return upgrade.Machine{Machine: state.Machine{Name: name, Control: name}, Builds: &machinev1.GetBuildsResponse{
+	return upgrade.Machine{Name: name, Control: name, Builds: &machinev1.GetBuildsResponse{
 		Running: &machinev1.Build{Version: running}, Installed: &machinev1.Build{Version: installed},
 	}}
 }

@@ -114,7 +114,7 @@ func (m fleetMachine) expectExit(code int, message string, args ...string) {
 	}
 }
 
-func upgradeFiveMachines(t *testing.T, next string) {
+func upgradeFiveMachines(t *testing.T, next string) { //nolint:thelper // it is a subtest
 	f, dir := newFleet(t), t.TempDir()
 	a := f.addInstalled("main")
 	key := regexp.MustCompile(`age1\w+`).FindString(a.Parley("backup", "keygen", filepath.Join(dir, "key")).Output())
@@ -178,7 +178,7 @@ func upgradeFiveMachines(t *testing.T, next string) {
 	}
 }
 
-func upgradeToCrashingBuild(t *testing.T, next string) {
+func upgradeToCrashingBuild(t *testing.T, next string) { //nolint:thelper // it is a subtest
 	f := newFleet(t)
 	w := f.startTrio(f.addInstalled("main"), f.addInstalled("main"), f.addInstalled("main"))
 	a, old := w.primary, version.Number // it restarts last, because it has the workspace
@@ -238,7 +238,7 @@ func upgradeToCrashingBuild(t *testing.T, next string) {
 }
 
 // upgradeOneMachine replaces the file of the running binary, as a package does.
-func upgradeOneMachine(t *testing.T, next string) {
+func upgradeOneMachine(t *testing.T, next string) { //nolint:thelper // it is a subtest
 	f := newFleet(t)
 	m, file := f.add("main"), filepath.Join(t.TempDir(), "parley")
 	replace := func(binary string) {
