@@ -3,6 +3,7 @@ package route
 import (
 	"context"
 	"slices"
+	"strconv"
 	"time"
 
 	"parley/cell/directory"
@@ -53,7 +54,8 @@ func (rt *Router) checkAdminAccess(ctx context.Context, c Caller, ch topology.Ch
 func (rt *Router) RecordAdminAccess(ctx context.Context, c Caller, ch topology.ChannelID, reason string) (directory.AdminAccess, error) {
 	now := rt.Now()
 	l := directory.AdminAccess{Channel: ch, Person: c.User, Since: now.UnixMicro(), Until: now.Add(adminAccessTTL).UnixMicro(), Why: reason}
-	rt.Log.Info("granting admin access to private channel", "workspace", c.Place.Workspace, "channel", ch, "by", c.User, "why", reason)
+	why := strconv.Quote(reason) // a debug bundle omits quoted text
+	rt.Log.Info("granting admin access to private channel", "workspace", c.Place.Workspace, "channel", ch, "by", c.User, "why", why)
 	return l, rt.Directory.PutLook(ctx, c.Place, l)
 }
 
