@@ -23,6 +23,7 @@ import (
 // certificate, so it also works while the cluster has no quorum.
 type Local struct {
 	dir   string
+	addr  string // of the control node
 	id    identity
 	web   *http.Client
 	store shared.Store
@@ -50,7 +51,7 @@ func OpenLocal(dir string) (*Local, error) {
 		return nil, err
 	}
 	web := newWebClient(bundle.Client(pki.RoleControl))
-	return &Local{dir, id, web, shared.Store{Client: machinev1connect.NewMachineServiceClient(web, "https://"+last.Addresses.Control), Machine: id.Name}}, nil
+	return &Local{dir, last.Addresses.Control, id, web, shared.Store{Client: machinev1connect.NewMachineServiceClient(web, "https://"+last.Addresses.Control), Machine: id.Name}}, nil
 }
 
 func errNoControl(dir string) error {

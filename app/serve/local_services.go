@@ -10,5 +10,6 @@ import (
 func (s *server) localServices() http.Handler {
 	mux := http.NewServeMux()
 	mux.Handle(machinev1connect.NewUpgradeServiceHandler(upgradeAPI{s}))
+	mux.Handle(s.diagnosticsService())
 	return mux
 }

@@ -29,6 +29,7 @@ import (
 	"parley/internal/auth/pki"
 	"parley/internal/problem"
 	"parley/internal/server/admin"
+	"parley/internal/server/diagnostics"
 	"parley/internal/server/lifecycle"
 	"parley/internal/transport/network"
 	"parley/internal/wire/cellapi"
@@ -64,6 +65,7 @@ type server struct {
 
 	program      program.Program
 	log          *slog.Logger
+	recent       *diagnostics.Log // outlives the run
 	certs        *issuer
 	key          pki.Key // of an agent
 	revocations  *pki.Revocations
@@ -117,8 +119,9 @@ func Run(ctx context.Context, c Config, log *slog.Logger, ready func(Started)) e
 	defer unlock()
 	self := program.Locate(os.Args)
 	var once sync.Once
+	log, recent := withRecentLog(ctx, log)
 	for {
-		s := &server{Config: c, own: c, log: log, program: self}
+		s := &server{Config: c, own: c, log: log, program: self, recent: recent}
 		err := s.run(ctx, func(started Started) { once.Do(func() { ready(started) }) })
 		if ctx.Err() == nil && errors.Is(err, errUpgrade) {
 			execInstalled(&self, log) // that closes the lock's file

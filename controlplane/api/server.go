@@ -140,6 +140,7 @@ func (a *Server) handler() http.Handler {
 	path, console := controlv1connect.NewConsoleServiceHandler(&consoleAPI{Server: a}, a.handlerOptions()...)
 	mux.Handle(path, a.withCORS(a.forwardToLeader(withClientAddr(console))))
 	a.registerRestores(mux)
+	a.registerDiagnostics(mux)
 	a.registerMachineServices(mux)
 	if a.n.Deps.Console != nil {
 		mux.Handle("/", a.n.Deps.Console)

@@ -4,6 +4,8 @@ package operator
 
 import (
 	"errors"
+	"net/http"
+	"strings"
 
 	"connectrpc.com/connect"
 
@@ -83,4 +85,11 @@ func KindOf(err error) problem.Kind {
 func Silent(err error) bool {
 	var e *connect.Error
 	return errors.As(err, &e) && !connect.IsWireError(e) && e.Meta().Get(HeaderKind) == "" && KindOf(err) == problem.Unavailable
+}
+
+// LacksService reports whether a call failed because the server's version does not have the RPC's service. A control node
+// passes such a request to the console's files, which refuse the method.
+func LacksService(err error) bool {
+	e, ok := errors.AsType[*connect.Error](err)
+	return ok && (e.Code() == connect.CodeUnimplemented || !connect.IsWireError(err) && strings.Contains(e.Message(), http.StatusText(http.StatusMethodNotAllowed)))
 }

@@ -1121,6 +1121,46 @@ export interface WatchResponse {
   action?: string
 }
 
+/** RPCs of parley.control.v1.DebugBundleService. */
+export interface DebugBundleService {
+  ListBundleMachines: [ListBundleMachinesRequest, ListBundleMachinesResponse]
+  RecordBundle: [RecordBundleRequest, RecordBundleResponse]
+}
+
+/** RPCs of parley.control.v1.DiagnosticsService. */
+export interface DiagnosticsService {
+}
+
+export type ListBundleMachinesRequest = Record<string, never>
+
+export interface ListBundleMachinesResponse {
+  machines?: BundleMachine[]
+}
+
+export interface BundleMachine {
+  name?: string
+  build?: string
+  runs?: string[]
+}
+
+export type RecordBundleRequest = Record<string, never>
+
+export interface RecordBundleResponse {
+  done?: Done
+}
+
+export interface GetDiagnosticsRequest {
+  machine?: string
+  cpuProfileUs?: Digits
+  actor?: string
+}
+
+export interface GetDiagnosticsResponse {
+  file?: string
+  data?: string
+  error?: string
+}
+
 export interface Drain {
   kind?: string
   target?: string
