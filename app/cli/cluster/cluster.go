@@ -9,6 +9,6 @@ func Commands() []*cobra.Command {
 		nodeCommand(), zoneCommand(), regionCommand(),
 		migrationCommand(), rebalanceCommand(), policyCommand(), storeCommand(), scrubCommand(),
 		raftCommand(), tokenCommand(), keyCommand(), auditCommand(), eventsCommand(), evacuationCommand(), consoleCommand(),
-		upgradeCommand(), statusCommand(),
+		upgradeCommand(), statusCommand(), debugCommand(),
 	}
 }

@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"context"
 	"encoding/json"
 	"fmt"
 	"maps"
@@ -43,14 +44,9 @@ func statusCommand() *cobra.Command {
 	}
 	controlOnly := cmd.Flags().Bool("control-only", false, "check only the control nodes")
 	cmd.RunE = cmdutil.WithControl(func(cmd *cobra.Command, c controlv1connect.ControlServiceClient, _ []string) error {
-		r, err := status.Check(cmd.Context(), c, *controlOnly)
+		out, err := checkStatus(cmd.Context(), c, *controlOnly)
 		if err != nil {
 			return err
-		}
-		out := &statusOutput{GetStatusResponse: r.Node, peers: r.Peers, health: r.Health, backups: r.Backups}
-		if !*controlOnly && r.OnMachines() && out.health.GetFaultTolerance() == nil {
-			nodes, _ := listNodes(cmd.Context(), c) // the control nodes' health explains a failure
-			out.health.Nodes, out.health.FaultTolerance = nodes.GetNodes(), nodes.GetFaultTolerance()
 		}
 		if isJSON, _ := cmdutil.AsJSON(cmd); !isJSON { // loadSession has checked --output
 			printFaultTolerance(cmd, out.health.GetFaultTolerance())
@@ -62,6 +58,19 @@ func statusCommand() *cobra.Command {
 		return cmdutil.SummarizeProblems(out.health.GetProblems())
 	})
 	return cmd
+}
+
+func checkStatus(ctx context.Context, c controlv1connect.ControlServiceClient, controlOnly bool) (*statusOutput, error) {
+	r, err := status.Check(ctx, c, controlOnly)
+	if err != nil {
+		return nil, err
+	}
+	out := &statusOutput{GetStatusResponse: r.Node, peers: r.Peers, health: r.Health, backups: r.Backups}
+	if !controlOnly && r.OnMachines() && out.health.GetFaultTolerance() == nil {
+		nodes, _ := listNodes(ctx, c) // the control nodes' health explains a failure
+		out.health.Nodes, out.health.FaultTolerance = nodes.GetNodes(), nodes.GetFaultTolerance()
+	}
+	return out, nil
 }
 
 // statusOutput combines the status, the peer list and the health report in one JSON object.
