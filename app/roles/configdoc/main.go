@@ -37,6 +37,7 @@ func generate() (string, error) {
 	cell.Stores.Redis = cell.Stores.Redis.WithDefaults()
 	cell.Stores.Elasticsearch = cell.Stores.Elasticsearch.WithDefaults()
 	cell.Stores.Elasticsearch.Prefix = "" // it depends on the cell
+	cell.Stores.Elasticsearch.Replicas = new(1)
 
 	text, err := render([]role{
 		newRole("serve", serve.Default()),

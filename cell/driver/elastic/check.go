@@ -21,7 +21,7 @@ const checkTimeout = 5 * time.Second
 // Check reports all problems with the config, with each address and, if one address works, with the
 // indexes and the user's privileges. It is read-only.
 func Check(ctx context.Context, cfg Config) error {
-	unavailable, faults := runChecks(ctx, cfg, checkIndexesAndOwner(cfg.Owner), (*client).checkPrivileges)
+	unavailable, faults := runChecks(ctx, cfg, checkIndexesAndOwner(cfg.Owner), (*client).checkPrivileges, checkReplicas(cfg.Replicas))
 	return errors.Join(append(unavailable, faults...)...)
 }
 

@@ -27,7 +27,7 @@ type Config struct {
 	KeyFile      string        `yaml:"key_file" doc:"PEM private key file; must be set together with cert_file"`
 	Prefix       string        `yaml:"prefix" doc:"prefix of index, alias and template names: lower-case letters, digits, underscores and hyphens, starting with a letter. A cell refuses the prefix of another cell. If empty, the cell uses parley_CELL, with underscores for hyphens, or parley if it was first started by release 0.2.0 or earlier"`
 	Shards       int           `yaml:"shards" doc:"primary shards per new index, 1 to 64; 0 selects the default. An index holds one calendar quarter, or one decade of old messages, and each workspace uses one shard. Elastic recommends 10 to 50 GB per shard, about 50 million messages; extra shards waste memory"`
-	Replicas     *int          `yaml:"replicas" doc:"replicas per shard, 0 to 5. With 0, the index must be rebuilt after the loss of a node"`
+	Replicas     *int          `yaml:"replicas" doc:"replicas per shard, 0 to 5; if unset and OpenSearch balances zones, one copy per zone. With 0, the index must be rebuilt after the loss of a node"`
 	RequestMax   time.Duration `yaml:"request_max" doc:"timeout for one request, 1s to 2m; 0 selects the default. It mainly affects indexing, which retries bulk requests that time out; searches have a much shorter timeout. The wait for response headers is always limited to 30s"`
 	// Via maps node addresses to the addresses to dial instead. It is set from stores.via.
 	Via detour.Map `yaml:"-"`
@@ -58,10 +58,6 @@ func (c Config) WithDefaults() Config {
 	}
 	if c.Shards == 0 {
 		c.Shards = 1
-	}
-	if c.Replicas == nil {
-		one := 1
-		c.Replicas = &one
 	}
 	if c.RequestMax == 0 {
 		c.RequestMax = defaultRequestTimeout
@@ -100,7 +96,7 @@ func (c Config) Validate() error {
 	if c.Shards < 1 || c.Shards > maxShards {
 		bad("shards", "must be 1 to %d, not %d", maxShards, c.Shards)
 	}
-	if *c.Replicas < 0 || *c.Replicas > maxReplicas {
+	if c.Replicas != nil && (*c.Replicas < 0 || *c.Replicas > maxReplicas) {
 		bad("replicas", "must be 0 to %d, not %d", maxReplicas, *c.Replicas)
 	}
 	if c.RequestMax < time.Second || c.RequestMax > maxRequestTimeout {

@@ -100,11 +100,14 @@ func (d *DB) Close() error {
 
 func (d *DB) putTemplate(ctx context.Context) error {
 	owner := *cmp.Or(d.owner.Load(), &storeowner.Record{})
-	return d.templateError(d.do(ctx, esapi.IndicesPutIndexTemplateRequest{Name: d.cfg.Prefix, Body: template(&d.cfg, owner)}, nil))
+	return d.templateError(d.sendTemplate(ctx, owner, false))
 }
 
 // templateError wraps the error of a request that installs the index template. err may be nil.
 func (d *DB) templateError(err error) error {
+	if zones := requiredZones(err); zones > 0 {
+		return errUnbalanced(zones)
+	}
 	if statusOf(err) == http.StatusBadRequest {
 		return problem.Wrap(err, problem.Invalid, "elasticsearch rejected the index template %s: %v; if another template matches the same index names, choose another prefix", d.cfg.Prefix, err)
 	}

@@ -5,8 +5,6 @@ import (
 	"encoding/json"
 	"net/http"
 
-	"github.com/elastic/go-elasticsearch/v8/esapi"
-
 	"parley/cell/store/storeowner"
 )
 
@@ -77,8 +75,7 @@ func (d *DB) installTemplate(ctx context.Context, claim storeowner.Claim) error 
 		want = found
 	}
 	if found.Cell == "" && want.Cell != "" {
-		create := esapi.IndicesPutIndexTemplateRequest{Name: d.cfg.Prefix, Body: template(&d.cfg, want), Create: new(true)}
-		if err := d.do(ctx, create, nil); statusOf(err) != http.StatusBadRequest {
+		if err := d.sendTemplate(ctx, want, true); statusOf(err) != http.StatusBadRequest {
 			d.owner.Store(&want)
 			return d.templateError(err)
 		}

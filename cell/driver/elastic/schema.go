@@ -28,7 +28,7 @@ const metaKey = "parley_search_schema"
 type object = map[string]any
 
 // template returns the index template that applies to all of the cell's indexes. owner may be empty.
-func template(c *Config, owner storeowner.Record) io.Reader {
+func template(c *Config, replicas int, owner storeowner.Record) io.Reader {
 	keyword := func(indexed, values bool) object {
 		return object{"type": "keyword", "index": indexed, "doc_values": values}
 	}
@@ -40,7 +40,7 @@ func template(c *Config, owner storeowner.Record) io.Reader {
 		"template": object{
 			"aliases": object{c.Prefix: object{}},
 			"settings": object{
-				"number_of_shards": c.Shards, "number_of_replicas": *c.Replicas,
+				"number_of_shards": c.Shards, "number_of_replicas": replicas,
 				// A message is indexed up to 1.5 s after it is posted and must be searchable
 				// within two seconds. An explicit interval also keeps idle shards refreshing, so
 				// the first search after a quiet period does not wait for a refresh.
