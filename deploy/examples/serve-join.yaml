@@ -5,7 +5,7 @@
 # machines. Get a token with `parley node token` on a machine of the cluster. Then, as root:
 #
 #   install -o parley -m 0400 /dev/stdin /etc/parley/join-token    # paste the token and press Ctrl-D
-#   systemctl enable --now parley-serve
+#   systemctl enable --now --no-block parley-serve
 #   journalctl -u parley-serve -f
 #
 # The service retries while it cannot reach the cluster or a port is blocked. After any other refusal it

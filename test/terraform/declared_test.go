@@ -322,6 +322,6 @@ func checkUserData(t *testing.T, userData map[string]string) {
 		if serve.Zone != want.zone {
 			t.Errorf("the user data of %s has the zone %q, want %q", name, serve.Zone, want.zone)
 		}
-		expectInOutput(t, config.Script(), "'--retry' '10'", "'--url' 'https://example.com/parley.deb'", "systemctl enable")
+		expectInOutput(t, config.Script(), "'--retry' '10'", "'--url' 'https://example.com/parley.deb'", "systemctl enable --now --no-block")
 	}
 }
