@@ -96,6 +96,11 @@ func TestKubernetes(t *testing.T) {
 			}
 		}
 	}
+	for want, count := range map[string]int{`"successThreshold": 6`: 7, `"initialDelaySeconds": 10`: 2} { // the edges have the second
+		if got := strings.Count(plan.Values.Outputs["manifests"].Value, want); got != count {
+			t.Errorf("%d readiness probes delay a rollout with %s, want %d", got, want, count)
+		}
+	}
 	pods := map[string]int{}
 	for text := range strings.SplitSeq(plan.Values.Outputs["manifests"].Value, "---\n") {
 		var o struct {

@@ -63,7 +63,8 @@ pod:
   zone: ""
   # Time that a process may take to start, including data migrations.
   startupSeconds: 1800
-  # Time for which a restarted pod must be ready before the next one restarts.
+  # Time for which a pod must pass its readiness check (an edge: run) before it counts as ready, and
+  # so before the next one restarts.
   minReadySeconds: 10
   # Must exceed drain_max, which is 30s by default.
   terminationGracePeriodSeconds: 90

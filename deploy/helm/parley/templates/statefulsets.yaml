@@ -20,7 +20,6 @@ spec:
   # replace one pod at a time.
   podManagementPolicy: Parallel
   updateStrategy: {type: RollingUpdate}
-  minReadySeconds: {{ int .pod.minReadySeconds }}
   selector:
     matchLabels:
       {{- include "parley.selector" (list $ .) | nindent 6 }}
@@ -119,6 +118,13 @@ spec:
             periodSeconds: 2
             timeoutSeconds: 2
             failureThreshold: 3
+            {{- /* With parallel pod management, Kubernetes may ignore a StatefulSet's minReadySeconds, so the probe waits
+            instead. An edge waits only after its start, because all edges must return at once after an outage of the cells. */}}
+            {{- if eq .role "edge" }}
+            initialDelaySeconds: {{ int .pod.minReadySeconds }}
+            {{- else }}
+            successThreshold: {{ add1 (div (add1 .pod.minReadySeconds) 2) }}
+            {{- end }}
           {{- with .values.preStopSeconds }}
           lifecycle: {preStop: {sleep: {seconds: {{ int . }}}}}
           {{- end }}
@@ -180,6 +186,12 @@ kind: PodDisruptionBudget
 {{ include "parley.metadata" (list $ .name) }}
 spec:
   maxUnavailable: {{ int .pod.maxUnavailable }}
+  {{- /* By default, a pod that is not ready can block a node drain forever. That is intended only with maxUnavailable 0, and
+  for a quorum, whose members are not ready during an election although they vote. */}}
+  {{- $quorum := and (has .role (list "control" "etcd")) (gt (int .replicas) (int .pod.maxUnavailable)) }}
+  {{- if and (int .pod.maxUnavailable) (not $quorum) }}
+  unhealthyPodEvictionPolicy: AlwaysAllow
+  {{- end }}
   selector:
     matchLabels:
       {{- include "parley.selector" (list $ .) | nindent 6 }}

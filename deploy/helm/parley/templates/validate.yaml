@@ -1,6 +1,13 @@
 {{- /* Checks that involve several values, or that need a better message than the schema gives. */ -}}
 {{- $v := .Values -}}
 {{- if not $v.image }}{{ fail "image is required; build it from Parley's Dockerfile" }}{{ end -}}
+{{- /* This is not in kubeVersion, because tools that render without a cluster report any 1.35 as 1.35.0. */ -}}
+{{- $kube := .Capabilities.KubeVersion.Version -}}
+{{- if semverCompare ">=1.35.0-0 <1.35.4-0" $kube -}}
+  {{- if or (not (regexMatch `^v?1\.35(\.0)?$` $kube)) (lookup "v1" "ConfigMap" .Release.Namespace "kube-root-ca.crt") -}}
+    {{- fail (printf "Kubernetes %s never replaces a failing pod of these StatefulSets, not even in a rollback; upgrade it to 1.35.4 or later" $kube) -}}
+  {{- end -}}
+{{- end -}}
 {{- if and (not $v.control.enabled) (not (and $v.control.urls $v.region)) -}}
   {{- fail "with control.enabled=false, set region, and list the existing control plane in control.urls" -}}
 {{- end -}}

@@ -15,6 +15,8 @@ locals {
     spec = {
       minAvailable = length(var.members) - 1
       selector     = { matchExpressions = [{ key = "parley/process", operator = "In", values = [for m in var.members : m.name] }] }
+      # A pod that is not ready must not block a node drain, unless it may still vote.
+      unhealthyPodEvictionPolicy = contains(["control", "etcd"], var.role) ? "IfHealthyBudget" : "AlwaysAllow"
     }
   })
 

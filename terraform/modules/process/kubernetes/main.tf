@@ -15,6 +15,9 @@ locals {
   probe = var.role == "etcd" && !can(local.config["listen-metrics-urls"]) ? { tcpSocket = { port = var.ports[0].port }, httpGet = null } : {
     tcpSocket = null, httpGet = { path = var.role == "etcd" ? "/health?exclude=NOSPACE" : "/readyz", port = local.metrics.port }
   }
+  # The next member restarts only after this one has worked for 10 s; `kubectl rollout status` ignores minReadySeconds. An edge
+  # waits only after its start, because all edges must return at once after an outage of the cells.
+  probe_delay = var.role == "edge" ? { initialDelaySeconds = 10 } : { successThreshold = 6 }
 
   secret_mounts  = var.secret == "" ? [] : [{ name = "secrets", mountPath = "/etc/parley-secrets" }]
   secret_volumes = var.secret == "" ? [] : [{ name = "secrets", secret = { secretName = var.secret, defaultMode = 288 } }] # 0440
@@ -99,7 +102,7 @@ locals {
             command        = concat(local.command, [prepare ? "/tmp/etcd.yaml" : "/etc/parley/${var.role}.yaml"])
             env            = local.env
             ports          = [for p in local.ports : { name = p.name, containerPort = p.port, protocol = p.protocol }]
-            readinessProbe = merge({ periodSeconds = 2, failureThreshold = 3 }, { for k, v in local.probe : k => v if v != null })
+            readinessProbe = merge({ periodSeconds = 2, failureThreshold = 3 }, local.probe_delay, { for k, v in local.probe : k => v if v != null })
             resources      = { requests = var.requests }
           })]
           volumes = concat([
