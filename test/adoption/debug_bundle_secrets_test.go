@@ -178,7 +178,8 @@ func (p planted) plantChat(s *installation, general chat.AdminChannel) {
 	} {
 		req := valueOf(http.NewRequestWithContext(ctx, r.method, s.url+r.path, strings.NewReader(r.body)))
 		req.Header = http.Header{"Authorization": {"Bearer " + r.token}, "Content-Type": {"application/json"}}
-		res := valueOf(http.DefaultClient.Do(req))
+		res, err := (&http.Transport{DisableKeepAlives: true}).RoundTrip(req)
+		testutil.Must(t, err)
 		if body := valueOf(io.ReadAll(res.Body)); res.Body.Close() != nil || res.StatusCode < http.StatusBadRequest {
 			t.Errorf("%s %s did not fail: %s", r.method, r.path, body)
 		}

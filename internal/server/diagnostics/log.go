@@ -56,13 +56,11 @@ type logWriter struct{ *Log }
 // Write implements io.Writer.
 func (w logWriter) Write(p []byte) (int, error) {
 	head, _, _ := bytes.Cut(p, []byte(`"msg":`))
-	q, text := &w.routine, ""
+	q, text := &w.routine, string(p)
 	if bytes.Contains(head, []byte("WARN")) || bytes.Contains(head, []byte("ERROR")) {
 		q = &w.warnings
 	}
-	if len(p) <= logLineBytes {
-		text = string(p)
-	} else {
+	if len(p) > logLineBytes {
 		text = fmt.Sprintf(`%s"msg":"omitted a line of %d bytes"}`+"\n", head, len(p))
 	}
 	w.mu.Lock()
