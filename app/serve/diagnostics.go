@@ -113,15 +113,15 @@ func (s *server) writeMetrics(_ context.Context, w io.Writer) error {
 }
 
 // Diagnostics returns clients for this machine and the other machines with the control role that it knows, by name. They work
-// while no control node knows the cluster's state or an operator token. hasOthers reports whether there are further machines.
-func (l *Local) Diagnostics() (clients map[string]controlv1connect.DiagnosticsServiceClient, hasOthers bool) {
+// while no control node knows the cluster's state or an operator token.
+func (l *Local) Diagnostics() map[string]controlv1connect.DiagnosticsServiceClient {
 	addrs := map[string]string{l.id.Name: l.addr}
 	for _, p := range l.id.Peers {
 		addrs[p.Name] = p.ControlAddr
 	}
-	clients = map[string]controlv1connect.DiagnosticsServiceClient{}
+	clients := map[string]controlv1connect.DiagnosticsServiceClient{}
 	for name, addr := range addrs {
 		clients[name] = controlv1connect.NewDiagnosticsServiceClient(l.web, "https://"+addr+node.PathLocal, connect.WithReadMaxBytes(diagnostics.MaxMessageBytes))
 	}
-	return clients, l.id.HasAgents
+	return clients
 }

@@ -63,13 +63,10 @@ func (c collector) run(ctx context.Context) (bundle.Manifest, error) {
 	for _, m := range node.machines {
 		sources = append(sources, bundleSource{m, node.diagnostics})
 	}
-	hasUnlisted := node.err != nil
-	if hasUnlisted && cmdutil.Setting(c.cmd, "control", cmdutil.EnvControl) == "" {
+	if node.err != nil && cmdutil.Setting(c.cmd, "control", cmdutil.EnvControl) == "" {
 		if local, err := openLocal(c.cmd); err == nil { // this machine's certificate needs no control node
 			defer local.Close()
-			var clients map[string]controlv1connect.DiagnosticsServiceClient
-			clients, hasUnlisted = local.Diagnostics()
-			for name, client := range clients {
+			for name, client := range local.Diagnostics() {
 				sources = append(sources, bundleSource{&controlv1.BundleMachine{Name: name}, client})
 			}
 		}
@@ -84,7 +81,7 @@ func (c collector) run(ctx context.Context) (bundle.Manifest, error) {
 	all.Go(func() { c.addLists(ctx, node.control) })
 	c.addMachines(ctx, sources)
 	all.Wait()
-	if hasUnlisted {
+	if node.err != nil {
 		c.archive.AddMissing("list of machines", bundle.Reason(node.err))
 	}
 	c.listOthers(status, sources, node.err)
