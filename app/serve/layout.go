@@ -198,6 +198,7 @@ func (s *server) control() roles.Control {
 	r.Machine.Moved, r.Machine.SetAuthority, r.Machine.CheckFit = s.movedPeer, s.setAuthority, s.checkFit
 	r.Machine.ValidateStores, r.Machine.CanWrite, r.Machine.Repaired = s.validateStores, s.canWrite, s.latestRepair
 	r.Machine.Started, r.Machine.Duplicate = s.started.Load, func(addr string) { s.stop(s.errDuplicate(addr)) }
+	r.Machine.Secrets = func() []string { return secretsOf(s.allSettings()) }
 	r.Machine.Expected = func(machine string) { s.expected.Store(&expectation{machine, time.Now()}) }
 	if s.Advertise != "" {
 		r.Site, r.Election, r.Machine.LocalAddr = id.Region, memberElection, a.Control

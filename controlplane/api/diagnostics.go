@@ -2,6 +2,7 @@ package api
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 	"net/http"
 	"slices"
@@ -14,7 +15,10 @@ import (
 	"parley/internal/gen/parley/control/v1/controlv1connect"
 	"parley/internal/operator"
 	"parley/internal/problem"
+	"parley/internal/redact"
 	"parley/internal/server/diagnostics"
+	"parley/internal/server/storesfile"
+	"parley/internal/textfile"
 )
 
 // diagnosticsAPI implements DebugBundleService and DiagnosticsService.
@@ -42,6 +46,32 @@ func (a diagnosticsAPI) ListBundleMachines(context.Context, *controlv1.ListBundl
 		out.Machines = []*controlv1.BundleMachine{{Build: own.Build}}
 	}
 	return out, nil
+}
+
+// RedactBundleFile implements DebugBundleService.
+func (a diagnosticsAPI) RedactBundleFile(_ context.Context, r *controlv1.RedactBundleFileRequest) (*controlv1.RedactBundleFileResponse, error) {
+	var secrets []string
+	if m := a.n.Config.Machine; m != nil && m.Secrets != nil {
+		secrets = m.Secrets()
+	}
+	var shared [][]byte
+	a.n.FSM.Read(func(s *state.State) {
+		for _, v := range s.Shared {
+			shared = append(shared, v.Value)
+		}
+	})
+	for _, value := range shared {
+		var stores storesfile.File
+		_ = json.Unmarshal(value, &stores) // any other value has no files
+		for _, content := range stores.Files {
+			secrets = append(secrets, string(textfile.DecodeCredential(content)))
+		}
+	}
+	redacted, err := redact.New(secrets...).JSON(r.GetJson())
+	if err != nil {
+		return nil, problem.Field("json", "is not valid JSON")
+	}
+	return &controlv1.RedactBundleFileResponse{Json: redacted}, nil
 }
 
 // RecordBundle implements DebugBundleService.

@@ -99,6 +99,8 @@ type MachineConfig struct {
 	LocalAddr string
 	// Local serves the requests of control nodes about the machine itself, below PathLocal.
 	Local http.Handler
+	// Secrets returns the credentials in the machine's settings, which a debug bundle must not contain.
+	Secrets func() []string
 	// Recover asks the process to stop this node, call Node.Recover, and start the node again.
 	Recover func()
 	// Moved, if set, returns a control node's new addresses, which the cluster has not recorded yet.

@@ -232,6 +232,9 @@ func TestDebugBundle_HasNoSecretsAndNoMessages(t *testing.T) {
 	}{{a, "SMTP password"}, {a, "webhook's path"}, {a, "S3 access key"}, {a, "reason for admin access"}, {replica, "Elasticsearch password"}} {
 		workload.Until(t, "the log of "+echo.Name+" has the "+echo.what, func() bool { return strings.Contains(echo.Output(), p[echo.what]) })
 	}
+	workload.Until(t, "the replica has reported its engines' errors", func() bool {
+		return strings.Contains(a.Run("status", "-o", "json").Stdout, "stores.postgres")
+	})
 	for _, m := range []fleetMachine{a, cell, edge, replica} {
 		p.addKeyFiles(m)
 	}
@@ -239,7 +242,7 @@ func TestDebugBundle_HasNoSecretsAndNoMessages(t *testing.T) {
 	b := takeBundle(t, a.Commands, 1, "--token", p["operator token"])
 	b.hasMachines("main-1", "main-2", valueOf(edge.MachineName()), valueOf(replica.MachineName()))
 	b.lacks("machines/" + valueOf(down.MachineName()))
-	b.has("cluster/status.json", down.Machine.IP+":8410 is down")
+	b.has("cluster/status.json", down.Machine.IP+":8410 is down", "stores.postgres")
 	b.has("cluster/events.json", `"events"`)
 	b.has("machines/main-1/log.jsonl", "failed to send an alert", `"level":"DEBUG"`, `"by":"admin"`)
 	b.has("machines/"+valueOf(edge.MachineName())+"/log.jsonl", "authentication failed")

@@ -77,8 +77,8 @@ func (c collector) run(ctx context.Context) (bundle.Manifest, error) {
 		status  *statusOutput
 	)
 	all.Go(func() { auditID = recordBundle(ctx, node.bundles) })
-	all.Go(func() { status = c.addStatus(ctx, node.control) })
-	all.Go(func() { c.addLists(ctx, node.control) })
+	all.Go(func() { status = c.addStatus(ctx, node) })
+	all.Go(func() { c.addLists(ctx, node) })
 	c.addMachines(ctx, sources)
 	all.Wait()
 	if node.err != nil {
@@ -87,6 +87,9 @@ func (c collector) run(ctx context.Context) (bundle.Manifest, error) {
 	c.listOthers(status, sources, node.err)
 	manifest, err := c.archive.Close(auditID)
 	if err = cmp.Or(c.cmd.Context().Err(), err); err == nil && manifest.IsEmpty() {
+		if operator.LacksService(node.err) {
+			return manifest, problem.New(problem.Unsupported, "the control plane's version does not support this command; upgrade it first")
+		}
 		return manifest, cmp.Or(node.err, error(problem.New(problem.Unavailable, "nothing has responded in time; try again, or raise --timeout")))
 	}
 	return manifest, err
@@ -140,17 +143,34 @@ func recordBundle(ctx context.Context, c controlv1connect.DebugBundleServiceClie
 }
 
 // addStatus adds the output of `parley status`, and returns it.
-func (c collector) addStatus(ctx context.Context, control controlv1connect.ControlServiceClient) *statusOutput {
-	ctx, cancel := context.WithTimeout(ctx, 2*bundleCallTimeout)
+func (c collector) addStatus(ctx context.Context, node controlNode) *statusOutput {
+	limited, cancel := context.WithTimeout(ctx, 2*bundleCallTimeout)
 	defer cancel()
-	status, err := checkStatus(ctx, control, false)
-	c.archive.AddCluster("status.json", status, err)
+	status, err := checkStatus(limited, node.control, false)
+	c.addResponse(ctx, node, "status.json", status, err)
 	return status
 }
 
+// addResponse adds a response without the credentials that only the cluster knows. If the control node cannot remove them, or
+// err is not nil, it lists the file as missing.
+func (c collector) addResponse(ctx context.Context, node controlNode, file string, response json.Marshaler, err error) {
+	var content []byte
+	if err == nil {
+		content, err = response.MarshalJSON()
+	}
+	if err == nil {
+		ctx, cancel := context.WithTimeout(ctx, bundleCallTimeout)
+		defer cancel()
+		var redacted *controlv1.RedactBundleFileResponse
+		redacted, err = node.bundles.RedactBundleFile(ctx, &controlv1.RedactBundleFileRequest{Json: content})
+		content = redacted.GetJson()
+	}
+	c.archive.AddCluster(file, content, err)
+}
+
 // addLists adds the first page of several lists. Without a leader, the control node responds from its own state.
-func (c collector) addLists(ctx context.Context, control controlv1connect.ControlServiceClient) {
-	page := &controlv1.Page{Size: bundlePageSize}
+func (c collector) addLists(ctx context.Context, node controlNode) {
+	control, page := node.control, &controlv1.Page{Size: bundlePageSize}
 	var all sync.WaitGroup
 	for file, read := range map[string]func(context.Context) (json.Marshaler, error){
 		"events.json":  bundleCall(control.ListEvents, &controlv1.ListEventsRequest{Page: page}),
@@ -166,7 +186,7 @@ func (c collector) addLists(ctx context.Context, control controlv1connect.Contro
 				call.RequestHeader().Set(api.HeaderConsistency, "stale")
 				response, err = read(stale)
 			}
-			c.archive.AddCluster(file, response, err)
+			c.addResponse(ctx, node, file, response, err)
 		})
 	}
 	all.Wait()

@@ -69,12 +69,8 @@ func NewWriter(w io.Writer, created time.Time, version string) *Writer {
 	}
 }
 
-// AddCluster adds a redacted copy of a response of the control plane, or lists the file as missing if failure is not nil.
-func (w *Writer) AddCluster(file string, response json.Marshaler, failure error) {
-	var content []byte
-	if failure == nil {
-		content, failure = response.MarshalJSON()
-	}
+// AddCluster adds a redacted copy of a JSON response of the control plane, or lists the file as missing if failure is not nil.
+func (w *Writer) AddCluster(file string, content []byte, failure error) {
 	if failure == nil {
 		content, failure = w.redactor.JSON(content, jsontext.WithIndent("  "))
 	}

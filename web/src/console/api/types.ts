@@ -1124,6 +1124,7 @@ export interface WatchResponse {
 /** RPCs of parley.control.v1.DebugBundleService. */
 export interface DebugBundleService {
   ListBundleMachines: [ListBundleMachinesRequest, ListBundleMachinesResponse]
+  RedactBundleFile: [RedactBundleFileRequest, RedactBundleFileResponse]
   RecordBundle: [RecordBundleRequest, RecordBundleResponse]
 }
 
@@ -1141,6 +1142,14 @@ export interface BundleMachine {
   name?: string
   build?: string
   runs?: string[]
+}
+
+export interface RedactBundleFileRequest {
+  json?: string
+}
+
+export interface RedactBundleFileResponse {
+  json?: string
 }
 
 export type RecordBundleRequest = Record<string, never>

@@ -166,6 +166,94 @@ func (x *BundleMachine) GetRuns() []string {
 	return nil
 }
 
+type RedactBundleFileRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Json          []byte                 `protobuf:"bytes,1,opt,name=json,proto3" json:"json,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *RedactBundleFileRequest) Reset() {
+	*x = RedactBundleFileRequest{}
+	mi := &file_parley_control_v1_diagnostics_proto_msgTypes[3]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RedactBundleFileRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RedactBundleFileRequest) ProtoMessage() {}
+
+func (x *RedactBundleFileRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_parley_control_v1_diagnostics_proto_msgTypes[3]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RedactBundleFileRequest.ProtoReflect.Descriptor instead.
+func (*RedactBundleFileRequest) Descriptor() ([]byte, []int) {
+	return file_parley_control_v1_diagnostics_proto_rawDescGZIP(), []int{3}
+}
+
+func (x *RedactBundleFileRequest) GetJson() []byte {
+	if x != nil {
+		return x.Json
+	}
+	return nil
+}
+
+type RedactBundleFileResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Json          []byte                 `protobuf:"bytes,1,opt,name=json,proto3" json:"json,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *RedactBundleFileResponse) Reset() {
+	*x = RedactBundleFileResponse{}
+	mi := &file_parley_control_v1_diagnostics_proto_msgTypes[4]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RedactBundleFileResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RedactBundleFileResponse) ProtoMessage() {}
+
+func (x *RedactBundleFileResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_parley_control_v1_diagnostics_proto_msgTypes[4]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RedactBundleFileResponse.ProtoReflect.Descriptor instead.
+func (*RedactBundleFileResponse) Descriptor() ([]byte, []int) {
+	return file_parley_control_v1_diagnostics_proto_rawDescGZIP(), []int{4}
+}
+
+func (x *RedactBundleFileResponse) GetJson() []byte {
+	if x != nil {
+		return x.Json
+	}
+	return nil
+}
+
 type RecordBundleRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	unknownFields protoimpl.UnknownFields
@@ -174,7 +262,7 @@ type RecordBundleRequest struct {
 
 func (x *RecordBundleRequest) Reset() {
 	*x = RecordBundleRequest{}
-	mi := &file_parley_control_v1_diagnostics_proto_msgTypes[3]
+	mi := &file_parley_control_v1_diagnostics_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -186,7 +274,7 @@ func (x *RecordBundleRequest) String() string {
 func (*RecordBundleRequest) ProtoMessage() {}
 
 func (x *RecordBundleRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_control_v1_diagnostics_proto_msgTypes[3]
+	mi := &file_parley_control_v1_diagnostics_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -199,7 +287,7 @@ func (x *RecordBundleRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RecordBundleRequest.ProtoReflect.Descriptor instead.
 func (*RecordBundleRequest) Descriptor() ([]byte, []int) {
-	return file_parley_control_v1_diagnostics_proto_rawDescGZIP(), []int{3}
+	return file_parley_control_v1_diagnostics_proto_rawDescGZIP(), []int{5}
 }
 
 type RecordBundleResponse struct {
@@ -211,7 +299,7 @@ type RecordBundleResponse struct {
 
 func (x *RecordBundleResponse) Reset() {
 	*x = RecordBundleResponse{}
-	mi := &file_parley_control_v1_diagnostics_proto_msgTypes[4]
+	mi := &file_parley_control_v1_diagnostics_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -223,7 +311,7 @@ func (x *RecordBundleResponse) String() string {
 func (*RecordBundleResponse) ProtoMessage() {}
 
 func (x *RecordBundleResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_control_v1_diagnostics_proto_msgTypes[4]
+	mi := &file_parley_control_v1_diagnostics_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -236,7 +324,7 @@ func (x *RecordBundleResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RecordBundleResponse.ProtoReflect.Descriptor instead.
 func (*RecordBundleResponse) Descriptor() ([]byte, []int) {
-	return file_parley_control_v1_diagnostics_proto_rawDescGZIP(), []int{4}
+	return file_parley_control_v1_diagnostics_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *RecordBundleResponse) GetDone() *Done {
@@ -260,7 +348,7 @@ type GetDiagnosticsRequest struct {
 
 func (x *GetDiagnosticsRequest) Reset() {
 	*x = GetDiagnosticsRequest{}
-	mi := &file_parley_control_v1_diagnostics_proto_msgTypes[5]
+	mi := &file_parley_control_v1_diagnostics_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -272,7 +360,7 @@ func (x *GetDiagnosticsRequest) String() string {
 func (*GetDiagnosticsRequest) ProtoMessage() {}
 
 func (x *GetDiagnosticsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_control_v1_diagnostics_proto_msgTypes[5]
+	mi := &file_parley_control_v1_diagnostics_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -285,7 +373,7 @@ func (x *GetDiagnosticsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetDiagnosticsRequest.ProtoReflect.Descriptor instead.
 func (*GetDiagnosticsRequest) Descriptor() ([]byte, []int) {
-	return file_parley_control_v1_diagnostics_proto_rawDescGZIP(), []int{5}
+	return file_parley_control_v1_diagnostics_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *GetDiagnosticsRequest) GetMachine() string {
@@ -323,7 +411,7 @@ type GetDiagnosticsResponse struct {
 
 func (x *GetDiagnosticsResponse) Reset() {
 	*x = GetDiagnosticsResponse{}
-	mi := &file_parley_control_v1_diagnostics_proto_msgTypes[6]
+	mi := &file_parley_control_v1_diagnostics_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -335,7 +423,7 @@ func (x *GetDiagnosticsResponse) String() string {
 func (*GetDiagnosticsResponse) ProtoMessage() {}
 
 func (x *GetDiagnosticsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_control_v1_diagnostics_proto_msgTypes[6]
+	mi := &file_parley_control_v1_diagnostics_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -348,7 +436,7 @@ func (x *GetDiagnosticsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetDiagnosticsResponse.ProtoReflect.Descriptor instead.
 func (*GetDiagnosticsResponse) Descriptor() ([]byte, []int) {
-	return file_parley_control_v1_diagnostics_proto_rawDescGZIP(), []int{6}
+	return file_parley_control_v1_diagnostics_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *GetDiagnosticsResponse) GetFile() string {
@@ -383,7 +471,11 @@ const file_parley_control_v1_diagnostics_proto_rawDesc = "" +
 	"\rBundleMachine\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x14\n" +
 	"\x05build\x18\x02 \x01(\tR\x05build\x12\x12\n" +
-	"\x04runs\x18\x03 \x03(\tR\x04runs\"\x15\n" +
+	"\x04runs\x18\x03 \x03(\tR\x04runs\"-\n" +
+	"\x17RedactBundleFileRequest\x12\x12\n" +
+	"\x04json\x18\x01 \x01(\fR\x04json\".\n" +
+	"\x18RedactBundleFileResponse\x12\x12\n" +
+	"\x04json\x18\x01 \x01(\fR\x04json\"\x15\n" +
 	"\x13RecordBundleRequest\"C\n" +
 	"\x14RecordBundleResponse\x12+\n" +
 	"\x04done\x18\x01 \x01(\v2\x17.parley.control.v1.DoneR\x04done\"m\n" +
@@ -394,9 +486,10 @@ const file_parley_control_v1_diagnostics_proto_rawDesc = "" +
 	"\x16GetDiagnosticsResponse\x12\x12\n" +
 	"\x04file\x18\x01 \x01(\tR\x04file\x12\x12\n" +
 	"\x04data\x18\x02 \x01(\fR\x04data\x12\x14\n" +
-	"\x05error\x18\x03 \x01(\tR\x05error2\xe8\x01\n" +
+	"\x05error\x18\x03 \x01(\tR\x05error2\xd5\x02\n" +
 	"\x12DebugBundleService\x12q\n" +
-	"\x12ListBundleMachines\x12,.parley.control.v1.ListBundleMachinesRequest\x1a-.parley.control.v1.ListBundleMachinesResponse\x12_\n" +
+	"\x12ListBundleMachines\x12,.parley.control.v1.ListBundleMachinesRequest\x1a-.parley.control.v1.ListBundleMachinesResponse\x12k\n" +
+	"\x10RedactBundleFile\x12*.parley.control.v1.RedactBundleFileRequest\x1a+.parley.control.v1.RedactBundleFileResponse\x12_\n" +
 	"\fRecordBundle\x12&.parley.control.v1.RecordBundleRequest\x1a'.parley.control.v1.RecordBundleResponse2}\n" +
 	"\x12DiagnosticsService\x12g\n" +
 	"\x0eGetDiagnostics\x12(.parley.control.v1.GetDiagnosticsRequest\x1a).parley.control.v1.GetDiagnosticsResponse0\x01B1Z/parley/internal/gen/parley/control/v1;controlv1b\x06proto3"
@@ -413,28 +506,32 @@ func file_parley_control_v1_diagnostics_proto_rawDescGZIP() []byte {
 	return file_parley_control_v1_diagnostics_proto_rawDescData
 }
 
-var file_parley_control_v1_diagnostics_proto_msgTypes = make([]protoimpl.MessageInfo, 7)
+var file_parley_control_v1_diagnostics_proto_msgTypes = make([]protoimpl.MessageInfo, 9)
 var file_parley_control_v1_diagnostics_proto_goTypes = []any{
 	(*ListBundleMachinesRequest)(nil),  // 0: parley.control.v1.ListBundleMachinesRequest
 	(*ListBundleMachinesResponse)(nil), // 1: parley.control.v1.ListBundleMachinesResponse
 	(*BundleMachine)(nil),              // 2: parley.control.v1.BundleMachine
-	(*RecordBundleRequest)(nil),        // 3: parley.control.v1.RecordBundleRequest
-	(*RecordBundleResponse)(nil),       // 4: parley.control.v1.RecordBundleResponse
-	(*GetDiagnosticsRequest)(nil),      // 5: parley.control.v1.GetDiagnosticsRequest
-	(*GetDiagnosticsResponse)(nil),     // 6: parley.control.v1.GetDiagnosticsResponse
-	(*Done)(nil),                       // 7: parley.control.v1.Done
+	(*RedactBundleFileRequest)(nil),    // 3: parley.control.v1.RedactBundleFileRequest
+	(*RedactBundleFileResponse)(nil),   // 4: parley.control.v1.RedactBundleFileResponse
+	(*RecordBundleRequest)(nil),        // 5: parley.control.v1.RecordBundleRequest
+	(*RecordBundleResponse)(nil),       // 6: parley.control.v1.RecordBundleResponse
+	(*GetDiagnosticsRequest)(nil),      // 7: parley.control.v1.GetDiagnosticsRequest
+	(*GetDiagnosticsResponse)(nil),     // 8: parley.control.v1.GetDiagnosticsResponse
+	(*Done)(nil),                       // 9: parley.control.v1.Done
 }
 var file_parley_control_v1_diagnostics_proto_depIdxs = []int32{
 	2, // 0: parley.control.v1.ListBundleMachinesResponse.machines:type_name -> parley.control.v1.BundleMachine
-	7, // 1: parley.control.v1.RecordBundleResponse.done:type_name -> parley.control.v1.Done
+	9, // 1: parley.control.v1.RecordBundleResponse.done:type_name -> parley.control.v1.Done
 	0, // 2: parley.control.v1.DebugBundleService.ListBundleMachines:input_type -> parley.control.v1.ListBundleMachinesRequest
-	3, // 3: parley.control.v1.DebugBundleService.RecordBundle:input_type -> parley.control.v1.RecordBundleRequest
-	5, // 4: parley.control.v1.DiagnosticsService.GetDiagnostics:input_type -> parley.control.v1.GetDiagnosticsRequest
-	1, // 5: parley.control.v1.DebugBundleService.ListBundleMachines:output_type -> parley.control.v1.ListBundleMachinesResponse
-	4, // 6: parley.control.v1.DebugBundleService.RecordBundle:output_type -> parley.control.v1.RecordBundleResponse
-	6, // 7: parley.control.v1.DiagnosticsService.GetDiagnostics:output_type -> parley.control.v1.GetDiagnosticsResponse
-	5, // [5:8] is the sub-list for method output_type
-	2, // [2:5] is the sub-list for method input_type
+	3, // 3: parley.control.v1.DebugBundleService.RedactBundleFile:input_type -> parley.control.v1.RedactBundleFileRequest
+	5, // 4: parley.control.v1.DebugBundleService.RecordBundle:input_type -> parley.control.v1.RecordBundleRequest
+	7, // 5: parley.control.v1.DiagnosticsService.GetDiagnostics:input_type -> parley.control.v1.GetDiagnosticsRequest
+	1, // 6: parley.control.v1.DebugBundleService.ListBundleMachines:output_type -> parley.control.v1.ListBundleMachinesResponse
+	4, // 7: parley.control.v1.DebugBundleService.RedactBundleFile:output_type -> parley.control.v1.RedactBundleFileResponse
+	6, // 8: parley.control.v1.DebugBundleService.RecordBundle:output_type -> parley.control.v1.RecordBundleResponse
+	8, // 9: parley.control.v1.DiagnosticsService.GetDiagnostics:output_type -> parley.control.v1.GetDiagnosticsResponse
+	6, // [6:10] is the sub-list for method output_type
+	2, // [2:6] is the sub-list for method input_type
 	2, // [2:2] is the sub-list for extension type_name
 	2, // [2:2] is the sub-list for extension extendee
 	0, // [0:2] is the sub-list for field type_name
@@ -452,7 +549,7 @@ func file_parley_control_v1_diagnostics_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_parley_control_v1_diagnostics_proto_rawDesc), len(file_parley_control_v1_diagnostics_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   7,
+			NumMessages:   9,
 			NumExtensions: 0,
 			NumServices:   2,
 		},

@@ -38,6 +38,9 @@ const (
 	// DebugBundleServiceListBundleMachinesProcedure is the fully-qualified name of the
 	// DebugBundleService's ListBundleMachines RPC.
 	DebugBundleServiceListBundleMachinesProcedure = "/parley.control.v1.DebugBundleService/ListBundleMachines"
+	// DebugBundleServiceRedactBundleFileProcedure is the fully-qualified name of the
+	// DebugBundleService's RedactBundleFile RPC.
+	DebugBundleServiceRedactBundleFileProcedure = "/parley.control.v1.DebugBundleService/RedactBundleFile"
 	// DebugBundleServiceRecordBundleProcedure is the fully-qualified name of the DebugBundleService's
 	// RecordBundle RPC.
 	DebugBundleServiceRecordBundleProcedure = "/parley.control.v1.DebugBundleService/RecordBundle"
@@ -50,6 +53,8 @@ const (
 type DebugBundleServiceClient interface {
 	// Needs no leader, and calls no machine.
 	ListBundleMachines(context.Context, *v1.ListBundleMachinesRequest) (*v1.ListBundleMachinesResponse, error)
+	// Removes the credentials of the cluster's settings and stores from a response, whose errors may repeat them. Needs no leader.
+	RedactBundleFile(context.Context, *v1.RedactBundleFileRequest) (*v1.RedactBundleFileResponse, error)
 	// Adds the action debug.bundle to the audit log.
 	RecordBundle(context.Context, *v1.RecordBundleRequest) (*v1.RecordBundleResponse, error)
 }
@@ -71,6 +76,12 @@ func NewDebugBundleServiceClient(httpClient connect.HTTPClient, baseURL string, 
 			connect.WithSchema(debugBundleServiceMethods.ByName("ListBundleMachines")),
 			connect.WithClientOptions(opts...),
 		),
+		redactBundleFile: connect.NewClient[v1.RedactBundleFileRequest, v1.RedactBundleFileResponse](
+			httpClient,
+			baseURL+DebugBundleServiceRedactBundleFileProcedure,
+			connect.WithSchema(debugBundleServiceMethods.ByName("RedactBundleFile")),
+			connect.WithClientOptions(opts...),
+		),
 		recordBundle: connect.NewClient[v1.RecordBundleRequest, v1.RecordBundleResponse](
 			httpClient,
 			baseURL+DebugBundleServiceRecordBundleProcedure,
@@ -83,12 +94,22 @@ func NewDebugBundleServiceClient(httpClient connect.HTTPClient, baseURL string, 
 // debugBundleServiceClient implements DebugBundleServiceClient.
 type debugBundleServiceClient struct {
 	listBundleMachines *connect.Client[v1.ListBundleMachinesRequest, v1.ListBundleMachinesResponse]
+	redactBundleFile   *connect.Client[v1.RedactBundleFileRequest, v1.RedactBundleFileResponse]
 	recordBundle       *connect.Client[v1.RecordBundleRequest, v1.RecordBundleResponse]
 }
 
 // ListBundleMachines calls parley.control.v1.DebugBundleService.ListBundleMachines.
 func (c *debugBundleServiceClient) ListBundleMachines(ctx context.Context, req *v1.ListBundleMachinesRequest) (*v1.ListBundleMachinesResponse, error) {
 	response, err := c.listBundleMachines.CallUnary(ctx, connect.NewRequest(req))
+	if response != nil {
+		return response.Msg, err
+	}
+	return nil, err
+}
+
+// RedactBundleFile calls parley.control.v1.DebugBundleService.RedactBundleFile.
+func (c *debugBundleServiceClient) RedactBundleFile(ctx context.Context, req *v1.RedactBundleFileRequest) (*v1.RedactBundleFileResponse, error) {
+	response, err := c.redactBundleFile.CallUnary(ctx, connect.NewRequest(req))
 	if response != nil {
 		return response.Msg, err
 	}
@@ -109,6 +130,8 @@ func (c *debugBundleServiceClient) RecordBundle(ctx context.Context, req *v1.Rec
 type DebugBundleServiceHandler interface {
 	// Needs no leader, and calls no machine.
 	ListBundleMachines(context.Context, *v1.ListBundleMachinesRequest) (*v1.ListBundleMachinesResponse, error)
+	// Removes the credentials of the cluster's settings and stores from a response, whose errors may repeat them. Needs no leader.
+	RedactBundleFile(context.Context, *v1.RedactBundleFileRequest) (*v1.RedactBundleFileResponse, error)
 	// Adds the action debug.bundle to the audit log.
 	RecordBundle(context.Context, *v1.RecordBundleRequest) (*v1.RecordBundleResponse, error)
 }
@@ -126,6 +149,12 @@ func NewDebugBundleServiceHandler(svc DebugBundleServiceHandler, opts ...connect
 		connect.WithSchema(debugBundleServiceMethods.ByName("ListBundleMachines")),
 		connect.WithHandlerOptions(opts...),
 	)
+	debugBundleServiceRedactBundleFileHandler := connect.NewUnaryHandlerSimple(
+		DebugBundleServiceRedactBundleFileProcedure,
+		svc.RedactBundleFile,
+		connect.WithSchema(debugBundleServiceMethods.ByName("RedactBundleFile")),
+		connect.WithHandlerOptions(opts...),
+	)
 	debugBundleServiceRecordBundleHandler := connect.NewUnaryHandlerSimple(
 		DebugBundleServiceRecordBundleProcedure,
 		svc.RecordBundle,
@@ -136,6 +165,8 @@ func NewDebugBundleServiceHandler(svc DebugBundleServiceHandler, opts ...connect
 		switch r.URL.Path {
 		case DebugBundleServiceListBundleMachinesProcedure:
 			debugBundleServiceListBundleMachinesHandler.ServeHTTP(w, r)
+		case DebugBundleServiceRedactBundleFileProcedure:
+			debugBundleServiceRedactBundleFileHandler.ServeHTTP(w, r)
 		case DebugBundleServiceRecordBundleProcedure:
 			debugBundleServiceRecordBundleHandler.ServeHTTP(w, r)
 		default:
@@ -149,6 +180,10 @@ type UnimplementedDebugBundleServiceHandler struct{}
 
 func (UnimplementedDebugBundleServiceHandler) ListBundleMachines(context.Context, *v1.ListBundleMachinesRequest) (*v1.ListBundleMachinesResponse, error) {
 	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("parley.control.v1.DebugBundleService.ListBundleMachines is not implemented"))
+}
+
+func (UnimplementedDebugBundleServiceHandler) RedactBundleFile(context.Context, *v1.RedactBundleFileRequest) (*v1.RedactBundleFileResponse, error) {
+	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("parley.control.v1.DebugBundleService.RedactBundleFile is not implemented"))
 }
 
 func (UnimplementedDebugBundleServiceHandler) RecordBundle(context.Context, *v1.RecordBundleRequest) (*v1.RecordBundleResponse, error) {
