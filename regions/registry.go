@@ -249,15 +249,12 @@ func (r *Registry) awaitLoaded(ctx context.Context, loaded <-chan struct{}) {
 }
 
 // dial creates an etcd client without waiting for a connection. gRPC detects a dead connection
-// within 12 s; type client detects it sooner. By default, gRPC would follow HTTPS_PROXY.
+// within 12 s; type client detects it sooner. gRPC's own dialer would follow HTTPS_PROXY.
 func dial(endpoints []string, conf *tls.Config, via network.Network, extra ...grpc.DialOption) (*clientv3.Client, error) {
-	opts := []grpc.DialOption{grpc.WithNoProxy(), grpc.WithConnectParams(grpc.ConnectParams{
+	opts := []grpc.DialOption{grpc.WithContextDialer(via.DialTCP), grpc.WithConnectParams(grpc.ConnectParams{
 		Backoff:           backoff.Config{BaseDelay: 100 * time.Millisecond, Multiplier: 1.6, Jitter: 0.2, MaxDelay: maxDialBackoff},
 		MinConnectTimeout: callTimeout,
 	})}
-	if via.Dial != nil {
-		opts = append(opts, grpc.WithContextDialer(via.Dial))
-	}
 	client, err := clientv3.New(clientv3.Config{
 		Endpoints: endpoints, TLS: conf, DialTimeout: callTimeout,
 		DialKeepAliveTime: 10 * time.Second, DialKeepAliveTimeout: 2 * time.Second, PermitWithoutStream: true,

@@ -19,6 +19,8 @@ type engine interface {
 	sqlDialect
 	// classify maps a database error to an error with a problem kind.
 	classify(err error) error
+	// beforeCommit waits while a drill stalls the disk that the database is on.
+	beforeCommit()
 	// rolledBack reports whether a failed COMMIT definitely had no effect.
 	rolledBack(err error) bool
 	// retryable reports whether the failed operation had no effect and may succeed if retried
@@ -146,6 +148,7 @@ func (d *Directory) txOnce(ctx context.Context, tx *txn, do func(*txn) error) (e
 		defer d.replications.beginCommit()()
 	}
 	defer d.sessionLists.beginCommit(tx.listsChanged)()
+	d.engine.beforeCommit()
 	if err = tx.begun.Commit(); err != nil && !d.engine.rolledBack(err) {
 		return &problem.Error{
 			Kind: problem.Unknown, Msg: "the commit was not confirmed and the change may have been applied; check its result or try again", RetryAfter: retryAfter,

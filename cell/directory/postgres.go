@@ -160,6 +160,8 @@ func isConnectionLost(err error) bool {
 	}
 }
 
+func (postgres) beforeCommit() {}
+
 // rolledBack returns true only if the server reported a rollback.
 func (postgres) rolledBack(err error) bool {
 	switch sqlState(err) {

@@ -17,6 +17,7 @@ import (
 	sqlite3 "modernc.org/sqlite/lib"
 
 	"parley/cell/job/progress"
+	"parley/internal/disk"
 	"parley/internal/problem"
 	"parley/internal/topology"
 )
@@ -176,6 +177,8 @@ func (sqliteEngine) selectByKeys(t table, keys []string) string {
 	return `SELECT t.* FROM (VALUES (` + strings.Join(keys, `), (`) + `)) AS wanted CROSS JOIN ` + t.name + ` t
 		WHERE workspace = $1 AND generation = $2 AND ` + strings.Join(columns, ` AND `)
 }
+
+func (sqliteEngine) beforeCommit() { disk.AwaitWritable() }
 
 // rolledBack always returns true: SQLite rolls back a commit that it cannot write.
 func (sqliteEngine) rolledBack(error) bool { return true }

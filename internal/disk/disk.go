@@ -53,6 +53,7 @@ func NewRetrier(log *slog.Logger) *Retrier {
 // Do calls write and retries it while it fails because the disk is full. After End, Do returns that
 // error instead of retrying.
 func (p *Retrier) Do(write func() error) error {
+	AwaitWritable()
 	err := write()
 	if !IsFull(err) || !p.addWaiter(err) {
 		return err

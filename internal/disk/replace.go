@@ -38,6 +38,7 @@ func ReplaceWith(name string, mode fs.FileMode, write func(io.Writer) error) err
 
 // SyncDir makes the creation, renaming and removal of the files in a directory durable.
 func SyncDir(dir string) error {
+	AwaitWritable()
 	d, err := os.Open(dir)
 	if err != nil {
 		return err

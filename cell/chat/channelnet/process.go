@@ -18,6 +18,7 @@ import (
 	"parley/internal/problem"
 	"parley/internal/sleep"
 	"parley/internal/topology"
+	"parley/internal/transport/impair"
 )
 
 // process manages the connection to another process in the cell and tracks its channel servers.
@@ -46,7 +47,7 @@ func newProcess(peers *Peers, addr string) *process {
 	config.NextProtos = []string{"h2"}
 	t := &http.Transport{
 		Protocols: new(http.Protocols), DisableCompression: true,
-		DialContext: (&net.Dialer{Timeout: dialTimeout}).DialContext,
+		DialContext: impair.Dial(net.Dialer{Timeout: dialTimeout}),
 		HTTP2:       &http.HTTP2Config{SendPingTimeout: keepaliveTimeout, PingTimeout: keepaliveTimeout, MaxReadFrameSize: 256 << 10},
 	}
 	t.DialTLSContext = func(ctx context.Context, network, addr string) (net.Conn, error) { // so that a revocation closes the connection

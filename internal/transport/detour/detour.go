@@ -17,6 +17,7 @@ import (
 
 	"parley/internal/netaddr"
 	"parley/internal/problem"
+	"parley/internal/transport/impair"
 )
 
 // Map maps configured or advertised addresses to the addresses to dial instead. Keys and values are
@@ -88,7 +89,7 @@ func (d *Dialer) DialContext(ctx context.Context, network, addr string) (net.Con
 		ctx, cancel = context.WithTimeout(ctx, d.Net.Timeout)
 		defer cancel()
 	}
-	raw, err := d.Net.DialContext(ctx, network, target)
+	raw, err := impair.Dial(d.Net)(ctx, network, target)
 	if err != nil {
 		return nil, err
 	}
@@ -119,6 +120,9 @@ func (c conn) RemoteAddr() net.Addr { return c.original }
 
 func withRemoteAddr(raw net.Conn, original string) net.Conn {
 	tcp, ok := raw.(*net.TCPConn)
+	if delayable, is := raw.(*impair.Conn); is { // a redirected connection can lose packets, but is not delayed
+		tcp, ok = delayable.TCPConn, true
+	}
 	addr, err := netip.ParseAddrPort(original)
 	if !ok || err != nil { // a net.TCPAddr cannot hold a host name
 		return raw

@@ -6,7 +6,7 @@ import (
 	"context"
 	"net"
 
-	"parley/internal/transport/nonblock"
+	"parley/internal/transport/impair"
 )
 
 // Network creates listeners and connections. Nil fields default to the operating system's network.
@@ -34,7 +34,7 @@ func (n Network) DialTCP(ctx context.Context, addr string) (net.Conn, error) {
 	if n.Dial != nil {
 		return n.Dial(ctx, addr)
 	}
-	return new(net.Dialer).DialContext(ctx, "tcp", addr)
+	return impair.Dial(net.Dialer{})(ctx, "tcp", addr)
 }
 
 // DialContext adapts DialTCP to the signature that net/http and gorilla/websocket expect.
@@ -47,9 +47,5 @@ func (n Network) UDP(addr *net.UDPAddr) (net.PacketConn, error) {
 	if n.Packets != nil {
 		return n.Packets(addr)
 	}
-	c, err := nonblock.ListenUDP(addr)
-	if err != nil {
-		return nil, err
-	}
-	return c, nil
+	return impair.ListenUDP(addr)
 }
