@@ -67,6 +67,8 @@ type Config struct {
 	AcceptOldCopy bool          `yaml:"accept_old_copy" doc:"start at a new address although the data directory lacks changes that the machine has made, as a restored disk snapshot does; set it only if the newer directory is lost"`
 	CertLifetime  time.Duration `yaml:"internal_cert_lifetime" doc:"lifetime of the internal certificates, 4s to 8760h; they are renewed after half of it"`
 
+	AllowFaults bool `yaml:"allow_faults" doc:"let drills inject faults into this machine, with a token of the scope chaos"`
+
 	CacheBytes int64 `yaml:"cache_bytes" doc:"memory for this machine's caches in bytes, 32 MiB to 1 TiB; 0 selects an eighth of the memory of the machine or cgroup, up to 256 MiB"`
 
 	Outbound     outbound.Config    `yaml:",inline"`

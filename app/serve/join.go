@@ -33,6 +33,7 @@ import (
 	"parley/internal/problem"
 	"parley/internal/sleep"
 	"parley/internal/textfile"
+	"parley/internal/transport/impair"
 	"parley/internal/transport/network"
 	"parley/internal/transport/portcheck"
 )
@@ -238,8 +239,8 @@ func (c Config) storeJoin(ca *x509.Certificate, token jointoken.Token, r *machin
 // newWebClient returns a client for control nodes. It ignores any proxy in the environment.
 func newWebClient(trust *tls.Config) *http.Client {
 	return &http.Client{Transport: &http.Transport{
-		TLSClientConfig: trust, ForceAttemptHTTP2: true, DialContext: (&net.Dialer{Timeout: discoveryTimeout}).DialContext, TLSHandshakeTimeout: discoveryTimeout,
-		HTTP2: &http.HTTP2Config{SendPingTimeout: discoveryTimeout, PingTimeout: discoveryTimeout},
+		TLSClientConfig: trust, ForceAttemptHTTP2: true, DialContext: impair.Dial(net.Dialer{Timeout: discoveryTimeout}),
+		TLSHandshakeTimeout: discoveryTimeout, HTTP2: &http.HTTP2Config{SendPingTimeout: discoveryTimeout, PingTimeout: discoveryTimeout},
 	}}
 }
 

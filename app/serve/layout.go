@@ -34,7 +34,7 @@ const (
 // The ports of a machine that advertises an address, as offsets from cluster_port.
 const (
 	etcdPort = iota
-	linkPort
+	linkPort // with UDP; with TCP, it ends a fault
 	apiPort
 	controlPort
 	raftPort // a replica's channel server uses it instead

@@ -11,5 +11,6 @@ func (s *server) localServices() http.Handler {
 	mux := http.NewServeMux()
 	mux.Handle(machinev1connect.NewUpgradeServiceHandler(upgradeAPI{s}))
 	mux.Handle(s.diagnosticsService())
+	mux.Handle(machinev1connect.NewFaultServiceHandler(faultAPI{s}))
 	return mux
 }

@@ -30,6 +30,7 @@ import (
 	"parley/internal/problem"
 	"parley/internal/server/admin"
 	"parley/internal/server/diagnostics"
+	"parley/internal/server/faults"
 	"parley/internal/server/lifecycle"
 	"parley/internal/transport/network"
 	"parley/internal/wire/cellapi"
@@ -77,6 +78,7 @@ type server struct {
 	replica      *replica            // nil unless the machine runs a declared cell
 	store        shared.Store
 	setup        *setup
+	faults       *processFaults
 	acme         *acmeCert           // nil unless the public certificate comes from ACME
 	acmeStorage  *shared.ACMEStorage // nil unless a member uses ACME
 	monitor      roles.Monitor
@@ -118,10 +120,11 @@ func Run(ctx context.Context, c Config, log *slog.Logger, ready func(Started)) e
 	}
 	defer unlock()
 	self := program.Locate(os.Args)
-	var once sync.Once
 	log, recent := withRecentLog(ctx, log)
+	injector := c.startFaults(ctx, faults.NewInjector(log, self.Exec))
+	var once sync.Once
 	for {
-		s := &server{Config: c, own: c, log: log, program: self, recent: recent}
+		s := &server{Config: c, own: c, log: log, program: self, recent: recent, faults: injector}
 		err := s.run(ctx, func(started Started) { once.Do(func() { ready(started) }) })
 		if ctx.Err() == nil && errors.Is(err, errUpgrade) {
 			execInstalled(&self, log) // that closes the lock's file
@@ -144,6 +147,8 @@ func (s *server) prepareRestart(ctx context.Context, cause error) error {
 	switch {
 	case errors.Is(cause, errNewSettings), errors.Is(cause, errNewAddress), errors.Is(cause, errDisplaced):
 		return nil
+	case errors.Is(cause, errFault):
+		return s.faults.Restart()
 	case errors.Is(cause, node.ErrDamaged) && s.started.Load(): // the start repairs it
 		return nil
 	case errors.Is(cause, errRecover):
@@ -297,6 +302,7 @@ func (s *server) runEtcd(ctx context.Context, ready func()) error {
 func (s *server) runControl(ctx context.Context, ready func()) error {
 	c := s.control()
 	c.Monitor, c.Identity = &s.monitor, s.certs.bundles[firstControlID]
+	c.Net.Listen = listenDelayable
 	if len(s.id.Peers) > 0 { // chat must start without a quorum
 		ready()
 	}

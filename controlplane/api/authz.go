@@ -36,6 +36,7 @@ func requiredScopes() map[string]state.Scope {
 			"StartDrain", "StartConvoy", "StopConvoy", "Undrain", "RecordDrillEvent", "SetEvacuationPause",
 		},
 		state.ScopeIssue: {"IssueToken"},
+		state.ScopeChaos: {"InjectFault", "EndFaults"},
 		state.ScopeAll: {
 			"CreateOperatorToken", "RevokeOperatorToken", "DropSigningKey", "TransferLeader", "SaveSnapshot", "RestoreSnapshot", "CompareSnapshot",
 			"Reconcile", "RemoveLostCell", "AddPeer", "RemovePeer", "ClaimEtcd", "ExportLostChanges", "BeginBackup", "ReadBackup",

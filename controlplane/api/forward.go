@@ -58,11 +58,13 @@ func (a *Server) forwardToLeader(next http.Handler) http.Handler {
 			return
 		}
 		_, id := a.n.Raft.LeaderWithID()
-		if a.n.Stall.Active() && !servedLocally(r) {
+		// A fault may be why there is no leader, or why the disk is stalled.
+		local := servedLocally(r) || r.URL.Path == controlv1connect.ControlServiceEndFaultsProcedure && (id == "" || a.n.Stall.Active())
+		if a.n.Stall.Active() && !local {
 			a.writeError(w, r, problem.New(problem.Unavailable, "this node's disk is stalled; try another node"))
 			return
 		}
-		if servedLocally(r) || string(id) == a.n.Config.ID {
+		if local || string(id) == a.n.Config.ID {
 			next.ServeHTTP(w, r)
 			return
 		}

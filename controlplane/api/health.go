@@ -75,6 +75,7 @@ func (a *Server) GetHealth(ctx context.Context, _ *controlv1.GetHealthRequest) (
 	a.addMachineHealth(out, machines)
 	a.addDrains(out)
 	a.addUpgrade(out)
+	a.addFaults(out)
 	a.addProtection(out, regionRows)
 	a.addFindings(out, loads)
 	out.Warnings = append(out.Warnings, heartbeatWarnings(l.CellHealth())...)

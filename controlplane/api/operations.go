@@ -2,6 +2,7 @@ package api
 
 import (
 	"context"
+	"slices"
 
 	"connectrpc.com/connect"
 	"github.com/hashicorp/raft"
@@ -67,6 +68,11 @@ func (a *Server) CreateOperatorToken(ctx context.Context, r *controlv1.CreateOpe
 	}
 	if len(t.Scopes) == 0 { // a stored token without scopes has all of them
 		t.Scopes = []state.Scope{state.ScopeRead}
+	}
+	if slices.Contains(t.Scopes, state.ScopeChaos) { // 0.3.0 would reject the entry; it also lacks drains
+		if err := a.n.CheckEntrySupport(ctx, state.BeginDrain); err != nil {
+			return nil, err
+		}
 	}
 	done, err := a.create(ctx, r.GetMutation(), state.LimitToken, t)
 	if err != nil {

@@ -15,11 +15,14 @@ const (
 	ScopePlace Scope = "place" // manage regions, cells and workspaces
 	ScopeMove  Scope = "move"  // move workspaces and cordon cells
 	ScopeIssue Scope = "issue" // issue user and service tokens, which grant access to workspaces
+	ScopeChaos Scope = "chaos" // inject and end faults on the machines that allow them
 	ScopeAll   Scope = "all"   // all of the above, plus operator tokens, signing keys and snapshots
 )
 
 // Scopes returns all scopes.
-func Scopes() []Scope { return []Scope{ScopeRead, ScopePlace, ScopeMove, ScopeIssue, ScopeAll} }
+func Scopes() []Scope {
+	return []Scope{ScopeRead, ScopePlace, ScopeMove, ScopeIssue, ScopeChaos, ScopeAll}
+}
 
 // May reports whether the token grants scope s.
 func (t OperatorToken) May(s Scope) bool {

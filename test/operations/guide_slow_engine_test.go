@@ -12,7 +12,7 @@ import (
 	"syscall"
 	"testing"
 
-	"parley/chaos/fault"
+	"parley/internal/server/faults"
 	"parley/internal/testkit/testutil"
 	"parley/test/internal/guide"
 	"parley/test/workload"
@@ -22,7 +22,7 @@ import (
 func starve(t *testing.T, p *guide.Terminal) (stop func()) {
 	t.Helper()
 	seed := rand.Uint64N(1_000_000)
-	stalls := fault.NewStalls(seed)
+	stalls := faults.NewStalls(seed)
 	t.Logf("seed %d: %s", seed, stalls)
 	send := func(s syscall.Signal) func() error { return func() error { p.Signal(s); return nil } }
 	ctx, cancel := context.WithCancel(t.Context())

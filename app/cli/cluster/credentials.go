@@ -42,11 +42,12 @@ func tokenCommand() *cobra.Command {
 			"  place  manage regions, cells and workspaces\n" +
 			"  move   manage moves and drains\n" +
 			"  issue  create user and service tokens, which can read every message\n" +
+			"  chaos  inject and end faults on the machines that allow them\n" +
 			"  all    every scope above, plus operator tokens, signing keys and snapshots",
 		Example: `  # Create a read-only token that expires in 30 days
   parley token create dashboard --scope read --ttl 720h`,
 	}
-	scopes := create.Flags().StringSlice("scope", []string{"read"}, "comma-separated scopes: read, place, move, issue, all")
+	scopes := create.Flags().StringSlice("scope", []string{"read"}, "comma-separated scopes: read, place, move, issue, chaos, all")
 	ttl := create.Flags().Duration("ttl", 365*24*time.Hour, "time until the token expires (0 = never)")
 	m := cmdutil.AddMutation(create)
 	create.RunE = cmdutil.WithControl(func(cmd *cobra.Command, c controlv1connect.ControlServiceClient, args []string) error {

@@ -10,8 +10,8 @@ import (
 	"time"
 
 	"parley/bench/internal/launch"
-	"parley/chaos/fault"
 	"parley/internal/problem"
+	"parley/internal/server/faults"
 	"parley/internal/testkit/testcluster"
 )
 
@@ -44,7 +44,7 @@ func (s *Site) Stall(ctx context.Context, e Event, target Target, seed uint64, p
 	if err != nil {
 		return Stalled{}, err
 	}
-	n, stalls := s.nodes[machine], fault.NewStalls(seed)
+	n, stalls := s.nodes[machine], faults.NewStalls(seed)
 	stall, resume := func() error { return n.Signal(syscall.SIGSTOP) }, n.Continue
 	if e == SlowDisk {
 		stall, resume = s.disks[machine].Freeze, s.disks[machine].Thaw

@@ -12,10 +12,14 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"runtime"
 	"slices"
 	"strings"
 	"syscall"
 	"time"
+	"unsafe"
+
+	"golang.org/x/sys/unix"
 
 	machinev1 "parley/internal/gen/parley/machine/v1"
 )
@@ -111,9 +115,21 @@ func run(ctx context.Context, path string, args ...string) ([]byte, error) {
 	return nil, errors.New(cmp.Or(strings.Join(strings.Fields(string(text)), " "), exit.Error()))
 }
 
+// parentDeathSignal is what the process gets when its parent exits. Only the first thread has it, which initializes this.
+var parentDeathSignal = func() (signal int32) { //nolint:gochecknoglobals // see above
+	_, _, _ = unix.Syscall(unix.SYS_PRCTL, unix.PR_GET_PDEATHSIG, uintptr(unsafe.Pointer(&signal)), 0) // it cannot fail
+	return signal
+}()
+
 // Exec replaces this process with the installed binary, and returns only if that fails. The PID, the arguments and the
 // environment stay, so no supervisor is needed, and systemd's watchdog and notifications continue.
-func (p Program) Exec() error {
-	err := syscall.Exec(p.Path, append([]string{p.Path}, p.args...), os.Environ()) //nolint:gosec // as in run
+// env lists additional variables.
+func (p Program) Exec(env ...string) error {
+	runtime.LockOSThread()
+	defer runtime.UnlockOSThread()
+	err := unix.Prctl(unix.PR_SET_PDEATHSIG, uintptr(parentDeathSignal), 0, 0, 0)
+	if err == nil {
+		err = syscall.Exec(p.Path, append([]string{p.Path}, p.args...), append(os.Environ(), env...)) //nolint:gosec // as in run
+	}
 	return fmt.Errorf("cannot execute %s: %w", p.Path, err)
 }

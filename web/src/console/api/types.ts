@@ -311,6 +311,8 @@ export interface ControlService {
   TakeOverStores: [TakeOverStoresRequest, TakeOverStoresResponse]
   Reconcile: [ReconcileRequest, ReconcileResponse]
   RecordDrillEvent: [RecordDrillEventRequest, RecordDrillEventResponse]
+  InjectFault: [InjectFaultRequest, InjectFaultResponse]
+  EndFaults: [EndFaultsRequest, EndFaultsResponse]
   ListAudit: [ListAuditRequest, ListAuditResponse]
 }
 
@@ -1389,6 +1391,55 @@ export interface ListEventsResponse {
   nextPageToken?: string
 }
 
+export interface InjectFaultRequest {
+  id?: string
+  kind?: string
+  targets?: FaultTarget[]
+  percent?: number
+  stallUs?: Digits
+  latencyUs?: Digits
+  mutation?: Mutation
+}
+
+export interface FaultTarget {
+  machine?: string
+  durationUs?: Digits
+}
+
+export interface InjectFaultResponse {
+  done?: Done
+}
+
+export interface Fault {
+  id?: string
+  kind?: string
+  machines?: string[]
+  untilUs?: Digits
+  actor?: string
+}
+
+export interface EndFaultsRequest {
+  id?: string
+  machines?: string[]
+  mutation?: Mutation
+  atDeadline?: boolean
+}
+
+export interface EndFaultsResponse {
+  faults?: EndedFault[]
+  unrecorded?: string
+}
+
+export interface EndedFault {
+  id?: string
+  machine?: string
+  kind?: string
+  pending?: string
+  effect?: string
+  error?: string
+  uptimeUs?: Digits
+}
+
 export type GetHealthRequest = Record<string, never>
 
 export interface GetHealthResponse {
@@ -1407,6 +1458,7 @@ export interface GetHealthResponse {
   waiting?: WorkspaceWait[]
   locked?: string[]
   drains?: Drain[]
+  faults?: Fault[]
 }
 
 export interface CellHealth {

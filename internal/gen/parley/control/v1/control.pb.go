@@ -8248,7 +8248,7 @@ var File_parley_control_v1_control_proto protoreflect.FileDescriptor
 
 const file_parley_control_v1_control_proto_rawDesc = "" +
 	"\n" +
-	"\x1fparley/control/v1/control.proto\x12\x11parley.control.v1\x1a\x1eparley/control/v1/backup.proto\x1a\x1eparley/control/v1/common.proto\x1a\x1dparley/control/v1/drain.proto\x1a\x1dparley/control/v1/drill.proto\x1a\x1cparley/control/v1/etcd.proto\x1a\"parley/control/v1/evacuation.proto\x1a\x1eparley/control/v1/health.proto\x1a!parley/control/v1/integrity.proto\x1a\x1cparley/control/v1/lost.proto\x1a\x1cparley/control/v1/node.proto\x1a\x1fparley/control/v1/restore.proto\x1a\x1fparley/control/v1/standby.proto\x1a\x1eparley/control/v1/stores.proto\x1a\x1fparley/control/v1/upgrade.proto\x1a\x1dparley/control/v1/usage.proto\"x\n" +
+	"\x1fparley/control/v1/control.proto\x12\x11parley.control.v1\x1a\x1eparley/control/v1/backup.proto\x1a\x1eparley/control/v1/common.proto\x1a\x1dparley/control/v1/drain.proto\x1a\x1dparley/control/v1/drill.proto\x1a\x1cparley/control/v1/etcd.proto\x1a\"parley/control/v1/evacuation.proto\x1a\x1eparley/control/v1/faults.proto\x1a\x1eparley/control/v1/health.proto\x1a!parley/control/v1/integrity.proto\x1a\x1cparley/control/v1/lost.proto\x1a\x1cparley/control/v1/node.proto\x1a\x1fparley/control/v1/restore.proto\x1a\x1fparley/control/v1/standby.proto\x1a\x1eparley/control/v1/stores.proto\x1a\x1fparley/control/v1/upgrade.proto\x1a\x1dparley/control/v1/usage.proto\"x\n" +
 	"\x06Region\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12%\n" +
 	"\x0eetcd_endpoints\x18\x02 \x03(\tR\retcdEndpoints\x12\x18\n" +
@@ -8902,7 +8902,7 @@ const file_parley_control_v1_control_proto_rawDesc = "" +
 	"\x05index\x18\x01 \x01(\x04R\x05index\x12\x12\n" +
 	"\x04kind\x18\x02 \x01(\tR\x04kind\x12\x0e\n" +
 	"\x02id\x18\x03 \x01(\tR\x02id\x12\x16\n" +
-	"\x06action\x18\x04 \x01(\tR\x06action2\xd2A\n" +
+	"\x06action\x18\x04 \x01(\tR\x06action2\x88C\n" +
 	"\x0eControlService\x12V\n" +
 	"\tGetStatus\x12#.parley.control.v1.GetStatusRequest\x1a$.parley.control.v1.GetStatusResponse\x12V\n" +
 	"\tGetHealth\x12#.parley.control.v1.GetHealthRequest\x1a$.parley.control.v1.GetHealthResponse\x12Y\n" +
@@ -9001,7 +9001,9 @@ const file_parley_control_v1_control_proto_rawDesc = "" +
 	"\x0fRestoreSnapshot\x12).parley.control.v1.RestoreSnapshotRequest\x1a*.parley.control.v1.RestoreSnapshotResponse(\x01\x12j\n" +
 	"\x0fCompareSnapshot\x12).parley.control.v1.CompareSnapshotRequest\x1a*.parley.control.v1.CompareSnapshotResponse(\x01\x12V\n" +
 	"\tReconcile\x12#.parley.control.v1.ReconcileRequest\x1a$.parley.control.v1.ReconcileResponse\x12k\n" +
-	"\x10RecordDrillEvent\x12*.parley.control.v1.RecordDrillEventRequest\x1a+.parley.control.v1.RecordDrillEventResponse\x12V\n" +
+	"\x10RecordDrillEvent\x12*.parley.control.v1.RecordDrillEventRequest\x1a+.parley.control.v1.RecordDrillEventResponse\x12\\\n" +
+	"\vInjectFault\x12%.parley.control.v1.InjectFaultRequest\x1a&.parley.control.v1.InjectFaultResponse\x12V\n" +
+	"\tEndFaults\x12#.parley.control.v1.EndFaultsRequest\x1a$.parley.control.v1.EndFaultsResponse\x12V\n" +
 	"\tListAudit\x12#.parley.control.v1.ListAuditRequest\x1a$.parley.control.v1.ListAuditResponse\x12L\n" +
 	"\x05Watch\x12\x1f.parley.control.v1.WatchRequest\x1a .parley.control.v1.WatchResponse0\x01B1Z/parley/internal/gen/parley/control/v1;controlv1P\x01b\x06proto3"
 
@@ -9191,41 +9193,45 @@ var file_parley_control_v1_control_proto_goTypes = []any{
 	(*TakeOverStoresRequest)(nil),       // 169: parley.control.v1.TakeOverStoresRequest
 	(*ReconcileRequest)(nil),            // 170: parley.control.v1.ReconcileRequest
 	(*RecordDrillEventRequest)(nil),     // 171: parley.control.v1.RecordDrillEventRequest
-	(*GetHealthResponse)(nil),           // 172: parley.control.v1.GetHealthResponse
-	(*ListEventsResponse)(nil),          // 173: parley.control.v1.ListEventsResponse
-	(*SetEvacuationPauseResponse)(nil),  // 174: parley.control.v1.SetEvacuationPauseResponse
-	(*ListNodesResponse)(nil),           // 175: parley.control.v1.ListNodesResponse
-	(*GetNodeResponse)(nil),             // 176: parley.control.v1.GetNodeResponse
-	(*RemoveNodeResponse)(nil),          // 177: parley.control.v1.RemoveNodeResponse
-	(*CreateJoinTokenResponse)(nil),     // 178: parley.control.v1.CreateJoinTokenResponse
-	(*ListJoinTokensResponse)(nil),      // 179: parley.control.v1.ListJoinTokensResponse
-	(*RevokeJoinTokenResponse)(nil),     // 180: parley.control.v1.RevokeJoinTokenResponse
-	(*ListEtcdMembersResponse)(nil),     // 181: parley.control.v1.ListEtcdMembersResponse
-	(*AddEtcdMemberResponse)(nil),       // 182: parley.control.v1.AddEtcdMemberResponse
-	(*PromoteEtcdMemberResponse)(nil),   // 183: parley.control.v1.PromoteEtcdMemberResponse
-	(*RemoveEtcdMemberResponse)(nil),    // 184: parley.control.v1.RemoveEtcdMemberResponse
-	(*ClaimEtcdResponse)(nil),           // 185: parley.control.v1.ClaimEtcdResponse
-	(*RemoveLostCellResponse)(nil),      // 186: parley.control.v1.RemoveLostCellResponse
-	(*GetCellContentsResponse)(nil),     // 187: parley.control.v1.GetCellContentsResponse
-	(*GetCellUsageResponse)(nil),        // 188: parley.control.v1.GetCellUsageResponse
-	(*FailoverResponse)(nil),            // 189: parley.control.v1.FailoverResponse
-	(*ReplaceStandbyResponse)(nil),      // 190: parley.control.v1.ReplaceStandbyResponse
-	(*DiscardCopyResponse)(nil),         // 191: parley.control.v1.DiscardCopyResponse
-	(*ListCopiesResponse)(nil),          // 192: parley.control.v1.ListCopiesResponse
-	(*StartScrubResponse)(nil),          // 193: parley.control.v1.StartScrubResponse
-	(*GetScrubStatusResponse)(nil),      // 194: parley.control.v1.GetScrubStatusResponse
-	(*ExportLostChangesResponse)(nil),   // 195: parley.control.v1.ExportLostChangesResponse
-	(*StartUpgradeResponse)(nil),        // 196: parley.control.v1.StartUpgradeResponse
-	(*GetUpgradeResponse)(nil),          // 197: parley.control.v1.GetUpgradeResponse
-	(*CancelUpgradeResponse)(nil),       // 198: parley.control.v1.CancelUpgradeResponse
-	(*StartDrainResponse)(nil),          // 199: parley.control.v1.StartDrainResponse
-	(*ListDrainsResponse)(nil),          // 200: parley.control.v1.ListDrainsResponse
-	(*BeginBackupResponse)(nil),         // 201: parley.control.v1.BeginBackupResponse
-	(*ReadBackupResponse)(nil),          // 202: parley.control.v1.ReadBackupResponse
-	(*GetBackupStatusResponse)(nil),     // 203: parley.control.v1.GetBackupStatusResponse
-	(*TakeOverStoresResponse)(nil),      // 204: parley.control.v1.TakeOverStoresResponse
-	(*ReconcileResponse)(nil),           // 205: parley.control.v1.ReconcileResponse
-	(*RecordDrillEventResponse)(nil),    // 206: parley.control.v1.RecordDrillEventResponse
+	(*InjectFaultRequest)(nil),          // 172: parley.control.v1.InjectFaultRequest
+	(*EndFaultsRequest)(nil),            // 173: parley.control.v1.EndFaultsRequest
+	(*GetHealthResponse)(nil),           // 174: parley.control.v1.GetHealthResponse
+	(*ListEventsResponse)(nil),          // 175: parley.control.v1.ListEventsResponse
+	(*SetEvacuationPauseResponse)(nil),  // 176: parley.control.v1.SetEvacuationPauseResponse
+	(*ListNodesResponse)(nil),           // 177: parley.control.v1.ListNodesResponse
+	(*GetNodeResponse)(nil),             // 178: parley.control.v1.GetNodeResponse
+	(*RemoveNodeResponse)(nil),          // 179: parley.control.v1.RemoveNodeResponse
+	(*CreateJoinTokenResponse)(nil),     // 180: parley.control.v1.CreateJoinTokenResponse
+	(*ListJoinTokensResponse)(nil),      // 181: parley.control.v1.ListJoinTokensResponse
+	(*RevokeJoinTokenResponse)(nil),     // 182: parley.control.v1.RevokeJoinTokenResponse
+	(*ListEtcdMembersResponse)(nil),     // 183: parley.control.v1.ListEtcdMembersResponse
+	(*AddEtcdMemberResponse)(nil),       // 184: parley.control.v1.AddEtcdMemberResponse
+	(*PromoteEtcdMemberResponse)(nil),   // 185: parley.control.v1.PromoteEtcdMemberResponse
+	(*RemoveEtcdMemberResponse)(nil),    // 186: parley.control.v1.RemoveEtcdMemberResponse
+	(*ClaimEtcdResponse)(nil),           // 187: parley.control.v1.ClaimEtcdResponse
+	(*RemoveLostCellResponse)(nil),      // 188: parley.control.v1.RemoveLostCellResponse
+	(*GetCellContentsResponse)(nil),     // 189: parley.control.v1.GetCellContentsResponse
+	(*GetCellUsageResponse)(nil),        // 190: parley.control.v1.GetCellUsageResponse
+	(*FailoverResponse)(nil),            // 191: parley.control.v1.FailoverResponse
+	(*ReplaceStandbyResponse)(nil),      // 192: parley.control.v1.ReplaceStandbyResponse
+	(*DiscardCopyResponse)(nil),         // 193: parley.control.v1.DiscardCopyResponse
+	(*ListCopiesResponse)(nil),          // 194: parley.control.v1.ListCopiesResponse
+	(*StartScrubResponse)(nil),          // 195: parley.control.v1.StartScrubResponse
+	(*GetScrubStatusResponse)(nil),      // 196: parley.control.v1.GetScrubStatusResponse
+	(*ExportLostChangesResponse)(nil),   // 197: parley.control.v1.ExportLostChangesResponse
+	(*StartUpgradeResponse)(nil),        // 198: parley.control.v1.StartUpgradeResponse
+	(*GetUpgradeResponse)(nil),          // 199: parley.control.v1.GetUpgradeResponse
+	(*CancelUpgradeResponse)(nil),       // 200: parley.control.v1.CancelUpgradeResponse
+	(*StartDrainResponse)(nil),          // 201: parley.control.v1.StartDrainResponse
+	(*ListDrainsResponse)(nil),          // 202: parley.control.v1.ListDrainsResponse
+	(*BeginBackupResponse)(nil),         // 203: parley.control.v1.BeginBackupResponse
+	(*ReadBackupResponse)(nil),          // 204: parley.control.v1.ReadBackupResponse
+	(*GetBackupStatusResponse)(nil),     // 205: parley.control.v1.GetBackupStatusResponse
+	(*TakeOverStoresResponse)(nil),      // 206: parley.control.v1.TakeOverStoresResponse
+	(*ReconcileResponse)(nil),           // 207: parley.control.v1.ReconcileResponse
+	(*RecordDrillEventResponse)(nil),    // 208: parley.control.v1.RecordDrillEventResponse
+	(*InjectFaultResponse)(nil),         // 209: parley.control.v1.InjectFaultResponse
+	(*EndFaultsResponse)(nil),           // 210: parley.control.v1.EndFaultsResponse
 }
 var file_parley_control_v1_control_proto_depIdxs = []int32{
 	1,   // 0: parley.control.v1.Cell.capacity:type_name -> parley.control.v1.Capacity
@@ -9439,95 +9445,99 @@ var file_parley_control_v1_control_proto_depIdxs = []int32{
 	117, // 208: parley.control.v1.ControlService.CompareSnapshot:input_type -> parley.control.v1.CompareSnapshotRequest
 	170, // 209: parley.control.v1.ControlService.Reconcile:input_type -> parley.control.v1.ReconcileRequest
 	171, // 210: parley.control.v1.ControlService.RecordDrillEvent:input_type -> parley.control.v1.RecordDrillEventRequest
-	120, // 211: parley.control.v1.ControlService.ListAudit:input_type -> parley.control.v1.ListAuditRequest
-	122, // 212: parley.control.v1.ControlService.Watch:input_type -> parley.control.v1.WatchRequest
-	56,  // 213: parley.control.v1.ControlService.GetStatus:output_type -> parley.control.v1.GetStatusResponse
-	172, // 214: parley.control.v1.ControlService.GetHealth:output_type -> parley.control.v1.GetHealthResponse
-	173, // 215: parley.control.v1.ControlService.ListEvents:output_type -> parley.control.v1.ListEventsResponse
-	174, // 216: parley.control.v1.ControlService.SetEvacuationPause:output_type -> parley.control.v1.SetEvacuationPauseResponse
-	175, // 217: parley.control.v1.ControlService.ListNodes:output_type -> parley.control.v1.ListNodesResponse
-	176, // 218: parley.control.v1.ControlService.GetNode:output_type -> parley.control.v1.GetNodeResponse
-	177, // 219: parley.control.v1.ControlService.RemoveNode:output_type -> parley.control.v1.RemoveNodeResponse
-	178, // 220: parley.control.v1.ControlService.CreateJoinToken:output_type -> parley.control.v1.CreateJoinTokenResponse
-	179, // 221: parley.control.v1.ControlService.ListJoinTokens:output_type -> parley.control.v1.ListJoinTokensResponse
-	180, // 222: parley.control.v1.ControlService.RevokeJoinToken:output_type -> parley.control.v1.RevokeJoinTokenResponse
-	58,  // 223: parley.control.v1.ControlService.ListRegions:output_type -> parley.control.v1.ListRegionsResponse
-	60,  // 224: parley.control.v1.ControlService.GetRegion:output_type -> parley.control.v1.GetRegionResponse
-	62,  // 225: parley.control.v1.ControlService.CreateRegion:output_type -> parley.control.v1.CreateRegionResponse
-	64,  // 226: parley.control.v1.ControlService.UpdateRegion:output_type -> parley.control.v1.UpdateRegionResponse
-	66,  // 227: parley.control.v1.ControlService.DeleteRegion:output_type -> parley.control.v1.DeleteRegionResponse
-	181, // 228: parley.control.v1.ControlService.ListEtcdMembers:output_type -> parley.control.v1.ListEtcdMembersResponse
-	182, // 229: parley.control.v1.ControlService.AddEtcdMember:output_type -> parley.control.v1.AddEtcdMemberResponse
-	183, // 230: parley.control.v1.ControlService.PromoteEtcdMember:output_type -> parley.control.v1.PromoteEtcdMemberResponse
-	184, // 231: parley.control.v1.ControlService.RemoveEtcdMember:output_type -> parley.control.v1.RemoveEtcdMemberResponse
-	185, // 232: parley.control.v1.ControlService.ClaimEtcd:output_type -> parley.control.v1.ClaimEtcdResponse
-	68,  // 233: parley.control.v1.ControlService.ListCells:output_type -> parley.control.v1.ListCellsResponse
-	70,  // 234: parley.control.v1.ControlService.GetCell:output_type -> parley.control.v1.GetCellResponse
-	72,  // 235: parley.control.v1.ControlService.CreateCell:output_type -> parley.control.v1.CreateCellResponse
-	74,  // 236: parley.control.v1.ControlService.SetCellState:output_type -> parley.control.v1.SetCellStateResponse
-	76,  // 237: parley.control.v1.ControlService.UpdateCell:output_type -> parley.control.v1.UpdateCellResponse
-	78,  // 238: parley.control.v1.ControlService.DeleteCell:output_type -> parley.control.v1.DeleteCellResponse
-	186, // 239: parley.control.v1.ControlService.RemoveLostCell:output_type -> parley.control.v1.RemoveLostCellResponse
-	187, // 240: parley.control.v1.ControlService.GetCellContents:output_type -> parley.control.v1.GetCellContentsResponse
-	188, // 241: parley.control.v1.ControlService.GetCellUsage:output_type -> parley.control.v1.GetCellUsageResponse
-	80,  // 242: parley.control.v1.ControlService.ListWorkspaces:output_type -> parley.control.v1.ListWorkspacesResponse
-	82,  // 243: parley.control.v1.ControlService.GetWorkspace:output_type -> parley.control.v1.GetWorkspaceResponse
-	84,  // 244: parley.control.v1.ControlService.CreateWorkspace:output_type -> parley.control.v1.CreateWorkspaceResponse
-	86,  // 245: parley.control.v1.ControlService.UpdateWorkspace:output_type -> parley.control.v1.UpdateWorkspaceResponse
-	88,  // 246: parley.control.v1.ControlService.DeleteWorkspace:output_type -> parley.control.v1.DeleteWorkspaceResponse
-	20,  // 247: parley.control.v1.ControlService.MoveWorkspace:output_type -> parley.control.v1.MoveWorkspaceResponse
-	189, // 248: parley.control.v1.ControlService.Failover:output_type -> parley.control.v1.FailoverResponse
-	190, // 249: parley.control.v1.ControlService.ReplaceStandby:output_type -> parley.control.v1.ReplaceStandbyResponse
-	191, // 250: parley.control.v1.ControlService.DiscardCopy:output_type -> parley.control.v1.DiscardCopyResponse
-	192, // 251: parley.control.v1.ControlService.ListCopies:output_type -> parley.control.v1.ListCopiesResponse
-	193, // 252: parley.control.v1.ControlService.StartScrub:output_type -> parley.control.v1.StartScrubResponse
-	194, // 253: parley.control.v1.ControlService.GetScrubStatus:output_type -> parley.control.v1.GetScrubStatusResponse
-	195, // 254: parley.control.v1.ControlService.ExportLostChanges:output_type -> parley.control.v1.ExportLostChangesResponse
-	23,  // 255: parley.control.v1.ControlService.PlanRebalance:output_type -> parley.control.v1.PlanRebalanceResponse
-	90,  // 256: parley.control.v1.ControlService.GetPlacementPolicy:output_type -> parley.control.v1.GetPlacementPolicyResponse
-	92,  // 257: parley.control.v1.ControlService.SetPlacementPolicy:output_type -> parley.control.v1.SetPlacementPolicyResponse
-	94,  // 258: parley.control.v1.ControlService.ExplainPlacement:output_type -> parley.control.v1.ExplainPlacementResponse
-	96,  // 259: parley.control.v1.ControlService.IssueToken:output_type -> parley.control.v1.IssueTokenResponse
-	46,  // 260: parley.control.v1.ControlService.ListMigrations:output_type -> parley.control.v1.ListMigrationsResponse
-	48,  // 261: parley.control.v1.ControlService.GetMigration:output_type -> parley.control.v1.GetMigrationResponse
-	50,  // 262: parley.control.v1.ControlService.CancelMigration:output_type -> parley.control.v1.CancelMigrationResponse
-	52,  // 263: parley.control.v1.ControlService.TuneMigration:output_type -> parley.control.v1.TuneMigrationResponse
-	54,  // 264: parley.control.v1.ControlService.FinalizeMigration:output_type -> parley.control.v1.FinalizeMigrationResponse
-	196, // 265: parley.control.v1.ControlService.StartUpgrade:output_type -> parley.control.v1.StartUpgradeResponse
-	197, // 266: parley.control.v1.ControlService.GetUpgrade:output_type -> parley.control.v1.GetUpgradeResponse
-	198, // 267: parley.control.v1.ControlService.CancelUpgrade:output_type -> parley.control.v1.CancelUpgradeResponse
-	199, // 268: parley.control.v1.ControlService.StartDrain:output_type -> parley.control.v1.StartDrainResponse
-	200, // 269: parley.control.v1.ControlService.ListDrains:output_type -> parley.control.v1.ListDrainsResponse
-	29,  // 270: parley.control.v1.ControlService.StartConvoy:output_type -> parley.control.v1.StartConvoyResponse
-	31,  // 271: parley.control.v1.ControlService.ListConvoys:output_type -> parley.control.v1.ListConvoysResponse
-	33,  // 272: parley.control.v1.ControlService.StopConvoy:output_type -> parley.control.v1.StopConvoyResponse
-	35,  // 273: parley.control.v1.ControlService.Undrain:output_type -> parley.control.v1.UndrainResponse
-	39,  // 274: parley.control.v1.ControlService.ListSightings:output_type -> parley.control.v1.ListSightingsResponse
-	42,  // 275: parley.control.v1.ControlService.ListTrends:output_type -> parley.control.v1.ListTrendsResponse
-	44,  // 276: parley.control.v1.ControlService.CreateConsoleLink:output_type -> parley.control.v1.CreateConsoleLinkResponse
-	98,  // 277: parley.control.v1.ControlService.ListOperatorTokens:output_type -> parley.control.v1.ListOperatorTokensResponse
-	100, // 278: parley.control.v1.ControlService.CreateOperatorToken:output_type -> parley.control.v1.CreateOperatorTokenResponse
-	102, // 279: parley.control.v1.ControlService.RevokeOperatorToken:output_type -> parley.control.v1.RevokeOperatorTokenResponse
-	13,  // 280: parley.control.v1.ControlService.ListSigningKeys:output_type -> parley.control.v1.ListSigningKeysResponse
-	15,  // 281: parley.control.v1.ControlService.DropSigningKey:output_type -> parley.control.v1.DropSigningKeyResponse
-	104, // 282: parley.control.v1.ControlService.ListPeers:output_type -> parley.control.v1.ListPeersResponse
-	106, // 283: parley.control.v1.ControlService.AddPeer:output_type -> parley.control.v1.AddPeerResponse
-	108, // 284: parley.control.v1.ControlService.RemovePeer:output_type -> parley.control.v1.RemovePeerResponse
-	110, // 285: parley.control.v1.ControlService.RevokeCertificates:output_type -> parley.control.v1.RevokeCertificatesResponse
-	112, // 286: parley.control.v1.ControlService.TransferLeader:output_type -> parley.control.v1.TransferLeaderResponse
-	201, // 287: parley.control.v1.ControlService.BeginBackup:output_type -> parley.control.v1.BeginBackupResponse
-	202, // 288: parley.control.v1.ControlService.ReadBackup:output_type -> parley.control.v1.ReadBackupResponse
-	203, // 289: parley.control.v1.ControlService.GetBackupStatus:output_type -> parley.control.v1.GetBackupStatusResponse
-	204, // 290: parley.control.v1.ControlService.TakeOverStores:output_type -> parley.control.v1.TakeOverStoresResponse
-	114, // 291: parley.control.v1.ControlService.SaveSnapshot:output_type -> parley.control.v1.SaveSnapshotResponse
-	116, // 292: parley.control.v1.ControlService.RestoreSnapshot:output_type -> parley.control.v1.RestoreSnapshotResponse
-	118, // 293: parley.control.v1.ControlService.CompareSnapshot:output_type -> parley.control.v1.CompareSnapshotResponse
-	205, // 294: parley.control.v1.ControlService.Reconcile:output_type -> parley.control.v1.ReconcileResponse
-	206, // 295: parley.control.v1.ControlService.RecordDrillEvent:output_type -> parley.control.v1.RecordDrillEventResponse
-	121, // 296: parley.control.v1.ControlService.ListAudit:output_type -> parley.control.v1.ListAuditResponse
-	123, // 297: parley.control.v1.ControlService.Watch:output_type -> parley.control.v1.WatchResponse
-	213, // [213:298] is the sub-list for method output_type
-	128, // [128:213] is the sub-list for method input_type
+	172, // 211: parley.control.v1.ControlService.InjectFault:input_type -> parley.control.v1.InjectFaultRequest
+	173, // 212: parley.control.v1.ControlService.EndFaults:input_type -> parley.control.v1.EndFaultsRequest
+	120, // 213: parley.control.v1.ControlService.ListAudit:input_type -> parley.control.v1.ListAuditRequest
+	122, // 214: parley.control.v1.ControlService.Watch:input_type -> parley.control.v1.WatchRequest
+	56,  // 215: parley.control.v1.ControlService.GetStatus:output_type -> parley.control.v1.GetStatusResponse
+	174, // 216: parley.control.v1.ControlService.GetHealth:output_type -> parley.control.v1.GetHealthResponse
+	175, // 217: parley.control.v1.ControlService.ListEvents:output_type -> parley.control.v1.ListEventsResponse
+	176, // 218: parley.control.v1.ControlService.SetEvacuationPause:output_type -> parley.control.v1.SetEvacuationPauseResponse
+	177, // 219: parley.control.v1.ControlService.ListNodes:output_type -> parley.control.v1.ListNodesResponse
+	178, // 220: parley.control.v1.ControlService.GetNode:output_type -> parley.control.v1.GetNodeResponse
+	179, // 221: parley.control.v1.ControlService.RemoveNode:output_type -> parley.control.v1.RemoveNodeResponse
+	180, // 222: parley.control.v1.ControlService.CreateJoinToken:output_type -> parley.control.v1.CreateJoinTokenResponse
+	181, // 223: parley.control.v1.ControlService.ListJoinTokens:output_type -> parley.control.v1.ListJoinTokensResponse
+	182, // 224: parley.control.v1.ControlService.RevokeJoinToken:output_type -> parley.control.v1.RevokeJoinTokenResponse
+	58,  // 225: parley.control.v1.ControlService.ListRegions:output_type -> parley.control.v1.ListRegionsResponse
+	60,  // 226: parley.control.v1.ControlService.GetRegion:output_type -> parley.control.v1.GetRegionResponse
+	62,  // 227: parley.control.v1.ControlService.CreateRegion:output_type -> parley.control.v1.CreateRegionResponse
+	64,  // 228: parley.control.v1.ControlService.UpdateRegion:output_type -> parley.control.v1.UpdateRegionResponse
+	66,  // 229: parley.control.v1.ControlService.DeleteRegion:output_type -> parley.control.v1.DeleteRegionResponse
+	183, // 230: parley.control.v1.ControlService.ListEtcdMembers:output_type -> parley.control.v1.ListEtcdMembersResponse
+	184, // 231: parley.control.v1.ControlService.AddEtcdMember:output_type -> parley.control.v1.AddEtcdMemberResponse
+	185, // 232: parley.control.v1.ControlService.PromoteEtcdMember:output_type -> parley.control.v1.PromoteEtcdMemberResponse
+	186, // 233: parley.control.v1.ControlService.RemoveEtcdMember:output_type -> parley.control.v1.RemoveEtcdMemberResponse
+	187, // 234: parley.control.v1.ControlService.ClaimEtcd:output_type -> parley.control.v1.ClaimEtcdResponse
+	68,  // 235: parley.control.v1.ControlService.ListCells:output_type -> parley.control.v1.ListCellsResponse
+	70,  // 236: parley.control.v1.ControlService.GetCell:output_type -> parley.control.v1.GetCellResponse
+	72,  // 237: parley.control.v1.ControlService.CreateCell:output_type -> parley.control.v1.CreateCellResponse
+	74,  // 238: parley.control.v1.ControlService.SetCellState:output_type -> parley.control.v1.SetCellStateResponse
+	76,  // 239: parley.control.v1.ControlService.UpdateCell:output_type -> parley.control.v1.UpdateCellResponse
+	78,  // 240: parley.control.v1.ControlService.DeleteCell:output_type -> parley.control.v1.DeleteCellResponse
+	188, // 241: parley.control.v1.ControlService.RemoveLostCell:output_type -> parley.control.v1.RemoveLostCellResponse
+	189, // 242: parley.control.v1.ControlService.GetCellContents:output_type -> parley.control.v1.GetCellContentsResponse
+	190, // 243: parley.control.v1.ControlService.GetCellUsage:output_type -> parley.control.v1.GetCellUsageResponse
+	80,  // 244: parley.control.v1.ControlService.ListWorkspaces:output_type -> parley.control.v1.ListWorkspacesResponse
+	82,  // 245: parley.control.v1.ControlService.GetWorkspace:output_type -> parley.control.v1.GetWorkspaceResponse
+	84,  // 246: parley.control.v1.ControlService.CreateWorkspace:output_type -> parley.control.v1.CreateWorkspaceResponse
+	86,  // 247: parley.control.v1.ControlService.UpdateWorkspace:output_type -> parley.control.v1.UpdateWorkspaceResponse
+	88,  // 248: parley.control.v1.ControlService.DeleteWorkspace:output_type -> parley.control.v1.DeleteWorkspaceResponse
+	20,  // 249: parley.control.v1.ControlService.MoveWorkspace:output_type -> parley.control.v1.MoveWorkspaceResponse
+	191, // 250: parley.control.v1.ControlService.Failover:output_type -> parley.control.v1.FailoverResponse
+	192, // 251: parley.control.v1.ControlService.ReplaceStandby:output_type -> parley.control.v1.ReplaceStandbyResponse
+	193, // 252: parley.control.v1.ControlService.DiscardCopy:output_type -> parley.control.v1.DiscardCopyResponse
+	194, // 253: parley.control.v1.ControlService.ListCopies:output_type -> parley.control.v1.ListCopiesResponse
+	195, // 254: parley.control.v1.ControlService.StartScrub:output_type -> parley.control.v1.StartScrubResponse
+	196, // 255: parley.control.v1.ControlService.GetScrubStatus:output_type -> parley.control.v1.GetScrubStatusResponse
+	197, // 256: parley.control.v1.ControlService.ExportLostChanges:output_type -> parley.control.v1.ExportLostChangesResponse
+	23,  // 257: parley.control.v1.ControlService.PlanRebalance:output_type -> parley.control.v1.PlanRebalanceResponse
+	90,  // 258: parley.control.v1.ControlService.GetPlacementPolicy:output_type -> parley.control.v1.GetPlacementPolicyResponse
+	92,  // 259: parley.control.v1.ControlService.SetPlacementPolicy:output_type -> parley.control.v1.SetPlacementPolicyResponse
+	94,  // 260: parley.control.v1.ControlService.ExplainPlacement:output_type -> parley.control.v1.ExplainPlacementResponse
+	96,  // 261: parley.control.v1.ControlService.IssueToken:output_type -> parley.control.v1.IssueTokenResponse
+	46,  // 262: parley.control.v1.ControlService.ListMigrations:output_type -> parley.control.v1.ListMigrationsResponse
+	48,  // 263: parley.control.v1.ControlService.GetMigration:output_type -> parley.control.v1.GetMigrationResponse
+	50,  // 264: parley.control.v1.ControlService.CancelMigration:output_type -> parley.control.v1.CancelMigrationResponse
+	52,  // 265: parley.control.v1.ControlService.TuneMigration:output_type -> parley.control.v1.TuneMigrationResponse
+	54,  // 266: parley.control.v1.ControlService.FinalizeMigration:output_type -> parley.control.v1.FinalizeMigrationResponse
+	198, // 267: parley.control.v1.ControlService.StartUpgrade:output_type -> parley.control.v1.StartUpgradeResponse
+	199, // 268: parley.control.v1.ControlService.GetUpgrade:output_type -> parley.control.v1.GetUpgradeResponse
+	200, // 269: parley.control.v1.ControlService.CancelUpgrade:output_type -> parley.control.v1.CancelUpgradeResponse
+	201, // 270: parley.control.v1.ControlService.StartDrain:output_type -> parley.control.v1.StartDrainResponse
+	202, // 271: parley.control.v1.ControlService.ListDrains:output_type -> parley.control.v1.ListDrainsResponse
+	29,  // 272: parley.control.v1.ControlService.StartConvoy:output_type -> parley.control.v1.StartConvoyResponse
+	31,  // 273: parley.control.v1.ControlService.ListConvoys:output_type -> parley.control.v1.ListConvoysResponse
+	33,  // 274: parley.control.v1.ControlService.StopConvoy:output_type -> parley.control.v1.StopConvoyResponse
+	35,  // 275: parley.control.v1.ControlService.Undrain:output_type -> parley.control.v1.UndrainResponse
+	39,  // 276: parley.control.v1.ControlService.ListSightings:output_type -> parley.control.v1.ListSightingsResponse
+	42,  // 277: parley.control.v1.ControlService.ListTrends:output_type -> parley.control.v1.ListTrendsResponse
+	44,  // 278: parley.control.v1.ControlService.CreateConsoleLink:output_type -> parley.control.v1.CreateConsoleLinkResponse
+	98,  // 279: parley.control.v1.ControlService.ListOperatorTokens:output_type -> parley.control.v1.ListOperatorTokensResponse
+	100, // 280: parley.control.v1.ControlService.CreateOperatorToken:output_type -> parley.control.v1.CreateOperatorTokenResponse
+	102, // 281: parley.control.v1.ControlService.RevokeOperatorToken:output_type -> parley.control.v1.RevokeOperatorTokenResponse
+	13,  // 282: parley.control.v1.ControlService.ListSigningKeys:output_type -> parley.control.v1.ListSigningKeysResponse
+	15,  // 283: parley.control.v1.ControlService.DropSigningKey:output_type -> parley.control.v1.DropSigningKeyResponse
+	104, // 284: parley.control.v1.ControlService.ListPeers:output_type -> parley.control.v1.ListPeersResponse
+	106, // 285: parley.control.v1.ControlService.AddPeer:output_type -> parley.control.v1.AddPeerResponse
+	108, // 286: parley.control.v1.ControlService.RemovePeer:output_type -> parley.control.v1.RemovePeerResponse
+	110, // 287: parley.control.v1.ControlService.RevokeCertificates:output_type -> parley.control.v1.RevokeCertificatesResponse
+	112, // 288: parley.control.v1.ControlService.TransferLeader:output_type -> parley.control.v1.TransferLeaderResponse
+	203, // 289: parley.control.v1.ControlService.BeginBackup:output_type -> parley.control.v1.BeginBackupResponse
+	204, // 290: parley.control.v1.ControlService.ReadBackup:output_type -> parley.control.v1.ReadBackupResponse
+	205, // 291: parley.control.v1.ControlService.GetBackupStatus:output_type -> parley.control.v1.GetBackupStatusResponse
+	206, // 292: parley.control.v1.ControlService.TakeOverStores:output_type -> parley.control.v1.TakeOverStoresResponse
+	114, // 293: parley.control.v1.ControlService.SaveSnapshot:output_type -> parley.control.v1.SaveSnapshotResponse
+	116, // 294: parley.control.v1.ControlService.RestoreSnapshot:output_type -> parley.control.v1.RestoreSnapshotResponse
+	118, // 295: parley.control.v1.ControlService.CompareSnapshot:output_type -> parley.control.v1.CompareSnapshotResponse
+	207, // 296: parley.control.v1.ControlService.Reconcile:output_type -> parley.control.v1.ReconcileResponse
+	208, // 297: parley.control.v1.ControlService.RecordDrillEvent:output_type -> parley.control.v1.RecordDrillEventResponse
+	209, // 298: parley.control.v1.ControlService.InjectFault:output_type -> parley.control.v1.InjectFaultResponse
+	210, // 299: parley.control.v1.ControlService.EndFaults:output_type -> parley.control.v1.EndFaultsResponse
+	121, // 300: parley.control.v1.ControlService.ListAudit:output_type -> parley.control.v1.ListAuditResponse
+	123, // 301: parley.control.v1.ControlService.Watch:output_type -> parley.control.v1.WatchResponse
+	215, // [215:302] is the sub-list for method output_type
+	128, // [128:215] is the sub-list for method input_type
 	128, // [128:128] is the sub-list for extension type_name
 	128, // [128:128] is the sub-list for extension extendee
 	0,   // [0:128] is the sub-list for field type_name
@@ -9544,6 +9554,7 @@ func file_parley_control_v1_control_proto_init() {
 	file_parley_control_v1_drill_proto_init()
 	file_parley_control_v1_etcd_proto_init()
 	file_parley_control_v1_evacuation_proto_init()
+	file_parley_control_v1_faults_proto_init()
 	file_parley_control_v1_health_proto_init()
 	file_parley_control_v1_integrity_proto_init()
 	file_parley_control_v1_lost_proto_init()

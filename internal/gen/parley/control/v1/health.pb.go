@@ -83,7 +83,9 @@ type GetHealthResponse struct {
 	// The IDs of the workspaces that are locked until an admin has reviewed them.
 	Locked []string `protobuf:"bytes,14,rep,name=locked,proto3" json:"locked,omitempty"`
 	// As in ListDrains.
-	Drains        []*Drain `protobuf:"bytes,15,rep,name=drains,proto3" json:"drains,omitempty"`
+	Drains []*Drain `protobuf:"bytes,15,rep,name=drains,proto3" json:"drains,omitempty"`
+	// The faults that drills have injected into machines, and that have not ended.
+	Faults        []*Fault `protobuf:"bytes,16,rep,name=faults,proto3" json:"faults,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -219,6 +221,13 @@ func (x *GetHealthResponse) GetLocked() []string {
 func (x *GetHealthResponse) GetDrains() []*Drain {
 	if x != nil {
 		return x.Drains
+	}
+	return nil
+}
+
+func (x *GetHealthResponse) GetFaults() []*Fault {
+	if x != nil {
+		return x.Faults
 	}
 	return nil
 }
@@ -887,8 +896,8 @@ var File_parley_control_v1_health_proto protoreflect.FileDescriptor
 
 const file_parley_control_v1_health_proto_rawDesc = "" +
 	"\n" +
-	"\x1eparley/control/v1/health.proto\x12\x11parley.control.v1\x1a\x1eparley/control/v1/common.proto\x1a\x1dparley/control/v1/drain.proto\x1a\x1cparley/control/v1/etcd.proto\x1a\"parley/control/v1/evacuation.proto\x1a\x1cparley/control/v1/node.proto\x1a\x1fparley/control/v1/standby.proto\"\x12\n" +
-	"\x10GetHealthRequest\"\x9e\x06\n" +
+	"\x1eparley/control/v1/health.proto\x12\x11parley.control.v1\x1a\x1eparley/control/v1/common.proto\x1a\x1dparley/control/v1/drain.proto\x1a\x1cparley/control/v1/etcd.proto\x1a\"parley/control/v1/evacuation.proto\x1a\x1eparley/control/v1/faults.proto\x1a\x1cparley/control/v1/node.proto\x1a\x1fparley/control/v1/standby.proto\"\x12\n" +
+	"\x10GetHealthRequest\"\xd0\x06\n" +
 	"\x11GetHealthResponse\x123\n" +
 	"\x05cells\x18\x01 \x03(\v2\x1d.parley.control.v1.CellHealthR\x05cells\x123\n" +
 	"\x05edges\x18\x02 \x03(\v2\x1d.parley.control.v1.EdgeHealthR\x05edges\x121\n" +
@@ -907,7 +916,8 @@ const file_parley_control_v1_health_proto_rawDesc = "" +
 	"\x10evacuation_pause\x18\f \x01(\v2\".parley.control.v1.EvacuationPauseR\x0fevacuationPause\x12:\n" +
 	"\awaiting\x18\r \x03(\v2 .parley.control.v1.WorkspaceWaitR\awaiting\x12\x16\n" +
 	"\x06locked\x18\x0e \x03(\tR\x06locked\x120\n" +
-	"\x06drains\x18\x0f \x03(\v2\x18.parley.control.v1.DrainR\x06drains\"\x84\x02\n" +
+	"\x06drains\x18\x0f \x03(\v2\x18.parley.control.v1.DrainR\x06drains\x120\n" +
+	"\x06faults\x18\x10 \x03(\v2\x18.parley.control.v1.FaultR\x06faults\"\x84\x02\n" +
 	"\n" +
 	"CellHealth\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x16\n" +
@@ -1002,8 +1012,9 @@ var file_parley_control_v1_health_proto_goTypes = []any{
 	(*EvacuationPause)(nil),        // 15: parley.control.v1.EvacuationPause
 	(*WorkspaceWait)(nil),          // 16: parley.control.v1.WorkspaceWait
 	(*Drain)(nil),                  // 17: parley.control.v1.Drain
-	(*Mutation)(nil),               // 18: parley.control.v1.Mutation
-	(*Done)(nil),                   // 19: parley.control.v1.Done
+	(*Fault)(nil),                  // 18: parley.control.v1.Fault
+	(*Mutation)(nil),               // 19: parley.control.v1.Mutation
+	(*Done)(nil),                   // 20: parley.control.v1.Done
 }
 var file_parley_control_v1_health_proto_depIdxs = []int32{
 	2,  // 0: parley.control.v1.GetHealthResponse.cells:type_name -> parley.control.v1.CellHealth
@@ -1017,16 +1028,17 @@ var file_parley_control_v1_health_proto_depIdxs = []int32{
 	15, // 8: parley.control.v1.GetHealthResponse.evacuation_pause:type_name -> parley.control.v1.EvacuationPause
 	16, // 9: parley.control.v1.GetHealthResponse.waiting:type_name -> parley.control.v1.WorkspaceWait
 	17, // 10: parley.control.v1.GetHealthResponse.drains:type_name -> parley.control.v1.Drain
-	18, // 11: parley.control.v1.RemoveLostCellRequest.mutation:type_name -> parley.control.v1.Mutation
-	19, // 12: parley.control.v1.RemoveLostCellResponse.done:type_name -> parley.control.v1.Done
-	7,  // 13: parley.control.v1.RemoveLostCellResponse.workspaces:type_name -> parley.control.v1.LostWorkspace
-	8,  // 14: parley.control.v1.RemoveLostCellResponse.moves:type_name -> parley.control.v1.EndedMove
-	9,  // 15: parley.control.v1.RemoveLostCellResponse.copies:type_name -> parley.control.v1.SurvivingCopy
-	16, // [16:16] is the sub-list for method output_type
-	16, // [16:16] is the sub-list for method input_type
-	16, // [16:16] is the sub-list for extension type_name
-	16, // [16:16] is the sub-list for extension extendee
-	0,  // [0:16] is the sub-list for field type_name
+	18, // 11: parley.control.v1.GetHealthResponse.faults:type_name -> parley.control.v1.Fault
+	19, // 12: parley.control.v1.RemoveLostCellRequest.mutation:type_name -> parley.control.v1.Mutation
+	20, // 13: parley.control.v1.RemoveLostCellResponse.done:type_name -> parley.control.v1.Done
+	7,  // 14: parley.control.v1.RemoveLostCellResponse.workspaces:type_name -> parley.control.v1.LostWorkspace
+	8,  // 15: parley.control.v1.RemoveLostCellResponse.moves:type_name -> parley.control.v1.EndedMove
+	9,  // 16: parley.control.v1.RemoveLostCellResponse.copies:type_name -> parley.control.v1.SurvivingCopy
+	17, // [17:17] is the sub-list for method output_type
+	17, // [17:17] is the sub-list for method input_type
+	17, // [17:17] is the sub-list for extension type_name
+	17, // [17:17] is the sub-list for extension extendee
+	0,  // [0:17] is the sub-list for field type_name
 }
 
 func init() { file_parley_control_v1_health_proto_init() }
@@ -1038,6 +1050,7 @@ func file_parley_control_v1_health_proto_init() {
 	file_parley_control_v1_drain_proto_init()
 	file_parley_control_v1_etcd_proto_init()
 	file_parley_control_v1_evacuation_proto_init()
+	file_parley_control_v1_faults_proto_init()
 	file_parley_control_v1_node_proto_init()
 	file_parley_control_v1_standby_proto_init()
 	file_parley_control_v1_health_proto_msgTypes[2].OneofWrappers = []any{}

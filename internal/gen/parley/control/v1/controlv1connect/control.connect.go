@@ -284,6 +284,12 @@ const (
 	// ControlServiceRecordDrillEventProcedure is the fully-qualified name of the ControlService's
 	// RecordDrillEvent RPC.
 	ControlServiceRecordDrillEventProcedure = "/parley.control.v1.ControlService/RecordDrillEvent"
+	// ControlServiceInjectFaultProcedure is the fully-qualified name of the ControlService's
+	// InjectFault RPC.
+	ControlServiceInjectFaultProcedure = "/parley.control.v1.ControlService/InjectFault"
+	// ControlServiceEndFaultsProcedure is the fully-qualified name of the ControlService's EndFaults
+	// RPC.
+	ControlServiceEndFaultsProcedure = "/parley.control.v1.ControlService/EndFaults"
 	// ControlServiceListAuditProcedure is the fully-qualified name of the ControlService's ListAudit
 	// RPC.
 	ControlServiceListAuditProcedure = "/parley.control.v1.ControlService/ListAudit"
@@ -454,6 +460,10 @@ type ControlServiceClient interface {
 	Reconcile(context.Context, *v1.ReconcileRequest) (*v1.ReconcileResponse, error)
 	// RecordDrillEvent adds an event of a chaos drill to the audit log.
 	RecordDrillEvent(context.Context, *v1.RecordDrillEventRequest) (*v1.RecordDrillEventResponse, error)
+	// InjectFault has machines inject a fault into themselves. Each must allow that in its configuration.
+	InjectFault(context.Context, *v1.InjectFaultRequest) (*v1.InjectFaultResponse, error)
+	// EndFaults ends one fault or all, also without a leader.
+	EndFaults(context.Context, *v1.EndFaultsRequest) (*v1.EndFaultsResponse, error)
 	ListAudit(context.Context, *v1.ListAuditRequest) (*v1.ListAuditResponse, error)
 	// Watch streams the changes after an index until the caller cancels. If the index is too old, it
 	// fails with failed_precondition; list again, then watch.
@@ -969,6 +979,18 @@ func NewControlServiceClient(httpClient connect.HTTPClient, baseURL string, opts
 			connect.WithSchema(controlServiceMethods.ByName("RecordDrillEvent")),
 			connect.WithClientOptions(opts...),
 		),
+		injectFault: connect.NewClient[v1.InjectFaultRequest, v1.InjectFaultResponse](
+			httpClient,
+			baseURL+ControlServiceInjectFaultProcedure,
+			connect.WithSchema(controlServiceMethods.ByName("InjectFault")),
+			connect.WithClientOptions(opts...),
+		),
+		endFaults: connect.NewClient[v1.EndFaultsRequest, v1.EndFaultsResponse](
+			httpClient,
+			baseURL+ControlServiceEndFaultsProcedure,
+			connect.WithSchema(controlServiceMethods.ByName("EndFaults")),
+			connect.WithClientOptions(opts...),
+		),
 		listAudit: connect.NewClient[v1.ListAuditRequest, v1.ListAuditResponse](
 			httpClient,
 			baseURL+ControlServiceListAuditProcedure,
@@ -1069,6 +1091,8 @@ type controlServiceClient struct {
 	compareSnapshot     *connect.Client[v1.CompareSnapshotRequest, v1.CompareSnapshotResponse]
 	reconcile           *connect.Client[v1.ReconcileRequest, v1.ReconcileResponse]
 	recordDrillEvent    *connect.Client[v1.RecordDrillEventRequest, v1.RecordDrillEventResponse]
+	injectFault         *connect.Client[v1.InjectFaultRequest, v1.InjectFaultResponse]
+	endFaults           *connect.Client[v1.EndFaultsRequest, v1.EndFaultsResponse]
 	listAudit           *connect.Client[v1.ListAuditRequest, v1.ListAuditResponse]
 	watch               *connect.Client[v1.WatchRequest, v1.WatchResponse]
 }
@@ -1800,6 +1824,24 @@ func (c *controlServiceClient) RecordDrillEvent(ctx context.Context, req *v1.Rec
 	return nil, err
 }
 
+// InjectFault calls parley.control.v1.ControlService.InjectFault.
+func (c *controlServiceClient) InjectFault(ctx context.Context, req *v1.InjectFaultRequest) (*v1.InjectFaultResponse, error) {
+	response, err := c.injectFault.CallUnary(ctx, connect.NewRequest(req))
+	if response != nil {
+		return response.Msg, err
+	}
+	return nil, err
+}
+
+// EndFaults calls parley.control.v1.ControlService.EndFaults.
+func (c *controlServiceClient) EndFaults(ctx context.Context, req *v1.EndFaultsRequest) (*v1.EndFaultsResponse, error) {
+	response, err := c.endFaults.CallUnary(ctx, connect.NewRequest(req))
+	if response != nil {
+		return response.Msg, err
+	}
+	return nil, err
+}
+
 // ListAudit calls parley.control.v1.ControlService.ListAudit.
 func (c *controlServiceClient) ListAudit(ctx context.Context, req *v1.ListAuditRequest) (*v1.ListAuditResponse, error) {
 	response, err := c.listAudit.CallUnary(ctx, connect.NewRequest(req))
@@ -1977,6 +2019,10 @@ type ControlServiceHandler interface {
 	Reconcile(context.Context, *v1.ReconcileRequest) (*v1.ReconcileResponse, error)
 	// RecordDrillEvent adds an event of a chaos drill to the audit log.
 	RecordDrillEvent(context.Context, *v1.RecordDrillEventRequest) (*v1.RecordDrillEventResponse, error)
+	// InjectFault has machines inject a fault into themselves. Each must allow that in its configuration.
+	InjectFault(context.Context, *v1.InjectFaultRequest) (*v1.InjectFaultResponse, error)
+	// EndFaults ends one fault or all, also without a leader.
+	EndFaults(context.Context, *v1.EndFaultsRequest) (*v1.EndFaultsResponse, error)
 	ListAudit(context.Context, *v1.ListAuditRequest) (*v1.ListAuditResponse, error)
 	// Watch streams the changes after an index until the caller cancels. If the index is too old, it
 	// fails with failed_precondition; list again, then watch.
@@ -2488,6 +2534,18 @@ func NewControlServiceHandler(svc ControlServiceHandler, opts ...connect.Handler
 		connect.WithSchema(controlServiceMethods.ByName("RecordDrillEvent")),
 		connect.WithHandlerOptions(opts...),
 	)
+	controlServiceInjectFaultHandler := connect.NewUnaryHandlerSimple(
+		ControlServiceInjectFaultProcedure,
+		svc.InjectFault,
+		connect.WithSchema(controlServiceMethods.ByName("InjectFault")),
+		connect.WithHandlerOptions(opts...),
+	)
+	controlServiceEndFaultsHandler := connect.NewUnaryHandlerSimple(
+		ControlServiceEndFaultsProcedure,
+		svc.EndFaults,
+		connect.WithSchema(controlServiceMethods.ByName("EndFaults")),
+		connect.WithHandlerOptions(opts...),
+	)
 	controlServiceListAuditHandler := connect.NewUnaryHandlerSimple(
 		ControlServiceListAuditProcedure,
 		svc.ListAudit,
@@ -2668,6 +2726,10 @@ func NewControlServiceHandler(svc ControlServiceHandler, opts ...connect.Handler
 			controlServiceReconcileHandler.ServeHTTP(w, r)
 		case ControlServiceRecordDrillEventProcedure:
 			controlServiceRecordDrillEventHandler.ServeHTTP(w, r)
+		case ControlServiceInjectFaultProcedure:
+			controlServiceInjectFaultHandler.ServeHTTP(w, r)
+		case ControlServiceEndFaultsProcedure:
+			controlServiceEndFaultsHandler.ServeHTTP(w, r)
 		case ControlServiceListAuditProcedure:
 			controlServiceListAuditHandler.ServeHTTP(w, r)
 		case ControlServiceWatchProcedure:
@@ -3011,6 +3073,14 @@ func (UnimplementedControlServiceHandler) Reconcile(context.Context, *v1.Reconci
 
 func (UnimplementedControlServiceHandler) RecordDrillEvent(context.Context, *v1.RecordDrillEventRequest) (*v1.RecordDrillEventResponse, error) {
 	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("parley.control.v1.ControlService.RecordDrillEvent is not implemented"))
+}
+
+func (UnimplementedControlServiceHandler) InjectFault(context.Context, *v1.InjectFaultRequest) (*v1.InjectFaultResponse, error) {
+	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("parley.control.v1.ControlService.InjectFault is not implemented"))
+}
+
+func (UnimplementedControlServiceHandler) EndFaults(context.Context, *v1.EndFaultsRequest) (*v1.EndFaultsResponse, error) {
+	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("parley.control.v1.ControlService.EndFaults is not implemented"))
 }
 
 func (UnimplementedControlServiceHandler) ListAudit(context.Context, *v1.ListAuditRequest) (*v1.ListAuditResponse, error) {

@@ -1,4 +1,4 @@
-package fault_test
+package faults_test
 
 import (
 	"context"
@@ -8,7 +8,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"parley/chaos/fault"
+	"parley/internal/server/faults"
 )
 
 // stallLengths runs a series for a period, and returns the length of each stall.
@@ -17,7 +17,7 @@ func stallLengths(t *testing.T, seed uint64, period time.Duration) (lengths []ti
 	ctx, cancel := context.WithTimeout(t.Context(), period)
 	defer cancel()
 	var since time.Time
-	err := fault.NewStalls(seed).Run(ctx, func() error { since = time.Now(); return nil }, func() error {
+	err := faults.NewStalls(seed).Run(ctx, func() error { since = time.Now(); return nil }, func() error {
 		lengths, since = append(lengths, time.Since(since)), time.Time{}
 		return nil
 	})
@@ -54,7 +54,7 @@ func TestStalls_CoverTheirRangesAndRepeatWithTheSeed(t *testing.T) {
 
 func TestStalls_ResumeAfterAFailedStall(t *testing.T) {
 	failure, resumed := errors.New("no such process"), false
-	err := fault.NewStalls(1).Run(t.Context(), func() error { return failure }, func() error { resumed = true; return nil })
+	err := faults.NewStalls(1).Run(t.Context(), func() error { return failure }, func() error { resumed = true; return nil })
 	if !errors.Is(err, failure) || !resumed {
 		t.Errorf("got the error %v; resumed: %t", err, resumed)
 	}

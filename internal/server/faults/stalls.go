@@ -1,4 +1,4 @@
-package fault
+package faults
 
 import (
 	"context"
@@ -20,18 +20,26 @@ const (
 
 // Stalls is a random, irregular series of stalls.
 type Stalls struct {
-	typical time.Duration
-	share   float64 // of the time
-	random  *rand.Rand
+	typical, shortest, longest time.Duration
+	share                      float64 // of the time
+	random                     *rand.Rand
 }
 
 // NewStalls draws the typical length of the stalls and their share of the time. The same seed gives the same series.
 func NewStalls(seed uint64) *Stalls {
-	s := &Stalls{random: rand.New(rand.NewPCG(seed, 0))}
+	s := &Stalls{shortest: minStall, longest: maxStall, random: rand.New(rand.NewPCG(seed, 0))}
 	s.typical = minStall + time.Duration(s.random.Int64N(int64(maxStall-minStall)))
 	s.share = minStallShare + s.random.Float64()*(maxStallShare-minStallShare)
 	return s
 }
+
+// stallsOf returns the stalls of a fault.
+func stallsOf(f Fault) *Stalls {
+	return &Stalls{typical: f.Stall, longest: MaxStall, share: float64(f.Percent) / 100, random: rand.New(rand.NewPCG(rand.Uint64(), 0))}
+}
+
+// Strength returns the Stall and the Percent of a fault with such stalls.
+func (s *Stalls) Strength() (stall time.Duration, percent int) { return s.typical, int(100 * s.share) }
 
 func (s *Stalls) String() string {
 	return fmt.Sprintf("stalls of about %.1f s for %.0f %% of the time", s.typical.Seconds(), 100*s.share)
@@ -39,17 +47,26 @@ func (s *Stalls) String() string {
 
 // Run calls stall and resume in turn, until ctx is done or one of them fails. Its last call is always resume.
 func (s *Stalls) Run(ctx context.Context, stall, resume func() error) error {
-	for ctx.Err() == nil {
-		length := min(max(s.jitter(float64(s.typical)), minStall), maxStall)
-		gap := s.jitter(float64(length) * (1 - s.share) / s.share)
+	return s.each(ctx, func(ctx context.Context) error {
 		err := stall()
 		if err == nil {
-			_ = sleep.For(ctx, length) // the loop ends with ctx
+			<-ctx.Done()
 		}
-		if err := errors.Join(err, resume()); err != nil {
+		return errors.Join(err, resume())
+	})
+}
+
+// each calls stall for each stall, until ctx is done or it fails. It must return once its own context is done.
+func (s *Stalls) each(ctx context.Context, stall func(context.Context) error) error {
+	for ctx.Err() == nil {
+		length := min(max(s.jitter(float64(s.typical)), s.shortest), s.longest)
+		gap := s.jitter(float64(length) * (1 - s.share) / s.share)
+		limited, cancel := context.WithTimeout(ctx, length)
+		err := stall(limited)
+		if cancel(); err != nil {
 			return err
 		}
-		_ = sleep.For(ctx, gap) // likewise
+		_ = sleep.For(ctx, gap) // the loop ends with ctx
 	}
 	return nil
 }
