@@ -9,6 +9,7 @@ import (
 	"fmt"
 	"net"
 	"slices"
+	"strings"
 	"time"
 
 	"parley/chaos/swarm"
@@ -36,6 +37,18 @@ type Cluster struct {
 // has set plain_http, or from a flag that the command has checked.
 func (c Cluster) ClientConfig(edge, token string) client.Config {
 	return client.Config{URL: edge, Token: token, TLS: c.TLS, Dial: c.Dial, PlainHTTP: true}
+}
+
+const (
+	// DrillSlug is the slug of a drill's first canary, and begins those of its others.
+	DrillSlug = "chaos-canary"
+	// ProbeName begins the names of the availability probe's canaries.
+	ProbeName = "Availability probe "
+)
+
+// IsReal reports whether a workspace is not a canary.
+func IsReal(w *controlv1.Workspace) bool {
+	return !strings.HasPrefix(w.GetSlug(), DrillSlug) && !strings.HasPrefix(w.GetName(), ProbeName)
 }
 
 // Identity names a canary. The slug and the name must both match before a workspace is used or deleted.

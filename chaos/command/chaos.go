@@ -20,7 +20,7 @@ func Chaos() *cobra.Command {
 		Use: "chaos", Short: "Inject faults under load, verify the guarantees and measure availability",
 		RunE: func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
 	}
-	cmd.AddCommand(chaosList(), chaosInit(), chaosValidate(), chaosRun(), chaosRevert(), chaosProbe(), chaosEtcd())
+	cmd.AddCommand(chaosList(), chaosInit(), chaosValidate(), chaosRun(), chaosStop(), chaosRevert(), chaosProbe(), chaosEtcd())
 	return cmd
 }
 

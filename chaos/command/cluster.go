@@ -11,6 +11,7 @@ import (
 	"os/exec"
 	"os/signal"
 	"path/filepath"
+	"slices"
 	"strings"
 	"syscall"
 	"time"
@@ -23,6 +24,7 @@ import (
 	"parley/chaos/inject"
 	"parley/chaos/runner"
 	"parley/chaos/scenario"
+	controlv1 "parley/internal/gen/parley/control/v1"
 	"parley/internal/problem"
 )
 
@@ -44,8 +46,12 @@ func (f *runFlags) runOnCluster(cmd *cobra.Command, d *scenario.Drill) error {
 	} else if err != nil {
 		return err
 	}
+	conn.Control = withOtherMachines(cmd.Context(), conn.Control, cluster.API)
+	if cluster.API, err = conn.API(); err != nil {
+		return err
+	}
 	host := &inject.Local{ConfigDir: d.ConfigDir}
-	target := runner.Target{Cluster: cluster, Host: host}
+	target := runner.Target{Cluster: cluster, Host: host, AllowOutage: f.allowOutage}
 	plan, err := f.confirmedPlan(cmd, d, target)
 	if err != nil {
 		return refusal(cmd, err)
@@ -75,6 +81,17 @@ func (f *runFlags) runOnCluster(cmd *cobra.Command, d *scenario.Drill) error {
 		return refusal(cmd, err)
 	}
 	return errors.Join(result.WriteFiles(base), conclude(cmd, result, base))
+}
+
+// withOtherMachines adds the URLs of all control machines, because a fault may hit those that the operator has named.
+func withOtherMachines(ctx context.Context, urls []string, api inject.API) []string {
+	peers, _ := api.ListPeers(ctx, &controlv1.ListPeersRequest{}) // the plan reports a failure
+	for _, p := range peers.GetPeers() {
+		if p.GetMachine() != "" && p.GetApiUrl() != "" && !slices.Contains(urls, p.GetApiUrl()) {
+			urls = append(slices.Clip(urls), p.GetApiUrl())
+		}
+	}
+	return urls
 }
 
 // confirmedPlan prints the drill's plan and, unless this is a dry run, has the operator confirm it.

@@ -27,6 +27,7 @@ type runFlags struct {
 	exportFile, table, commit, rows      string
 	resume, render                       bool
 	dryRun, yes, throwaway, random, json bool
+	allowOutage                          bool
 	seed                                 uint64
 	length                               time.Duration
 }
@@ -37,10 +38,10 @@ func chaosRun() *cobra.Command {
 		Long: "Inject faults while simulated users chat, then check every client's history.\n\n" +
 			"Built-in drills (default: all) and --random run on a throwaway cluster of local processes. A drill file\n" +
 			"runs on the configured cluster, in canary workspaces, after a confirmation. Its faults are reverted on\n" +
-			"abort and Ctrl-C, and by a watchdog if this process is killed. Each drill writes an HTML, a JSON and a\n" +
-			"JUnit report into --dir.\n\n" +
+			"abort, Ctrl-C and `parley chaos stop`, and by a watchdog if this process is killed. Joined machines also\n" +
+			"end them by themselves. Each drill writes an HTML, a JSON and a JUnit report into --dir.\n\n" +
 			"Exit codes: 0 passed, 1 failed or aborted, 2 invalid file, 3 a target does not exist, 4 the cluster is\n" +
-			"unhealthy or runs another drill, 6 a drill file is inconclusive.",
+			"unhealthy or runs another drill, or a fault would cause an outage, 6 a drill file is inconclusive.",
 		Example: `  # Run one built-in drill and keep its report and logs in ./drill
   parley chaos run edge-kill --dir drill
 
@@ -60,6 +61,7 @@ func chaosRun() *cobra.Command {
 	f.StringVar(&r.Dir, "dir", "", "directory for reports, histories and logs (default: a new temporary directory)")
 	f.BoolVar(&r.dryRun, "dry-run", false, "list a drill file's targets and the real workspaces that could be affected; with --random, print the drill")
 	f.BoolVar(&r.yes, "yes", false, "run a drill file without asking for confirmation")
+	f.BoolVar(&r.allowOutage, "allow-outage", false, "inject faults even if they leave a real workspace without a copy that can serve")
 	f.BoolVar(&r.throwaway, "throwaway", false, "run a drill file on a throwaway cluster with the regions eu, us and ap")
 	f.BoolVar(&r.Machines, "machines", false, "with --throwaway or --random, use three machines that run parley serve instead of separate roles")
 	f.BoolVar(&r.random, "random", false, "generate a drill from --seed")

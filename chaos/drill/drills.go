@@ -55,7 +55,7 @@ type Drill struct {
 
 // NeedsRoot reports whether the drill's faults need the privileges of root.
 func (d Drill) NeedsRoot() bool {
-	return d.sites != nil && d.sites.machines != nil && d.sites.machines.needsRoot()
+	return d.sites != nil && d.sites.machines != nil && d.sites.machines.needsNetwork
 }
 
 // HasLength reports whether Config.Length applies to the drill with a name.

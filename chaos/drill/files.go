@@ -56,7 +56,7 @@ func Random(seed uint64, length time.Duration) *scenario.Drill {
 
 // RandomOnMachines is like Random for Config.Machines. It has full disks and firewalls only if this process can create them.
 func RandomOnMachines(seed uint64, length time.Duration) *scenario.Drill {
-	return scenario.RandomOnMachines(seed, length, []string{"eu-1", "us-1"}, []string{"eu", "us", "ap"}, canMount() && canCreateNetwork())
+	return scenario.RandomOnMachines(seed, length, []string{"eu-1", "us-1"}, []string{"eu", "us", "ap"}, canMount() && checkNetwork(context.Background()) == nil)
 }
 
 // adjusted returns the drill's file with the budgets and durations of this run.
@@ -80,15 +80,12 @@ func (w *cluster) adjusted(d Drill) *scenario.Drill {
 	return &f
 }
 
-// runFile runs a drill file as on any other cluster, except that it signals the processes directly.
+// runFile runs a drill file as on any other cluster, except that the processes that it signals are its children.
 func (w *cluster) runFile(ctx context.Context, d Drill, name string) (*report.Result, error) {
 	var plan *runner.Plan
-	target := runner.Target{API: w.api, Host: host{w}, Throwaway: true, AppendLogs: w.appendLogs(name)}
+	target := runner.Target{API: w.api, Host: host{w}, Throwaway: true, AllowOutage: true, AppendLogs: w.appendLogs(name)}
 	if w.machines != nil { // they all register the same URL
 		target.EdgeURL, target.Dial = host{w}.machineURL, w.machines.users.Dial
-		if w.machines.network != nil {
-			target.Host = firewallHost{host{w}}
-		}
 	}
 	ready, cancel := context.WithTimeout(ctx, startTimeout)
 	defer cancel()

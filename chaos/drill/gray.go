@@ -49,7 +49,6 @@ func (w *cluster) runGrayFault(ctx context.Context, f grayFault, role string) er
 	}
 	w.experiment.Check.LostEdges = []string{g.target.URL()}
 	began := time.Now()
-	g.began = began
 	err := w.step(fmt.Sprintf("%s on %s", f.name, g.target.id), func() error { return f.inject(g, ctx) })
 	ended := time.Now()
 	if err == nil && !w.cfg.Short {
@@ -241,7 +240,7 @@ func (g *grayRun) watchLoss(ctx context.Context, percent int) (evacuated bool, _
 	if g.role == onLeader || g.role == onEdge {
 		exposed = g.swarm.UsersAt(g.target.URL())
 	}
-	for g.began = time.Now(); !evacuated && time.Since(g.began) < detectionTime; {
+	for !evacuated && time.Since(g.began) < detectionTime {
 		if err := sleep.For(ctx, healthInterval); err != nil {
 			return false, err
 		}

@@ -36,8 +36,6 @@ type machineOptions struct {
 	floods bool
 	// ownDisks gives each machine a file system that a fault can fill.
 	ownDisks bool
-	// freezableDisks gives each machine a file system that a fault can stall.
-	freezableDisks bool
 	// needsNetwork means that the drill cannot run on loopback addresses, or without its round-trip time.
 	needsNetwork bool
 	// edgeOnly is the number of machines, at the end of regions, that have no other role.
@@ -61,7 +59,6 @@ type machine struct {
 	id        string // its name in the cluster, and its cell
 	appendLog string
 	destroyed bool
-	disk      *testcluster.Disk // nil without freezableDisks
 }
 
 // machineCluster holds the machines of a cluster, and their network.
@@ -74,8 +71,7 @@ type machineCluster struct {
 	all     []*machine           // in the order in which they joined
 	disks   []string             // mount points
 
-	freezable []*testcluster.Disk // see freezableDisks
-	lastStart time.Time           // when the newest machine became ready
+	lastStart time.Time // when the newest machine became ready
 }
 
 // bootMachines starts a cluster of machines, and waits until it has settled.
@@ -95,22 +91,13 @@ func (w *cluster) bootMachines(ctx context.Context, o machineOptions) error {
 	return w.waitForMachines(ctx)
 }
 
-// needsRoot reports whether a drill cannot run without the privileges of root.
-func (o machineOptions) needsRoot() bool { return o.freezableDisks || o.needsNetwork }
-
-// checkHost returns an error if this host lacks the privileges or the programs for a drill's faults.
-func (o machineOptions) checkHost(ctx context.Context) error {
-	if o.needsNetwork {
-		network, err := testcluster.NewNetwork(ctx)
-		if err != nil {
-			return err
-		}
-		return network.Close()
+// checkNetwork returns an error if this host lacks the privileges or the programs for network namespaces.
+func checkNetwork(ctx context.Context) error {
+	network, err := testcluster.NewNetwork(ctx)
+	if err != nil {
+		return err
 	}
-	if o.freezableDisks {
-		return testcluster.CheckDisks()
-	}
-	return nil
+	return network.Close()
 }
 
 // createHosts gives each machine a network namespace or, if that is impossible, a loopback address.
@@ -205,7 +192,8 @@ func (c *machineCluster) edges(i int) (urls []string) {
 func (w *cluster) addMachine(ctx context.Context, host *testcluster.Machine, region string) (err error) {
 	c := w.machines
 	m := &machine{Node: w.AddServe(fmt.Sprint("machine-", len(c.all)+1), host, region)}
-	if err := c.mountDisk(ctx, m); err != nil {
+	m.Config["allow_faults"] = true
+	if err := c.mountDisk(m); err != nil {
 		return err
 	}
 	if slices.Index(c.hosts, host) >= len(c.hosts)-c.edgeOnly {

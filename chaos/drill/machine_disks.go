@@ -1,7 +1,6 @@
 package drill
 
 import (
-	"context"
 	"errors"
 	"os"
 	"path/filepath"
@@ -9,7 +8,6 @@ import (
 	"golang.org/x/sys/unix"
 
 	"parley/internal/problem"
-	"parley/internal/testkit/testcluster"
 )
 
 // diskOptions leaves room for the copy of a rollback. A disk takes that much memory only while it is full.
@@ -27,19 +25,10 @@ func canMount() bool {
 }
 
 // mountDisk gives the data directory of a new machine a file system of its own, if the drill needs that. Its log stays outside.
-func (c *machineCluster) mountDisk(ctx context.Context, m *machine) (err error) {
-	switch {
-	case c.ownDisks:
-		return c.mountSmallDisk(m)
-	case c.freezableDisks:
-		if m.disk, err = testcluster.MountDisk(ctx, m.DataDir); err == nil {
-			c.freezable = append(c.freezable, m.disk)
-		}
+func (c *machineCluster) mountDisk(m *machine) error {
+	if !c.ownDisks {
+		return nil
 	}
-	return err
-}
-
-func (c *machineCluster) mountSmallDisk(m *machine) error {
 	dir := m.Path("disk")
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return err
@@ -56,9 +45,6 @@ func (c *machineCluster) unmountDisks() (errs error) {
 	for _, dir := range c.disks {
 		errs = errors.Join(errs, unix.Unmount(dir, unix.MNT_DETACH))
 	}
-	for _, disk := range c.freezable {
-		errs = errors.Join(errs, disk.Close())
-	}
-	c.disks, c.freezable = nil, nil
+	c.disks = nil
 	return errs
 }

@@ -144,10 +144,11 @@ func (c Config) drills() ([]Drill, error) {
 	case c.File != nil:
 		d := fromFile(c.File)
 		if d.sites = (&siteOptions{}); c.Machines {
-			has := func(a scenario.Action) bool {
-				return slices.ContainsFunc(c.File.Faults, func(f scenario.Fault) bool { return f.Do == a })
+			d.sites.machines = &machineOptions{
+				regions:  []string{"eu", "us", "ap"},
+				onHost:   !slices.ContainsFunc(c.File.Faults, func(f scenario.Fault) bool { return f.Do.OfNetwork() }),
+				ownDisks: slices.ContainsFunc(c.File.Faults, func(f scenario.Fault) bool { return f.Do == scenario.FillDisk }),
 			}
-			d.sites.machines = &machineOptions{regions: []string{"eu", "us", "ap"}, onHost: !has(scenario.BlockInbound), ownDisks: has(scenario.FillDisk)}
 		}
 		return []Drill{d}, nil
 	case c.OldBinary == "" && slices.Contains(c.Only, UpgradeDrill):
@@ -180,7 +181,7 @@ func (c Config) supported(ctx context.Context, drills []Drill) (out []Drill, _ e
 	for _, d := range drills {
 		var err error
 		if d.NeedsRoot() {
-			err = d.sites.machines.checkHost(ctx)
+			err = checkNetwork(ctx)
 		}
 		switch {
 		case err == nil:

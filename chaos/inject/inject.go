@@ -16,6 +16,7 @@ import (
 	"parley/internal/collect"
 	controlv1 "parley/internal/gen/parley/control/v1"
 	"parley/internal/problem"
+	"parley/internal/server/faults"
 	"parley/internal/sleep"
 )
 
@@ -28,14 +29,15 @@ type Injector struct {
 	// Planned holds the real workspaces as the dry run saw them. A drain or failover moves no others.
 	Planned     []*controlv1.Workspace
 	ControlCell string // a move chooses it last
+	// AllowOutage permits faults that leave a real workspace without a copy that can serve.
+	AllowOutage bool
 	// ClosedSockets returns how many sockets of the canaries' users have closed at an edge.
 	ClosedSockets func(url string) int
 	// Announce reports an event to the operator and the audit log.
 	Announce func(text string)
 
-	mu       sync.Mutex
-	busy     []Node // targets of signals that are not yet reverted
-	emptying bool   // a drain or a cell's failover is not yet reverted
+	mu      sync.Mutex
+	running []*injection // that have claimed their targets
 }
 
 // injection is one run of a fault.
@@ -43,10 +45,12 @@ type injection struct {
 	*Injector
 	Step
 
-	nodes   []Node
-	undos   []int
-	earlier *dataCopy // of a rollback
-	note    string
+	nodes        []Node
+	claimed      []Node // as nodes, but guarded by mu
+	undos        []int
+	earlier      *dataCopy // of a rollback
+	machineFault *MachineFault
+	note         string
 	// evidence is what showed the fault's effect. If it is empty after the injection, observe looks for it.
 	evidence string
 	observe  func(ctx context.Context) string
@@ -98,6 +102,12 @@ func (in *Injector) Run(ctx context.Context, s Step) (report.Fault, error) {
 			err = nil
 		}
 	}
+	if f := j.machineFault; f != nil {
+		j.evidence = strings.Trim(j.evidence+"; "+f.evidence, "; ")
+		if f.failure != nil {
+			err = errors.Join(err, fmt.Errorf("cannot inject fault %s: %w", s, f.failure))
+		}
+	}
 	out.Ended, out.Evidence, out.Note = time.Now(), j.evidence, j.note
 	if err != nil {
 		out.Error = err.Error()
@@ -133,37 +143,45 @@ func (s Step) empties() bool {
 
 // holdsProcess reports whether the fault excludes others from its targets' processes.
 func (s Step) holdsProcess() bool {
-	return s.Do.Signals() || s.Do == scenario.FillDisk || s.Do == scenario.BlockInbound
+	return s.Do.Signals() || s.Do.OnMachines() || s.Do == scenario.FillDisk
 }
 
-// claim chooses the targets. A process gets no signal while another fault holds it, and only one fault at a
-// time moves real workspaces.
+// claim chooses the targets. A process has one fault at a time, and only one fault at a time moves real workspaces.
 func (j *injection) claim(ctx context.Context) (err error) {
 	if j.nodes, err = j.choose(ctx, j.Step); err != nil {
 		return err
 	}
+	checkOutage, err := j.outageCheck(ctx, j.Step)
+	if err != nil {
+		return err
+	}
 	j.mu.Lock()
 	defer j.mu.Unlock()
-	if j.empties() && j.emptying {
-		return errors.New("another drain or failover has not been reverted yet")
-	}
-	if j.emptying = j.emptying || j.empties(); !j.holdsProcess() {
-		return nil
-	}
-	for _, n := range j.nodes {
-		if slices.ContainsFunc(j.busy, n.sharesProcess) {
-			return fmt.Errorf("%s is still the target of another fault", n)
+	disrupted := slices.Clone(j.nodes)
+	for _, other := range j.running {
+		if j.empties() && other.empties() {
+			return errors.New("another drain or failover has not been reverted yet")
+		}
+		for _, n := range j.nodes {
+			if j.holdsProcess() && other.holdsProcess() && slices.ContainsFunc(other.claimed, n.sharesProcess) {
+				return fmt.Errorf("%s is still the target of another fault", n)
+			}
+		}
+		if other.Disrupts() {
+			disrupted = append(disrupted, other.claimed...)
 		}
 	}
-	j.busy = append(j.busy, j.nodes...)
+	if err := checkOutage(disrupted); err != nil {
+		return err
+	}
+	j.claimed, j.running = j.nodes, append(j.running, j)
 	return nil
 }
 
 func (j *injection) release() {
 	j.mu.Lock()
 	defer j.mu.Unlock()
-	j.emptying = j.emptying && !j.empties()
-	j.busy = slices.DeleteFunc(j.busy, func(n Node) bool { return j.holdsProcess() && slices.ContainsFunc(j.nodes, n.is) })
+	j.running = slices.DeleteFunc(j.running, func(other *injection) bool { return other == j })
 }
 
 func (j *injection) inject(ctx context.Context) error {
@@ -184,10 +202,8 @@ func (j *injection) inject(ctx context.Context) error {
 		return j.corrupt(ctx)
 	case scenario.FillDisk:
 		return j.fillDisk(ctx)
-	case scenario.BlockInbound:
-		return j.blockInbound(ctx)
 	default:
-		return j.signal(ctx)
+		return j.injectIntoMachines(ctx)
 	}
 }
 
@@ -206,6 +222,10 @@ const observeInterval = 500 * time.Millisecond
 // hold waits for the fault's duration, and meanwhile looks for evidence at least once.
 func (j *injection) hold(ctx context.Context) {
 	end := time.Now().Add(j.For)
+	if j.machineFault != nil {
+		end = end.Add(faults.StartDelay)
+		defer func() { j.machineFault.due = ctx.Err() == nil }()
+	}
 	for j.evidence == "" && j.observe != nil {
 		if j.evidence = j.observe(ctx); time.Now().After(end) || sleep.For(ctx, min(observeInterval, time.Until(end))) != nil {
 			break
@@ -240,11 +260,11 @@ func (s Step) Processes(h Host, n Node) ([]Process, error) {
 	return found, err
 }
 
-// signal sends the fault's signal to all processes of its targets at once.
+// signal sends the fault's signal to all processes of its targets at once, except for those that inject it themselves.
 func (j *injection) signal(ctx context.Context) error {
 	var all []Process
 	for i, n := range j.nodes {
-		if slices.ContainsFunc(j.nodes[:i], n.sharesProcess) {
+		if j.injectsItself(n) || slices.ContainsFunc(j.nodes[:i], n.sharesProcess) {
 			continue
 		}
 		found, err := j.Processes(j.Host, n)

@@ -23,10 +23,12 @@ type Node struct {
 	Role   string `json:"role"`
 	Name   string `json:"name"`
 	Region string `json:"region"` // a control node's site
-	URL    string `json:"-"`      // of an edge
+	Zone   string `json:"zone,omitempty"`
+	URL    string `json:"-"` // of an edge
 
-	leader, healthy bool
-	machine         string // the `parley serve` that runs it, if any
+	leader, voter, healthy bool
+	cell                   string   // that it is or, on a machine, runs
+	machines               []string // that run it; only a cell with replicas has several
 }
 
 // String returns the role and the name.
@@ -36,18 +38,14 @@ func (n Node) is(other Node) bool {
 	return n.Role == other.Role && n.Name == other.Name && (n.Role != scenario.RoleEtcd || n.Region == other.Region)
 }
 
-// sharesProcess reports whether a signal to one node also hits the other.
+// sharesProcess reports whether a fault on one node also hits the other.
 func (n Node) sharesProcess(other Node) bool {
-	return n.is(other) || n.machine != "" && n.machine == other.machine
+	return n.is(other) || slices.ContainsFunc(n.machines, func(m string) bool { return slices.Contains(other.machines, m) })
 }
 
 // placeholders returns the values for scenario.Command.Expand.
 func (n Node) placeholders() map[string]string {
-	values := map[string]string{"name": n.Name, "role": n.Role, "region": n.Region, "cell": ""}
-	if n.Role == scenario.RoleCell {
-		values["cell"] = n.Name
-	}
-	return values
+	return map[string]string{"name": n.Name, "role": n.Role, "region": n.Region, "cell": n.cell}
 }
 
 // Inventory is the control plane's view of the cluster.
@@ -70,7 +68,10 @@ func Survey(ctx context.Context, api API) (Inventory, error) {
 	}
 	inv := Inventory{ClusterID: peers.GetClusterId()}
 	for _, p := range peers.GetPeers() {
-		n := Node{Role: scenario.RoleControl, Name: p.GetId(), Region: p.GetSite(), leader: p.GetLeader(), healthy: p.GetHealth() == "well", machine: p.GetMachine()}
+		n := Node{Role: scenario.RoleControl, Name: p.GetId(), Region: p.GetSite(), Zone: p.GetZone(), leader: p.GetLeader(), voter: p.GetVoter()}
+		if n.healthy = p.GetHealth() == "well"; p.GetMachine() != "" {
+			n.machines = []string{p.GetMachine()}
+		}
 		if inv.Nodes = append(inv.Nodes, n); !n.healthy {
 			inv.Problems = append(inv.Problems, fmt.Sprintf("control node %s is not healthy (%s)", n.Name, p.GetHealth()))
 		}
@@ -91,12 +92,16 @@ func (inv *Inventory) add(h *controlv1.GetHealthResponse) {
 	inv.Health, inv.Problems = h, append(inv.Problems, h.GetProblems()...)
 	for _, c := range h.GetCells() {
 		if c.GetHealth() != "stopped" {
-			inv.Nodes = append(inv.Nodes, Node{Role: scenario.RoleCell, Name: c.GetId(), Region: c.GetRegion(), healthy: c.GetHealth() == "healthy"})
+			n := Node{Role: scenario.RoleCell, Name: c.GetId(), Region: c.GetRegion(), cell: c.GetId(), healthy: c.GetHealth() == "healthy"}
+			if len(c.GetZones()) == 1 {
+				n.Zone = c.GetZones()[0]
+			}
+			inv.Nodes = append(inv.Nodes, n)
 		}
 	}
 	for _, e := range h.GetEdges() {
 		if e.GetHealth() != "down" {
-			inv.Nodes = append(inv.Nodes, Node{Role: scenario.RoleEdge, Name: e.GetId(), Region: e.GetRegion(), URL: e.GetUrl(), healthy: true})
+			inv.Nodes = append(inv.Nodes, Node{Role: scenario.RoleEdge, Name: e.GetId(), Region: e.GetRegion(), Zone: e.GetZone(), URL: e.GetUrl(), healthy: true})
 		}
 	}
 	for _, etcd := range h.GetEtcd() {
@@ -105,14 +110,36 @@ func (inv *Inventory) add(h *controlv1.GetHealthResponse) {
 		}
 	}
 	for _, m := range h.GetNodes() {
-		id := machineIdentity{Name: m.GetName(), Control: m.GetControlId(), Edge: m.GetRegion() + "-edge" + strings.TrimPrefix(m.GetName(), m.GetRegion())}
-		for i, n := range inv.Nodes {
-			if id.nameOf(n.Role) == n.Name {
-				inv.Nodes[i].machine = id.Name
-			}
-		}
+		inv.addMachine(m)
 	}
 	slices.SortFunc(inv.Nodes, func(a, b Node) int { return cmp.Or(cmp.Compare(a.Role, b.Role), cmp.Compare(a.Name, b.Name)) })
+}
+
+// addMachine adds a machine, and records it in the nodes that it runs.
+func (inv *Inventory) addMachine(m *controlv1.Node) {
+	machine := Node{
+		Role: scenario.RoleMachine, Name: m.GetName(), Region: m.GetRegion(), Zone: m.GetZone(), healthy: m.GetHealth() == "up", machines: []string{m.GetName()},
+	}
+	id := machineIdentity{Name: m.GetName(), Control: m.GetControlId(), Edge: m.GetRegion() + "-edge" + strings.TrimPrefix(m.GetName(), m.GetRegion())}
+	for _, v := range inv.Health.GetVerdicts() {
+		if v.GetName() == m.GetName() {
+			id.Edge = cmp.Or(v.GetEdge(), id.Edge)
+		}
+	}
+	for i, n := range inv.Nodes {
+		switch {
+		case n.Role == scenario.RoleCell && n.Name == cmp.Or(m.GetCell(), m.GetName()):
+			machine.cell, inv.Nodes[i].machines = n.Name, append(n.machines, m.GetName())
+		case n.Name == id.nameOf(n.Role):
+			inv.Nodes[i].machines, inv.Nodes[i].Zone = machine.machines, machine.Zone
+		}
+	}
+	inv.Nodes = append(inv.Nodes, machine)
+}
+
+// Affected returns the nodes that a fault on the process of a node hits, including that one.
+func (inv *Inventory) Affected(n Node) []Node {
+	return slices.DeleteFunc(slices.Clone(inv.Nodes), func(other Node) bool { return !other.sharesProcess(n) })
 }
 
 // Healthy reports whether the control plane knows the node to be healthy.
@@ -125,9 +152,23 @@ func (inv *Inventory) down(n Node) bool {
 	return !inv.Healthy(n) && (n.Role == scenario.RoleControl || inv.Health != nil)
 }
 
-// Matching returns the nodes that have a selector's role, name, cell and region.
+// Matching returns the nodes that have a selector's role, name, cell, region and zone. Without a role, it omits the machines.
 func (inv *Inventory) Matching(s scenario.Selector) []Node {
 	return slices.DeleteFunc(slices.Clone(inv.Nodes), func(n Node) bool {
-		return cmp.Or(s.Role, n.Role) != n.Role || cmp.Or(s.Name, n.Name) != n.Name || cmp.Or(s.Cell, n.Name) != n.Name || cmp.Or(s.Region, n.Region) != n.Region
+		return s.Role != n.Role && (s.Role != "" || n.Role == scenario.RoleMachine) || cmp.Or(s.Name, n.Name) != n.Name ||
+			cmp.Or(s.Cell, n.cell) != n.cell || cmp.Or(s.Region, n.Region) != n.Region || cmp.Or(s.Zone, n.Zone) != n.Zone
 	})
+}
+
+// targetsOf returns the nodes that a fault's selector matches. Without a role, a machine replaces the nodes that it runs, except
+// for a command that has matched those.
+func (inv *Inventory) targetsOf(f scenario.Fault) []Node {
+	s := *f.Target
+	nodes := inv.Matching(s)
+	if s.Role != "" || !f.Do.OnMachines() && len(nodes) > 0 && s.Zone == "" {
+		return nodes
+	}
+	s.Role = scenario.RoleMachine
+	machines := inv.Matching(s)
+	return append(machines, slices.DeleteFunc(nodes, func(n Node) bool { return slices.ContainsFunc(machines, n.sharesProcess) })...)
 }

@@ -18,7 +18,7 @@ import (
 	"parley/internal/problem"
 )
 
-// Undo says how to revert one change. Exactly one of Resume, Restart, Remove, Command, Refill and Canary is set.
+// Undo says how to revert one change. Exactly one of End, Resume, Restart, Remove, Command, Refill and Canary is set.
 // Reverting is idempotent, because the change may not have happened.
 type Undo struct {
 	ID      int           `json:"id"`
@@ -27,7 +27,7 @@ type Undo struct {
 
 	Resume  *Process         `json:"resume,omitempty"`
 	Restart *Process         `json:"restart,omitempty"`
-	Unblock *Process         `json:"unblock,omitempty"`
+	End     *MachineFault    `json:"end,omitempty"`
 	Remove  string           `json:"remove,omitempty"` // a directory that the drill has created
 	Command scenario.Command `json:"command,omitempty"`
 	Verify  scenario.Command `json:"verify,omitempty"` // must fail after Command

@@ -93,7 +93,7 @@ func (l Local) Find(n Node) (out []Process, _ error) {
 		return nil, problem.New(problem.Conflict, "%d processes under %s are named %s; narrow config_dir", len(out), l.ConfigDir, n)
 	}
 	if len(out) == 0 {
-		return nil, problem.New(problem.NotFound, "no process on this machine runs %s with a readable config file, or the data directory of `parley serve`, under %s; for other machines, use a command", n, l.ConfigDir)
+		return nil, problem.New(problem.NotFound, "no process on this machine runs %s with a readable config file, or the data directory of `parley serve`, under %s; for other hosts, use a command", n, l.ConfigDir)
 	}
 	return out, nil
 }

@@ -63,8 +63,10 @@ func (r Reverter) revert(ctx context.Context, u Undo) error {
 		return r.Host.Resume(*u.Resume)
 	case u.Restart != nil:
 		return r.Host.Restart(ctx, *u.Restart)
-	case u.Unblock != nil:
-		return r.unblock(ctx, *u.Unblock)
+	case u.End != nil && r.API == nil:
+		return errNoControlPlane
+	case u.End != nil: // its random ID exists in no other cluster
+		return u.End.End(ctx, r.API)
 	case u.Remove != "":
 		return os.RemoveAll(u.Remove)
 	case u.Refill != nil:
@@ -78,10 +80,12 @@ func (r Reverter) revert(ctx context.Context, u Undo) error {
 	}
 }
 
+var errNoControlPlane = problem.New(problem.Invalid, "no control plane is configured; set --control and --token")
+
 // checkCluster verifies that the API belongs to the cluster that the drill changed.
 func (r Reverter) checkCluster(ctx context.Context) error {
 	if r.API == nil {
-		return problem.New(problem.Invalid, "no control plane is configured; set --control and --token")
+		return errNoControlPlane
 	}
 	ctx, cancel := context.WithTimeout(ctx, surveyTimeout)
 	defer cancel()

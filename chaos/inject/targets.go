@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"path"
 	"slices"
 	"strings"
 
@@ -35,7 +36,7 @@ func Resolve(ctx context.Context, api API, inv Inventory, d *scenario.Drill, cel
 			continue
 		}
 		s, first := *f.Target, i == 0 && f.At == nil && f.Repeat <= 1
-		nodes := inv.Matching(s)
+		nodes := inv.targetsOf(f)
 		steps[i].Late = s.Leader != nil || s.StandbyOf == scenario.Canary || s.OwnerOf == scenario.Canary && mayMove && !first
 		if s.OwnerOf == scenario.Canary && !steps[i].Late {
 			nodes = named(nodes, cells)
@@ -67,8 +68,8 @@ const maxNamed = 20
 
 func noMatch(s Step, inv Inventory, found int) error {
 	var known []string
-	for _, n := range inv.Matching(scenario.Selector{Role: s.Target.Role}) {
-		known = append(known, strings.TrimSuffix(n.String()+" in "+n.Region, " in "))
+	for _, n := range inv.targetsOf(scenario.Fault{Do: s.Do, Target: &scenario.Selector{Role: s.Target.Role}}) {
+		known = append(known, strings.TrimSuffix(n.String()+" in "+path.Join(n.Region, n.Zone), " in "))
 	}
 	if len(known) > maxNamed {
 		known = append(known[:maxNamed], "others")

@@ -214,7 +214,7 @@ func (p *Probe) measure(ctx context.Context, name string) *cell {
 }
 
 // displayName marks the workspaces that this probe may delete.
-func (p *Probe) displayName() string { return "Availability probe " + p.Name }
+func (p *Probe) displayName() string { return canary.ProbeName + p.Name }
 
 // edgeURLs returns the edges for a canary, starting with those of its region.
 func (p *Probe) edgeURLs(home string, inv inject.Inventory) []string {

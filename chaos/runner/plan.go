@@ -19,7 +19,7 @@ import (
 )
 
 // LockSlug is the slug of a drill's first canary. Slugs are unique, so only one drill runs on a cluster.
-const LockSlug = "chaos-canary"
+const LockSlug = canary.DrillSlug
 
 // maxCanaries bounds the default of one canary per cell.
 const maxCanaries = 20
@@ -31,6 +31,8 @@ type Target struct {
 	Host inject.Host
 	// Throwaway means that the cluster ends with this process.
 	Throwaway bool
+	// AllowOutage permits faults that leave a real workspace without a copy that can serve.
+	AllowOutage bool
 	// EdgeURL, if set, replaces the URL that an edge has registered.
 	EdgeURL func(edge inject.Node) string
 	// AppendLogs is passed to the Experiment.
@@ -80,7 +82,7 @@ func Prepare(ctx context.Context, d *scenario.Drill, t Target) (_ *Plan, err err
 		return nil, err
 	}
 	for _, s := range p.steps {
-		if err := p.checkStep(s); err != nil {
+		if err := p.checkStep(ctx, s); err != nil {
 			return nil, fmt.Errorf("fault %s: %w", s, err)
 		}
 	}
@@ -163,7 +165,7 @@ func (p *Plan) cell(name string) inject.Node {
 }
 
 // checkStep verifies that what a fault names exists.
-func (p *Plan) checkStep(s inject.Step) error {
+func (p *Plan) checkStep(ctx context.Context, s inject.Step) error {
 	to := scenario.Selector{Role: scenario.RoleCell, Name: s.To, Region: s.ToRegion}
 	if s.Do == scenario.TransferLeader {
 		to.Role = scenario.RoleControl
@@ -176,7 +178,11 @@ func (p *Plan) checkStep(s inject.Step) error {
 	case moves && len(p.before.Matching(scenario.Selector{Role: to.Role})) < 2:
 		return problem.New(problem.Precond, "%s needs at least two nodes with the role %s", s.Do, to.Role)
 	}
-	for _, n := range s.Targets {
+	others, err := s.CheckMachines(ctx, p.target.API)
+	if err != nil {
+		return err
+	}
+	for _, n := range others {
 		if err := p.checkTarget(s, n); err != nil {
 			return err
 		}
@@ -184,7 +190,22 @@ func (p *Plan) checkStep(s inject.Step) error {
 	if _, err := s.Commands(); err != nil {
 		return problem.New(problem.Invalid, "%v", err)
 	}
-	return p.checkPrograms(s.Inject, s.Verify, s.Revert)
+	return cmp.Or(p.checkPrograms(s.Inject, s.Verify, s.Revert), p.checkOutage(s))
+}
+
+// checkOutage refuses a fault that by itself would interrupt a real workspace. If the fault chooses its target later, any candidate
+// counts. The injector checks again, together with the faults in effect.
+func (p *Plan) checkOutage(s inject.Step) (err error) {
+	switch {
+	case p.target.AllowOutage || !s.Disrupts() || s.Target == nil:
+	case s.Late:
+		for _, n := range s.Targets {
+			err = cmp.Or(err, p.before.CheckOutage(p.workspaces, []inject.Node{n}))
+		}
+	default:
+		err = p.before.CheckOutage(p.workspaces, s.Targets)
+	}
+	return err
 }
 
 // checkTarget verifies that a fault can signal a node and revert that, and that it loses no real data.
@@ -192,13 +213,13 @@ func (p *Plan) checkTarget(s inject.Step, n inject.Node) (err error) {
 	switch {
 	case s.Do == scenario.FillDisk:
 		_, err = s.DiskTarget(p.target.Host, n)
-	case s.Do == scenario.BlockInbound:
-		_, err = inject.FirewallOf(p.target.Host)
 	case s.Do.Damages():
 		_, p.dataDirs[n.Name], err = s.RollbackTarget(p.target.Host, n)
 		return cmp.Or(err, inject.CheckProtected(p.workspaces, n), p.checkPrograms(scenario.Command{inject.CopyProgram}))
 	case s.Do.Signals():
 		_, err = s.Processes(p.target.Host, n)
+	case s.Do.OnMachines():
+		err = problem.New(problem.Invalid, "%s is not on a joined machine, which %s needs; use a command or, with --throwaway, add --machines", n, s.Do)
 	}
 	return err
 }

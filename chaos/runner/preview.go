@@ -51,13 +51,19 @@ func (p *Plan) Preview() *Preview {
 	for _, c := range slices.Concat(p.drill.SteadyState.Commands, p.drill.Abort.Commands) {
 		out.Checks = append(out.Checks, c.String())
 	}
-	for _, s := range p.steps {
-		out.Faults = append(out.Faults, p.previewStep(s))
+	reached := make([][]inject.Node, len(p.steps))
+	for i, s := range p.steps {
+		out.Faults, reached[i] = append(out.Faults, p.previewStep(s)), s.Targets
+		for _, n := range s.Targets {
+			if s.Disrupts() {
+				reached[i] = slices.Concat(reached[i], p.before.Affected(n))
+			}
+		}
 	}
 	for _, w := range p.workspaces {
 		var reasons []string
-		for _, s := range p.steps {
-			reasons = append(reasons, exposure(s, w)...)
+		for i, s := range p.steps {
+			reasons = append(reasons, exposure(s, reached[i], w)...)
 		}
 		if slices.Sort(reasons); len(reasons) > 0 {
 			out.Workspaces = append(out.Workspaces, AffectedWorkspace{w.GetSlug(), w.GetCell(), slices.Compact(reasons)})
@@ -86,6 +92,14 @@ func summarize(s inject.Step) string {
 	if to := s.To + s.ToRegion; to != "" {
 		words = append(words, "to "+to)
 	}
+	switch f := s.Strength(); {
+	case f.Latency > 0:
+		words = append(words, "of "+f.Latency.String())
+	case f.Stall == 0 && f.Percent > 0:
+		words = append(words, fmt.Sprintf("of %d %%", f.Percent))
+	case f.Percent > 0 && f.Percent < 100:
+		words = append(words, fmt.Sprintf("(%d %% of the time, in stalls of about %s)", f.Percent, f.Stall))
+	}
 	if s.At != nil {
 		words = append(words, "at "+s.At.String())
 	}
@@ -98,13 +112,13 @@ func summarize(s inject.Step) string {
 	return strings.Join(words, " ")
 }
 
-// exposure returns the ways in which a fault could reach a workspace's users. Chat continues without the
+// exposure returns the ways in which a fault on some nodes could reach a workspace's users. Chat continues without the
 // control plane and etcd, so faults on those nodes do not count.
-func exposure(s inject.Step, w *controlv1.Workspace) (reasons []string) {
+func exposure(s inject.Step, nodes []inject.Node, w *controlv1.Workspace) (reasons []string) {
 	if s.Do == scenario.RunCommand && s.Target == nil {
 		return []string{"a command without a target could affect anything"}
 	}
-	for _, n := range s.Targets {
+	for _, n := range nodes {
 		switch cell := n.Role == scenario.RoleCell; {
 		case n.Role == scenario.RoleEdge:
 			reasons = append(reasons, "its users may be connected to a target edge")

@@ -20,6 +20,7 @@ import (
 	"parley/chaos/report"
 	"parley/chaos/scenario"
 	"parley/chaos/swarm"
+	controlv1 "parley/internal/gen/parley/control/v1"
 	"parley/internal/operator"
 	"parley/internal/problem"
 )
@@ -42,6 +43,7 @@ type run struct {
 
 	id       string
 	audit    *auditLog
+	lastStop *controlv1.AuditEntry // of `parley chaos stop` before the drill, or nil
 	injector *inject.Injector
 	canaries []*canary.Workspace // without the control group's
 	trial    Experiment
@@ -76,7 +78,7 @@ func (p *Plan) Run(ctx context.Context, o Options) (*report.Result, error) {
 	r.audit = startAudit(p.target.API, p.drill.Name+" "+r.id)
 	r.injector = &inject.Injector{
 		API: p.target.API, Host: p.target.Host, Journal: o.Journal, Dir: p.drill.Dir, ControlCell: p.drill.Load.ControlCell,
-		Planned:       p.workspaces,
+		Planned: p.workspaces, AllowOutage: p.target.AllowOutage,
 		ClosedSockets: func(url string) int { return r.trial.meter.closedSockets(url) },
 		Announce:      func(text string) { r.Progress(text); r.audit.add("fault", text) },
 	}
@@ -98,7 +100,7 @@ func (p *Plan) Run(ctx context.Context, o Options) (*report.Result, error) {
 }
 
 // setUp creates the canaries and their load.
-func (r *run) setUp(ctx context.Context) error {
+func (r *run) setUp(ctx context.Context) (err error) {
 	ctx, cancel := context.WithTimeout(ctx, setupTimeout+time.Duration(len(r.cells))*10*time.Second)
 	defer cancel()
 	load := r.drill.Load
@@ -122,6 +124,9 @@ func (r *run) setUp(ctx context.Context) error {
 		people = append(people, w.People...)
 	}
 	if err := canary.Retry(ctx, canary.Recoverable, func() error { return r.checkCanaries(ctx) }); err != nil {
+		return err
+	}
+	if r.lastStop, err = r.latestStop(ctx); err != nil {
 		return err
 	}
 	if err := r.audit.begin(ctx, fmt.Sprintf("%d faults, from %s", len(r.steps), hostname())); err != nil {

@@ -18,6 +18,8 @@ import (
 	"parley/chaos/inject"
 	"parley/chaos/report"
 	"parley/chaos/scenario"
+	controlv1 "parley/internal/gen/parley/control/v1"
+	"parley/internal/operator"
 	"parley/internal/sleep"
 )
 
@@ -211,6 +213,7 @@ func (r *run) startGuards(ctx context.Context, guards *sync.WaitGroup, abort fun
 		})
 	}
 	guard(pollInterval, r.checkUsers)
+	guard(time.Second, r.checkNotStopped)
 	if r.drill.Abort.UnservedWorkspaces != nil {
 		guard(checkInterval, r.checkUnserved)
 	}
@@ -228,6 +231,25 @@ func (r *run) checkUsers(context.Context) error {
 	default:
 		return nil
 	}
+}
+
+// latestStop returns the audit entry of the last `parley chaos stop`, or nil.
+func (r *run) latestStop(ctx context.Context) (*controlv1.AuditEntry, error) {
+	ctx, cancel := context.WithTimeout(ctx, attemptTimeout)
+	defer cancel()
+	res, err := r.target.API.ListAudit(ctx, &controlv1.ListAuditRequest{Action: operator.AuditStopFaults, Page: &controlv1.Page{Size: 1}})
+	if len(res.GetEntries()) == 0 {
+		return nil, err
+	}
+	return res.GetEntries()[0], nil
+}
+
+// checkNotStopped fails once an operator has ended all faults. Without a control plane, it cannot tell.
+func (r *run) checkNotStopped(ctx context.Context) error {
+	if stop, _ := r.latestStop(ctx); stop.GetIndex() > r.lastStop.GetIndex() {
+		return fmt.Errorf("%s has run `parley chaos stop`", stop.GetActor())
+	}
+	return nil
 }
 
 // checkUnserved counts the real workspaces that no cell serves. Without a control plane, it cannot tell.

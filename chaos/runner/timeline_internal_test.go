@@ -42,7 +42,7 @@ func (c *fakeCluster) workspace() *controlv1.Workspace {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	w := &controlv1.Workspace{Id: "W", Slug: "canary", Cell: []string{"a", "b"}[c.failovers%2], Epoch: 1 + c.failovers, StandbyPolicy: "auto"}
-	if w.Standby = (&controlv1.Standby{Status: "ready"}); time.Now().Before(c.readyAt) {
+	if w.Standby = (&controlv1.Standby{Cell: []string{"b", "a"}[c.failovers%2], Status: "ready"}); time.Now().Before(c.readyAt) {
 		w.Standby.Status = "degraded"
 	}
 	return w
@@ -64,6 +64,10 @@ func (c *fakeCluster) ListWorkspaces(context.Context, *controlv1.ListWorkspacesR
 
 func (*fakeCluster) ListMigrations(context.Context, *controlv1.ListMigrationsRequest) (*controlv1.ListMigrationsResponse, error) {
 	return &controlv1.ListMigrationsResponse{}, nil
+}
+
+func (*fakeCluster) ListAudit(context.Context, *controlv1.ListAuditRequest) (*controlv1.ListAuditResponse, error) {
+	return &controlv1.ListAuditResponse{}, nil
 }
 
 func (*fakeCluster) ListPeers(context.Context, *controlv1.ListPeersRequest) (*controlv1.ListPeersResponse, error) {
@@ -219,11 +223,11 @@ func TestTimeline_Rollback(t *testing.T) {
 func TestPlan_RollbackNeedsStandbysAndNamesItsDirectory(t *testing.T) {
 	r, c := newRun(t, "{do: rollback, target: {cell: a}, for: 5s}")
 	r.workspaces = []*controlv1.Workspace{c.workspace(), {Slug: "bare", Cell: "a"}}
-	if err := r.checkStep(r.steps[0]); err == nil || !strings.Contains(err.Error(), "workspace bare in cell a has no ready standby") {
+	if err := r.checkStep(t.Context(), r.steps[0]); err == nil || !strings.Contains(err.Error(), "workspace bare in cell a has no ready standby") {
 		t.Errorf("with an unprotected workspace: %v", err)
 	}
 	r.workspaces[1].Cell = "b"
-	testutil.Must(t, r.checkStep(r.steps[0]))
+	testutil.Must(t, r.checkStep(t.Context(), r.steps[0]))
 	var preview strings.Builder
 	if r.Preview().WriteText(&preview); !strings.Contains(preview.String(), "DESTRUCTIVE: replaces "+filepath.Join(c.dir, "data")) {
 		t.Errorf("the preview does not name the directory:\n%s", &preview)

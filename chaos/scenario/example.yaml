@@ -3,7 +3,8 @@
 name: move-and-elect
 description: A busy workspace moves while the control plane changes its leader.
 
-# kill, terminate, pause and rollback signal only the local processes whose config file is under this directory.
+# Joined machines inject faults themselves, if they have allow_faults. For separate processes and for rollback,
+# the runner signals only the local processes whose config file is under this directory.
 # config_dir: /etc/parley
 
 # The drill creates one canary workspace in each cell under test, and deletes it afterwards.
@@ -30,11 +31,15 @@ faults:
   - do: transfer_leader
     for: 3s
 
-  # A target selects nodes by role (cell, edge, control, etcd), name, cell, region, leader,
-  # owner_of or standby_of. It hits one node unless `count` is a number or `all`.
+  # A target selects nodes by role (machine, cell, edge, control, etcd), name, cell, region, zone, leader,
+  # owner_of or standby_of. It hits one node, or a whole zone, unless `count` is a number or `all`.
   # - do: kill           # or terminate, pause, rollback, drain, failover
   #   target: {owner_of: canary}
   #   for: 10s
+
+  # - do: partition      # or slow_disk, starved_cpu, packet_loss, delay; only on joined machines
+  #   target: {zone: b}
+  #   for: 30s
 
   # Your own fault. Each command is a list of arguments, and no shell interprets it.
   # {name}, {role}, {cell} and {region} stand for the target.

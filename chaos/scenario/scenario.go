@@ -3,9 +3,12 @@ package scenario
 
 import (
 	_ "embed" // for the example
+	"slices"
 	"strconv"
 	"strings"
 	"time"
+
+	"parley/internal/server/faults"
 )
 
 // Example is a commented drill file.
@@ -102,6 +105,12 @@ const (
 	FillDisk Action = "fill_disk"
 	// BlockInbound drops the connections that other machines open to a machine. Its own and its users' still work.
 	BlockInbound Action = "block_inbound"
+	// SlowDisk, StarvedCPU, PacketLoss, Delay and Partition are the other kinds of package faults.
+	SlowDisk   Action = "slow_disk"
+	StarvedCPU Action = "starved_cpu"
+	PacketLoss Action = "packet_loss"
+	Delay      Action = "delay"
+	Partition  Action = "partition"
 	// WaitForStandbys injects nothing. It waits until every canary has a ready standby.
 	WaitForStandbys Action = "wait_for_standbys"
 )
@@ -111,7 +120,13 @@ func FileKinds() []string {
 	return []string{"table", "wal", "manifest", "directory", "file", "index", "raft", "etcd", "config"}
 }
 
-// Signals reports whether the action sends a signal to a local process.
+// OnMachines reports whether a machine injects the action into itself.
+func (a Action) OnMachines() bool { return slices.Contains(faults.Kinds(), faults.Kind(a)) }
+
+// OfNetwork reports whether the action affects a machine's packets.
+func (a Action) OfNetwork() bool { return faults.Kind(a).OfNetwork() }
+
+// Signals reports whether the runner can inject the action with a signal to a local process.
 func (a Action) Signals() bool { return a == Pause || a.Restarts() }
 
 // Restarts reports whether the action ends a local process, which must then be started again.
@@ -125,7 +140,12 @@ func (a Action) RollsBack() bool { return a == Rollback || a == RollbackMachine 
 
 // NeedsThrowaway reports whether the fault may run only on a cluster that the drill has created.
 func (f Fault) NeedsThrowaway() bool {
-	return f.Do == RollbackMachine || f.Do == Corrupt || f.Do == FillDisk || f.Do == BlockInbound || f.DuringRecovery
+	return f.Do == RollbackMachine || f.Do == Corrupt || f.Do == FillDisk || f.DuringRecovery
+}
+
+// Strength returns what a machine must know to inject the fault, except for its ID.
+func (f Fault) Strength() faults.Fault {
+	return faults.Fault{Kind: faults.Kind(f.Do), For: f.For, Percent: f.Percent, Stall: f.Stall, Latency: f.Latency}.WithDefaults()
 }
 
 // Fault is one entry of the timeline.
@@ -144,6 +164,10 @@ type Fault struct {
 	Verify   Command        `yaml:"verify,omitempty,flow"`
 	Revert   Command        `yaml:"revert,omitempty,flow"`
 	Timeout  time.Duration  `yaml:"timeout,omitempty"`
+	// Percent, Stall and Latency are as in faults.Fault.
+	Percent int           `yaml:"percent,omitempty"`
+	Stall   time.Duration `yaml:"stall,omitempty"`
+	Latency time.Duration `yaml:"latency,omitempty"`
 	// File limits Corrupt to one of FileKinds.
 	File string `yaml:"file,omitempty"`
 	// DuringRecovery starts the fault together with the revert of the previous one.
@@ -162,6 +186,8 @@ const (
 	RoleEdge    = "edge"
 	RoleControl = "control"
 	RoleEtcd    = "etcd"
+	// RoleMachine is a joined `parley serve`, such as a replica.
+	RoleMachine = "machine"
 )
 
 // Canary stands for the drill's canary workspaces in Selector.OwnerOf and Selector.StandbyOf.
@@ -173,6 +199,7 @@ type Selector struct {
 	Name      string `yaml:"name,omitempty"`
 	Cell      string `yaml:"cell,omitempty"`
 	Region    string `yaml:"region,omitempty"`
+	Zone      string `yaml:"zone,omitempty"`
 	Leader    *bool  `yaml:"leader,omitempty"`
 	OwnerOf   string `yaml:"owner_of,omitempty"`
 	StandbyOf string `yaml:"standby_of,omitempty"`
@@ -193,7 +220,8 @@ func (s Selector) String() string {
 	}
 	var set []string
 	for _, f := range [][2]string{
-		{"role", s.Role}, {"name", s.Name}, {"cell", s.Cell}, {"region", s.Region}, {"leader", leader}, {"owner_of", s.OwnerOf}, {"standby_of", s.StandbyOf},
+		{"role", s.Role}, {"name", s.Name}, {"cell", s.Cell}, {"region", s.Region}, {"zone", s.Zone},
+		{"leader", leader}, {"owner_of", s.OwnerOf}, {"standby_of", s.StandbyOf},
 	} {
 		if f[1] != "" {
 			set = append(set, f[0]+": "+f[1])

@@ -28,7 +28,7 @@ func TestParse_ExampleWithItsCommentedFaults(t *testing.T) {
 	}
 	uncommented := strings.NewReplacer("  # - ", "  - ", "  #   ", "    ").Replace(scenario.Example)
 	d := parse(t, uncommented)
-	if len(d.Faults) != 4 || d.Faults[2].Target.Role != scenario.RoleCell || *d.Faults[3].At != 5*time.Second {
+	if len(d.Faults) != 5 || d.Faults[2].Target.Role != scenario.RoleCell || d.Faults[3].Target.Count != scenario.All || *d.Faults[4].At != 5*time.Second {
 		t.Errorf("%+v", d.Faults)
 	}
 }
@@ -86,7 +86,7 @@ func TestParse_ErrorsNameTheirLine(t *testing.T) {
 		{head + "  - {do: rollback, target: {role: edge}, for: 1s}\nload: {standby: auto}\n", 3, "must be cell"},
 		{head + "  - {do: rollback, target: {region: eu, count: all}, for: 1s}\nload: {standby: auto}\n", 3, "must be 1"},
 		{head + "  - {do: rollback, target: {cell: a}}\nload: {standby: auto}\n", 3, "for: is required"},
-		{head + "  - do: kill\n    target:\n      role: gateway\n", 5, "must be cell, edge"},
+		{head + "  - do: kill\n    target:\n      role: gateway\n", 5, "must be machine, cell, edge"},
 		{head + "  - do: kill\n    target:\n      role: edge\n      leader: true\n", 6, "only to the roles"},
 		{head + "  - do: kill\n    target: {count: all}\n", 4, "at least one"},
 		{head + "  - do: kill\n    target: {role: edge, count: 0}\n", 4, "positive"},

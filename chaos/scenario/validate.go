@@ -3,6 +3,7 @@ package scenario
 import (
 	"cmp"
 	"fmt"
+	"maps"
 	"regexp"
 	"slices"
 	"strconv"
@@ -12,6 +13,8 @@ import (
 
 	"github.com/goccy/go-yaml/ast"
 	"github.com/goccy/go-yaml/token"
+
+	"parley/internal/server/faults"
 )
 
 // Limits of a drill.
@@ -172,6 +175,12 @@ func actionKeys(a Action) (required, optional []string, ok bool) {
 		return []string{"target"}, []string{"file", "boot_order", "boot_delay"}, true
 	case Pause, FillDisk, BlockInbound, RollbackMachine:
 		return []string{"target", "for"}, nil, true
+	case SlowDisk, StarvedCPU, Partition:
+		return []string{"target", "for"}, []string{"percent", "stall"}, true
+	case PacketLoss:
+		return []string{"target", "for"}, []string{"percent"}, true
+	case Delay:
+		return []string{"target", "for"}, []string{"latency"}, true
 	case Rollback:
 		return []string{"target", "for"}, []string{"revert"}, true
 	case WaitForStandbys:
@@ -196,7 +205,8 @@ func (v *validator) fault(path string, d *Drill, f *Fault) {
 	f.Line = problemAt(v.locate(path), "").Line
 	required, optional, ok := actionKeys(f.Do)
 	if !ok {
-		v.add(path+".do", "must be kill, terminate, pause, rollback, rollback_machine, corrupt, fill_disk, block_inbound, move, drain, failover, transfer_leader, command or wait_for_standbys")
+		v.add(path+".do", "must be kill, terminate, pause, slow_disk, starved_cpu, packet_loss, delay, partition, block_inbound, rollback, "+
+			"rollback_machine, corrupt, fill_disk, move, drain, failover, transfer_leader, command or wait_for_standbys")
 		return
 	}
 	v.text(path+".name", f.Name)
@@ -204,9 +214,9 @@ func (v *validator) fault(path string, d *Drill, f *Fault) {
 	given := map[string]bool{
 		"target": f.Target != nil, "for": f.For != 0, "to": f.To != "", "to_region": f.ToRegion != "",
 		"inject": f.Inject != nil, "verify": f.Verify != nil, "revert": f.Revert != nil, "boot_order": f.BootOrder != nil, "boot_delay": f.BootDelay != 0,
-		"file": f.File != "",
+		"file": f.File != "", "percent": f.Percent != 0, "stall": f.Stall != 0, "latency": f.Latency != 0,
 	}
-	for _, key := range []string{"target", "for", "to", "to_region", "inject", "verify", "revert", "boot_order", "boot_delay", "file"} {
+	for _, key := range slices.Sorted(maps.Keys(given)) {
 		if need := slices.Contains(required, key); need && !given[key] {
 			v.add(path+"."+key, "is required for %s", f.Do)
 		} else if given[key] && !need && key != "for" && !slices.Contains(optional, key) {
@@ -219,6 +229,9 @@ func (v *validator) fault(path string, d *Drill, f *Fault) {
 	between(v, path+".for", f.For, 0, MaxDuration)
 	between(v, path+".timeout", f.Timeout, time.Second, MaxDuration)
 	between(v, path+".boot_delay", f.BootDelay, 0, f.Timeout/time.Duration(len(f.BootOrder)+1))
+	between(v, path+".percent", cmp.Or(f.Percent, 1), 1, 100)
+	between(v, path+".stall", cmp.Or(f.Stall, faults.MinStall), faults.MinStall, faults.MaxStall)
+	between(v, path+".latency", f.Latency, 0, faults.MaxLatency)
 	between(v, path+".repeat", f.Repeat, 1, maxRepeat)
 	for i, c := range []Command{f.Inject, f.Verify, f.Revert} {
 		if c != nil {
@@ -255,7 +268,7 @@ func (v *validator) combinations(path string, d *Drill, f *Fault) {
 
 func (v *validator) selector(path string, d *Drill, f *Fault) {
 	s := f.Target
-	ofCell := s.Cell != "" || s.OwnerOf != "" || s.StandbyOf != "" || f.Do == Drain || f.Do == Failover || f.Do.Damages() || f.Do == FillDisk
+	ofCell := s.Cell != "" && s.Role != RoleMachine || s.OwnerOf != "" || s.StandbyOf != "" || f.Do == Drain || f.Do == Failover || f.Do.Damages() || f.Do == FillDisk
 	switch {
 	case s.Role != "":
 	case ofCell:
@@ -263,14 +276,17 @@ func (v *validator) selector(path string, d *Drill, f *Fault) {
 	case s.Leader != nil:
 		s.Role = RoleControl
 	}
+	if s.Count == 0 && s.Zone != "" && s.Role == "" {
+		s.Count = All
+	}
 	s.Count = cmp.Or(s.Count, 1)
 	switch {
-	case s.Role == "" && s.Name == "" && s.Region == "":
-		v.add(path, "set at least one of role, name, cell, region, leader, owner_of and standby_of")
-	case s.Role != "" && !slices.Contains([]string{RoleCell, RoleEdge, RoleControl, RoleEtcd}, s.Role):
-		v.add(path+".role", "must be cell, edge, control or etcd")
+	case s.Role == "" && s.Name == "" && s.Region == "" && s.Zone == "":
+		v.add(path, "set at least one of role, name, cell, region, zone, leader, owner_of and standby_of")
+	case s.Role != "" && !slices.Contains([]string{RoleMachine, RoleCell, RoleEdge, RoleControl, RoleEtcd}, s.Role):
+		v.add(path+".role", "must be machine, cell, edge, control or etcd")
 	case ofCell && s.Role != RoleCell:
-		v.add(path+".role", "must be cell for drain, failover and faults of the disk, and with cell, owner_of or standby_of")
+		v.add(path+".role", "must be cell for drain, failover and faults that damage data, and with owner_of or standby_of; with cell, it can also be machine")
 	case (f.Do.Damages() || f.Do == FillDisk) && s.Count != 1:
 		v.add(path+".count", "must be 1 for %s, because a second cell may hold the standbys", f.Do)
 	case s.Leader != nil && s.Role != RoleControl && s.Role != RoleEtcd:

@@ -11,11 +11,14 @@ import (
 	"parley/test/internal/guide"
 )
 
+const chaosGuide = "../../docs/guides/chaos.md"
+
 func TestGuide_BreakItOnPurpose(t *testing.T) {
 	if testing.Short() { // the drills of the full test need the cores
 		t.Parallel()
 	}
-	const page, inconclusive = "../../docs/guides/chaos.md", 6
+	const page, inconclusive = chaosGuide, 6
+	const onHosts = "it needs three hosts, on which TestGuide_DrillOnThreeHosts runs it"
 	sh := guide.NewShell(t, "parley").With("parley dev", "parley dev --port-base 0")
 	var dev, ann, bob *guide.Terminal
 	guide.Follow(t, page, []guide.Step{
@@ -56,6 +59,8 @@ func TestGuide_BreakItOnPurpose(t *testing.T) {
 				t.Errorf("the random drill exited with code %d:\n%s", r.Code, r.Output())
 			}
 		}},
-		{Block: "export PARLEY_CONTROL", Elsewhere: "it needs a cluster from the Terraform modules, on which TestChaos of make terraform runs the page's drill"},
+		{Block: "parley token create", Elsewhere: onHosts},
+		{Block: "export PARLEY_CONTROL", Elsewhere: onHosts},
+		{Block: "parley chaos stop", Elsewhere: onHosts},
 	})
 }

@@ -42,7 +42,7 @@ func (c *cluster) drill(t *testing.T, name, body string) *clustertest.Process {
 	t.Helper()
 	c.save(t, name+".yaml", "name: "+name+"\nconfig_dir: .\nload: {cells: [eu-1], users: 4, channels: 2}\nsteady_state: {for: 1s, max_latency: 40s}\n"+body)
 	workload.Until(t, "the cluster is healthy", func() bool { return c.begin(t, "status").Wait() == 0 })
-	return c.begin(t, "chaos", "run", name+".yaml", "--yes", "--dir", name)
+	return c.begin(t, "chaos", "run", name+".yaml", "--yes", "--allow-outage", "--dir", name)
 }
 
 // suspended reports whether the process of a module is stopped by a signal.
@@ -107,12 +107,13 @@ func followTutorial(t *testing.T, c *cluster) {
 	c.save(t, "drill.yaml", regexp.MustCompile(`(pause_max|max_latency): \w+`).ReplaceAllString(source, "$1: 60s"))
 	workload.Until(t, "the cluster is healthy", func() bool { return c.begin(t, "status").Wait() == 0 })
 	c.begin(t, "chaos", "validate", "drill.yaml").Expect(0, "is valid")
-	c.begin(t, "chaos", "run", "drill.yaml", "--dry-run").Expect(0, "target: edge eu-edge-1", "acme in eu-1")
-	c.begin(t, "chaos", "run", "drill.yaml").Expect(2, "--yes is required", "No fault was injected")
+	c.begin(t, "chaos", "run", "drill.yaml", "--yes").Expect(4, "workspace acme could not be served", "it has no ready standby", "--allow-outage")
+	c.begin(t, "chaos", "run", "drill.yaml", "--allow-outage", "--dry-run").Expect(0, "target: edge eu-edge-1", "acme in eu-1")
+	c.begin(t, "chaos", "run", "drill.yaml", "--allow-outage").Expect(2, "--yes is required", "No fault was injected")
 	if audit := string(c.parley(t, nil, "audit", "--action", "drill")); strings.Contains(audit, "drill.") {
 		t.Errorf("a drill that did not run is in the audit log: %s", audit)
 	}
-	c.begin(t, "chaos", "run", "drill.yaml", "--yes", "--dir", "first").Expect(0, "drill first-drill passed", nothingBroken)
+	c.begin(t, "chaos", "run", "drill.yaml", "--yes", "--allow-outage", "--dir", "first").Expect(0, "drill first-drill passed", nothingBroken)
 	for _, suffix := range []string{".html", ".json", ".junit.xml"} {
 		if b, err := os.ReadFile(filepath.Join(c.Dir, "first", "first-drill"+suffix)); err != nil || !strings.Contains(string(b), "evidence") {
 			t.Errorf("report %s: %v\n%s", suffix, err, b)

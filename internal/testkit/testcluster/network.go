@@ -182,11 +182,6 @@ func (n *Network) BlockInbound(ctx context.Context, from, to []*Machine) error {
 	return n.block(ctx, "blocked_inbound", from, to)
 }
 
-// UnblockInbound ends BlockInbound for one machine.
-func (*Network) UnblockInbound(ctx context.Context, to *Machine) error {
-	return to.nft(ctx, "flush set inet faults blocked_inbound")
-}
-
 func (n *Network) block(ctx context.Context, set string, from, to []*Machine) error {
 	for _, m := range slices.Concat(from, to) {
 		if _, err := n.number(m); err != nil {

@@ -139,23 +139,6 @@ func TestNetwork_LatencyAndLoss(t *testing.T) {
 	}
 }
 
-func TestNetwork_LossAtOneMachineSparesOtherSenders(t *testing.T) {
-	const sent = 100
-	network, addMachine := newNetwork(t)
-	lossy, spared, receiver := addMachine(1500), addMachine(1500), startReceiver(t, addMachine(1500))
-	deliver(t, lossy, receiver, "first", 100)
-	deliver(t, spared, receiver, "second", 100)
-	testutil.Must(t, network.SetLossAt(t.Context(), receiver.Machine, []*testcluster.Machine{lossy}, 90))
-	for range sent {
-		send(t, lossy, receiver, "lossy", 100)
-		send(t, spared, receiver, "spared", 100)
-	}
-	deliver(t, spared, receiver, "last", 100)
-	if a, b := strings.Count(receiver.Output(), "<lossy>"), strings.Count(receiver.Output(), "<spared>"); a > sent/2 || b != sent {
-		t.Errorf("of %d packets each, %d arrived at a loss of 90 %%, and %d from the other sender", sent, a, b)
-	}
-}
-
 func TestNetwork_ChangeSourceAddress(t *testing.T) {
 	t.Parallel()
 	network, addMachine := newNetwork(t)

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"os"
-	"strings"
 	"time"
 
 	"golang.org/x/sys/unix"
@@ -20,32 +19,19 @@ const maxDelayedPackets = 16 << 10
 // Heal does not change it.
 func (n *Network) SetLoss(ctx context.Context, percent int) (errs error) {
 	for _, m := range n.machines {
-		errs = errors.Join(errs, m.setLoss(ctx, "", percent))
+		errs = errors.Join(errs, m.setLoss(ctx, percent))
 	}
 	return errs
 }
 
-// SetLossAt is like SetLoss for one machine, and only for the packets of some senders. It replaces that machine's earlier loss.
-func (n *Network) SetLossAt(ctx context.Context, to *Machine, from []*Machine, percent int) error {
-	if _, err := n.number(to); err != nil {
-		return err
-	}
-	var sources []string
-	for _, m := range from {
-		sources = append(sources, m.sources...)
-	}
-	protocol, _ := n.family()
-	return to.setLoss(ctx, fmt.Sprintf("%s saddr { %s }", protocol, strings.Join(sources, ", ")), percent)
-}
-
-// setLoss drops a percentage of the incoming packets that match an expression of nft.
-func (m *Machine) setLoss(ctx context.Context, match string, percent int) error {
+// setLoss drops a percentage of the incoming packets.
+func (m *Machine) setLoss(ctx context.Context, percent int) error {
 	if percent < 0 || percent > 99 {
 		return problem.New(problem.Invalid, "the packet loss is %d %%; it must be from 0 to 99", percent)
 	}
 	script := "flush chain inet faults loss"
 	if percent > 0 {
-		script += fmt.Sprintf("\nadd rule inet faults loss iifname != lo %s numgen random mod 100 < %d drop", match, percent)
+		script += fmt.Sprintf("\nadd rule inet faults loss iifname != lo numgen random mod 100 < %d drop", percent)
 	}
 	return m.nft(ctx, script)
 }

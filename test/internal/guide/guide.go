@@ -54,14 +54,14 @@ func shellBlocks(t *testing.T, page string) (blocks []string) {
 	return blocks
 }
 
-// Block returns the first block that contains text. It may have any language, but must not be in a list.
+// Block returns the first block that contains text. It may have any language. A block in a list loses its indentation.
 func Block(t *testing.T, page, text string) string {
 	t.Helper()
 	content, err := os.ReadFile(page)
 	testutil.Must(t, err)
-	for _, match := range regexp.MustCompile("(?ms)^```\\w*\n(.*?)\n```$").FindAllStringSubmatch(string(content), -1) {
-		if strings.Contains(match[1], text) {
-			return match[1]
+	for _, match := range regexp.MustCompile("(?ms)^( *)```\\w*(\n.*?)\n *```$").FindAllStringSubmatch(string(content), -1) {
+		if block := strings.ReplaceAll(match[2], "\n"+match[1], "\n")[1:]; strings.Contains(block, text) {
+			return block
 		}
 	}
 	t.Fatalf("%s has no block that contains %q", page, text)

@@ -23,6 +23,8 @@ const commandTimeout = 10 * time.Minute
 type Shell struct {
 	// Dir is the initial working directory.
 	Dir string
+	// Machine is where Try and Run run commands; nil is the host.
+	Machine *testcluster.Machine
 
 	t            *testing.T
 	env          []string
@@ -63,7 +65,7 @@ func (s *Shell) Save(name, content string) {
 }
 
 func (s *Shell) bash() testcluster.CLI {
-	return testcluster.CLI{Binary: "bash", Flags: []string{"-e", "-c"}, Dir: s.Dir, Env: s.env, Timeout: commandTimeout}
+	return testcluster.CLI{Binary: "bash", Flags: []string{"-e", "-c"}, Dir: s.Dir, Env: s.env, Timeout: commandTimeout, Machine: s.Machine}
 }
 
 // Try runs one command that may exit with any code.
