@@ -4,8 +4,6 @@ import (
 	"context"
 	"net/http"
 
-	"github.com/hashicorp/raft"
-
 	"parley/controlplane/node"
 	"parley/internal/problem"
 )
@@ -17,11 +15,11 @@ func (a *Server) admit(ctx context.Context) error {
 	if full == nil {
 		return nil
 	}
-	for _, p := range a.n.Members().Voters().Peers() {
-		if p.ID == a.n.Config.ID || !a.peerHasDiskSpace(ctx, p) {
+	for _, p := range a.n.Members().Voters() {
+		if p.ID == a.n.Config.ID || !a.peerHasDiskSpace(ctx, p.Peer) {
 			continue
 		}
-		err := a.n.Await(a.n.Raft.LeadershipTransferToServer(raft.ServerID(p.ID), raft.ServerAddress(p.RaftAddr)))
+		_, err := a.n.TransferLeadership(ctx, p)
 		if err == nil || problem.Is(node.RaftError(err), problem.Unavailable) { // Unavailable: a concurrent request started the transfer
 			a.n.Log.Warn("disk is nearly full; transferred leadership", "leader", a.awaitNewLeader(ctx))
 			return problem.New(problem.Unavailable, "the leader's disk is nearly full and another node is taking over; try again")

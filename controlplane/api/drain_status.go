@@ -75,7 +75,7 @@ func (a *Server) addMembers(out *controlv1.Drain, d state.Drain, recorded state.
 			out.Warnings = append(out.Warnings, "edge "+n.Edge+" stays in service, because no other healthy one is in its region or behind its URL")
 		}
 		if n.Leader && d.Kind != state.DrainEdge {
-			if _, out.Leader = a.lead.Successor(); !out.GetLeader() {
+			if out.Leader = len(a.lead.Successors()) > 0; !out.GetLeader() {
 				out.Warnings = append(out.Warnings, n.Name+" stays the leader, because no other healthy voter is in service")
 			}
 		}

@@ -5,8 +5,6 @@ import (
 	"slices"
 
 	"connectrpc.com/connect"
-	"github.com/hashicorp/raft"
-
 	"parley/controlplane/leader"
 	"parley/controlplane/node"
 	"parley/controlplane/state"
@@ -116,13 +114,11 @@ func (a *Server) TransferLeader(ctx context.Context, r *controlv1.TransferLeader
 	if _, _, err := a.n.Propose(state.Note, callerOf(ctx), state.NoteBody{Action: "raft.transfer_leader", Object: to}); err != nil {
 		return nil, err
 	}
-	var f raft.Future
 	if to == "" {
-		f = a.n.Raft.LeadershipTransfer()
-	} else {
-		f = a.n.Raft.LeadershipTransferToServer(raft.ServerID(to), raft.ServerAddress(p.RaftAddr))
-	}
-	if err := f.Error(); err != nil {
+		if err := a.n.TransferToHealthyVoter(ctx, a.n.Members().Voters().Without(a.n.Config.ID)); err != nil {
+			return nil, err
+		}
+	} else if _, err := a.n.TransferLeadership(ctx, p); err != nil {
 		return nil, problem.Wrap(err, problem.Unavailable, "leadership transfer failed: %v", err)
 	}
 	return &controlv1.TransferLeaderResponse{Leader: a.awaitNewLeader(ctx)}, nil

@@ -7,8 +7,6 @@ import (
 	"sync"
 	"time"
 
-	"github.com/hashicorp/raft"
-
 	"parley/controlplane/health"
 	"parley/controlplane/node"
 	"parley/controlplane/state"
@@ -94,7 +92,7 @@ func (l *Leader) act(ctx context.Context, r *health.Report) {
 		l.logEvents(was)
 	}
 	recorded := l.recordedHealth()
-	if ctx.Err() != nil || l.handOverLeadership(r, recorded) {
+	if ctx.Err() != nil || l.handOverLeadership(ctx, r, recorded) {
 		return
 	}
 	l.swapDrained(ctx, recorded)
@@ -143,30 +141,27 @@ func (l *Leader) WaitsOf(e state.Event) map[string]int64 {
 
 // handOverLeadership makes a healthy voter the leader if this node is drained or evacuated, or is so cut off that it cannot
 // judge the others. It reports whether it has.
-func (l *Leader) handOverLeadership(r *health.Report, recorded state.Health) bool {
+func (l *Leader) handOverLeadership(ctx context.Context, r *health.Report, recorded state.Health) bool {
 	isSelf := func(n health.Status) bool { return n.Leader }
 	i := slices.IndexFunc(r.Nodes, isSelf)
 	if i < 0 || !r.Nodes[i].IsDrained(recorded) && (recorded.Pause != nil || !r.Nodes[i].Isolated) {
 		return false
 	}
-	m, ok := l.Successor()
-	if !ok {
+	successors := l.Successors()
+	if len(successors) == 0 {
 		return false
 	}
-	err := l.n.Await(l.n.Raft.LeadershipTransferToServer(raft.ServerID(m.ID), raft.ServerAddress(m.RaftAddr)))
-	l.n.Log.Info("transferring the leadership away from this slow or drained node", "to", m.ID, "err", err)
+	to, err := l.n.TransferLeadership(ctx, successors...)
+	l.n.Log.Info("transferring the leadership away from this slow or drained node", "to", to, "err", err)
 	return err == nil
 }
 
-// Successor returns a healthy voter that can take over the leadership.
-func (l *Leader) Successor() (node.Member, bool) {
+// Successors returns the healthy voters that can take over the leadership.
+func (l *Leader) Successors() node.MemberList {
 	r, recorded := l.Verdicts(), l.recordedHealth()
-	for _, m := range l.n.Members().Voters() {
-		if r.HasHealthy(func(n health.Status) bool { return n.Control == m.ID && l.mayLead(n, recorded) }) {
-			return m, true
-		}
-	}
-	return node.Member{}, false
+	return slices.DeleteFunc(l.n.Members().Voters(), func(m node.Member) bool {
+		return !r.HasHealthy(func(n health.Status) bool { return n.Control == m.ID && l.mayLead(n, recorded) })
+	})
 }
 
 func (l *Leader) mayLead(n health.Status, recorded state.Health) bool {

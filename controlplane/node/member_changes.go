@@ -35,20 +35,6 @@ func (n *Node) CandidateStatus(ctx context.Context, p Peer) (Status, error) {
 	return s, nil
 }
 
-// TransferToHealthyVoter transfers leadership to a healthy voter.
-func (n *Node) TransferToHealthyVoter(ctx context.Context, voters MemberList) error {
-	for i, s := range n.MemberStatuses(ctx, voters) {
-		if !n.canVote(s) {
-			continue
-		}
-		if err := n.Await(n.Raft.LeadershipTransferToServer(raft.ServerID(voters[i].ID), raft.ServerAddress(voters[i].RaftAddr))); err != nil {
-			return problem.Wrap(err, problem.Unavailable, "leadership transfer failed: %v; try again", err)
-		}
-		return nil
-	}
-	return problem.New(problem.Precond, "no other voter is healthy; check them with parley raft list-peers")
-}
-
 // A separate control node keeps its certificate and the signing keys after its removal, so the cluster revokes the one and replaces
 // the others. It can do that only once Raft no longer needs the node's vote. A shared value records the removal beforehand, so that
 // any leader finishes it.

@@ -53,6 +53,7 @@ type Node struct {
 	startedAt     time.Time    // set by Run
 	up            atomic.Bool  // Raft is set
 	confirmations *confirmations
+	transfers     atomic.Uint64 // the number of leadership transfers that have begun
 	// caughtUp is the last term in which this node, as leader, applied all entries committed in
 	// earlier terms.
 	caughtUp atomic.Uint64

@@ -20,9 +20,10 @@ type retryingTransport struct {
 // AppendEntries implements raft.Transport. A heartbeat is sent once, because Raft counts its failures.
 func (t retryingTransport) AppendEntries(id raft.ServerID, addr raft.ServerAddress, req *raft.AppendEntriesRequest, res *raft.AppendEntriesResponse) error {
 	isHeartbeat := req.PrevLogEntry == 0 && len(req.Entries) == 0 && req.LeaderCommitIndex == 0
-	for {
+	for transfers := t.n.transfers.Load(); ; {
 		err := t.confirmingTransport.AppendEntries(id, addr, req, res)
-		if err == nil || isHeartbeat || !t.replicatesTo(id, addr, req.Term) {
+		// A transfer of the leadership may be waiting for this call, and blocks all writes meanwhile.
+		if err == nil || isHeartbeat || t.n.transfers.Load() != transfers || !t.replicatesTo(id, addr, req.Term) {
 			return err
 		}
 		if <-time.After(replicationRetryDelay); !t.replicatesTo(id, addr, req.Term) {

@@ -227,3 +227,20 @@ func TestMachines_UpgradeFromThePreviousReleaseOneAtATime(t *testing.T) {
 	w.third.Parley("scrub", "start")
 	w.verify(w.third)
 }
+
+func TestMachines_ATransferToAMachineThatIsDownBlocksNoWrite(t *testing.T) {
+	t.Parallel()
+	f := newFleet(t)
+	leader := f.first()
+	f.join(leader, "main")
+	down := f.join(leader, "main")
+	leader.Parley("node", "wait")
+	leader.becomeLeader()
+	testutil.Must(t, down.Kill())
+	for range 3 {
+		if r := leader.Run("raft", "transfer-leader", "--to", "main-3"); r.Code == 0 {
+			t.Fatal("the transfer has succeeded")
+		}
+	}
+	leader.Eventually("token", "create", "later")
+}
