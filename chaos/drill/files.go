@@ -56,7 +56,8 @@ func Random(seed uint64, length time.Duration) *scenario.Drill {
 
 // RandomOnMachines is like Random for Config.Machines. It has full disks and firewalls only if this process can create them.
 func RandomOnMachines(seed uint64, length time.Duration) *scenario.Drill {
-	return scenario.RandomOnMachines(seed, length, []string{"eu-1", "us-1"}, []string{"eu", "us", "ap"}, canMount() && checkNetwork(context.Background()) == nil)
+	privileged := canMount() && checkNetwork(context.Background()) == nil
+	return scenario.RandomOnMachines(seed, length, []string{"eu-1", "us-1"}, []string{"eu", "us", "ap"}, privileged)
 }
 
 // adjusted returns the drill's file with the budgets and durations of this run.

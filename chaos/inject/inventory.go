@@ -7,7 +7,6 @@ import (
 	"context"
 	"fmt"
 	"slices"
-	"strings"
 	"time"
 
 	"parley/chaos/scenario"
@@ -101,7 +100,8 @@ func (inv *Inventory) add(h *controlv1.GetHealthResponse) {
 	}
 	for _, e := range h.GetEdges() {
 		if e.GetHealth() != "down" {
-			inv.Nodes = append(inv.Nodes, Node{Role: scenario.RoleEdge, Name: e.GetId(), Region: e.GetRegion(), Zone: e.GetZone(), URL: e.GetUrl(), healthy: true})
+			n := Node{Role: scenario.RoleEdge, Name: e.GetId(), Region: e.GetRegion(), Zone: e.GetZone(), URL: e.GetUrl(), healthy: true}
+			inv.Nodes = append(inv.Nodes, n)
 		}
 	}
 	for _, etcd := range h.GetEtcd() {
@@ -118,14 +118,10 @@ func (inv *Inventory) add(h *controlv1.GetHealthResponse) {
 // addMachine adds a machine, and records it in the nodes that it runs.
 func (inv *Inventory) addMachine(m *controlv1.Node) {
 	machine := Node{
-		Role: scenario.RoleMachine, Name: m.GetName(), Region: m.GetRegion(), Zone: m.GetZone(), healthy: m.GetHealth() == "up", machines: []string{m.GetName()},
+		Role: scenario.RoleMachine, Name: m.GetName(), Region: m.GetRegion(), Zone: m.GetZone(), healthy: m.GetHealth() == "up",
+		machines: []string{m.GetName()},
 	}
-	id := machineIdentity{Name: m.GetName(), Control: m.GetControlId(), Edge: m.GetRegion() + "-edge" + strings.TrimPrefix(m.GetName(), m.GetRegion())}
-	for _, v := range inv.Health.GetVerdicts() {
-		if v.GetName() == m.GetName() {
-			id.Edge = cmp.Or(v.GetEdge(), id.Edge)
-		}
-	}
+	id := machineIdentity{Name: m.GetName(), Control: m.GetControlId(), Edge: m.GetEdgeId()}
 	for i, n := range inv.Nodes {
 		switch {
 		case n.Role == scenario.RoleCell && n.Name == cmp.Or(m.GetCell(), m.GetName()):

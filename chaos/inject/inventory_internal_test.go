@@ -17,16 +17,17 @@ func mixedCluster() Inventory {
 		Cells: []*controlv1.CellHealth{{Id: "eu-1", Region: "eu", Health: "healthy", Zones: []string{"a", "b"}}},
 		Edges: []*controlv1.EdgeHealth{{Id: "eu-edge-2", Region: "eu"}},
 		Nodes: []*controlv1.Node{
-			{Name: "eu-1-r1", Region: "eu", Zone: "a", Cell: "eu-1", Health: "up"}, {Name: "eu-1-r2", Region: "eu", Zone: "b", Cell: "eu-1", Health: "up"},
-			{Name: "eu-2", Region: "eu", Health: "up"},
+			{Name: "eu-1-r1", Region: "eu", Zone: "a", Cell: "eu-1", Health: "up"},
+			{Name: "eu-1-r2", Region: "eu", Zone: "b", Cell: "eu-1", Health: "up"},
+			{Name: "eu-2", Region: "eu", EdgeId: "eu-edge-2", Health: "up"},
 		},
 	}
 	for i, zone := range []string{"a", "b", "c"} {
-		name, control := fmt.Sprint("main-", i+1), fmt.Sprint("control-", i+1)
+		name, control, edge := fmt.Sprint("main-", i+1), fmt.Sprint("control-", i+1), fmt.Sprint("main-edge-", i+1)
 		inv.Nodes = append(inv.Nodes, Node{Role: scenario.RoleControl, Name: control, Region: "main", voter: true, healthy: true})
 		h.Cells = append(h.GetCells(), &controlv1.CellHealth{Id: name, Region: "main", Health: "healthy", Zones: []string{zone}})
-		h.Edges = append(h.GetEdges(), &controlv1.EdgeHealth{Id: fmt.Sprint("main-edge-", i+1), Region: "main"})
-		h.Nodes = append(h.GetNodes(), &controlv1.Node{Name: name, Region: "main", Zone: zone, ControlId: control, Health: "up"})
+		h.Edges = append(h.GetEdges(), &controlv1.EdgeHealth{Id: edge, Region: "main"})
+		h.Nodes = append(h.GetNodes(), &controlv1.Node{Name: name, Region: "main", Zone: zone, ControlId: control, EdgeId: edge, Health: "up"})
 	}
 	inv.add(h)
 	return inv

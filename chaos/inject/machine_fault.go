@@ -40,7 +40,8 @@ func NewMachineFault(machines ...string) *MachineFault {
 // request returns the request for f. duration returns how long that lasts on a machine.
 func (m *MachineFault) request(f faults.Fault, duration func(machine string) time.Duration) *controlv1.InjectFaultRequest {
 	r := &controlv1.InjectFaultRequest{
-		Id: m.ID, Kind: string(f.Kind), Percent: int32(f.Percent), StallUs: f.Stall.Microseconds(), LatencyUs: f.Latency.Microseconds(), //nolint:gosec // validated
+		Id: m.ID, Kind: string(f.Kind), StallUs: f.Stall.Microseconds(), LatencyUs: f.Latency.Microseconds(),
+		Percent: int32(f.Percent), //nolint:gosec // validated
 	}
 	for _, name := range m.Machines {
 		r.Targets = append(r.Targets, &controlv1.FaultTarget{Machine: name, DurationUs: duration(name).Microseconds()})

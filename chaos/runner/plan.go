@@ -219,7 +219,8 @@ func (p *Plan) checkTarget(s inject.Step, n inject.Node) (err error) {
 	case s.Do.Signals():
 		_, err = s.Processes(p.target.Host, n)
 	case s.Do.OnMachines():
-		err = problem.New(problem.Invalid, "%s is not on a joined machine, which %s needs; use a command or, with --throwaway, add --machines", n, s.Do)
+		err = problem.New(problem.Invalid, "%s is not on a joined machine, which %s needs; use a command or, "+
+			"with --throwaway, add --machines", n, s.Do)
 	}
 	return err
 }

@@ -71,7 +71,7 @@ func (*fakeCluster) ListAudit(context.Context, *controlv1.ListAuditRequest) (*co
 }
 
 func (*fakeCluster) ListPeers(context.Context, *controlv1.ListPeersRequest) (*controlv1.ListPeersResponse, error) {
-	return &controlv1.ListPeersResponse{Peers: []*controlv1.Peer{{Id: "control", Leader: true, Health: "well"}}}, nil
+	return &controlv1.ListPeersResponse{Peers: []*controlv1.Peer{{Id: "control", Leader: true, Voter: true, Health: "well"}}}, nil
 }
 
 func (*fakeCluster) GetHealth(context.Context, *controlv1.GetHealthRequest) (*controlv1.GetHealthResponse, error) {

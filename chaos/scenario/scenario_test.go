@@ -28,7 +28,8 @@ func TestParse_ExampleWithItsCommentedFaults(t *testing.T) {
 	}
 	uncommented := strings.NewReplacer("  # - ", "  - ", "  #   ", "    ").Replace(scenario.Example)
 	d := parse(t, uncommented)
-	if len(d.Faults) != 5 || d.Faults[2].Target.Role != scenario.RoleCell || d.Faults[3].Target.Count != scenario.All || *d.Faults[4].At != 5*time.Second {
+	if len(d.Faults) != 5 || d.Faults[2].Target.Role != scenario.RoleCell || d.Faults[3].Target.Count != scenario.All ||
+		*d.Faults[4].At != 5*time.Second {
 		t.Errorf("%+v", d.Faults)
 	}
 }

@@ -268,7 +268,8 @@ func (v *validator) combinations(path string, d *Drill, f *Fault) {
 
 func (v *validator) selector(path string, d *Drill, f *Fault) {
 	s := f.Target
-	ofCell := s.Cell != "" && s.Role != RoleMachine || s.OwnerOf != "" || s.StandbyOf != "" || f.Do == Drain || f.Do == Failover || f.Do.Damages() || f.Do == FillDisk
+	ofCell := s.Cell != "" && s.Role != RoleMachine || s.OwnerOf != "" || s.StandbyOf != "" ||
+		f.Do == Drain || f.Do == Failover || f.Do.Damages() || f.Do == FillDisk
 	switch {
 	case s.Role != "":
 	case ofCell:
@@ -286,7 +287,8 @@ func (v *validator) selector(path string, d *Drill, f *Fault) {
 	case s.Role != "" && !slices.Contains([]string{RoleMachine, RoleCell, RoleEdge, RoleControl, RoleEtcd}, s.Role):
 		v.add(path+".role", "must be machine, cell, edge, control or etcd")
 	case ofCell && s.Role != RoleCell:
-		v.add(path+".role", "must be cell for drain, failover and faults that damage data, and with owner_of or standby_of; with cell, it can also be machine")
+		v.add(path+".role", "must be cell for drain, failover and faults that damage data, and with owner_of or standby_of; "+
+			"with cell, it can also be machine")
 	case (f.Do.Damages() || f.Do == FillDisk) && s.Count != 1:
 		v.add(path+".count", "must be 1 for %s, because a second cell may hold the standbys", f.Do)
 	case s.Leader != nil && s.Role != RoleControl && s.Role != RoleEtcd:

@@ -112,7 +112,8 @@ func (a *Server) faultTargets(r *controlv1.InjectFaultRequest) (targets []faultT
 			return nil, problem.Field("duration_us", "must be between 0s and %s", faults.MaxDuration)
 		}
 		targets = append(targets, faultTarget{machines[i], &machinev1.BeginFaultRequest{
-			Id: r.GetId(), Kind: r.GetKind(), DurationUs: t.GetDurationUs(), Percent: r.GetPercent(), StallUs: r.GetStallUs(), LatencyUs: r.GetLatencyUs(),
+			Id: r.GetId(), Kind: r.GetKind(), DurationUs: t.GetDurationUs(),
+			Percent: r.GetPercent(), StallUs: r.GetStallUs(), LatencyUs: r.GetLatencyUs(),
 		}})
 		side, machines = append(side, node.HostOf(machines[i].Address)), slices.Delete(machines, i, i+1)
 	}
@@ -124,7 +125,8 @@ func (a *Server) faultTargets(r *controlv1.InjectFaultRequest) (targets []faultT
 	}
 	for _, m := range machines {
 		if faults.Kind(r.GetKind()).OfNetwork() && slices.Contains(side, node.HostOf(m.Address)) {
-			return nil, problem.New(problem.Unsupported, "machine %s has the IP address of a target, so a network fault cannot separate them", m.Name)
+			return nil, problem.New(problem.Unsupported,
+				"machine %s has the IP address of a target, so a network fault cannot separate them", m.Name)
 		}
 	}
 	return targets, nil
@@ -143,7 +145,8 @@ func (a *Server) beginFault(ctx context.Context, targets []faultTarget, dryRun b
 			switch refusal, _ := errors.AsType[*connect.Error](err); {
 			case err == nil && dryRun:
 				if _, err := faults.End(ctx, faultEndAddr(t.Machine), ""); err != nil {
-					errs[i] = problem.New(problem.Precond, "a fault on machine %s could not be ended early: %s; open it in the firewall", t.Name, problem.Show(err))
+					errs[i] = problem.New(problem.Precond,
+						"a fault on machine %s could not be ended early: %s; open it in the firewall", t.Name, problem.Show(err))
 				}
 			case err == nil:
 			case connect.IsWireError(err):
@@ -246,7 +249,8 @@ func faultEndAddr(m state.Machine) string {
 func (a *Server) recordEnd(ctx context.Context, records []faultRecord, out *controlv1.EndFaultsResponse, all bool) error {
 	if all {
 		ids := collect.Map(records, func(f faultRecord) string { return f.ID })
-		if _, err := a.mutate(ctx, nil, state.Note, state.NoteBody{Action: operator.AuditStopFaults, Object: strings.Join(ids, " ")}); err != nil {
+		note := state.NoteBody{Action: operator.AuditStopFaults, Object: strings.Join(ids, " ")}
+		if _, err := a.mutate(ctx, nil, state.Note, note); err != nil {
 			return err
 		}
 	}

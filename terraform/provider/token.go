@@ -41,8 +41,8 @@ func (*operatorToken) Metadata(_ context.Context, _ resource.MetadataRequest, r 
 
 func scopeNames() []string { return []string{"read", "place", "move", "issue", "chaos", "all"} }
 
-const scopesDescription = "Permissions of the token: `read`, `place` (manage regions, cells and workspaces), `move` (move workspaces), `issue` (issue user and service tokens), " +
-	"`chaos` (inject faults) or `all`."
+const scopesDescription = "Permissions of the token: `read`, `place` (manage regions, cells and workspaces), `move` (move workspaces), " +
+	"`issue` (issue user and service tokens), `chaos` (inject faults) or `all`."
 
 // Schema implements resource.Resource.
 func (*operatorToken) Schema(ctx context.Context, _ resource.SchemaRequest, r *resource.SchemaResponse) {

@@ -29,7 +29,8 @@ exec unshare --pid --fork --kill-child --mount-proc setpriv --bounding-set=-all,
 
 // smallDrill returns a drill file with little load and no budgets.
 func smallDrill(name, faults string) string {
-	return "name: " + name + "\nload: {standby: auto, users: 3, channels: 1, posts_per_second: 9}\nsteady_state: {for: 1s, max_latency: 60s}\nfaults: " + faults
+	return "name: " + name + "\nload: {standby: auto, users: 3, channels: 1, posts_per_second: 9}\n" +
+		"steady_state: {for: 1s, max_latency: 60s}\nfaults: " + faults
 }
 
 func TestGuide_DrillOnThreeHosts(t *testing.T) { //nolint:paralleltest // evacuations need idle cores
@@ -56,8 +57,10 @@ func TestGuide_DrillOnThreeHosts(t *testing.T) { //nolint:paralleltest // evacua
 	sh.Run(guide.Block(t, chaosGuide, "parley token create") + "\ncp parley-data/ca/ca.pem .")
 	sh.Machine = valueOf(f.network.AddMachine(t.Context(), 1500))
 	// Only the latency limits are raised, for slow machines.
-	sh.Save("zones.yaml", strings.Replace(guide.Block(t, chaosGuide, "name: zones"), "pause_max: 30s", "pause_max: 100s", 1)+"\nsteady_state: {max_latency: 60s}")
-	sh.Run(guide.Block(t, chaosGuide, "export PARLEY_CONTROL"), "target: machine main-1", "target: machine main-3", "acme in", "drill zones passed", nothingBroken)
+	file := strings.Replace(guide.Block(t, chaosGuide, "name: zones"), "pause_max: 30s", "pause_max: 100s", 1)
+	sh.Save("zones.yaml", file+"\nsteady_state: {max_latency: 60s}")
+	sh.Run(guide.Block(t, chaosGuide, "export PARLEY_CONTROL"),
+		"target: machine main-1", "target: machine main-3", "acme in", "drill zones passed", nothingBroken)
 	report := string(valueOf(os.ReadFile(filepath.Join(sh.Dir, "zones/zones.json"))))
 	if !regexp.MustCompile(`(?s)main-1 stalled \d+ writes.*main-3 dropped packets`).MatchString(report) {
 		t.Errorf("the report lacks the evidence:\n%.3000s", report)
@@ -80,13 +83,15 @@ func TestGuide_DrillOnThreeHosts(t *testing.T) { //nolint:paralleltest // evacua
 	sh.Run("parley chaos run network.yaml --yes --dir network", "drill network passed")
 
 	// Two of the three machines are then unable to respond, so the cluster has no quorum.
-	sh.Save("stopped.yaml", smallDrill("stopped", "[{do: partition, target: {zone: c}, for: 10m}, {do: pause, at: 5s, target: {zone: b}, for: 10m}]"))
+	sh.Save("stopped.yaml", smallDrill("stopped",
+		"[{do: partition, target: {zone: c}, for: 10m}, {do: pause, at: 5s, target: {zone: b}, for: 10m}]"))
 	stopped := make(chan testcluster.Result, 1)
 	go func() { stopped <- sh.Try("parley chaos run stopped.yaml --yes --allow-outage --dir stopped") }()
 	workload.Until(t, "the second fault has begun", func() bool { return strings.Contains(hosts[1].Node.Output(), "kind=pause") })
 	hosts[0].awaitOutput("no quorum", "status")
 	sh.Run(guide.Block(t, chaosGuide, "parley chaos stop"), "partition", "pause", "ended")
-	if r := <-stopped; r.Code != 1 || !strings.Contains(r.Stdout, "has run `parley chaos stop`") || !strings.Contains(r.Stdout, nothingBroken) {
+	if r := <-stopped; r.Code != 1 || !strings.Contains(r.Stdout, "has run `parley chaos stop`") ||
+		!strings.Contains(r.Stdout, nothingBroken) {
 		t.Errorf("the drill was not aborted: exit code %d", r.Code)
 	}
 	sh.Run("parley audit --action fault", "fault.inject", "fault.end", "fault.stop", "(pause) on main-2")
@@ -131,12 +136,13 @@ func TestFaults_NeedPermissionsAndReachMachinesWithAnyRoles(t *testing.T) {
 	}
 
 	// The runner's own control node is the first target.
-	sh.Save("process.yaml", smallDrill("process", `[{do: kill, target: {name: main-1}, for: 2s}, {do: terminate, target: {name: edge-main-1}, for: 1s},
+	sh.Save("process.yaml", smallDrill("process", `[{do: kill, target: {name: main-1}, for: 2s},
+  {do: terminate, target: {name: edge-main-1}, for: 1s},
   {do: pause, target: {name: edge-main-1}, for: 1s}, {do: starved_cpu, target: {name: edge-main-1}, for: 1s, stall: 100ms}]`))
 	sh.Repeat("parley chaos run process.yaml --dry-run")
 	sh.Run("parley chaos run process.yaml --yes --dir process", "drill process passed", nothingBroken)
 	report := string(valueOf(os.ReadFile(filepath.Join(sh.Dir, "process/process.json"))))
-	if !regexp.MustCompile(`(?s)main-1 was down for \d{4}.*edge-main-1 was down.*edge-main-1 was suspended.*edge-main-1 was suspended`).MatchString(report) {
+	if !regexp.MustCompile(`(?s)main-1 was down for \d{4}.*edge-main-1 was down(.*edge-main-1 was suspended){2}`).MatchString(report) {
 		t.Errorf("the report lacks the evidence:\n%.3000s", report)
 	}
 	for _, m := range hosts {

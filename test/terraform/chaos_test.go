@@ -107,7 +107,8 @@ func followTutorial(t *testing.T, c *cluster) {
 	c.save(t, "drill.yaml", regexp.MustCompile(`(pause_max|max_latency): \w+`).ReplaceAllString(source, "$1: 60s"))
 	workload.Until(t, "the cluster is healthy", func() bool { return c.begin(t, "status").Wait() == 0 })
 	c.begin(t, "chaos", "validate", "drill.yaml").Expect(0, "is valid")
-	c.begin(t, "chaos", "run", "drill.yaml", "--yes").Expect(4, "workspace acme could not be served", "it has no ready standby", "--allow-outage")
+	c.begin(t, "chaos", "run", "drill.yaml", "--yes").
+		Expect(4, "workspace acme could not be served", "it has no ready standby", "--allow-outage")
 	c.begin(t, "chaos", "run", "drill.yaml", "--allow-outage", "--dry-run").Expect(0, "target: edge eu-edge-1", "acme in eu-1")
 	c.begin(t, "chaos", "run", "drill.yaml", "--allow-outage").Expect(2, "--yes is required", "No fault was injected")
 	if audit := string(c.parley(t, nil, "audit", "--action", "drill")); strings.Contains(audit, "drill.") {

@@ -36,7 +36,8 @@ func compile(r Rule) (filter, error) {
 	atRandom := []bpf.Instruction{drop}
 	if r.Loss < 100 {
 		atRandom = []bpf.Instruction{
-			bpf.LoadExtension{Num: bpf.ExtRand}, bpf.JumpIf{Cond: bpf.JumpLessThan, Val: math.MaxUint32 / 100 * uint32(r.Loss), SkipTrue: 1}, //nolint:gosec // 1 to 99
+			bpf.LoadExtension{Num: bpf.ExtRand},
+			bpf.JumpIf{Cond: bpf.JumpLessThan, Val: math.MaxUint32 / 100 * uint32(r.Loss), SkipTrue: 1}, //nolint:gosec // 1 to 99
 			accept, drop,
 		}
 	}

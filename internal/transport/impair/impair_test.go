@@ -31,7 +31,8 @@ func inNamespace(t *testing.T, test func(t *testing.T, own, other netip.Addr)) {
 	if out, err := exec.CommandContext(t.Context(), "unshare", "--net", "sh", "-c", setUp).CombinedOutput(); err != nil {
 		t.Skipf("cannot create a network namespace: %v: %s", err, out)
 	}
-	cmd := exec.CommandContext(t.Context(), "unshare", "--net", "sh", "-c", setUp+` && exec "$@"`, "sh", os.Args[0], "-test.run=^"+t.Name()+"$")
+	cmd := exec.CommandContext(t.Context(), "unshare", "--net", "sh", "-c", setUp+` && exec "$@"`, "sh",
+		os.Args[0], "-test.run=^"+t.Name()+"$")
 	cmd.Env = append(os.Environ(), envInside+"=1")
 	if out, err := cmd.CombinedOutput(); err != nil {
 		t.Errorf("%v:\n%s", err, out)

@@ -1625,6 +1625,7 @@ export interface Node {
   cause?: string
   evacuated?: boolean
   zone?: string
+  edgeId?: string
 }
 
 export interface FaultTolerance {

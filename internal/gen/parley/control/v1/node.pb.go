@@ -59,7 +59,9 @@ type Node struct {
 	Cause     string `protobuf:"bytes,21,opt,name=cause,proto3" json:"cause,omitempty"`
 	Evacuated bool   `protobuf:"varint,22,opt,name=evacuated,proto3" json:"evacuated,omitempty"`
 	// Its availability zone within the region; empty if it has none.
-	Zone          string `protobuf:"bytes,23,opt,name=zone,proto3" json:"zone,omitempty"`
+	Zone string `protobuf:"bytes,23,opt,name=zone,proto3" json:"zone,omitempty"`
+	// The ID of its edge; empty if it has none.
+	EdgeId        string `protobuf:"bytes,24,opt,name=edge_id,json=edgeId,proto3" json:"edge_id,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -251,6 +253,13 @@ func (x *Node) GetEvacuated() bool {
 func (x *Node) GetZone() string {
 	if x != nil {
 		return x.Zone
+	}
+	return ""
+}
+
+func (x *Node) GetEdgeId() string {
+	if x != nil {
+		return x.EdgeId
 	}
 	return ""
 }
@@ -1198,7 +1207,7 @@ var File_parley_control_v1_node_proto protoreflect.FileDescriptor
 
 const file_parley_control_v1_node_proto_rawDesc = "" +
 	"\n" +
-	"\x1cparley/control/v1/node.proto\x12\x11parley.control.v1\x1a\x1eparley/control/v1/common.proto\"\xe3\x04\n" +
+	"\x1cparley/control/v1/node.proto\x12\x11parley.control.v1\x1a\x1eparley/control/v1/common.proto\"\xfc\x04\n" +
 	"\x04Node\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x16\n" +
 	"\x06region\x18\x02 \x01(\tR\x06region\x12\x18\n" +
@@ -1227,7 +1236,8 @@ const file_parley_control_v1_node_proto_rawDesc = "" +
 	"\averdict\x18\x14 \x01(\tR\averdict\x12\x14\n" +
 	"\x05cause\x18\x15 \x01(\tR\x05cause\x12\x1c\n" +
 	"\tevacuated\x18\x16 \x01(\bR\tevacuated\x12\x12\n" +
-	"\x04zone\x18\x17 \x01(\tR\x04zone\"\xff\x01\n" +
+	"\x04zone\x18\x17 \x01(\tR\x04zone\x12\x17\n" +
+	"\aedge_id\x18\x18 \x01(\tR\x06edgeId\"\xff\x01\n" +
 	"\x0eFaultTolerance\x12\x18\n" +
 	"\asummary\x18\x01 \x01(\tR\asummary\x12<\n" +
 	"\bmachines\x18\x02 \x03(\v2 .parley.control.v1.FailureDomainR\bmachines\x12:\n" +
