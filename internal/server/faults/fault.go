@@ -1,5 +1,5 @@
 // Package faults lets a machine inject a fault into its own process, for a drill. It affects no other process.
-// Every fault ends at its deadline, or when End is called from another machine. See docs/adr/0045-faults.md.
+// Every fault ends at its deadline, or when End is called from another machine. See docs/adr/0044-faults.md.
 package faults
 
 import (
