@@ -102,12 +102,7 @@ func (in *Injector) Run(ctx context.Context, s Step) (report.Fault, error) {
 			err = nil
 		}
 	}
-	if f := j.machineFault; f != nil {
-		j.evidence = strings.Trim(j.evidence+"; "+f.evidence, "; ")
-		if f.failure != nil {
-			err = errors.Join(err, fmt.Errorf("cannot inject fault %s: %w", s, f.failure))
-		}
-	}
+	err = errors.Join(err, j.addMachineOutcome())
 	out.Ended, out.Evidence, out.Note = time.Now(), j.evidence, j.note
 	if err != nil {
 		out.Error = err.Error()

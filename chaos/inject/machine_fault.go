@@ -150,3 +150,15 @@ func (j *injection) injectIntoMachines(ctx context.Context) error {
 	}
 	return j.signal(ctx)
 }
+
+// addMachineOutcome adds the machines' evidence after the revert, and returns their errors.
+func (j *injection) addMachineOutcome() error {
+	f := j.machineFault
+	if f == nil {
+		return nil
+	}
+	if j.evidence = strings.Trim(j.evidence+"; "+f.evidence, "; "); f.failure != nil {
+		return fmt.Errorf("cannot inject fault %s: %w", j.Step, f.failure)
+	}
+	return nil
+}

@@ -220,8 +220,14 @@ func (s Selector) String() string {
 	}
 	var set []string
 	for _, f := range [][2]string{
-		{"role", s.Role}, {"name", s.Name}, {"cell", s.Cell}, {"region", s.Region}, {"zone", s.Zone},
-		{"leader", leader}, {"owner_of", s.OwnerOf}, {"standby_of", s.StandbyOf},
+		{"role", s.Role},
+		{"name", s.Name},
+		{"cell", s.Cell},
+		{"region", s.Region},
+		{"zone", s.Zone},
+		{"leader", leader},
+		{"owner_of", s.OwnerOf},
+		{"standby_of", s.StandbyOf},
 	} {
 		if f[1] != "" {
 			set = append(set, f[0]+": "+f[1])

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"connectrpc.com/connect"
+
 	"parley/controlplane/leader"
 	"parley/controlplane/node"
 	"parley/controlplane/state"

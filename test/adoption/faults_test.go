@@ -87,7 +87,7 @@ func TestGuide_DrillOnThreeHosts(t *testing.T) { //nolint:paralleltest // evacua
 		"[{do: partition, target: {zone: c}, for: 10m}, {do: pause, at: 5s, target: {zone: b}, for: 10m}]"))
 	stopped := make(chan testcluster.Result, 1)
 	go func() { stopped <- sh.Try("parley chaos run stopped.yaml --yes --allow-outage --dir stopped") }()
-	workload.Until(t, "the second fault has begun", func() bool { return strings.Contains(hosts[1].Node.Output(), "kind=pause") })
+	workload.Until(t, "the second fault has begun", func() bool { return strings.Contains(hosts[1].Output(), "kind=pause") })
 	hosts[0].awaitOutput("no quorum", "status")
 	sh.Run(guide.Block(t, chaosGuide, "parley chaos stop"), "partition", "pause", "ended")
 	if r := <-stopped; r.Code != 1 || !strings.Contains(r.Stdout, "has run `parley chaos stop`") ||

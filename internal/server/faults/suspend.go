@@ -65,6 +65,8 @@ type signalEvent struct {
 }
 
 // continueAfter has the kernel send SIGCONT to this process after d, and from then on until cancel; see timer_create(2).
+//
+//nolint:gosec // x/sys has no wrappers for these calls
 func continueAfter(d time.Duration) (cancel func(), _ error) {
 	var timer int32
 	event := signalEvent{signal: int32(unix.SIGCONT)}

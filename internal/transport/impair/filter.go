@@ -43,7 +43,9 @@ func compile(r Rule) (filter, error) {
 	}
 	const loopbackNet = 127
 	v4 := []bpf.Instruction{
-		bpf.LoadAbsolute{Off: ipv4Source, Size: 1}, bpf.JumpIf{Cond: bpf.JumpEqual, Val: loopbackNet, SkipFalse: 1}, accept,
+		bpf.LoadAbsolute{Off: ipv4Source, Size: 1},
+		bpf.JumpIf{Cond: bpf.JumpEqual, Val: loopbackNet, SkipFalse: 1},
+		accept,
 		bpf.LoadAbsolute{Off: ipv4Source, Size: wordBytes},
 	}
 	var v6 []bpf.Instruction
@@ -65,7 +67,8 @@ func compile(r Rule) (filter, error) {
 	v4, v6 = append(v4, atRandom...), append(v6, atRandom...)
 	const firstByteOfIPv6 = 6 << 4
 	byVersion := []bpf.Instruction{
-		bpf.LoadAbsolute{Off: ipHeader, Size: 1}, bpf.JumpIf{Cond: bpf.JumpLessThan, Val: firstByteOfIPv6, SkipTrue: 1},
+		bpf.LoadAbsolute{Off: ipHeader, Size: 1},
+		bpf.JumpIf{Cond: bpf.JumpLessThan, Val: firstByteOfIPv6, SkipTrue: 1},
 		bpf.Jump{Skip: uint32(len(v4))}, //nolint:gosec // a length
 	}
 	raw, err := bpf.Assemble(append(append(byVersion, v4...), v6...))

@@ -16,17 +16,14 @@ import (
 
 const envInside = "IMPAIR_TEST_IN_NAMESPACE"
 
-// inNamespace runs a test for IPv4 and IPv6, in a process whose network has only two addresses of each. A rule affects every socket
-// of that process, so the tests tell the two ends by their addresses.
-func inNamespace(t *testing.T, test func(t *testing.T, own, other netip.Addr)) {
+// inNamespace reruns a test in a process with a network of its own. There it returns pairs of IPv4 and IPv6 addresses, and here none.
+// A rule affects every socket of that process, so the tests tell the two ends by their addresses.
+func inNamespace(t *testing.T) map[netip.Addr]netip.Addr {
 	t.Helper()
-	if os.Getenv(envInside) != "" {
+	if addr := netip.MustParseAddr; os.Getenv(envInside) != "" {
 		impair.Enable()
-		t.Run("IPv4", func(t *testing.T) { test(t, netip.MustParseAddr("10.9.0.1"), netip.MustParseAddr("10.9.0.2")) })
-		t.Run("IPv6", func(t *testing.T) { test(t, netip.MustParseAddr("fd09::1"), netip.MustParseAddr("fd09::2")) })
-		return
+		return map[netip.Addr]netip.Addr{addr("10.9.0.1"): addr("10.9.0.2"), addr("fd09::1"): addr("fd09::2")}
 	}
-	t.Parallel()
 	const setUp = `ip link set lo up && for a in 10.9.0.1 10.9.0.2 fd09::1 fd09::2; do ip address add $a dev lo || exit; done`
 	if out, err := exec.CommandContext(t.Context(), "unshare", "--net", "sh", "-c", setUp).CombinedOutput(); err != nil {
 		t.Skipf("cannot create a network namespace: %v: %s", err, out)
@@ -37,6 +34,7 @@ func inNamespace(t *testing.T, test func(t *testing.T, own, other netip.Addr)) {
 	if out, err := cmd.CombinedOutput(); err != nil {
 		t.Errorf("%v:\n%s", err, out)
 	}
+	return nil
 }
 
 func valueOf[T any](v T, err error) T {
@@ -60,7 +58,7 @@ type udpSocket interface {
 	WriteMsgUDP(b, oob []byte, to *net.UDPAddr) (n, oobn int, err error)
 }
 
-func udpAt(t *testing.T, addr netip.Addr) udpSocket { //nolint:ireturn // as QUIC sees it
+func udpAt(t *testing.T, addr netip.Addr) udpSocket {
 	t.Helper()
 	c, _ := valueOf(impair.ListenUDP(net.UDPAddrFromAddrPort(netip.AddrPortFrom(addr, 0)))).(udpSocket)
 	testutil.CloseAtEnd(t, c)
@@ -88,7 +86,7 @@ func receive(t *testing.T, c udpSocket) (all string) {
 }
 
 func TestLoss_DropsItsShareExceptFromSomeAddressesUntilItEnds(t *testing.T) {
-	inNamespace(t, func(t *testing.T, own, other netip.Addr) {
+	for own, other := range inNamespace(t) {
 		const sent = 100
 		older, spared, lossy := udpAt(t, own), udpAt(t, own), udpAt(t, other)
 		end := begin(t, impair.Rule{Loss: 50, Except: []netip.Addr{own}})
@@ -111,11 +109,11 @@ func TestLoss_DropsItsShareExceptFromSomeAddressesUntilItEnds(t *testing.T) {
 		if _, l := count(newer); l != sent {
 			t.Errorf("%d of %d datagrams arrived after the end", l, sent)
 		}
-	})
+	}
 }
 
 func TestMute_DropsTheDatagramsThatAreSent(t *testing.T) {
-	inNamespace(t, func(t *testing.T, own, other netip.Addr) {
+	for own, other := range inNamespace(t) {
 		from, to := udpAt(t, own), udpAt(t, other)
 		end := begin(t, impair.Rule{Mute: true})
 		send(t, from, to, "muted")
@@ -123,7 +121,7 @@ func TestMute_DropsTheDatagramsThatAreSent(t *testing.T) {
 		if send(t, from, to, "last"); receive(t, to) != "" {
 			t.Error("a datagram arrived")
 		}
-	})
+	}
 }
 
 func echoAt(t *testing.T, addr netip.Addr) *net.TCPAddr {
@@ -147,7 +145,7 @@ func readWithin(c net.Conn, timeout time.Duration, bytes int) (string, error) {
 }
 
 func TestLoss_StallsOldAndNewConnectionsWithoutBreakingThem(t *testing.T) {
-	inNamespace(t, func(t *testing.T, own, other netip.Addr) {
+	for own, other := range inNamespace(t) {
 		const patience = 200 * time.Millisecond
 		server := echoAt(t, other)
 		dialer := net.Dialer{LocalAddr: &net.TCPAddr{IP: own.AsSlice()}}
@@ -166,16 +164,16 @@ func TestLoss_StallsOldAndNewConnectionsWithoutBreakingThem(t *testing.T) {
 		if got, err := readWithin(c, time.Minute, 5); got != "hello" {
 			t.Errorf("after the end, read %q, %v", got, err)
 		}
-	})
+	}
 }
 
 func TestLatency_DelaysButKeepsTheData(t *testing.T) {
-	inNamespace(t, func(t *testing.T, own, other netip.Addr) {
+	for own, other := range inNamespace(t) {
 		const latency = 50 * time.Millisecond
 		from, to := udpAt(t, own), udpAt(t, other)
 		c := valueOf(impair.Dial(net.Dialer{})(t.Context(), "tcp", echoAt(t, other).String()))
 		testutil.CloseAtEnd(t, c)
-		defer begin(t, impair.Rule{Latency: latency})()
+		end := begin(t, impair.Rule{Latency: latency})
 		began := time.Now()
 		for _, text := range []string{"1", "2", "3", "last"} {
 			send(t, from, to, text)
@@ -189,5 +187,6 @@ func TestLatency_DelaysButKeepsTheData(t *testing.T) {
 		if rest, err := readWithin(c, time.Minute, len(sent)-7); first+rest != sent || time.Since(began) < latency {
 			t.Errorf("read other data after %s: %v", time.Since(began), err)
 		}
-	})
+		end()
+	}
 }

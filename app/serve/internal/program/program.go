@@ -117,7 +117,7 @@ func run(ctx context.Context, path string, args ...string) ([]byte, error) {
 
 // parentDeathSignal is what the process gets when its parent exits. Only the first thread has it, which initializes this.
 var parentDeathSignal = func() (signal int32) { //nolint:gochecknoglobals // see above
-	_, _, _ = unix.Syscall(unix.SYS_PRCTL, unix.PR_GET_PDEATHSIG, uintptr(unsafe.Pointer(&signal)), 0) // it cannot fail
+	_, _, _ = unix.Syscall(unix.SYS_PRCTL, unix.PR_GET_PDEATHSIG, uintptr(unsafe.Pointer(&signal)), 0) //nolint:gosec // it cannot fail
 	return signal
 }()
 
@@ -127,7 +127,7 @@ var parentDeathSignal = func() (signal int32) { //nolint:gochecknoglobals // see
 func (p Program) Exec(env ...string) error {
 	runtime.LockOSThread()
 	defer runtime.UnlockOSThread()
-	err := unix.Prctl(unix.PR_SET_PDEATHSIG, uintptr(parentDeathSignal), 0, 0, 0)
+	err := unix.Prctl(unix.PR_SET_PDEATHSIG, uintptr(parentDeathSignal), 0, 0, 0) //nolint:gosec // not negative
 	if err == nil {
 		err = syscall.Exec(p.Path, append([]string{p.Path}, p.args...), append(os.Environ(), env...)) //nolint:gosec // as in run
 	}
