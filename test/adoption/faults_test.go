@@ -34,6 +34,9 @@ func smallDrill(name, faults string) string {
 }
 
 func TestGuide_DrillOnThreeHosts(t *testing.T) { //nolint:paralleltest // evacuations need idle cores
+	if testing.Short() {
+		t.Skip("it runs four drills")
+	}
 	f := newNetworkFleet(t)
 	var hosts []fleetMachine
 	addresses := []string{"--dir zones", "--dir zones --yes", "export PARLEY_EDGE", "export PARLEY_PLAIN_HTTP=true PARLEY_EDGE"}
