@@ -85,8 +85,8 @@ func TestSettings_OwnKeys(t *testing.T) {
 	}
 	slices.Sort(own)
 	if want := []string{
-		"accept_old_copy",
-		"admin", "advertise", "cache_bytes", "cell", "cluster_port", "data", "files.dir", "files.reserve_bytes", "http_listen", "internal_cert_lifetime",
+		"accept_old_copy", "admin", "advertise", "allow_faults",
+		"cache_bytes", "cell", "cluster_port", "data", "files.dir", "files.reserve_bytes", "http_listen", "internal_cert_lifetime",
 		"join", "listen", "machine_url", "metrics_listen",
 		"notifications.email.folder", "outbound_proxy", "outbound_proxy_bypass", "outbound_proxy_password_file", "outbound_proxy_resolves", "previous_url", "region", "roles",
 		"secrets.key_file", "secrets.reset", "trace_endpoint", "witness", "zone",
