@@ -167,8 +167,14 @@ func TestKinds_SurviveCopiesAndAreErased(t *testing.T) {
 	copied := func(how string, to *cell, options ...cmp.Option) {
 		t.Helper()
 		got := to.verify("after " + how)
-		// Whether a store has recorded the erasure of an earlier version depends on how it batched the edits.
-		options = append(options, cmp.Comparer(func(a, b change.Flags) bool { return (a^b)&^change.ErasedEarlier == 0 }))
+		// Whether a store has recorded the erasure of an earlier version depends on how it batched the edits. So does
+		// whether an edit was superseded before its message was deleted.
+		options = append(options, cmp.Comparer(func(a, b change.Flags) bool {
+			if a&b&change.Redacted != 0 {
+				a, b = a&^change.Superseded, b&^change.Superseded
+			}
+			return (a^b)&^change.ErasedEarlier == 0
+		}))
 		if diff := cmp.Diff(want, got, append(options, cmpopts.EquateEmpty(), cmpopts.IgnoreFields(change.Change{}, "Confirmed"))...); diff != "" {
 			t.Fatalf("the workspace differs after %s (-want +got):\n%s", how, diff)
 		}
