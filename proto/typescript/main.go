@@ -42,15 +42,17 @@ func files() (out []protoreflect.FileDescriptor) {
 }
 
 // writeService writes the request and response types of each RPC. It skips streaming RPCs, which
-// the browser client does not support.
+// the browser client does not support, and a service that has no others.
 func writeService(w io.Writer, s protoreflect.ServiceDescriptor) {
-	fmt.Fprintf(w, "\n/** RPCs of %s. */\nexport interface %s {\n", s.FullName(), s.Name())
+	var calls strings.Builder
 	for i := range s.Methods().Len() {
 		if m := s.Methods().Get(i); !m.IsStreamingClient() && !m.IsStreamingServer() {
-			fmt.Fprintf(w, "  %s: [%s, %s]\n", m.Name(), m.Input().Name(), m.Output().Name())
+			fmt.Fprintf(&calls, "  %s: [%s, %s]\n", m.Name(), m.Input().Name(), m.Output().Name())
 		}
 	}
-	fmt.Fprintln(w, "}")
+	if calls.Len() > 0 {
+		fmt.Fprintf(w, "\n/** RPCs of %s. */\nexport interface %s {\n%s}\n", s.FullName(), s.Name(), &calls)
+	}
 }
 
 func writeMessage(w io.Writer, m protoreflect.MessageDescriptor) {

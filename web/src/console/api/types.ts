@@ -1130,10 +1130,6 @@ export interface DebugBundleService {
   RecordBundle: [RecordBundleRequest, RecordBundleResponse]
 }
 
-/** RPCs of parley.control.v1.DiagnosticsService. */
-export interface DiagnosticsService {
-}
-
 export type ListBundleMachinesRequest = Record<string, never>
 
 export interface ListBundleMachinesResponse {
