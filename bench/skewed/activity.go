@@ -86,3 +86,12 @@ func (g *generator) addEmoji(ctx context.Context) error {
 		return err
 	})
 }
+
+// addReactions lets the colleagues add those reactions to the longest thread's root that did not fit into its import.
+func (g *generator) addReactions(ctx context.Context) error {
+	count := min(g.Reactions-importedReactionsMax, colleagues*(chat.ReactionNamesMax-1))
+	return forEach(ctx, count, func(ctx context.Context, i int) error {
+		_, err := g.clients[g.colleague(i)].SetReaction(ctx, g.Largest(), g.LongThread, fmt.Sprint("custom-", i/colleagues), true)
+		return err
+	})
+}

@@ -20,6 +20,8 @@ const (
 	fixedMessages = 20
 
 	conversationMessages = 4
+	// importedReactionsMax fills a batch together with their message.
+	importedReactionsMax = chat.ImportBatchMax - 1
 	// importedSince is the Unix time of the oldest imported message: 2020-01-01.
 	importedSince = 1_577_836_800
 )
@@ -92,8 +94,7 @@ func (g *generator) largestMessages(r *rand.Rand) []chat.ImportMessage {
 	for i := range g.Replies {
 		messages[i+1].RootSeq = 1
 	}
-	half := g.Reactions / 2
-	messages[0].Reactions = []chat.ImportReaction{{Name: "tada", UserIDs: g.Others[:half]}, {Name: "eyes", UserIDs: g.Others[half:g.Reactions]}}
+	messages[0].Reactions = []chat.ImportReaction{{Name: "tada", UserIDs: g.Others[:min(g.Reactions, importedReactionsMax)]}}
 	return messages
 }
 
@@ -125,10 +126,15 @@ func (g *generator) importChannel(ctx context.Context, q chat.AdminChannelReques
 		return "", err
 	}
 	var progress chat.ImportResponse
-	for batch := range slices.Chunk(messages, chat.ImportBatchMax) {
-		if progress, err = g.admin.Import(ctx, c.ID, chat.ImportRequest{From: progress.Imported, Messages: batch}); err != nil {
+	for len(messages) > 0 {
+		n := min(len(messages), chat.ImportBatchMax)
+		if len(messages[0].Reactions) > 0 { // they count toward the batch's limit
+			n = 1
+		}
+		if progress, err = g.admin.Import(ctx, c.ID, chat.ImportRequest{From: progress.Imported, Messages: messages[:n]}); err != nil {
 			return "", err
 		}
+		messages = messages[n:]
 	}
 	return c.ID, nil
 }

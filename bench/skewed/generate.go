@@ -29,7 +29,7 @@ type Config struct {
 }
 
 const (
-	colleagues = 8
+	colleagues = 24
 	// concurrency is the number of concurrent requests, which share disk syncs.
 	concurrency = 16
 	// team is the Slack workspace from which users and channels appear to be imported.
@@ -61,7 +61,7 @@ func Generate(ctx context.Context, cfg Config) (*Workspace, error) {
 		run  func(context.Context) error
 	}{
 		{"users", g.addUsers}, {"channels", g.addChannels}, {"direct conversations", g.addConversations}, {"group and bot", g.addGroupAndBot},
-		{"emoji", g.addEmoji}, {"files", g.addFiles}, {"mentions and threads", g.addActivity},
+		{"emoji", g.addEmoji}, {"reactions", g.addReactions}, {"files", g.addFiles}, {"mentions and threads", g.addActivity},
 	} {
 		cfg.Say("creating the " + step.name)
 		if err := step.run(ctx); err != nil {

@@ -16,7 +16,7 @@ type Size struct {
 	Threads       int // followed, each with an unread reply
 
 	Replies      int // in the longest thread
-	Reactions    int // on its root
+	Reactions    int // on its root; at most 3,175
 	Emoji        int
 	Files        int
 	GroupMembers int
