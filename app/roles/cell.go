@@ -95,6 +95,7 @@ type Cell struct {
 	OnStart func(*standby.Manager) `yaml:"-"`
 	// OnEvacuation, if set, is told repeatedly whether the process is evacuated.
 	OnEvacuation func(evacuated bool) `yaml:"-"`
+	Hooks        Hooks                `yaml:"-"`
 
 	cluster string                               // result of readCluster; a running process uses clusterID
 	damaged func(store string) func(what string) // see cell.onDamage
@@ -395,6 +396,7 @@ func (w *cell) wireServers() error {
 // wireJobs sets up the registry of the process's background jobs.
 func (w *cell) wireJobs() error {
 	w.jobs = background.NewRegistry(w.pacer)
+	w.jobs.Manual = w.Hooks.ManualJobs
 	return w.metrics.newRegistry("background jobs").Register(w.jobs)
 }
 

@@ -80,6 +80,9 @@ func (c Cell) checkIdentity(id pki.Identity) error {
 func (w *cell) wireCluster() error {
 	w.servers = channel.NewCluster(channel.ClusterConfig{Cell: w.ID, Logger: w.log})
 	w.cached = directory.NewCache(w.directory, directory.CacheConfig{EntriesMax: w.cacheSizes().directoryEntries})
+	if w.Hooks.OnDirectory != nil {
+		w.Hooks.OnDirectory(w.cached)
+	}
 	if !w.sharedStores() || len(w.Servers)+len(w.Gateways) == 0 {
 		return nil
 	}

@@ -123,6 +123,9 @@ func (w *cell) wireFiles(context.Context) (err error) {
 		if deps.Blobs, err = w.openBlobs(); err != nil {
 			return err
 		}
+		if w.Hooks.WrapBlobs != nil {
+			deps.Blobs = w.Hooks.WrapBlobs(deps.Blobs)
+		}
 	}
 	w.files = files.New(files.Config{FileBytesMax: w.Files.FileBytesMax, QuotaBytes: w.Files.QuotaBytes, Name: w.leaseHolder()}, deps)
 	w.add(lifecycle.Part{Name: "files", Run: w.files.Run})

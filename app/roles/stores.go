@@ -176,7 +176,7 @@ func (o *storeOpener) openEmbedded() error {
 	sizes := o.c.cacheSizes()
 	db, err := pebbledb.Open(pebbledb.Config{
 		Dir: filepath.Join(o.c.Dir, pebbleSubdir), Log: o.log, OnDamage: o.c.damageIn(pebbleSubdir),
-		BlockCacheBytes: sizes.blockBytes, PositionCacheBytes: sizes.positionBytes,
+		BlockCacheBytes: sizes.blockBytes, PositionCacheBytes: sizes.positionBytes, OnRead: o.c.Hooks.OnPebbleRead,
 	})
 	if err != nil {
 		return err
@@ -270,9 +270,12 @@ func (o *storeOpener) openEmbeddedIndex() error {
 		return nil
 	}
 	turn := func(ctx context.Context) (func(), error) { return o.pacer.Acquire(ctx, pace.Old) }
-	db, err := localindex.Open(localindex.Config{Dir: filepath.Join(o.c.Dir, indexSubdir), Turn: turn, Log: o.log, OnDamage: func(p topology.Place) {
-		repairs.Record(o.c.Dir, "the search index of workspace "+string(p.Workspace)+" was damaged, and is rebuilt", o.log)
-	}})
+	db, err := localindex.Open(localindex.Config{
+		Dir: filepath.Join(o.c.Dir, indexSubdir), Turn: turn, Log: o.log, OnRead: o.c.Hooks.OnIndexRead,
+		OnDamage: func(p topology.Place) {
+			repairs.Record(o.c.Dir, "the search index of workspace "+string(p.Workspace)+" was damaged, and is rebuilt", o.log)
+		},
+	})
 	if err != nil {
 		return err
 	}

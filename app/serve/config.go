@@ -87,6 +87,8 @@ type Config struct {
 
 	Build           string `yaml:"-"` // the Parley version, which must match the cluster's for a join
 	JoinInArguments bool   `yaml:"-"` // Join comes from the command line
+
+	Hooks roles.Hooks `yaml:"-"` // for tests
 }
 
 // Default returns the default configuration. The caller must set Data and URL.

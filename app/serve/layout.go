@@ -210,7 +210,7 @@ func (s *server) control() roles.Control {
 func (c Config) cell(id identity, a addresses) roles.Cell {
 	r := roles.DefaultCell()
 	r.Process, r.ID, r.Region, r.Etcd = c.process(id, id.Name), topology.CellID(id.cellID()), topology.RegionID(id.Region), id.etcdEndpoints(a)
-	r.Joined = id.Member
+	r.Joined, r.Hooks = id.Member, c.Hooks
 	r.Servers = []topology.ServerID{topology.ServerID(id.Name + "-cs-1")}
 	r.Gateways = []roles.Gateway{{ID: topology.GatewayID(id.Name + "-gw-1"), LinkAddr: a.Link, APIAddr: a.API}}
 	r.Files, r.Backup, r.Notifications, r.SSO = c.Files, c.backup(), c.notifications(), c.SSO

@@ -46,6 +46,8 @@ type Config struct {
 	Log     *slog.Logger // optional
 	// OnDamage, if set, is told when a damaged index has been deleted; see DB.Rebuild.
 	OnDamage func(topology.Place)
+	// OnRead, if set, is told how many postings a search has read.
+	OnRead func(postings int)
 }
 
 const (

@@ -32,6 +32,9 @@ func (d *DB) Find(ctx context.Context, q search.Query) ([]search.Hit, error) {
 		return nil, err
 	}
 	w := newCollector(q)
+	if d.cfg.OnRead != nil {
+		defer func() { d.cfg.OnRead(w.postings) }()
+	}
 	for _, year := range years {
 		if q.Order == search.Newest && len(w.best) == q.Limit {
 			break
@@ -62,7 +65,8 @@ type collector struct {
 	mine, channels map[topology.ChannelID]bool
 	scored         bool
 
-	best []search.Hit // up to Limit hits, in the query's order
+	best     []search.Hit // up to Limit hits, in the query's order
+	postings int          // read so far
 }
 
 func newCollector(q search.Query) *collector {
@@ -88,6 +92,7 @@ func (w *collector) findIn(ctx context.Context, segs []*segment) error {
 		matches := w.matches(s, r.idf)
 		if matches == nil {
 			matches = matchAll(s)
+			w.postings += len(matches)
 		}
 		for i, m := range matches {
 			if i%ctxCheckInterval == 0 && ctx.Err() != nil {

@@ -47,7 +47,9 @@ func (w *collector) matches(s *segment, idf []float64) []match {
 	}
 	slices.SortFunc(must, func(a, b []match) int { return cmp.Compare(len(a), len(b)) })
 	out := must[0]
+	w.postings += len(out)
 	for _, m := range must[1:] {
+		w.postings += len(m)
 		out = intersect(out, m)
 	}
 	for _, p := range w.None {

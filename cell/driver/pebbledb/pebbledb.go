@@ -53,6 +53,8 @@ type Config struct {
 	// OnDamage, if set, is called whenever a read finds a corrupt file. That read fails, and others continue. If it
 	// is nil, the whole database fails.
 	OnDamage func(what string)
+	// OnRead, if set, is told how many keys a read has visited, and the size of the values that it has used.
+	OnRead func(keys, bytes int)
 
 	BlockCacheBytes    int64 // memory for cached blocks, in addition to the memtables; defaults to 32 MiB
 	PositionCacheBytes int64 // memory for cached read positions; defaults to 8 MiB
@@ -76,6 +78,7 @@ type DB struct {
 	dir    string
 
 	reads, syncs atomic.Uint64 // see Stats
+	onRead       func(keys, bytes int)
 
 	failure atomic.Pointer[error] // the first fatal error; set once
 	failed  chan struct{}         // closed when failure is set
@@ -117,7 +120,7 @@ func Open(cfg Config) (*DB, error) {
 	if cfg.FS == nil {
 		cfg.FS = vfs.Default
 	}
-	d := &DB{log: cfg.Log, failed: make(chan struct{}), clock: cfg.Now}
+	d := &DB{log: cfg.Log, failed: make(chan struct{}), clock: cfg.Now, onRead: cfg.OnRead}
 	d.history, d.events = &historyStore{db: d}, &eventLog{db: d}
 	d.readState = &readStateStore{db: d, positions: newPositionCache(cmp.Or(cfg.PositionCacheBytes, defaultPositionCacheBytes))}
 	d.blocks = pebble.NewCache(cmp.Or(cfg.BlockCacheBytes, defaultBlockCacheBytes) + memTablesInCache*memTableBytes)

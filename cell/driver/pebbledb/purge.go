@@ -174,7 +174,7 @@ func deletePrefix(b *pebble.Batch, prefix []byte) error {
 
 // deletePrefixIfPresent calls deletePrefix only if a matching key exists, because range tombstones
 // slow down later reads.
-func deletePrefixIfPresent(b *pebble.Batch, it *pebble.Iterator, prefix []byte) error {
+func deletePrefixIfPresent(b *pebble.Batch, it iterator, prefix []byte) error {
 	if !it.SeekGE(prefix) || !bytes.HasPrefix(it.Key(), prefix) {
 		return it.Error()
 	}

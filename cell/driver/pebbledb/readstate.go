@@ -7,8 +7,6 @@ import (
 	"errors"
 	"sync"
 
-	"github.com/cockroachdb/pebble/v2"
-
 	"parley/cell/change"
 	"parley/cell/store/readstate"
 	"parley/internal/problem"
@@ -159,7 +157,7 @@ func (s *readStateStore) ListMentions(ctx context.Context, u readstate.User, fro
 }
 
 // collectMentions adds the unread mentions under a mentionPrefix to seen.
-func collectMentions(it *pebble.Iterator, prefix []byte, reader topology.UserID, from readstate.From, seen map[topology.Rev]readstate.MentionAt) error {
+func collectMentions(it iterator, prefix []byte, reader topology.UserID, from readstate.From, seen map[topology.Rev]readstate.MentionAt) error {
 	first := appendUint64(appendUint64(prefix, from.Seq), (from.Rev|readstate.ReplyBit)+1) // at from.Seq, only replies can be unread
 	for ok := it.SeekGE(first); ok && bytes.HasPrefix(it.Key(), prefix) && len(seen) < readstate.MentionsMax; ok = it.Next() {
 		author, err := it.ValueAndErr()

@@ -111,7 +111,7 @@ func (s *readStateStore) Records(ctx context.Context, qs []readstate.Query) ([][
 	return out, s.db.readError(it.Close())
 }
 
-func (s *readStateStore) queryRecords(it *pebble.Iterator, q readstate.Query) ([]readstate.Record, error) {
+func (s *readStateStore) queryRecords(it iterator, q readstate.Query) ([]readstate.Record, error) {
 	if q.From >= q.Before {
 		return nil, nil
 	}
@@ -130,7 +130,7 @@ func (s *readStateStore) queryRecords(it *pebble.Iterator, q readstate.Query) ([
 }
 
 // deleteUserRecords deletes a user's records in chs, or all of them if chs is empty.
-func deleteUserRecords(b *pebble.Batch, it *pebble.Iterator, p topology.Place, u topology.UserID, chs []topology.ChannelID) error {
+func deleteUserRecords(b *pebble.Batch, it iterator, p topology.Place, u topology.UserID, chs []topology.ChannelID) error {
 	prefix := userPrefix(prefixUserRecord, readstate.User{Place: p, ID: u})
 	if len(chs) == 0 {
 		return deletePrefixIfPresent(b, it, prefix)

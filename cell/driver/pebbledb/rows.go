@@ -14,6 +14,9 @@ import (
 func (d *DB) get(key []byte) ([]byte, error) {
 	d.reads.Add(1)
 	v, closer, err := d.pebble.Get(key)
+	if d.onRead != nil {
+		d.onRead(1, len(v))
+	}
 	if errors.Is(err, pebble.ErrNotFound) {
 		return nil, nil
 	}
@@ -27,23 +30,18 @@ func (d *DB) get(key []byte) ([]byte, error) {
 	return out, d.readError(closer.Close())
 }
 
-func (d *DB) newIter(o *pebble.IterOptions) (*pebble.Iterator, error) {
-	d.reads.Add(1)
-	return d.pebble.NewIter(o)
-}
-
 // scan calls do for the rows in [lower, upper) of a consistent snapshot, in ascending order, until
 // do returns false. A nil upper is unbounded. k and v are valid only during the call.
 func (d *DB) scan(lower, upper []byte, do func(k, v []byte) (bool, error)) error {
-	return d.walk(lower, upper, (*pebble.Iterator).First, (*pebble.Iterator).Next, do)
+	return d.walk(lower, upper, iterator.First, iterator.Next, do)
 }
 
 // scanBack is like scan but in descending order.
 func (d *DB) scanBack(lower, upper []byte, do func(k, v []byte) (bool, error)) error {
-	return d.walk(lower, upper, (*pebble.Iterator).Last, (*pebble.Iterator).Prev, do)
+	return d.walk(lower, upper, iterator.Last, iterator.Prev, do)
 }
 
-func (d *DB) walk(lower, upper []byte, first, next func(*pebble.Iterator) bool, do func(k, v []byte) (bool, error)) (err error) {
+func (d *DB) walk(lower, upper []byte, first, next func(iterator) bool, do func(k, v []byte) (bool, error)) (err error) {
 	it, err := d.newIter(&pebble.IterOptions{LowerBound: lower, UpperBound: upper})
 	if err != nil {
 		return d.readError(err)

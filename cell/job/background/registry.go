@@ -17,6 +17,10 @@ type Pacer interface {
 
 // Registry holds the jobs of one process. A nil Registry neither paces nor lists them.
 type Registry struct {
+	// Manual, if set before the first job starts, receives the step of each job. The jobs then run only when a test
+	// calls their steps.
+	Manual func(name string, step func(context.Context) error)
+
 	pacer Pacer
 
 	lastSuccess, lastError, failures *prometheus.Desc

@@ -75,6 +75,11 @@ func New(cfg Config) *Runner {
 // The step calls WithLease itself, so that a job that has no work need not write to the directory.
 func (r *Runner) Run(ctx context.Context, step func(context.Context) error) {
 	r.cfg.Registry.add(r)
+	if g := r.cfg.Registry; g != nil && g.Manual != nil {
+		g.Manual(r.cfg.Name, step)
+		<-ctx.Done()
+		return
+	}
 	retry := backoff.Backoff{Policy: r.cfg.Retry}
 	for delay := r.cfg.Delay; r.wait(ctx, delay); {
 		err := step(ctx)
