@@ -365,3 +365,47 @@ func TestInbox_WriteAfterCutoverIsRedirected(t *testing.T) {
 		r.as("Ubob", f[0], f[1], f[2]).fails(http.StatusMisdirectedRequest, problem.Moved, "")
 	}
 }
+
+// countingReadState counts the queries for each kind of record, and the records that they return.
+type countingReadState struct {
+	readstate.Store
+
+	queries, records map[readstate.Kind]int
+}
+
+func (s countingReadState) Records(ctx context.Context, qs []readstate.Query) ([][]readstate.Record, error) {
+	found, err := s.Store.Records(ctx, qs)
+	for i := range found {
+		s.queries[qs[i].Kind]++
+		s.records[qs[i].Kind] += len(found[i])
+	}
+	return found, err
+}
+
+func TestInbox_APageDoesNotLoadTheWholeList(t *testing.T) {
+	const items, limit = 30, 2
+	r := newInboxRoom(t)
+	for range items {
+		r.write("Uann", r.write("Ubob", "", "root"), "reply")
+		r.write("Uann", "", "<@Ubob>")
+	}
+	left := r.channel("left", false).ID
+	r.addMembers(left, "Ubob")
+	for range 2 * limit {
+		r.post(left, "<@Ubob>")
+	}
+	newest := func() int { return len(getAsBob[chat.MentionPage](r, "/api/v1/mentions").Mentions) }
+	converges(r, items+2*limit, newest)
+	r.do("Ubob", "POST", "/api/v1/channels/"+string(left)+"/leave", nil)
+
+	s, counted := *r.inbox, countingReadState{r.inbox.Store, map[readstate.Kind]int{}, map[readstate.Kind]int{}}
+	s.Store = counted
+	mentions, err := s.Mentions(t.Context(), inboxBob(), inbox.PageQuery{Limit: limit})
+	if r.check(err); len(mentions.Mentions) != limit || !mentions.HasMore || counted.records[readstate.KindMention] > items/2 {
+		t.Errorf("got %+v after reading %d mentions", mentions, counted.records[readstate.KindMention])
+	}
+	threads, err := s.Threads(t.Context(), inboxBob(), inbox.PageQuery{Limit: limit})
+	if r.check(err); len(threads.Threads) != limit || !threads.HasMore || counted.queries[readstate.KindDeletedReply] != limit+1 {
+		t.Errorf("got %+v after reading the deleted replies of %d threads", threads, counted.queries[readstate.KindDeletedReply])
+	}
+}

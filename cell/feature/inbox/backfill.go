@@ -20,7 +20,11 @@ func (s *Service) backfill(ctx context.Context, r reader) error {
 	if err != nil || len(done) > 0 {
 		return err
 	}
-	listed, err := readstate.CurrentMentions(ctx, s.Store, r.User, r.from)
+	from, err := s.unreadFrom(ctx, r.User, r.members)
+	if err != nil {
+		return err
+	}
+	listed, err := readstate.CurrentMentions(ctx, s.Store, r.User, from)
 	if err != nil {
 		return err
 	}

@@ -82,11 +82,11 @@ func (s *Service) Inbox(ctx context.Context, u readstate.User) (chat.Inbox, erro
 	if err != nil {
 		return out, err
 	}
-	threads, err := s.listThreads(ctx, u, open, true)
+	threads, _, err := s.listThreads(ctx, u, open, PageQuery{Limit: chat.InboxThreadsMax, Unread: true})
 	if err != nil {
 		return out, err
 	}
-	for _, t := range threads[:min(len(threads), chat.InboxThreadsMax)] {
+	for _, t := range threads {
 		out.UnreadThreads = append(out.UnreadThreads, t.state())
 	}
 	muted, err := s.flagged(ctx, u, readstate.KindMute)

@@ -1,7 +1,9 @@
 package inbox
 
 import (
+	"cmp"
 	"context"
+	"maps"
 	"slices"
 	"strings"
 
@@ -11,6 +13,7 @@ import (
 	"parley/cell/directory"
 	"parley/cell/store/history"
 	"parley/cell/store/readstate"
+	"parley/internal/collect"
 	"parley/internal/problem"
 	"parley/internal/topology"
 	"parley/internal/wire/chat"
@@ -29,12 +32,19 @@ type listedMention struct {
 
 func mentionCursor(m listedMention) string { return string(m.id) }
 
-// reader holds a user's memberships and read positions.
+// reader holds a user's memberships.
 type reader struct {
 	readstate.User
 
-	members map[topology.ChannelID]directory.Membership
-	from    map[topology.ChannelID]readstate.From
+	members []directory.Membership // sorted by channel
+}
+
+func (r reader) membership(ch topology.ChannelID) (directory.Membership, bool) {
+	i, ok := slices.BinarySearchFunc(r.members, ch, func(m directory.Membership, ch topology.ChannelID) int { return cmp.Compare(m.Channel, ch) })
+	if !ok {
+		return directory.Membership{}, false
+	}
+	return r.members[i], true
 }
 
 // Mentions returns a page of the messages and replies that mention a user, newest first.
@@ -94,60 +104,82 @@ func forOthers(ctx context.Context, reader *mention.Reader, r readstate.Record) 
 
 func (s *Service) loadReader(ctx context.Context, u readstate.User) (reader, error) {
 	ms, err := s.Directory.AllChannelsOf(ctx, u.Place, u.ID)
-	if err != nil {
-		return reader{}, err
-	}
-	marks, err := s.Store.Marks(ctx, u)
-	r := reader{User: u, members: make(map[topology.ChannelID]directory.Membership, len(ms)), from: unread.Starts(ms, marks)}
-	for _, m := range ms {
-		r.members[m.Channel] = m
-	}
-	return r, err
+	ms = slices.Clone(ms) // it may be cached, and in the database's order
+	slices.SortFunc(ms, func(a, b directory.Membership) int { return cmp.Compare(a.Channel, b.Channel) })
+	return reader{User: u, members: ms}, err
 }
 
-// scanMentions merges the user's own mention records with those of the user's channels.
-// It reads far ahead in the former, to skip channels that the user is not a member of.
+// unreadFrom returns the position from which mentions are unread in each of the channels ms.
+func (s *Service) unreadFrom(ctx context.Context, u readstate.User, ms []directory.Membership) (map[topology.ChannelID]readstate.From, error) {
+	marks, err := s.Store.MarksIn(ctx, u, collect.Map(ms, func(m directory.Membership) topology.ChannelID { return m.Channel }))
+	return unread.Starts(ms, marks), err
+}
+
+// scanMentions merges the user's own mentions with those of the user's channels.
 func (s *Service) scanMentions(ctx context.Context, r reader, q PageQuery) (out []listedMention, next string, err error) {
-	qs := []readstate.Query{{User: r.User, Kind: readstate.KindMention}}
-	for ch := range r.members {
-		qs = append(qs, channelQuery(r.Place, ch, readstate.KindMention))
+	if out, next, err = s.ownMentions(ctx, r, q); err != nil {
+		return nil, "", err
 	}
+	qs := make([]readstate.Query, len(r.members))
 	for i := range qs {
-		qs[i].Before, qs[i].Limit = q.After, q.Limit+1
+		qs[i] = channelQuery(r.Place, r.members[i].Channel, readstate.KindMention)
+		qs[i].From, qs[i].Before, qs[i].Limit = next, q.After, q.Limit+1
 	}
-	qs[0].Limit = readstate.QueryLimitMax
 	found, err := s.Store.Records(ctx, qs)
 	if err != nil {
 		return nil, "", err
 	}
-	records := slices.DeleteFunc(slices.Concat(found...), func(record readstate.Record) bool {
-		_, member := r.members[record.Channel]
-		return !member
-	})
+	records := slices.Concat(found...)
 	b, err := boundsOf(ctx, s, r.Place, records, channelOfRecord)
 	if err != nil {
 		return nil, "", err
 	}
-	for i, rs := range found {
-		if len(rs) < qs[i].Limit {
-			continue
-		}
+	for _, rs := range found {
 		// The merge is complete only down to the last item, unless the rest of its channel has expired.
-		if last := rs[len(rs)-1]; i == 0 || !b.expired(last.Channel, topology.MessageID(last.Item)) {
-			next = max(next, last.Item)
+		if len(rs) > q.Limit && !b.expired(rs[q.Limit].Channel, topology.MessageID(rs[q.Limit].Item)) {
+			next = max(next, rs[q.Limit].Item)
 		}
 	}
-	records = slices.DeleteFunc(records, func(record readstate.Record) bool {
+	shared, err := s.mentionsIn(ctx, r.User, slices.DeleteFunc(records, func(record readstate.Record) bool {
 		return record.Item < next || b.expired(record.Channel, topology.MessageID(record.Item))
-	})
-	if out, err = s.mentionsIn(ctx, r.User, records); err != nil {
+	}))
+	if err != nil {
 		return nil, "", err
 	}
+	out = append(slices.DeleteFunc(out, func(m listedMention) bool { return string(m.id) < next }), shared...)
 	slices.SortFunc(out, func(a, b listedMention) int { return strings.Compare(string(b.id), string(a.id)) })
 	if out = slices.CompactFunc(out, func(a, b listedMention) bool { return a.id == b.id }); len(out) > q.Limit {
 		return out[:q.Limit], string(out[q.Limit-1].id), nil
 	}
 	return out, next, nil
+}
+
+// ownMentions returns the newest mentions that the user's own records list, and the last item that it read if more may
+// follow. To fill the page, it skips up to about readstate.QueryLimitMax records, such as those of channels that the user has left.
+func (s *Service) ownMentions(ctx context.Context, r reader, q PageQuery) (out []listedMention, last string, _ error) {
+	query := readstate.Query{User: r.User, Kind: readstate.KindMention, Before: q.After, Limit: q.Limit + 1}
+	for read := 0; len(out) <= q.Limit && read < readstate.QueryLimitMax; query.Limit = min(3*read, readstate.QueryLimitMax-read) {
+		found, err := s.Store.Records(ctx, []readstate.Query{query})
+		if err != nil {
+			return nil, "", err
+		}
+		rs, more := found[0], len(found[0]) == query.Limit
+		if more {
+			read, query.Before = read+len(rs), rs[len(rs)-1].Item
+		}
+		rs, err = s.withoutExpired(ctx, r.Place, slices.DeleteFunc(rs, func(record readstate.Record) bool {
+			_, member := r.membership(record.Channel)
+			return !member
+		}))
+		if err != nil {
+			return nil, "", err
+		}
+		ms, err := s.mentionsIn(ctx, r.User, rs)
+		if out = append(out, ms...); err != nil || !more {
+			return out, "", err
+		}
+	}
+	return out, query.Before, nil
 }
 
 // mentionsIn returns the mentions of a user by others among records.
@@ -168,9 +200,10 @@ func (s *Service) mentionsIn(ctx context.Context, u readstate.User, records []re
 // flagUnread sets the unread flags. A mention in a reply from before thread tracking is also read
 // once mention_count no longer includes it.
 func (s *Service) flagUnread(ctx context.Context, r reader, ms []listedMention) error {
-	ts := threadSet{}
+	ts, members := threadSet{}, map[topology.ChannelID]directory.Membership{}
 	var qs []readstate.Query
 	for _, m := range ms {
+		members[m.channel], _ = r.membership(m.channel)
 		if m.root != "" && ts[m.root] == nil {
 			qs = append(qs, ts.get(r.User, m.channel, m.root).queries()...)
 		}
@@ -178,10 +211,14 @@ func (s *Service) flagUnread(ctx context.Context, r reader, ms []listedMention) 
 	if _, err := s.fill(ctx, r.User, ts, qs); err != nil {
 		return err
 	}
+	from, err := s.unreadFrom(ctx, r.User, slices.Collect(maps.Values(members)))
+	if err != nil {
+		return err
+	}
 	for i, m := range ms {
-		ms[i].unread = r.from[m.channel].Counts(m.headSeq, readstate.Mention{Rev: m.rev, Reply: m.root != ""}.StoredRev())
+		ms[i].unread = from[m.channel].Counts(m.headSeq, readstate.Mention{Rev: m.rev, Reply: m.root != ""}.StoredRev())
 		if t := ts[m.root]; t != nil {
-			ms[i].unread = m.seq > t.read() && (ms[i].unread || t.mentions[m.seq] > r.members[m.channel].JoinedRev)
+			ms[i].unread = m.seq > t.read() && (ms[i].unread || t.mentions[m.seq] > members[m.channel].JoinedRev)
 		}
 	}
 	return nil

@@ -8,6 +8,7 @@ import (
 
 	"parley/cell/directory"
 	"parley/cell/store/readstate"
+	"parley/internal/collect"
 	"parley/internal/topology"
 )
 
@@ -81,50 +82,64 @@ func (s *Service) loadThread(ctx context.Context, u readstate.User, ch topology.
 	return t, s.fillExpired(ctx, u, []*thread{t})
 }
 
-// listThreads returns the threads that a user follows or has unread mentions in, latest reply
-// first. It looks for channel-wide mentions only in the channels ms.
-func (s *Service) listThreads(ctx context.Context, u readstate.User, ms []directory.Membership, unreadOnly bool) ([]*thread, error) {
-	ts, qs := threadSet{}, userQueries(u, "")
-	for _, m := range ms {
-		qs = append(qs, channelQuery(u.Place, m.Channel, readstate.KindThreadMention))
+// listThreads returns a page of the threads that a user follows or has unread mentions in, latest reply
+// first, and the next cursor. It looks for channel-wide mentions only in the channels ms.
+func (s *Service) listThreads(ctx context.Context, u readstate.User, ms []directory.Membership, q PageQuery) (out []*thread, next string, _ error) {
+	unlisted := func(t *thread) bool {
+		state := t.state()
+		return state.UnreadCount == 0 && (q.Unread || !state.Following || t.head() <= t.expired)
+	}
+	rest, err := s.candidateThreads(ctx, u, ms)
+	if err != nil {
+		return nil, "", err
+	}
+	rest = slices.DeleteFunc(rest, func(t *thread) bool { return q.After != "" && t.cursor() >= q.After || unlisted(t) })
+	slices.SortFunc(rest, func(a, b *thread) int { return strings.Compare(b.cursor(), a.cursor()) })
+	// The remaining reads can remove threads but not reorder them, so only those of the page need them.
+	for n := min(q.Limit, len(rest)) + 1; len(rest) > 0 && len(out) <= q.Limit; n *= 2 {
+		batch := rest[:min(n, len(rest))]
+		rest = rest[len(batch):]
+		if err := s.fillDeleted(ctx, u, batch); err != nil {
+			return nil, "", err
+		}
+		// Filter first, so that read threads in closed conversations cause no membership lookups.
+		if batch, err = s.inMemberChannels(ctx, u, ms, slices.DeleteFunc(batch, unlisted)); err != nil {
+			return nil, "", err
+		}
+		if err := s.fillExpired(ctx, u, batch); err != nil {
+			return nil, "", err
+		}
+		out = append(out, slices.DeleteFunc(batch, unlisted)...)
+	}
+	out, next = pageOf(out, q, (*thread).cursor)
+	return out, next, nil
+}
+
+// candidateThreads returns the threads that a user may follow or have unread mentions in, with their latest replies.
+func (s *Service) candidateThreads(ctx context.Context, u readstate.User, ms []directory.Membership) ([]*thread, error) {
+	ts, qs := threadSet{}, slices.Grow(userQueries(u, ""), len(ms))
+	for i := range ms {
+		qs = append(qs, channelQuery(u.Place, ms[i].Channel, readstate.KindThreadMention))
 	}
 	horizon, err := s.fill(ctx, u, ts, qs)
 	if err != nil {
 		return nil, err
 	}
-	maps.DeleteFunc(ts, func(root topology.MessageID, t *thread) bool {
+	out := slices.DeleteFunc(slices.Collect(maps.Values(ts)), func(t *thread) bool {
 		state := t.state()
-		return root < horizon || !state.Following && state.MentionCount == 0
+		return t.root < horizon || !state.Following && state.MentionCount == 0
 	})
-	if err := s.fillReplies(ctx, u, ts); err != nil {
-		return nil, err
-	}
-	unlisted := func(t *thread) bool {
-		state := t.state()
-		return state.UnreadCount == 0 && (unreadOnly || !state.Following || t.head() <= t.expired)
-	}
-	// Filter first, so that read threads in closed conversations cause no membership lookups.
-	out, err := s.inMemberChannels(ctx, u, ms, slices.DeleteFunc(slices.Collect(maps.Values(ts)), unlisted))
-	if err == nil {
-		err = s.fillExpired(ctx, u, out)
-	}
-	slices.SortFunc(out, func(a, b *thread) int { return strings.Compare(b.cursor(), a.cursor()) })
-	return slices.DeleteFunc(out, unlisted), err
+	_, err = s.fill(ctx, u, ts, collect.Map(out, func(t *thread) readstate.Query { return t.query(readstate.KindLastReply) }))
+	return out, err
 }
 
-// fillReplies adds the latest reply of each thread, and the deleted replies of the unread ones.
-func (s *Service) fillReplies(ctx context.Context, u readstate.User, ts threadSet) error {
-	qs := make([]readstate.Query, 0, len(ts))
-	for _, t := range ts {
-		qs = append(qs, t.query(readstate.KindLastReply))
-	}
-	if _, err := s.fill(ctx, u, ts, qs); err != nil {
-		return err
-	}
-	qs = qs[:0]
-	for _, t := range ts {
+// fillDeleted adds the deleted replies of the unread threads.
+func (s *Service) fillDeleted(ctx context.Context, u readstate.User, threads []*thread) error {
+	ts := threadSet{}
+	var qs []readstate.Query
+	for _, t := range threads {
 		if t.state().UnreadCount > 0 {
-			qs = append(qs, t.query(readstate.KindDeletedReply))
+			ts[t.root], qs = t, append(qs, t.query(readstate.KindDeletedReply))
 		}
 	}
 	_, err := s.fill(ctx, u, ts, qs)

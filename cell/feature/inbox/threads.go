@@ -2,6 +2,7 @@ package inbox
 
 import (
 	"context"
+	"math"
 
 	"parley/cell/store/history"
 	"parley/cell/store/readstate"
@@ -121,7 +122,7 @@ func (s *Service) MarkUnread(ctx context.Context, u readstate.User, ch topology.
 
 // MarkAllRead marks all of a user's channels, conversations and threads as read.
 func (s *Service) MarkAllRead(ctx context.Context, u readstate.User) error {
-	threads, err := s.allThreads(ctx, u, true)
+	threads, _, err := s.threadsInAllChannels(ctx, u, PageQuery{Limit: math.MaxInt, Unread: true})
 	if err != nil {
 		return err
 	}
@@ -135,22 +136,21 @@ func (s *Service) MarkAllRead(ctx context.Context, u readstate.User) error {
 	return s.Unread.MarkChannelsRead(ctx, u)
 }
 
-func (s *Service) allThreads(ctx context.Context, u readstate.User, unreadOnly bool) ([]*thread, error) {
+func (s *Service) threadsInAllChannels(ctx context.Context, u readstate.User, q PageQuery) (_ []*thread, next string, _ error) {
 	ms, err := s.Directory.AllChannelsOf(ctx, u.Place, u.ID)
 	if err != nil {
-		return nil, err
+		return nil, "", err
 	}
-	return s.listThreads(ctx, u, ms, unreadOnly)
+	return s.listThreads(ctx, u, ms, q)
 }
 
 // Threads returns a page of a user's threads.
 func (s *Service) Threads(ctx context.Context, u readstate.User, q PageQuery) (out chat.ThreadPage, err error) {
-	threads, err := s.allThreads(ctx, u, q.Unread)
+	threads, next, err := s.threadsInAllChannels(ctx, u, q)
 	if err != nil {
 		return out, err
 	}
-	threads, out.Next = pageOf(threads, q, (*thread).cursor)
-	out.Threads, out.Next, out.HasMore, err = loadPage(ctx, threads, out.Next, (*thread).cursor, s.describeThread)
+	out.Threads, out.Next, out.HasMore, err = loadPage(ctx, threads, next, (*thread).cursor, s.describeThread)
 	return out, err
 }
 
