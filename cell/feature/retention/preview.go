@@ -1,8 +1,12 @@
 package retention
 
 import (
+	"cmp"
 	"context"
+	"sync"
 	"time"
+
+	"golang.org/x/sync/errgroup"
 
 	"parley/cell/chat/channel"
 	"parley/cell/directory"
@@ -12,8 +16,11 @@ import (
 )
 
 // previewPageTime is how long a dry run counts before it returns a page. It leaves most of the
-// request's timeout for the last channel.
+// request's timeout for the last channels.
 const previewPageTime = 2 * time.Second
+
+// previewConcurrency is the number of channels that a dry run counts at a time, so that their round trips overlap.
+const previewConcurrency = 8
 
 // Preview counts what Set would remove today, and changes nothing. For a workspace, it covers the
 // channels without a period of their own, starting above after.
@@ -37,30 +44,41 @@ func (s *Service) Preview(ctx context.Context, p topology.Place, ch topology.Cha
 	}
 	start := s.deps.Now()
 	before := cutoff(start, out.Days)
+	sum := previewSum{RetentionResult: out}
 	if ch != "" {
-		err := s.count(ctx, topology.ChannelRef{Place: p, Channel: ch}, before, &out)
-		return out, err
+		err = s.count(ctx, topology.ChannelRef{Place: p, Channel: ch}, before, &sum)
+		return sum.RetentionResult, err
 	}
-	for id, err := range directory.AllChannelIDs(ctx, s.deps.Directory, p, after) {
-		if err != nil {
-			return out, err
+	g, counting := errgroup.WithContext(ctx)
+	g.SetLimit(previewConcurrency)
+	var next topology.ChannelID
+	for id, err := range directory.AllChannelIDs(counting, s.deps.Directory, p, after) {
+		if err = cmp.Or(err, counting.Err()); err != nil {
+			return out, cmp.Or(g.Wait(), err)
 		}
 		if isOwnPeriod(periods[id]) {
 			continue
 		}
-		if err := s.count(ctx, topology.ChannelRef{Place: p, Channel: id}, before, &out); err != nil {
-			return out, err
-		}
+		g.Go(func() error { return s.count(counting, topology.ChannelRef{Place: p, Channel: id}, before, &sum) })
 		if s.deps.Now().Sub(start) >= previewPageTime {
-			out.Next = string(id)
+			next = id
 			break
 		}
 	}
-	return out, nil
+	err = g.Wait()
+	sum.Next = string(next)
+	return sum.RetentionResult, err
+}
+
+// previewSum adds up the counts of concurrent calls.
+type previewSum struct {
+	chat.RetentionResult
+
+	mu sync.Mutex
 }
 
 // count adds a channel's messages and files from before a time to sum.
-func (s *Service) count(ctx context.Context, ch topology.ChannelRef, before int64, sum *chat.RetentionResult) error {
+func (s *Service) count(ctx context.Context, ch topology.ChannelRef, before int64, sum *previewSum) error {
 	due, err := s.deps.Channels.Expire(ctx, channel.Expiration{Channel: ch, Before: before, DryRun: true})
 	if problem.Is(err, problem.NotFound) { // the channel is being deleted
 		return nil
@@ -69,6 +87,8 @@ func (s *Service) count(ctx context.Context, ch topology.ChannelRef, before int6
 		return err
 	}
 	files, bytes, err := s.deps.Files.Expire(ctx, ch, before, true)
+	sum.mu.Lock()
+	defer sum.mu.Unlock()
 	sum.Channels++
 	sum.Messages += due.Messages
 	sum.AtLeast = sum.AtLeast || due.More

@@ -283,7 +283,13 @@ func TestSweep_AnotherProcessTakesOver(t *testing.T) {
 
 func TestPreview_PagesAddUpAndChangeNothing(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		f := newFixture(t, "C1", "C2", "C3", "C4", "Cown")
+		const channels = 40
+		ids, untouched := []topology.ChannelID{"Cown"}, remaining{"Cown": {10, 10}}
+		for i := range channels {
+			id := topology.ChannelID(fmt.Sprint("C", i))
+			ids, untouched[id] = append(ids, id), untouched["Cown"]
+		}
+		f := newFixture(t, ids...)
 		f.latency = time.Second
 		s := f.service("")
 		f.set(s, "Cown", new(0))
@@ -295,11 +301,11 @@ func TestPreview_PagesAddUpAndChangeNothing(t *testing.T) {
 			sum.Channels, sum.Messages, sum.FileBytes = sum.Channels+page.Channels, sum.Messages+page.Messages, sum.FileBytes+page.FileBytes
 			sum.Next, more = page.Next, page.Next != ""
 		}
-		if want := (chat.RetentionResult{Channels: 4, Messages: 12, FileBytes: 1200}); sum != want || pages < 2 {
-			t.Errorf("got %+v in %d pages, want %+v in several", sum, pages, want)
+		if want := (chat.RetentionResult{Channels: channels, Messages: 3 * channels, FileBytes: 300 * channels}); sum != want || pages != 3 {
+			t.Errorf("got %+v in %d pages, want %+v in 3", sum, pages, want)
 		}
 		f.run("")
-		f.expectAfter(time.Hour, remaining{"C1": {10, 10}, "C2": {10, 10}, "C3": {10, 10}, "C4": {10, 10}, "Cown": {10, 10}})
+		f.expectAfter(time.Hour, untouched)
 	})
 }
 
