@@ -2,6 +2,7 @@ package backup_test
 
 import (
 	"bytes"
+	"context"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -10,12 +11,14 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
 	"github.com/google/go-cmp/cmp"
 	"github.com/klauspost/compress/zstd"
 
+	"parley/cell/chat/channel"
 	"parley/cell/copies/backup"
 	"parley/cell/copies/replica"
 	"parley/cell/directory"
@@ -308,4 +311,72 @@ func TestDeposedPrimaryIsNeverChosen(t *testing.T) {
 	}
 	testutil.Must(t, os.RemoveAll(filepath.Join(old.dir, string(old.place.Workspace), first.Point.Chain)))
 	want(t, "point while the new primary's base is unfinished", old.latest().Point, last.Point)
+}
+
+// listingCounter counts the channels whose heads a backup lists, and the users whose read state it reads.
+type listingCounter struct {
+	replica.Channels
+	readstate.Store
+
+	listed atomic.Int64
+}
+
+func (l *listingCounter) Changed(ctx context.Context, q channel.ChangedQuery) ([]channel.ShardChanges, error) {
+	for _, shard := range q.Shards {
+		l.listed.Add(int64(len(shard.List)))
+	}
+	return l.Channels.Changed(ctx, q)
+}
+
+func (l *listingCounter) MarksOf(ctx context.Context, us []readstate.User) ([]map[topology.ChannelID]readstate.Position, error) {
+	l.listed.Add(int64(len(us)))
+	return l.Store.MarksOf(ctx, us)
+}
+
+func (l *listingCounter) Records(ctx context.Context, qs []readstate.Query) ([][]readstate.Record, error) {
+	l.listed.Add(int64(len(qs)))
+	return l.Store.Records(ctx, qs)
+}
+
+func TestANewWriterReadsOnlyWhatChanged(t *testing.T) {
+	t.Parallel()
+	c := newCell(t)
+	counter := &listingCounter{Channels: c.source.Channels, Store: c.source.Marks}
+	c.source.Channels, c.source.Marks = counter, counter
+	makeChange := func(n int) {
+		c.post(fmt.Sprint(n))
+		c.markRead(topology.Seq(n))
+		r := readstate.Record{User: readstate.User{Place: c.place, ID: "U1"}, Kind: readstate.KindPreference, Item: "n", Version: uint64(n), Value: fmt.Sprint(n)}
+		testutil.Must(t, c.marks.PutRecords(t.Context(), []readstate.Record{r}))
+	}
+	wantChange := func(n int) {
+		t.Helper()
+		c.backup()
+		got := c.latest()
+		want(t, "the newest message, read position and record",
+			[]any{got.texts[len(got.texts)-1], got.readSeq, got.records[len(got.records)-1]}, []any{fmt.Sprint(n), topology.Seq(n), fmt.Sprint(n)})
+	}
+	makeChange(1)
+	wantChange(1)
+	counter.listed.Store(0)
+	c.backup()
+	want(t, "channels and users read without changes", counter.listed.Load(), 0)
+	makeChange(2)
+	wantChange(2)
+
+	makeChange(3)
+	c.store.intercept(func(operation, _ string) error {
+		if operation == "put" {
+			return problem.New(problem.Denied, "injected failure")
+		}
+		return nil
+	})
+	_, err := c.tryBackup()
+	wantError(t, err, "injected failure")
+	c.store.intercept(nil)
+	wantChange(3)
+
+	makeChange(4)
+	c.source.Readers = replica.NewReaders(c.DB.ReadState()) // as after a restart
+	wantChange(4)
 }

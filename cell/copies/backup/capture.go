@@ -167,7 +167,7 @@ func (c *capture) addJournal(ctx context.Context, first bool) error {
 func (c *capture) addChanges(ctx context.Context) error {
 	c.enter("messages")
 	return c.retry(ctx, func() error {
-		heads, token, err := c.client.Heads(ctx, c.cursors.heads)
+		heads, token, err := c.client.Heads(ctx, c.cursors.Heads)
 		if err != nil {
 			return err
 		}
@@ -178,7 +178,7 @@ func (c *capture) addChanges(ctx context.Context) error {
 			return problem.Wrap(err, problem.Unavailable, "%s", problem.Show(err))
 		}
 		if err == nil {
-			c.cursors.heads = token
+			c.cursors.Heads = token
 		}
 		return err
 	})

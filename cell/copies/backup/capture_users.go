@@ -46,10 +46,12 @@ func (c *capture) addUsers(ctx context.Context) error {
 	scanning := time.Now() // a step of c.Now during the scan must not postpone the next one
 	err := c.retry(ctx, func() error {
 		if c.seq > 0 && c.cursors.hashes == nil { // an earlier process has stored some or all of them
-			if err := c.scanUsers(ctx, func(context.Context, Record) error { return nil }); err != nil || c.newHashes.sum() == c.next.UsersSum {
+			from := c.cursors.tokens
+			err := c.scanUsers(ctx, func(context.Context, Record) error { return nil })
+			if err != nil || len(c.newHashes) == 0 || c.newHashes.sum() == c.next.UsersSum {
 				return err
 			}
-			c.cursors.marks, c.cursors.records = "", ""
+			c.cursors.tokens = from
 		}
 		return c.scanUsers(ctx, c.add)
 	})
@@ -60,13 +62,13 @@ func (c *capture) addUsers(ctx context.Context) error {
 // scanUsers passes on what the chain lacks, and advances the cursors if it succeeds.
 func (c *capture) scanUsers(ctx context.Context, add func(context.Context, Record) error) error {
 	clear(c.newHashes)
-	marks, err := c.client.Marks(ctx, c.cursors.marks, func(users []cellapi.CopyUser) error {
+	marks, err := c.client.Marks(ctx, c.cursors.Marks, func(users []cellapi.CopyUser) error {
 		return addMarks(ctx, slices.DeleteFunc(users, c.hasMarks), add)
 	})
 	if err != nil {
 		return err
 	}
-	records, err := c.client.Records(ctx, c.cursors.records, func(rs []cellapi.CopyRecord) error {
+	records, err := c.client.Records(ctx, c.cursors.Records, func(rs []cellapi.CopyRecord) error {
 		for part := range slices.Chunk(c.newRecords(rs), userRecordsPerRecord) {
 			if err := add(ctx, Record{Records: part}); err != nil {
 				return err
@@ -75,7 +77,7 @@ func (c *capture) scanUsers(ctx context.Context, add func(context.Context, Recor
 		return nil
 	})
 	if err == nil {
-		c.cursors.marks, c.cursors.records = marks, records
+		c.cursors.Marks, c.cursors.Records = marks, records
 	}
 	return err
 }

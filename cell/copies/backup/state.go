@@ -24,11 +24,21 @@ type chainState struct {
 	ToolsSince int64                               `json:"tools_since,omitempty"`
 	Heads      map[topology.ChannelID]topology.Rev `json:"heads"`
 	UsersSum   uint64                              `json:"users_sum"` // see userHashes
+	// Tokens let the next process ask only for what has changed since Last. A continuous writer does not store them.
+	Tokens tokens `json:"tokens,omitzero"`
 
 	// Objects and Bytes count the manifests and segments that Last depends on.
 	Objects    int64 `json:"objects"`
 	Bytes      int64 `json:"bytes"`
 	LostChunks int64 `json:"lost_chunks,omitempty"`
+}
+
+// tokens are opaque positions in the cell's lists of changes. The cell lists everything for a token that it does not know,
+// as after a restart.
+type tokens struct {
+	Heads   []byte `json:"heads,omitempty"`
+	Marks   string `json:"marks,omitempty"`
+	Records string `json:"records,omitempty"`
 }
 
 func (l *Location) putState(ctx context.Context, p chainPath, s chainState) error {

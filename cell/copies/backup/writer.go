@@ -81,13 +81,12 @@ type Writer struct {
 	described Workspace
 }
 
-// cursors let a writer ask only for what has changed. They are valid only while the cell's processes
-// run, so they are not stored.
+// cursors let a writer ask only for what has changed.
 type cursors struct {
-	heads          []byte
-	marks, records string
-	hashes         userHashes // nil until all users have been read
-	usersDue       time.Time  // no scan of users starts before this time
+	tokens
+
+	hashes   userHashes // nil until all users have been read
+	usersDue time.Time  // no scan of users starts before this time
 }
 
 // NewWriter returns a writer that starts a chain, unless Resume finds one to continue.
@@ -138,11 +137,20 @@ func (w *Writer) Resume(ctx context.Context, src Source) (whyNot string, err err
 			return problem.Show(err), nil
 		}
 		if err == nil {
-			w.chain, w.state = c, state
+			w.continueChain(c, state)
 		}
 		return "", err
 	}
 	return whyNot, nil
+}
+
+// continueChain makes the next point an increment. A continuous writer starts with a full listing, whose hashes keep the
+// unchanged users out of its later points.
+func (w *Writer) continueChain(c Chain, state chainState) {
+	if w.Continuous {
+		state.Tokens = tokens{}
+	}
+	w.chain, w.state, w.cursors.tokens = c, state, state.Tokens
 }
 
 // resumeReadBytes limits the segments that Resume reads.
@@ -284,7 +292,12 @@ func (w *Writer) keep(c *capture) {
 			w.cursors.hashes = userHashes{}
 		}
 		maps.Copy(w.cursors.hashes, c.newHashes)
+	}
+	if len(w.cursors.hashes) > 0 { // otherwise the cell has listed nothing, and the stored sum still applies
 		w.state.UsersSum = w.cursors.hashes.sum()
+	}
+	if !w.Continuous {
+		w.state.Tokens = w.cursors.tokens
 	}
 }
 
@@ -310,7 +323,7 @@ func (w *Writer) discard(ctx context.Context, c *capture) {
 
 // Pending returns the number of changes in channels that the next point would hold. It writes nothing.
 func (w *Writer) Pending(ctx context.Context, src Source) (int64, error) {
-	heads, _, err := src.client.Heads(ctx, nil)
+	heads, _, err := src.client.Heads(ctx, w.cursors.Heads)
 	_, n := missingRanges(w.state.Heads, heads)
 	return n, err
 }

@@ -19,12 +19,13 @@ const (
 	localBackup              // continuous backup, in this process
 	standbyReader            // until it is ready
 	formerPrimary            // has no requests of its own; see sincePromotion
-	remoteBackup
+	remoteBackup             // a backup by the CLI, or a restore that reads the data that it replaces
+	readyStandby             // see tracking
 	repairingPrimary
 
 	// trackedReaders is the number of kinds that can request only the read state that has changed.
 	// The others read it rarely, and tracking it for them would waste memory.
-	trackedReaders = remoteBackup
+	trackedReaders = readyStandby
 )
 
 func (k readerKind) tracked() bool { return k < trackedReaders }
@@ -32,7 +33,7 @@ func (k readerKind) tracked() bool { return k < trackedReaders }
 // tracking returns the kind of reader whose trackers serve the request. A ready standby gets changes as they happen.
 func (g grant) tracking() readerKind {
 	if g.reader == standbyReader && g.Standby.Status == cellapi.StandbyReady {
-		return remoteBackup
+		return readyStandby
 	}
 	return g.reader
 }

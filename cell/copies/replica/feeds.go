@@ -10,7 +10,7 @@ import (
 	"parley/internal/topology"
 )
 
-// backupScanInterval is how often a continuous backup scans all read state although the store has feeds.
+// backupScanInterval is how often a backup scans all read state although the store has feeds.
 // Unlike a move, it runs through upgrades, and the scan finds the writes of an earlier release whose
 // process was not connected to this one.
 const backupScanInterval = time.Hour
@@ -23,7 +23,7 @@ func (s *Source) consumer(row grant) (_ readstate.Consumer, ok bool) {
 	switch row.tracking() {
 	case moveReader:
 		return readstate.ConsumerMove, true
-	case localBackup:
+	case localBackup, remoteBackup: // if both run, each invalidates the other's token, which then causes a scan
 		return readstate.ConsumerBackup, true
 	case standbyReader:
 		return readstate.ConsumerStandby, true

@@ -27,7 +27,11 @@ type positionKey = readstate.PositionKey
 func NewReaders(s readstate.Store) *Readers {
 	r := &Readers{Store: s}
 	for i := range trackedReaders {
-		r.positions[i], r.records[i] = newTracker[positionKey](maxDirtyPositions), newTracker[readstate.Record](maxDirtyRecords)
+		positions, records := maxDirtyPositions, maxDirtyRecords
+		if i == remoteBackup {
+			positions, records = positions/remoteBackupShare, records/remoteBackupShare
+		}
+		r.positions[i], r.records[i] = newTracker[positionKey](positions), newTracker[readstate.Record](records)
 	}
 	return r
 }

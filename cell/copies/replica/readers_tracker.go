@@ -33,6 +33,8 @@ const (
 	// These limit the size of a set. Beyond them, the next pass scans all users. The limit on positions, about 30 MB,
 	// must exceed what users read during such a scan, or every pass would be one, including that of the write pause.
 	maxDirtyPositions, maxDirtyRecords = 400_000, 10_000
+	// remoteBackupShare divides the limits for the CLI's backups, because the next one may never come.
+	remoteBackupShare = 20
 	// trackingTTL is how long a workspace is tracked after it was last copied.
 	trackingTTL = time.Hour
 )
