@@ -19,6 +19,7 @@ import (
 	"parley/cell/directory"
 	"parley/cell/driver/localindex"
 	"parley/cell/feature/apps"
+	"parley/cell/feature/authorindex"
 	"parley/cell/feature/erasure"
 	"parley/cell/feature/finder"
 	"parley/cell/feature/inbox"
@@ -41,6 +42,7 @@ const patience = time.Minute
 
 // cell runs a cell's API on real components. Tests call it as an edge would.
 type cell struct {
+	authors  *authorindex.Index
 	t        testing.TB
 	rows     *directory.Directory
 	cached   *directory.Cache
@@ -138,10 +140,11 @@ func newCell(t testing.TB) *cell { //nolint:thelper // most callers are tests
 	addLDAP(&deps)
 	deps.Apps = apps.New(apps.Deps{Directory: cached, Roster: base.Roster, Messages: servers, Bus: bus, Now: time.Now})
 	deps.Streams = streams.New(streams.Deps{Directory: cached, Channels: servers, Now: time.Now, Log: log})
+	c.authors = base.AuthorIndex()
 	c.addExport(&deps)
 	deps.Scheduler = scheduler.New(scheduler.Deps{Directory: cached, Channels: deps.Channels, Roster: base.Roster, Now: time.Now, Log: log})
 	deps.Erasure = erasure.New(erasure.Deps{
-		Directory: cached, Channels: deps.Channels, Files: deps.Files, Records: db.ReadState(), Now: time.Now, Log: log,
+		Directory: cached, Channels: deps.Channels, Authors: c.authors, Files: deps.Files, Records: db.ReadState(), Now: time.Now, Log: log,
 	})
 	c.serve(api.Handler(deps))
 	if c.doc = sharedDocument.Load(); c.doc == nil {

@@ -167,7 +167,7 @@ func TestPersonalExport_PagesCheckAccess(t *testing.T) {
 	r := newInboxRoom(t)
 	var want []string
 	for i := range 30 {
-		r.write("Uann", "", strings.Repeat("x", 39_000))
+		r.write("Uann", "", strings.Repeat("x", 39_000)) // read with the neighboring messages of bob
 		want = append(want, strconv.Itoa(i))
 		r.write("Ubob", "", want[i])
 	}
@@ -188,6 +188,36 @@ func TestPersonalExport_PagesCheckAccess(t *testing.T) {
 	}
 	e.get(section, "junk").fails(400, problem.Invalid, "after")
 	e.get("junk", "").fails(404, problem.NotFound, "")
+}
+
+func TestPersonalExport_SkipsTheChannelsOfOthers(t *testing.T) {
+	r := newInboxRoom(t)
+	ids := []topology.ChannelID{r.id}
+	for i := range 8 {
+		ids = append(ids, r.channel("other-"+strconv.Itoa(i), false).ID)
+		r.post(ids[i+1], "foreign")
+	}
+	root := r.write("Uann", "", "root")
+	var reply chat.Posted
+	r.as("Uann", "POST", r.path+"/messages", chat.PostRequest{Text: "broadcast", ThreadRoot: &root, Broadcast: true}).into(201, &reply)
+	r.do("Ubob", "PUT", r.at(getAsBob[chat.MessagePage](r, r.path+"/messages?limit=1").Messages[0].MessageID)+"/reactions/tada", nil)
+	for _, id := range ids {
+		_, _, err := r.authors.First(t.Context(), place, "Ubob", []topology.ChannelID{id}, time.Now().Add(time.Hour))
+		r.check(err)
+	}
+	e := r.startPersonalExport("Ubob")
+	var items []json.RawMessage
+	var page chat.PersonalExportPage
+	var requests, done int64
+	for ; requests == 0 || page.HasMore; requests++ {
+		after := page.Next
+		page = chat.PersonalExportPage{}
+		e.get("messages_and_reactions", after).into(200, &page)
+		items, done = append(items, page.Items...), done+page.ChannelsDone
+	}
+	if len(items) != 1 || !strings.Contains(string(items[0]), string(reply.MessageID)) || requests > 2 || done != e.Channels {
+		t.Errorf("%d requests searched %d of %d channels and found %s, want the reaction to the reply", requests, done, e.Channels, items)
+	}
 }
 
 func TestPersonalExport_IsAuditedAndLimited(t *testing.T) {

@@ -8,7 +8,10 @@ import (
 )
 
 func (c *cell) addExport(d *api.Deps) {
-	d.Exports = &export.Service{Directory: c.cached, Channels: d.Channels, Now: func() time.Time { return time.Now().Add(time.Duration(c.fileClock.Load())) }}
+	d.Exports = &export.Service{
+		Directory: c.cached, Channels: d.Channels, Authors: c.authors,
+		Now: func() time.Time { return time.Now().Add(time.Duration(c.fileClock.Load())) },
+	}
 }
 
 // No caller has started the export in these paths. TestExport_Permissions covers one that exists.

@@ -22,6 +22,7 @@ import (
 	"parley/cell/chat/roster"
 	"parley/cell/directory"
 	"parley/cell/driver/pebbledb"
+	"parley/cell/feature/authorindex"
 	"parley/cell/store/presence"
 	"parley/cell/store/router"
 	"parley/internal/testkit/testutil"
@@ -160,6 +161,11 @@ func (c *Cell) NewProcess() *Cell {
 		p.Roster = roster.New(roster.Config{}, p.Cache, p.Servers, p.Bus, c.cfg.Now, p.Log)
 	}
 	return p
+}
+
+// AuthorIndex returns an author index on the cell's stores.
+func (c *Cell) AuthorIndex() *authorindex.Index {
+	return &authorindex.Index{Directory: c.Cache, Channels: c.Servers, Messages: c.DB.Log(), Records: c.DB.ReadState()}
 }
 
 // Must fails the test if err is not nil.

@@ -163,7 +163,10 @@ func (c *cell) converse(id topology.ChannelID) {
 }
 
 func (c *cell) erasures(ahead time.Duration) *erasure.Service {
-	return erasure.New(erasure.Deps{Directory: c.Cache, Channels: c.Servers, Records: c.records, Log: c.Log, Now: func() time.Time { return time.Now().Add(ahead) }})
+	return erasure.New(erasure.Deps{
+		Directory: c.Cache, Channels: c.Servers, Authors: c.AuthorIndex(), Records: c.records, Log: c.Log,
+		Now: func() time.Time { return time.Now().Add(ahead) },
+	})
 }
 
 func (c *cell) startErasure() {

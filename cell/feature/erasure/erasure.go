@@ -12,6 +12,7 @@ import (
 
 	"parley/cell/chat/channel"
 	"parley/cell/directory"
+	"parley/cell/feature/authorindex"
 	"parley/cell/feature/files"
 	"parley/cell/job/background"
 	"parley/cell/store/history"
@@ -42,6 +43,7 @@ type Deps struct {
 	Process   string // identifies this process among those that share the stores; empty for a single process
 	Directory *directory.Cache
 	Channels  Channels
+	Authors   *authorindex.Index
 	Files     *files.Service // nil if the cell has no files
 	Records   readstate.RecordStore
 	Admission *admission.Controller // nil admits every step

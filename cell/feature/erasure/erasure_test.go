@@ -12,6 +12,7 @@ import (
 	"parley/cell/celltest"
 	"parley/cell/chat/channel"
 	"parley/cell/directory"
+	"parley/cell/feature/authorindex"
 	"parley/cell/feature/erasure"
 	"parley/cell/feature/files"
 	"parley/cell/feature/scheduler"
@@ -88,7 +89,8 @@ func (f *fixture) Thread(ctx context.Context, ch topology.ChannelRef, root topol
 // service returns a new service, as after a restart.
 func (f *fixture) service() *erasure.Service {
 	return erasure.New(erasure.Deps{
-		Process: "gw", Directory: f.Cache, Channels: f, Files: f.files, Records: f.DB.ReadState(), Log: f.Log, Now: func() time.Time { return time.Now().Add(f.ahead) },
+		Process: "gw", Directory: f.Cache, Channels: f, Authors: f.AuthorIndex(), Files: f.files, Records: f.DB.ReadState(), Log: f.Log,
+		Now: func() time.Time { return time.Now().Add(f.ahead) },
 	})
 }
 
@@ -140,21 +142,46 @@ func (f *fixture) importHistory(n int) {
 	}
 }
 
-func TestJob_ReadsALongHistoryOnce(t *testing.T) {
+func TestJob_ReadsOnlyTheUsersMessages(t *testing.T) {
 	t.Parallel()
 	const n = 22_000
 	f := newFixture(t)
 	f.importHistory(n)
-	if messages, pages := f.count("ann"); messages != n/50 || pages < 2 {
-		t.Errorf("the preview counted %d messages in %d pages, want %d in several", messages, pages, n/50)
+	_, _, err := f.AuthorIndex().First(t.Context(), place, "ann", []topology.ChannelID{"old"}, time.Now().Add(time.Hour))
+	f.Must(err)
+	if messages, _ := f.count("ann"); messages != n/50 || f.read > 2*n/50 {
+		t.Errorf("the preview counted %d messages after reading %d, want %d", messages, f.read, n/50)
+	}
+	if messages, pages := f.count("bob"); messages != n-n/50 || pages < 2 {
+		t.Errorf("the preview counted %d messages in %d pages, want %d in several", messages, pages, n-n/50)
 	}
 	f.read = 0
-	if got := f.erase(true); got.Messages != n/50 || got.Channels != 2 || got.ChannelsDone != 2 || f.read > n*3/2 {
+	if got := f.erase(true); got.Messages != n/50 || got.Channels != 2 || got.ChannelsDone != 2 || f.read > 2*n/50 {
 		t.Errorf("the job reports %+v after reading %d of %d messages", got, f.read, n)
 	}
 	ann, _ := f.count("ann")
 	if bob, _ := f.count("bob"); ann != 0 || bob != n-n/50 {
 		t.Errorf("ann has %d messages left and bob %d", ann, bob)
+	}
+}
+
+func TestJob_SkipsTheChannelsOfOthers(t *testing.T) {
+	t.Parallel()
+	const channels = authorindex.SearchChannels + 20
+	f := newFixture(t)
+	for i := range channels {
+		ref := topology.ChannelRef{Place: place, Channel: topology.ChannelID(fmt.Sprintf("other-%03d", i))}
+		f.ok(f.Roster.Create(t.Context(), place, directory.Channel{ID: ref.Channel, Name: string(ref.Channel), Importing: true, ImportDigest: "d"}, nil))
+		m := channel.Imported{Author: "bob", TS: 1, Text: "text"}
+		if i == channels-2 {
+			m.Author = "ann"
+		}
+		f.ok(f.Servers.Import(t.Context(), channel.Import{Channel: ref, Messages: []channel.Imported{m}}))
+		_, _, err := f.AuthorIndex().First(t.Context(), place, "ann", []topology.ChannelID{ref.Channel}, time.Now().Add(time.Hour))
+		f.Must(err)
+	}
+	if got := f.erase(true); got.Messages != 1 || got.Channels != channels+1 || got.ChannelsDone != channels+1 || f.read != 1 {
+		t.Errorf("the job reports %+v after reading %d messages, want 1 message in %d channels", got, f.read, channels+1)
 	}
 }
 
@@ -181,7 +208,7 @@ func TestRun_FinishesAJobAndReportsItsFailure(t *testing.T) {
 	f.Must(f.service().Start(t.Context(), place, erasure.Order{User: "ann", Content: true}))
 	jobs := background.NewRegistry(pace.New(nil))
 	s := erasure.New(erasure.Deps{
-		Process: "gw", Directory: f.Cache, Channels: f, Records: f.DB.ReadState(), Jobs: jobs, Log: f.Log,
+		Process: "gw", Directory: f.Cache, Channels: f, Authors: f.AuthorIndex(), Records: f.DB.ReadState(), Jobs: jobs, Log: f.Log,
 		Now: func() time.Time { return time.Now().Add(time.Hour) },
 	})
 	testutil.Run(t, s.Run)

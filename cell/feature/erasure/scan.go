@@ -4,13 +4,16 @@ import (
 	"context"
 	"fmt"
 	"regexp"
+	"slices"
 	"strconv"
 	"time"
 
 	"parley/cell/change"
 	"parley/cell/chat/channel"
 	"parley/cell/directory"
+	"parley/cell/feature/authorindex"
 	"parley/cell/store/history"
+	"parley/internal/collect"
 	"parley/internal/problem"
 	"parley/internal/topology"
 )
@@ -64,6 +67,7 @@ type scan struct {
 	content bool // otherwise it looks only for the user's name in imported mentions
 
 	deadline time.Time
+	selected authorindex.Selection // the messages of the current channel that can concern the user
 	// participants are those of the current channel, and reminders those of the conversation in which a bot posts
 	// the reminders that the user wrote.
 	participants, reminders directory.UserList
@@ -103,8 +107,9 @@ func (s *scan) run(ctx context.Context) (err error) {
 		}
 		s.at.Total = total[0]
 	}
-	err = s.seek(ctx, ">=") // the cursor's channel may have been deleted
 	s.deadline = time.Now().Add(scanTime)
+	err = s.seek(ctx, ">=")               // the cursor's channel may have been deleted
+	s.deadline = time.Now().Add(scanTime) // so that the scan advances even if the index does not
 	for err == nil && s.at.Channel != "" && !s.exhausted() {
 		err = s.readPage(ctx)
 	}
@@ -117,26 +122,73 @@ func (s *scan) channel() topology.ChannelRef {
 	return topology.ChannelRef{Place: s.place, Channel: s.at.Channel}
 }
 
-// seek moves to the first channel whose ID has the given relation to the cursor's.
-func (s *scan) seek(ctx context.Context, relation string) error {
-	scanChannel := func(row directory.Scanner) (id topology.ChannelID, err error) {
-		err = row.Scan(&id, &s.participants)
-		return id, err
-	}
-	next, err := directory.Query(ctx, s.deps.Directory, s.place, scanChannel,
-		`SELECT id, participants`+s.fromChannels()+` AND id `+relation+` $4 ORDER BY id LIMIT 1`, s.pattern(), string(s.at.Channel))
-	switch {
-	case err != nil:
-	case len(next) == 0:
-		s.at = cursor{Done: s.at.Done, Total: s.at.Done}
-	case next[0] != s.at.Channel:
-		s.at = cursor{Channel: next[0], Done: s.at.Done, Total: max(s.at.Total, s.at.Done+1)}
-	}
-	return err
+// listedChannel is a channel that a scan covers.
+type listedChannel struct {
+	id           topology.ChannelID
+	participants directory.UserList
 }
 
-func (s *scan) readPage(ctx context.Context) error {
-	page, err := s.deps.Channels.Page(ctx, s.channel(), history.PageQuery{Forward: true, After: s.at.Seq, Limit: pageSize})
+func scanListedChannel(row directory.Scanner) (c listedChannel, err error) {
+	err = row.Scan(&c.id, &c.participants)
+	return c, err
+}
+
+// seek moves to the first channel that has selected messages, among those whose ID has the given relation to the cursor's.
+func (s *scan) seek(ctx context.Context, relation string) error {
+	for after := s.at.Channel; ; relation = ">" {
+		listed, err := directory.Query(ctx, s.deps.Directory, s.place, scanListedChannel,
+			`SELECT id, participants`+s.fromChannels()+` AND id `+relation+` $4 ORDER BY id LIMIT $5`, s.pattern(), after, authorindex.SearchChannels)
+		if err != nil {
+			return err
+		}
+		if len(listed) == 0 {
+			s.at = cursor{Done: s.at.Done, Total: s.at.Done}
+			return nil
+		}
+		if after != s.at.Channel && s.exhausted() { // the next scan continues at this channel
+			s.enter(listed[0])
+			s.budget = 0
+			return nil
+		}
+		skipped, err := s.selectFirst(ctx, listed)
+		if err != nil {
+			return err
+		}
+		if s.at.Done += int64(skipped); skipped < len(listed) {
+			s.enter(listed[skipped])
+			return nil
+		}
+		after = listed[skipped-1].id
+	}
+}
+
+// selectFirst selects the messages of the first channel that may have some, and returns its index, or len(listed).
+func (s *scan) selectFirst(ctx context.Context, listed []listedChannel) (i int, err error) {
+	if reminders := slices.IndexFunc(listed, func(c listedChannel) bool { return s.holdsReminders(c.participants) }); reminders >= 0 {
+		listed = listed[:reminders]
+	}
+	ids := collect.Map(listed, func(c listedChannel) topology.ChannelID { return c.id })
+	if i, s.selected, err = s.deps.Authors.First(ctx, s.place, s.user, ids, s.deadline); i == len(ids) {
+		s.selected = authorindex.All() // for the reminders, whose author is a bot
+	}
+	return i, err
+}
+
+func (s *scan) holdsReminders(participants directory.UserList) bool {
+	return s.reminders != "" && participants == s.reminders
+}
+
+func (s *scan) enter(c listedChannel) {
+	if s.participants = c.participants; c.id != s.at.Channel {
+		s.at = cursor{Channel: c.id, Done: s.at.Done, Total: max(s.at.Total, s.at.Done+1)}
+	}
+}
+
+func (s *scan) readPage(ctx context.Context) (err error) {
+	var page []history.Message
+	if q, ok := s.selected.Roots(s.at.Seq, pageSize); ok {
+		page, err = s.deps.Channels.Page(ctx, s.channel(), q)
+	}
 	if err != nil {
 		return err
 	}
@@ -147,7 +199,7 @@ func (s *scan) readPage(ctx context.Context) error {
 	}
 	for i := range page {
 		m := &page[i]
-		if m.Seq != s.at.Seq+1 { // the messages in between have expired
+		if m.Seq != s.at.Seq+1 { // the messages in between have expired or are not selected
 			s.at.Seq, s.at.Reply = m.Seq-1, 0
 		}
 		if finished, err := s.readThread(ctx, m); err != nil || !finished {
@@ -161,7 +213,11 @@ func (s *scan) readPage(ctx context.Context) error {
 
 func (s *scan) readThread(ctx context.Context, root *history.Message) (finished bool, _ error) {
 	for uint64(s.at.Reply) < root.ReplyCount {
-		replies, err := s.deps.Channels.Thread(ctx, s.channel(), root.ID, s.at.Reply, pageSize)
+		after, n := s.selected.Replies(root.Seq, s.at.Reply, pageSize)
+		if n == 0 {
+			break
+		}
+		replies, err := s.deps.Channels.Thread(ctx, s.channel(), root.ID, after, n)
 		if err != nil || len(replies) == 0 {
 			return true, err
 		}
@@ -179,7 +235,7 @@ func (s *scan) readThread(ctx context.Context, root *history.Message) (finished 
 
 func (s *scan) visit(m *history.Message) {
 	s.budget--
-	if !s.content || m.Author != s.user && (s.reminders == "" || s.participants != s.reminders) {
+	if !s.content || m.Author != s.user && !s.holdsReminders(s.participants) {
 		s.removeLabels(m)
 		return
 	}

@@ -14,6 +14,7 @@ import (
 
 	"parley/cell/chat/channel"
 	"parley/cell/directory"
+	"parley/cell/feature/authorindex"
 	"parley/internal/problem"
 	"parley/internal/topology"
 	"parley/internal/wire/chat"
@@ -23,6 +24,7 @@ import (
 type Service struct {
 	Directory *directory.Cache
 	Channels  channel.Servers
+	Authors   *authorindex.Index // for personal exports
 	Now       func() time.Time
 }
 

@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"parley/cell/change"
+	"parley/cell/feature/authorindex"
 	"parley/cell/store/history"
 	"parley/internal/paging"
 	"parley/internal/problem"
@@ -44,14 +45,15 @@ func parseCursor(s string) (cursor, error) {
 type pager struct {
 	*Reader
 	ref      topology.ChannelRef
+	selected authorindex.Selection
 	at       cursor
 	messages []chat.Message
 
 	reads, bytes int
 }
 
-// Messages returns the page of a channel's messages that follows a cursor.
-func (r *Reader) Messages(ctx context.Context, ch topology.ChannelID, after string) (chat.ExportMessagePage, error) {
+// Messages returns the page of a channel's selected messages that follows a cursor. It may include others.
+func (r *Reader) Messages(ctx context.Context, ch topology.ChannelID, selected authorindex.Selection, after string) (chat.ExportMessagePage, error) {
 	at, err := parseCursor(after)
 	if err != nil {
 		return chat.ExportMessagePage{}, err
@@ -59,7 +61,7 @@ func (r *Reader) Messages(ctx context.Context, ch topology.ChannelID, after stri
 	if _, err := r.Channel(ctx, ch); err != nil {
 		return chat.ExportMessagePage{}, err
 	}
-	p := pager{Reader: r, ref: topology.ChannelRef{Place: r.place, Channel: ch}, at: at, messages: []chat.Message{}}
+	p := pager{Reader: r, ref: topology.ChannelRef{Place: r.place, Channel: ch}, selected: selected, at: at, messages: []chat.Message{}}
 	for !p.full() {
 		more, err := p.readRoots(ctx)
 		if err != nil || !more {
@@ -73,8 +75,12 @@ func (p *pager) full() bool { return p.reads >= readsPerPage || p.bytes >= bytes
 
 // readRoots adds a batch of top-level messages with their replies, and reports whether more may follow.
 func (p *pager) readRoots(ctx context.Context) (more bool, err error) {
+	q, ok := p.selected.Roots(p.at.root-1, paging.Batch)
+	if !ok {
+		return false, nil
+	}
 	p.reads++
-	roots, err := p.s.Channels.Page(ctx, p.ref, history.PageQuery{Forward: true, After: p.at.root - 1, Limit: paging.Batch})
+	roots, err := p.s.Channels.Page(ctx, p.ref, q)
 	if err != nil {
 		return false, err
 	}
@@ -101,11 +107,12 @@ func (p *pager) readRoots(ctx context.Context) (more bool, err error) {
 // readReplies adds replies until the thread ends or the page is full.
 func (p *pager) readReplies(ctx context.Context, root *history.Message) (done bool, err error) {
 	for uint64(p.at.reply) < root.ReplyCount {
-		if p.full() {
-			return false, nil
+		after, n := p.selected.Replies(root.Seq, p.at.reply, paging.Batch)
+		if n == 0 || p.full() {
+			return n == 0, nil
 		}
 		p.reads++
-		replies, err := p.s.Channels.Thread(ctx, p.ref, root.ID, p.at.reply, paging.Batch)
+		replies, err := p.s.Channels.Thread(ctx, p.ref, root.ID, after, n)
 		if problem.Is(err, problem.NotFound) || err == nil && len(replies) == 0 { // retention has removed the rest
 			return true, nil
 		}

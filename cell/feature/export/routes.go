@@ -7,6 +7,7 @@ import (
 	"github.com/danielgtaylor/huma/v2"
 
 	"parley/cell/chat/route"
+	"parley/cell/feature/authorindex"
 	"parley/internal/paging"
 	"parley/internal/problem"
 	"parley/internal/topology"
@@ -127,7 +128,7 @@ func (h *handlers) exportMessages(ctx context.Context, in *exportChannelIn) (*ro
 	if err != nil {
 		return nil, err
 	}
-	page, err := r.Messages(ctx, in.Channel, in.After)
+	page, err := r.Messages(ctx, in.Channel, authorindex.All(), in.After)
 	return route.Respond(page), err
 }
 

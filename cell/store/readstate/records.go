@@ -38,6 +38,7 @@ const (
 	KindReplied         Kind = 'r'
 	KindStarted         Kind = 's'
 	KindThreadMention   Kind = 't'
+	KindAuthors         Kind = 'w' // defined by package authorindex
 )
 
 // AuthoredKinds returns the kinds that a move copies.

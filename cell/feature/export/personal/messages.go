@@ -4,8 +4,10 @@ import (
 	"context"
 	"slices"
 	"strings"
+	"time"
 
 	"parley/cell/directory"
+	"parley/cell/feature/authorindex"
 	"parley/internal/problem"
 	"parley/internal/topology"
 	"parley/internal/wire/chat"
@@ -45,35 +47,61 @@ func (r *reader) countChannels(ctx context.Context) (int64, error) {
 	return n[0], nil
 }
 
-// messages searches one page of one channel. No store lists messages by author or reactions by user, so
-// both share one pass over the history. The cursor is a channel ID, a colon and a position in that channel.
+// searchTime is how long a request looks for the next channel that has messages or reactions of the user.
+const searchTime = 2 * time.Second
+
+// messages reads one page of the next channel that has messages or reactions of the user. The cursor is a channel ID,
+// a colon and a position in that channel.
 func (r *reader) messages(ctx context.Context, p *page) error {
-	from, position, ok := strings.Cut(p.after, ":")
+	first, position, ok := strings.Cut(p.after, ":")
 	if !ok && p.after != "" {
 		return problem.Field("after", "must be the next value of the previous page")
 	}
-	ids, err := directory.Query(ctx, r.dir, r.caller.Place, scanOne[string], `SELECT c.id`+r.readableChannels()+` AND c.id >= $4 ORDER BY c.id LIMIT 2`, r.caller.User, from)
-	if err != nil || len(ids) == 0 {
-		return err
+	from := topology.ChannelID(first)
+	for deadline := time.Now().Add(searchTime); ; {
+		ids, err := directory.Query(ctx, r.dir, r.caller.Place, scanOne[topology.ChannelID],
+			`SELECT c.id`+r.readableChannels()+` AND c.id >= $4 ORDER BY c.id LIMIT $5`, r.caller.User, from, authorindex.SearchChannels+1)
+		if err != nil {
+			return err
+		}
+		batch := ids[:min(len(ids), authorindex.SearchChannels)] // one more shows whether the list continues
+		done, selected, err := r.Exports.Authors.First(ctx, r.caller.Place, r.caller.User, batch, deadline)
+		if err != nil {
+			return err
+		}
+		if p.ChannelsDone += int64(done); done < len(batch) {
+			if string(ids[done]) != first { // the position belongs to another channel
+				position = ""
+			}
+			return r.readChannel(ctx, p, ids[done:], selected, position)
+		}
+		if done == len(ids) {
+			return nil
+		}
+		if from = ids[done]; time.Now().After(deadline) {
+			p.Next = string(from) + ":"
+			return nil
+		}
 	}
-	if ids[0] != from { // this is the first page, or the user can no longer read the cursor's channel
-		position = ""
-	}
-	position, err = r.searchChannel(ctx, p, topology.ChannelID(ids[0]), position)
+}
+
+// readChannel reads one page of the first of ids, and sets the next cursor.
+func (r *reader) readChannel(ctx context.Context, p *page, ids []topology.ChannelID, selected authorindex.Selection, position string) error {
+	position, err := r.searchChannel(ctx, p, ids[0], selected, position)
 	switch {
 	case err != nil && !problem.Is(err, problem.NotFound):
 		return err
 	case position != "":
-		p.Next = ids[0] + ":" + position
+		p.Next = string(ids[0]) + ":" + position
 		return nil
 	case len(ids) > 1:
-		p.Next = ids[1] + ":"
+		p.Next = string(ids[1]) + ":"
 	}
-	p.ChannelsDone = 1
+	p.ChannelsDone++
 	return nil
 }
 
-func (r *reader) searchChannel(ctx context.Context, p *page, id topology.ChannelID, position string) (next string, _ error) {
+func (r *reader) searchChannel(ctx context.Context, p *page, id topology.ChannelID, selected authorindex.Selection, position string) (next string, _ error) {
 	ch, err := r.source.Channel(ctx, id)
 	if err != nil {
 		return "", err
@@ -81,7 +109,7 @@ func (r *reader) searchChannel(ctx context.Context, p *page, id topology.Channel
 	if ch.IsDirect() { // the memberships section names the participants
 		ch.Name = ""
 	}
-	found, err := r.source.Messages(ctx, id, position)
+	found, err := r.source.Messages(ctx, id, selected, position)
 	if err != nil {
 		return "", err
 	}
