@@ -19,6 +19,7 @@ import (
 	"parley/cell/store/readstate"
 	"parley/internal/testkit/testutil"
 	"parley/internal/topology"
+	"parley/internal/wire/cellapi"
 )
 
 func TestMain(m *testing.M) { testutil.VerifyNoLeaks(m) }
@@ -258,10 +259,11 @@ func TestFirst_IndexesANewTimelineAgain(t *testing.T) {
 	f := newFixture(t)
 	f.post(channel.Post{Author: "ann", Text: "own"})
 	f.want(general, "own")
-	w, err := f.Cache.Workspace(t.Context(), place.Workspace)
+	results, err := f.Cache.Assign(t.Context(), "eu-1", []cellapi.AssignmentOrder{
+		{Workspace: place.Workspace, Version: 1, Primary: "eu-1", Epoch: 1, Generation: place.Generation, Timeline: 1},
+	})
 	f.Must(err)
-	w.Timeline++
-	f.Must(f.Cache.PutWorkspace(t.Context(), w))
+	f.Must(results[0].Err)
 	f.log.rows.Store(0)
 	f.want(general, "own")
 	f.want(general, "own")
