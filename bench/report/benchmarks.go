@@ -58,7 +58,7 @@ func quickSizes() *sizes {
 	s.openLoop.Typical, s.openLoop.Search, s.openLoop.ReferenceDuration = typical, search, quickDuration
 	s.sockets, s.manySockets, s.idle.Sockets = 200, 500, 500
 	s.neighbour.Typical, s.neighbour.Clients, s.neighbour.Duration = typical, 32, 2*time.Second
-	s.overload = workload.Overload{Typical: typical, Duration: 3 * time.Second, Messages: 5000}
+	s.overload.Typical, s.overload.Search, s.overload.Messages = typical, search, 5000
 	s.scheduled.Messages, s.scheduled.Within = 1000, 2*time.Second
 	return s
 }

@@ -90,7 +90,8 @@ const fanOutNotes = `- These posts run in a closed loop: the next one is sent wh
 
 const overloadNotes = `- The heavy workspace has the open-loop population. Its HTTP overloads come from 256 clients that ignore ` + "`Retry-After`" + `. Refusals of its requests
   are not errors. The light workspace also makes one HTTP request of each kind per second, without retries.
-- The capacity is the throughput of a closed loop with 256 posts in flight, which is higher than the open-loop result.
+- The capacity is the highest open-loop rate with a p99 below 200 ms. In the rows of the light workspace, it is the higher throughput of a closed loop
+  with 256 posts in flight.
 - Latency is normal again when the p99 at 200 posts/s stays for three seconds within 3 times the quiet p99, or 50 ms if that is more.
 - The standby and the destination of the move are a second process on the same cores.
 `

@@ -89,7 +89,7 @@ func (t *tenant) post(ctx context.Context, c *cluster.Cluster, size tenantSize) 
 
 // httpKinds returns the kinds of request that tenant.request can make.
 func httpKinds() []string {
-	return []string{"history", "search", "sign-ins", "reactions", "downloads", "exports"}
+	return []string{"history", "search", "sign-ins", "reactions", "downloads", "exports", "http-posts"}
 }
 
 // request returns the nth request of a kind for one of the members of the tenant's channel.
@@ -105,6 +105,8 @@ func (t *tenant) request(kind string, user, n int) (method, path, token, body st
 		return http.MethodPost, "/auth/" + t.slug + "/password", "", fmt.Sprintf(`{"login":%q,"password":%q}`, benchmarkEmail(user%tenantAccounts), benchmarkPassword)
 	case "reactions":
 		return []string{http.MethodPut, http.MethodDelete}[n%2], messages + "/" + string(t.message) + "/reactions/tada", token, ""
+	case "http-posts":
+		return http.MethodPost, messages, token, `{"text":"the build has finished"}`
 	case "downloads":
 		return http.MethodGet, "/files/" + string(t.file) + "/content", token, ""
 	default: // browsers download the ZIP file, and the CLI reads pages
@@ -127,7 +129,7 @@ func (t *tenant) send(ctx context.Context, web *http.Client, kind string, user, 
 		return err
 	}
 	defer func() { _ = res.Body.Close() }() // the read reports any error
-	if kind != "search" && res.StatusCode == http.StatusOK {
+	if kind != "search" && res.StatusCode < http.StatusMultipleChoices {
 		_, err = io.Copy(io.Discard, res.Body)
 		return err
 	}

@@ -88,10 +88,10 @@ func (e *Env) withServer(ctx context.Context, t Typical, d deployment, measure f
 	return Search{Sustain: time.Second, Rounds: 1, Seed: 1}.alternate(ctx, e, t, []deployment{d}, 1, func(_ int, ts *trials) error { return measure(ts) })
 }
 
-// addLightWorkspace creates a workspace in the subject's cell and connects its users.
-func (ts *trials) addLightWorkspace(ctx context.Context) (*subject, cluster.People, error) {
+// addWorkspace creates the light workspace in the subject's cell and connects its users.
+func (ts *trials) addWorkspace(ctx context.Context, seed cluster.Seed) (*subject, cluster.People, error) {
 	c := ts.subject.parley
-	people, err := c.SeedWorkspace(ctx, lightWorkspace, chatterSeed())
+	people, err := c.SeedWorkspace(ctx, lightWorkspace, seed)
 	if err != nil {
 		return nil, people, err
 	}
@@ -127,7 +127,7 @@ func (n Neighbour) prepare(ctx context.Context, cell *neighbours) (err error) {
 	if cell.heavyHTTP, err = newTenant(ctx, c, c.FirstWorkspace(), crowd, tenantSize{messages: 200, messageBytes: 40_000, fileBytes: 16 << 20}); err != nil {
 		return err
 	}
-	light, people, err := cell.addLightWorkspace(ctx)
+	light, people, err := cell.addWorkspace(ctx, chatterSeed())
 	if err != nil {
 		return err
 	}
@@ -197,7 +197,7 @@ func (n Neighbour) beside(ctx context.Context, cell *neighbours, kind string, re
 	var posts runResult
 	var postsErr error
 	if kind == "posts" {
-		all.Go(func() { posts, postsErr = cell.subject.measure(ctx, cell.overloadPlan(cell.capacity, n.Duration), nil) })
+		all.Go(func() { posts, postsErr = cell.subject.measure(ctx, cell.overloadPlan(overloadFactor*cell.capacity, n.Duration), nil) })
 	} else {
 		defer keepAlive(ctx, []*subject{cell.subject})()
 	}
@@ -228,9 +228,9 @@ func (ts *trials) capacityPlan(d time.Duration) load.Plan {
 	return load.Plan{InFlight: capacityInFlight, Texts: ts.texts, For: d, Drain: trialDrainTimeout}
 }
 
-// overloadPlan offers a multiple of the capacity, whatever the server responds.
-func (ts *trials) overloadPlan(capacity int, d time.Duration) load.Plan {
-	p := ts.plan(overloadFactor*capacity, d)
+// overloadPlan offers perS posts per second, whatever the server responds.
+func (ts *trials) overloadPlan(perS int, d time.Duration) load.Plan {
+	p := ts.plan(perS, d)
 	p.Warm, p.MaxPending = 0, 0
 	return p
 }

@@ -49,7 +49,7 @@ func (w Scheduled) Run(ctx context.Context, e *Env) ([]Row, error) {
 	var late []float64
 	for range e.Runs {
 		err := e.withServer(ctx, w.Typical, deployment{name: "Parley", binary: e.Parley}, func(ts *trials) error {
-			light, _, err := ts.addLightWorkspace(ctx)
+			light, _, err := ts.addWorkspace(ctx, chatterSeed())
 			if err != nil {
 				return err
 			}
