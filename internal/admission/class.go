@@ -25,7 +25,7 @@ func (c Class) config(cores int) Config {
 	case Post:
 		return Config{
 			What: "posts", Slots: 512 * cores, BytesPerSlot: 8 << 10, UserSlots: 256, MinShare: 8,
-			MaxWait: 4 * time.Second, StandingWait: 250 * time.Millisecond, MaxWaiting: 2048 * cores,
+			MaxWait: 4 * time.Second, StandingWait: 50 * time.Millisecond, MaxWaiting: 2048 * cores, GroupCommit: true,
 		}
 	case Read:
 		return Config{
@@ -70,12 +70,24 @@ func (c Class) initialLimit(cores int) float64 {
 	}
 }
 
+// sharing says what else needs a process beside its heaviest workspaces.
+type sharing int
+
+const (
+	alone      sharing = iota
+	neighbours         // a lighter workspace is active
+	contended          // a move's copy runs, or the neighbours suffer a lasting delay above soloTarget
+)
+
 // minLimit returns the fewest slots to which throttling reduces a workspace whose requests take meanHold.
-// shared means that other work needs the process.
-func (c Class) minLimit(cores int, shared bool, meanHold time.Duration) float64 {
+func (c Class) minLimit(cores int, s sharing, meanHold time.Duration) float64 {
+	shared := s != alone
+	minRate := float64(cores) * 100 * max(meanHold, time.Millisecond).Seconds() // so that the distance to a standby does not matter
 	switch {
-	case c == Post && shared: // a minimum rate, so that the distance to a standby does not matter
-		return float64(cores) * 100 * max(meanHold, time.Millisecond).Seconds()
+	case c == Post && s == contended:
+		return minRate
+	case c == Post && shared: // a neighbour's post shares a group commit with these, so fewer would hardly speed it up
+		return max(minRate, float64(32*cores))
 	case c == Post: // smaller group commits would lower the throughput
 		return float64(128 * cores)
 	case c == Read && !shared: // on a busy process, a read spends most of its time waiting for a processor

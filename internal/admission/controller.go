@@ -34,6 +34,7 @@ type Controller struct {
 	accounts map[topology.WorkspaceID]*account
 	// The latest times at which a workspace was throttled, and at which a copy ran.
 	lastThrottled, lastCopy time.Time
+	lastingDelay            time.Duration // moving average of the scheduling delay
 }
 
 // account is the state of a workspace that was recently active. Controller.mu guards it.
@@ -46,6 +47,8 @@ type account struct {
 	lastTimeout     time.Time // see RecordTimeout
 	shed            bool      // a request was refused in the current interval, and not by a rate limit
 	inFlight        int       // requests that wait or run
+	overloaded      bool      // see detectOverload
+	overflows       int       // recent intervals in which posts were refused
 	usage           Usage
 	classes         [numClasses]classLoad
 	store           storeLoad
@@ -193,7 +196,7 @@ func (c *Controller) recordRefusal(a *account, class Class, err error) {
 	a.usage.Refused++
 }
 
-// RecordTimeout counts a request that the caller has refused because it waited too long before Admit. Slow stores
+// RecordTimeout counts a request that the caller has refused because earlier ones have waited too long. Slow stores
 // cause that while the process itself is idle.
 func (c *Controller) RecordTimeout(class Class, ws topology.WorkspaceID) {
 	if c == nil {

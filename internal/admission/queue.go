@@ -29,11 +29,14 @@ type Config struct {
 	MinShare int
 	// MaxWait limits a request's time in the queue. With 0, a request starts at once or is refused.
 	MaxWait time.Duration
-	// StandingWait replaces MaxWait for a workspace whose queue has not been empty for MaxWait. A
-	// queue absorbs a burst, but under lasting overload it only adds latency. 0 means MaxWait.
+	// StandingWait replaces MaxWait for a workspace that is overloaded, or whose queue has not been empty for
+	// MaxWait. A queue absorbs a burst, but under lasting overload it only adds latency. 0 means MaxWait.
 	StandingWait time.Duration
 	// MaxWaiting limits the slots that queued requests ask for.
 	MaxWaiting int
+	// GroupCommit means that requests finish together, so that the time for which they have held their slots
+	// during a stall says nothing about the wait after it. That estimate then applies only under overload.
+	GroupCommit bool
 	// Unavailable gives every refusal that kind, for callers to whom Exhausted means something else.
 	Unavailable bool
 }
@@ -70,6 +73,7 @@ type Queue struct {
 	used, waiting int // slots
 	workspaces    map[topology.WorkspaceID]*workspaceFlow
 	limits        map[topology.WorkspaceID]float64 // see setLimit
+	overloaded    map[topology.WorkspaceID]bool    // see setOverloaded
 	spare         *workspaceFlow                   // idle; under light load, every request would otherwise allocate one
 	initialLimit  float64                          // of the workspaces that are not in limits
 }
@@ -106,6 +110,7 @@ type Slot struct {
 	charged float64       // the estimated cost that was charged at the start
 	started time.Time     // zero while the request waits
 	granted chan struct{} // set only if the request has to wait
+	timeout *time.Timer   // likewise
 	done    bool
 }
 
@@ -113,7 +118,7 @@ type Slot struct {
 func NewQueue(cfg Config) *Queue {
 	return &Queue{
 		cfg: cfg, workspaces: map[topology.WorkspaceID]*workspaceFlow{}, limits: map[topology.WorkspaceID]float64{},
-		initialLimit: cmp.Or(float64(cfg.WorkspaceSlots), math.Inf(1)),
+		overloaded: map[topology.WorkspaceID]bool{}, initialLimit: cmp.Or(float64(cfg.WorkspaceSlots), math.Inf(1)),
 	}
 }
 
@@ -131,15 +136,14 @@ func (q *Queue) Acquire(ctx context.Context, r Request) (*Slot, error) {
 		defer q.mu.Unlock()
 		return nil, q.refuse(s)
 	}
-	s.granted = make(chan struct{})
+	s.granted, s.timeout = make(chan struct{}), time.NewTimer(timeout)
 	q.mu.Unlock()
 
-	timer := time.NewTimer(timeout)
-	defer timer.Stop()
+	defer s.timeout.Stop()
 	select {
 	case <-s.granted:
 		return s, nil
-	case <-timer.C:
+	case <-s.timeout.C:
 	case <-ctx.Done():
 	}
 	q.mu.Lock()

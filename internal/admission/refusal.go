@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"parley/internal/problem"
+	"parley/internal/topology"
 )
 
 const (
@@ -21,8 +22,14 @@ const (
 func (q *Queue) mayWait(ctx context.Context, s *Slot, arrived time.Time) (timeout time.Duration, ok bool) {
 	w, now := s.user.workspace, time.Now()
 	timeout, allowed := q.cfg.MaxWait, q.cfg.MaxWait
-	if q.cfg.StandingWait > 0 && now.Sub(w.waitingSince) > q.cfg.MaxWait {
+	mayStay := w.waiting <= shortQueue // whatever the estimate says
+	switch {
+	case q.overloaded[w.id] && !mayStay:
+		timeout, allowed = q.overloadTimeout(), q.cfg.StandingWait
+	case q.cfg.StandingWait > 0 && now.Sub(w.waitingSince) > q.cfg.MaxWait:
 		allowed = q.cfg.StandingWait
+	default:
+		mayStay = mayStay || q.cfg.GroupCommit
 	}
 	if !arrived.IsZero() {
 		timeout, allowed = timeout-now.Sub(arrived), allowed-now.Sub(arrived)
@@ -30,7 +37,30 @@ func (q *Queue) mayWait(ctx context.Context, s *Slot, arrived time.Time) (timeou
 	if deadline, has := ctx.Deadline(); has { // leave time for the work, and for the refusal to reach the caller
 		timeout = min(timeout, deadline.Sub(now)*3/4)
 	}
-	return timeout, timeout > 0 && !q.full(s.user) && (w.waiting <= shortQueue || q.expectedWait(s.user) <= min(allowed, timeout))
+	return timeout, timeout > 0 && !q.full(s.user) && (mayStay || q.expectedWait(s.user) <= min(allowed, timeout))
+}
+
+// overloadTimeout limits the wait of an overloaded workspace's requests. It exceeds StandingWait, so that most refusals
+// are immediate: a late one lets its sender add more requests meanwhile.
+func (q *Queue) overloadTimeout() time.Duration { return 3 * q.cfg.StandingWait }
+
+// setOverloaded records whether a workspace keeps sending more than its queue can hold. When that begins, the
+// requests in the queue also get the shorter timeout.
+func (q *Queue) setOverloaded(ws topology.WorkspaceID, overloaded bool) {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	if !overloaded {
+		delete(q.overloaded, ws)
+		return
+	}
+	q.overloaded[ws] = true
+	if w := q.workspaces[ws]; w != nil {
+		for _, u := range w.users {
+			for _, s := range u.queue {
+				s.timeout.Reset(q.cfg.StandingWait)
+			}
+		}
+	}
 }
 
 // full reports whether the queue has no room for a user. The last quarter is kept for workspaces that
@@ -58,7 +88,10 @@ func (q *Queue) expectedWait(u *userFlow) time.Duration {
 // refuse withdraws a request and returns the error for its caller.
 func (q *Queue) refuse(s *Slot) error {
 	w := s.user.workspace
-	delay := min(max(q.expectedWait(s.user), time.Second), maxRetryAfter)
+	delay := time.Second
+	if !q.cfg.GroupCommit {
+		delay = min(max(q.expectedWait(s.user), delay), maxRetryAfter)
+	}
 	err := &problem.Error{Kind: problem.Exhausted, RetryAfter: delay + rand.N(delay/2)} // the jitter spreads the retries of a burst
 	switch {
 	case !s.user.isReady():

@@ -67,11 +67,11 @@ func (l *storeLoad) overloads(shared bool) bool {
 }
 
 // tightenWrites is like tighten for the classes that write messages.
-func (c *Controller) tightenWrites(ws topology.WorkspaceID, a *account, shared bool) {
+func (c *Controller) tightenWrites(ws topology.WorkspaceID, a *account, s sharing) {
 	for _, class := range []Class{Bulk, Post} {
 		l := &a.classes[class]
-		least := class.minLimit(c.cores, shared, l.meanHold)
-		if class == Post && shared { // a slow store may not reach the minimum rate of minLimit
+		least := class.minLimit(c.cores, s, l.meanHold)
+		if class == Post && s != alone { // a slow store may not reach the minimum rate of minLimit
 			least = minSlowStorePosts
 		}
 		if current := l.allowed(); current > least {

@@ -19,6 +19,12 @@ const (
 	// sharedTarget applies while a lighter workspace is active, and soloTarget otherwise. The latter
 	// allows full throughput, and only keeps heartbeats and replication on time.
 	sharedTarget, soloTarget = 2 * time.Millisecond, 25 * time.Millisecond
+	// delaySamples is the number of samples over which a lasting delay is averaged. A garbage collection delays fewer.
+	delaySamples = 10
+	// A workspace is overloaded once its posts were both completed and refused in overloadSamples intervals, which
+	// neither a burst nor a stall causes. Each other interval cancels one of them, of at most maxOverloadSamples. That
+	// outlasts the edges' backoff, during which the cell sees no excess.
+	overloadSamples, maxOverloadSamples = 3, 20
 	// activeFor is how long after its latest request a workspace counts as active.
 	activeFor = 10 * time.Second
 	// manyRequests is the most that one connection can have in progress.
@@ -130,8 +136,9 @@ func (c *Controller) adjust(last time.Time, delay time.Duration) time.Time {
 	now := time.Now()
 	heaviest := c.endInterval(now, max(now.Sub(last), time.Millisecond), delay > 0)
 	c.sampleStore(now)
-	target, shared := soloTarget, c.shared(now, heaviest)
-	if shared {
+	c.lastingDelay += (min(delay, 4*soloTarget) - c.lastingDelay) / delaySamples
+	target, shared := soloTarget, c.sharing(now, heaviest)
+	if shared != alone {
 		target = sharedTarget
 	}
 	for ws, a := range c.accounts {
@@ -146,28 +153,29 @@ func (c *Controller) adjust(last time.Time, delay time.Duration) time.Time {
 type processLoad struct {
 	delay, target time.Duration // of scheduling
 	heaviest      float64       // the highest demand
-	shared        bool
+	sharing       sharing
 }
 
 // adjustLimits lowers or raises one workspace's limits.
 func (c *Controller) adjustLimits(ws topology.WorkspaceID, a *account, p processLoad, now time.Time) {
-	slowProcess, slowStore := p.delay > p.target && c.isHeavy(a, p.heaviest), a.store.overloads(p.shared)
+	shared := p.sharing != alone
+	slowProcess, slowStore := p.delay > p.target && c.isHeavy(a, p.heaviest), a.store.overloads(shared)
 	switch {
 	case slowProcess || slowStore:
 		if slowProcess {
-			c.tighten(ws, a, p.shared, max(min(decrease, 2*p.target.Seconds()/p.delay.Seconds()), maxDecrease))
+			c.tighten(ws, a, p.sharing, max(min(decrease, 2*p.target.Seconds()/p.delay.Seconds()), maxDecrease))
 		} else {
 			c.relax(ws, a, fastIncrease, Read, SignIn, Search)
 		}
 		if slowStore {
-			c.tightenWrites(ws, a, p.shared)
+			c.tightenWrites(ws, a, p.sharing)
 			a.store.lastTightened = now
 		}
-		if !p.shared || !a.store.heavy {
-			c.raiseToMinimum(ws, a, p.shared)
+		if !shared || !a.store.heavy {
+			c.raiseToMinimum(ws, a, p.sharing)
 		}
 		a.lastTightened = now
-	case p.shared && (p.delay > 0 || a.store.heavy) && now.Sub(a.lastTightened) < cautionFor:
+	case shared && (p.delay > 0 || a.store.heavy) && now.Sub(a.lastTightened) < cautionFor:
 		c.relax(ws, a, slowIncrease, Post, Read, SignIn, Search, Bulk)
 	default:
 		c.relax(ws, a, fastIncrease, Post, Read, SignIn, Search, Bulk)
@@ -183,14 +191,20 @@ func (c *Controller) isHeavy(a *account, heaviest float64) bool {
 	return a.demand(c.cores) >= heaviest/2 && a.load() >= least*float64(c.cores)
 }
 
-// shared reports whether a copy or a light workspace needs the process.
-func (c *Controller) shared(now time.Time, heaviest float64) bool {
+// sharing returns what needs the process beside the heaviest workspaces.
+func (c *Controller) sharing(now time.Time, heaviest float64) sharing {
+	if now.Sub(c.lastCopy) < overloadedFor {
+		return contended
+	}
 	for _, a := range c.accounts {
 		if now.Sub(a.lastActive) < activeFor && !c.isHeavy(a, heaviest) && !a.store.heavy && !a.hasBacklog() {
-			return true
+			if c.lastingDelay > soloTarget {
+				return contended
+			}
+			return neighbours
 		}
 	}
-	return now.Sub(c.lastCopy) < overloadedFor
+	return alone
 }
 
 // endInterval updates every account, and returns the highest demand.
@@ -198,9 +212,10 @@ func (c *Controller) endInterval(now time.Time, elapsed time.Duration, busy bool
 	throttled := 0
 	for ws, a := range c.accounts {
 		if a.inFlight == 0 && now.Sub(a.lastActive) > accountTTL {
-			delete(c.accounts, ws) // relax has long since reset its limits
+			delete(c.accounts, ws) // its limits and its overload have long since been reset
 			continue
 		}
+		c.detectOverload(ws, a)
 		for class := range numClasses {
 			waiting := a.inFlight > 0 && c.queues[class].waitingFor(ws) > 0
 			a.classes[class].endInterval(class, now, elapsed, waiting)
@@ -217,6 +232,23 @@ func (c *Controller) endInterval(now time.Time, elapsed time.Duration, busy bool
 	return heaviest
 }
 
+// detectOverload shortens a workspace's queue of posts while it keeps overflowing.
+func (c *Controller) detectOverload(ws topology.WorkspaceID, a *account) {
+	if l := &a.classes[Post]; l.refused > 0 && l.completed > 0 {
+		a.overflows = min(a.overflows+1, maxOverloadSamples)
+	} else {
+		a.overflows = max(a.overflows-1, 0)
+	}
+	switch {
+	case !a.overloaded && a.overflows >= overloadSamples:
+		a.overloaded, a.overflows = true, maxOverloadSamples
+		c.queues[Post].setOverloaded(ws, true)
+	case a.overloaded && a.overflows == 0:
+		a.overloaded = false
+		c.queues[Post].setOverloaded(ws, false)
+	}
+}
+
 // saturatesStores reports whether a workspace's requests time out although it has many in progress. The latter
 // excludes a single client that sends faster than its connection allows.
 func (c *Controller) saturatesStores(a *account, now time.Time) bool {
@@ -225,10 +257,10 @@ func (c *Controller) saturatesStores(a *account, now time.Time) bool {
 
 // tighten lowers the limit of the lowest class that causes a significant part of a workspace's load
 // and is not yet at its minimum.
-func (c *Controller) tighten(ws topology.WorkspaceID, a *account, shared bool, factor float64) {
+func (c *Controller) tighten(ws topology.WorkspaceID, a *account, s sharing, factor float64) {
 	for class := numClasses - 1; class >= 0; class-- {
 		l := &a.classes[class]
-		least := class.minLimit(c.cores, shared, l.meanHold)
+		least := class.minLimit(c.cores, s, l.meanHold)
 		if l.load < a.load()/10 || l.limit > 0 && l.limit <= least {
 			continue
 		}
@@ -239,10 +271,10 @@ func (c *Controller) tighten(ws topology.WorkspaceID, a *account, shared bool, f
 
 // raiseToMinimum raises initial limits that are below their minimum. Otherwise an overload that begins before a
 // workspace has reached those limits, as after a failover, would keep it at them.
-func (c *Controller) raiseToMinimum(ws topology.WorkspaceID, a *account, shared bool) {
+func (c *Controller) raiseToMinimum(ws topology.WorkspaceID, a *account, s sharing) {
 	for _, class := range []Class{Post, Read} {
 		l := &a.classes[class]
-		if least := class.minLimit(c.cores, shared, l.meanHold); l.backlog && cmp.Or(l.limit, class.initialLimit(c.cores)) < least {
+		if least := class.minLimit(c.cores, s, l.meanHold); l.backlog && cmp.Or(l.limit, class.initialLimit(c.cores)) < least {
 			c.setLimit(ws, a, class, least)
 		}
 	}
