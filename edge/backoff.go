@@ -41,6 +41,6 @@ func (s *session) endBackoff() {
 		flush = s.socket.push(eventFrame(event)) || flush
 	}
 	if flush {
-		s.socket.flush(nil)
+		s.owner.pool.flushers.flush([]*clientSocket{&s.socket})
 	}
 }

@@ -289,7 +289,7 @@ func (s *session) handlePing(f chat.ClientFrame) {
 	s.socket.send(chat.PongEvent{Type: chat.TypePong, ID: f.ID})
 }
 
-// handleResponse completes a pending request and sends the result to the client; an ack is flushed
+// handleResponse completes a pending request and sends the result to the client. It is flushed
 // with the rest of the batch. It returns true, and leaves the request pending, if the gateway no
 // longer serves the workspace.
 func (s *session) handleResponse(a *attachment, f frame.Answer, batch *frameBatch) (reattach bool) {
@@ -306,7 +306,7 @@ func (s *session) handleResponse(a *attachment, f frame.Answer, batch *frameBatc
 	if b.Kind != "" {
 		err := &problem.Error{Kind: b.Kind, Msg: b.Detail, Field: b.Field, RetryAfter: time.Duration(b.RetryMS) * time.Millisecond} //nolint:gosec // the delay is only a hint, so overflow is harmless
 		r.trace.End(err)
-		s.relayError(r, err)
+		s.relayError(r, err, batch)
 		return false
 	}
 	r.trace.End(nil)
@@ -322,14 +322,15 @@ func (s *session) handleResponse(a *attachment, f frame.Answer, batch *frameBatc
 }
 
 // relayError sends the cell's error response to the client.
-func (s *session) relayError(r *pendingRequest, err *problem.Error) {
+func (s *session) relayError(r *pendingRequest, err *problem.Error, batch *frameBatch) {
 	if r.isPost() && err.Kind == problem.Exhausted && err.RetryAfter >= postBackoff {
 		s.backOff(err)
 	}
 	if r.sends > 1 && (err.Kind == problem.Exhausted || err.Kind == problem.Unavailable) {
 		err = errRetryRefused(err.RetryAfter)
 	}
-	s.sendError(r.id, err)
+	s.owner.metrics.refused.WithLabelValues(string(problem.KindOf(err))).Inc()
+	batch.push(&s.socket, eventFrame(errorEvent(r.id, err)))
 }
 
 // expireRequests fails the requests that have timed out, and returns how long the oldest remaining
