@@ -15,11 +15,12 @@ import (
 )
 
 const (
-	// Without postQueueTimeout, the cell would spend its capacity on posts that have already timed out at the edge.
-	postQueueTimeout = cellapi.PostQueueTimeout
-	// shortPostQueue is the number of a session's requests that wait without that limit, so that a stall does not
-	// reorder a user's messages.
+	// shortPostQueue replaces postsMax for a session that is behind. It lets a user's messages wait through a stall,
+	// which keeps them in order.
 	shortPostQueue = 16
+	// A session is behind once its oldest post has waited for maxPostAge. The posts in a longer queue would time out at
+	// the edge, and the cell would spend its capacity on them in vain.
+	maxPostAge = cellapi.GatewayTimeout / 2
 	// linkBacklogGrace is how long a session may post at any rate while its link is behind. It admits a burst, such
 	// as the posts that an edge has held during a failover.
 	linkBacklogGrace = 500 * time.Millisecond
@@ -30,7 +31,7 @@ type queuedPost struct {
 	frame.Post
 
 	arrived time.Time
-	startBy time.Time // zero in a short queue
+	queued  time.Time // by Deps.Now
 }
 
 // post queues a client's message. A session's posts to one channel are committed in order, and
@@ -41,28 +42,29 @@ func (h *requestHandler) post(s *session, f frame.Post) {
 		s.mu.Unlock()
 		return
 	}
-	if s.inFlight >= postsMax {
+	p := queuedPost{Post: f, arrived: time.Now(), queued: h.now()}
+	if full, behind := s.checkWindow(p); full {
 		s.mu.Unlock()
-		s.respondError(f.Channel, f.Req, errTooManyPosts())
-		return
-	}
-	p := queuedPost{Post: f, arrived: time.Now()}
-	if s.outrunsLink(p.arrived) {
-		s.mu.Unlock()
-		h.admission.RecordTimeout(admission.Post, s.place.Workspace)
+		if behind {
+			h.admission.RecordTimeout(admission.Post, s.place.Workspace)
+		}
 		s.respondError(f.Channel, f.Req, errTooManyPosts())
 		return
 	}
 	s.inFlight++
 	busy := s.oldestPost(f.Channel) >= 0
-	if busy && s.inFlight > shortPostQueue {
-		p.startBy = h.now().Add(postQueueTimeout)
-	}
 	s.posts = append(s.posts, p)
 	s.mu.Unlock()
 	if !busy {
 		h.tasks.Go(func(ctx context.Context) { h.drainPosts(ctx, s, p) })
 	}
+}
+
+// checkWindow reports whether the session has no room for another post, and whether that is because its stores or its
+// link are behind. The caller must hold s.mu.
+func (s *session) checkWindow(p queuedPost) (full, behind bool) {
+	behind = len(s.posts) >= shortPostQueue && p.queued.Sub(s.posts[0].queued) > maxPostAge || s.outrunsLink(p.arrived)
+	return behind || s.inFlight >= postsMax, behind
 }
 
 // backlogPosts counts a session's posts whose responses may still wait on the link.
@@ -98,12 +100,7 @@ func errTooManyPosts() error {
 func (h *requestHandler) drainPosts(ctx context.Context, s *session, f queuedPost) {
 	for more := true; more; {
 		finished := 1
-		switch {
-		case s.isClosed():
-		case !f.startBy.IsZero() && h.now().After(f.startBy):
-			h.admission.RecordTimeout(admission.Post, s.place.Workspace)
-			s.respondError(f.Channel, f.Req, errTooManyPosts())
-		default:
+		if !s.isClosed() {
 			finished = h.submit(h.deadlines.next(ctx, requestTimeout), s, f)
 		}
 		f, more = s.finishPosts(f.Channel, finished)

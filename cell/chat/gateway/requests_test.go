@@ -162,40 +162,43 @@ func TestGateway_QueuedPostsShareACommitWithinTheRateLimit(t *testing.T) {
 }
 
 // A post that ran after the edge's timeout would use the stores although its sender gets no acknowledgement.
-func TestGateway_RefusesPostsThatWaitedTooLongInALongQueue(t *testing.T) {
+func TestGateway_RefusesAPostBehindALongQueueOfOldPosts(t *testing.T) {
 	c := newCell(t)
 	us := c.people(1)
 	c.channel("C1", false, us[0])
 	var elapsed atomic.Int64
 	began, controller := time.Now(), admission.New(nil)
-	s := c.edge(c.gateway("gw", func(_ *gateway.Config, d *gateway.Deps) {
+	e := c.edge(c.gateway("gw", func(_ *gateway.Config, d *gateway.Deps) {
 		d.Admission, d.Now = controller, func() time.Time { return began.Add(time.Duration(elapsed.Load())) }
-	}), 1).open(us[0], nil)
+	}), 1)
+	s := e.open(us[0], nil)
 	s.live("C1")
 	gate := make(chan struct{})
 	unblock := sync.OnceFunc(func() { close(gate) })
 	defer unblock()
 	c.servers.tap(func(t *tappedServers) { t.post = func(context.Context, channel.Post) { <-gate } })
-	const shortQueue, limit = 16, 64
-	for i := range uint64(limit + 1) {
-		s.post(i+1, "C1", "queued")
+	const shortQueue = 16
+	// queue sends posts, and waits for the response to a later request on their lane.
+	queue := func(from, to uint64) {
+		for req := from; req <= to; req++ {
+			s.post(req, "C1", "queued")
+		}
+		e.send(frame.LaneOf("C1"), frame.MarkRead{Session: s.id, Req: 1000 + to, Channel: "C1", Message: "unknown"})
+		s.answer(1000 + to)
 	}
-	s.answer(limit + 1) // its refusal shows that the others are queued
-	elapsed.Store(int64(8 * time.Second))
+	queue(1, 1)
+	elapsed.Store(int64(5 * time.Second))
+	queue(2, shortQueue+1)
+	if a := s.answer(shortQueue + 1); a.Kind != problem.Exhausted || a.RetryMS == 0 {
+		t.Errorf("the post behind the short queue: %+v", a)
+	}
 	unblock()
-	var last topology.Seq
-	for req := uint64(1); req <= limit; req++ {
-		a := s.answer(req)
-		if refused := a.Kind == problem.Exhausted && a.RetryMS > 0; refused != (req > shortQueue) {
+	for req := uint64(1); req <= shortQueue; req++ {
+		if a := s.answer(req); a.Kind != "" || uint64(a.Seq) != req {
 			t.Fatalf("response %d: %+v", req, a)
 		}
-		last = max(last, a.Seq)
 	}
-	s.post(100, "C1", "later")
-	if a := s.answer(100); a.Kind != "" || a.Seq != last+1 {
-		t.Errorf("the post after seq %d: %+v", last, a)
-	}
-	if u := controller.TakeUsage()[place.Workspace]; u.Refused != limit-shortQueue {
+	if u := controller.TakeUsage()[place.Workspace]; u.Refused != 1 {
 		t.Errorf("usage: %+v", u)
 	}
 }

@@ -18,8 +18,6 @@ const (
 	EdgeTimeout = 10 * time.Second
 	// GatewayTimeout limits a call that a gateway makes for a session.
 	GatewayTimeout = EdgeTimeout - 2*time.Second
-	// PostQueueTimeout limits how long a post waits for its session's earlier ones.
-	PostQueueTimeout = GatewayTimeout - time.Second
 )
 
 // PathOpenDM is the route that opens a direct conversation. The first time, that takes about ten directory
