@@ -95,7 +95,11 @@ func (s *Server) adopt(ctx context.Context, c Copied) (Head, error) {
 	if err := op.compareWithLog(ctx, r); err != nil {
 		return Head{}, err
 	}
-	if _, err := sh.enqueueAndWait(ctx, op.newRequest(r, shutCount)); err != nil {
+	req := op.newRequest(r, shutCount)
+	if err := sh.enqueue(req); err != nil {
+		return Head{}, err
+	}
+	if _, err := req.wait(ctx); err != nil {
 		return Head{}, err
 	}
 	return op.head, nil

@@ -140,6 +140,9 @@ type Servers interface { //nolint:interfacebloat // one method per request type
 	// PostAll is like calling Post for each of ps in turn, and returns a result for each. All must have a key and the
 	// same channel. Once one has failed with Moved or ctx is done, it tries no other.
 	PostAll(ctx context.Context, ps []Post) []PostResult
+	// PostEach is like concurrent calls of Post, at a lower cost. All posts must have a key. It passes each result to
+	// report once and as soon as it is known, on the caller's goroutine. report must not retain the slice.
+	PostEach(ctx context.Context, ps []Post, report func([]IndexedResult))
 	// Amend commits an amendment, unless the message is already in the requested state. A retry with
 	// the same key, user and channel returns the original result.
 	Amend(ctx context.Context, a Amendment) (Amended, error)

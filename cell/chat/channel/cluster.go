@@ -292,7 +292,13 @@ func (c *Cluster) awaitOwner(ctx context.Context, id topology.Shard, waited *tim
 // outcome is unknown. After an unknown outcome, a rejected retry does not prove that the request
 // was not applied.
 func callOwner[T any](ctx context.Context, c *Cluster, ch topology.ChannelRef, idempotent bool, call func(context.Context, Peer) (T, error)) (T, error) {
-	var unknown error
+	return retryOwner(ctx, c, ch, idempotent, nil, call)
+}
+
+// retryOwner is callOwner after an attempt whose outcome is unknown, unless that error is nil.
+func retryOwner[T any](
+	ctx context.Context, c *Cluster, ch topology.ChannelRef, idempotent bool, unknown error, call func(context.Context, Peer) (T, error),
+) (T, error) {
 	var waited time.Duration
 	for {
 		var v T

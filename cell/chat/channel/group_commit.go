@@ -27,14 +27,15 @@ type request struct {
 	// the same channel are serialized.
 	stage func(ctx context.Context, d *draft) (res result, needsCommit bool, err error)
 
-	shutCount    uint64        // admissionCache.shutCount at admission
-	state        atomic.Int32  // reqQueued, reqClaimed or reqCanceled
-	allowDeleted bool          // stage even if the channel is deleted, because this may be a retry of the deletion
-	waits        bool          // the workspace waits for a standby
-	urgent       bool          // see Copied.Urgent
-	done         chan struct{} // closed by respond
-	result       result        // the caller may read it once done is closed
-	trace        *commitTrace  // nil if the request is not traced
+	shutCount    uint64       // admissionCache.shutCount at admission
+	state        atomic.Int32 // reqQueued, reqClaimed or reqCanceled
+	allowDeleted bool         // stage even if the channel is deleted, because this may be a retry of the deletion
+	waits        bool         // the workspace waits for a standby
+	urgent       bool         // see Copied.Urgent
+	done         chan int     // respond sends index, and never blocks; the requests of a postGroup share it
+	index        int
+	result       result       // the caller may read it after receiving index
+	trace        *commitTrace // nil if the request is not traced
 }
 
 // commitTrace records spans for the stages of a traced post.
@@ -72,13 +73,13 @@ type result struct {
 // newRequest returns a request for c. shutCount is the value of admissionCache.shutCount before the
 // request was admitted.
 func newRequest(c *openChannel, shutCount uint64, weight, bytes int, stage func(context.Context, *draft) (result, bool, error)) *request {
-	return &request{channel: c, shutCount: shutCount, weight: weight, bytes: bytes, stage: stage, done: make(chan struct{})}
+	return &request{channel: c, shutCount: shutCount, weight: weight, bytes: bytes, stage: stage, done: make(chan int, 1)}
 }
 
 // respond ends a claimed request.
 func (r *request) respond(res result) {
 	r.result = res
-	close(r.done)
+	r.done <- r.index
 }
 
 func (r *request) fail(err error) {
@@ -100,39 +101,70 @@ func (r *request) finish(err error, began, ended time.Time) {
 
 // submit queues a request of an open workspace for group commit and waits for its result.
 func (sh *shard) submit(ctx context.Context, r *request) (result, error) {
-	if err := sh.s.checkStandby(ctx, r); err != nil {
+	if err := sh.queue(ctx, r); err != nil {
 		return result{}, err
 	}
-	if r.waits {
-		place := r.channel.ref.Place
-		if err := sh.s.parking.admit(place, &sh.s.cfg); err != nil {
-			return result{}, err
-		}
-		defer sh.s.parking.endRequest(place)
-	}
-	return sh.enqueueAndWait(ctx, r)
+	defer r.end()
+	return r.wait(ctx)
 }
 
-func (sh *shard) enqueueAndWait(ctx context.Context, r *request) (result, error) {
+// queue is submit without the wait. Unless it fails, the caller must call r.end.
+func (sh *shard) queue(ctx context.Context, r *request) error {
+	if err := sh.s.checkStandby(ctx, r); err != nil {
+		return err
+	}
+	if r.waits {
+		if err := sh.s.parking.admit(r.channel.ref.Place, &sh.s.cfg); err != nil {
+			return err
+		}
+	}
+	err := sh.enqueue(r)
+	if err != nil {
+		r.end()
+	}
+	return err
+}
+
+// end records that the caller no longer waits for the request.
+func (r *request) end() {
+	if r.waits {
+		r.channel.sh.s.parking.endRequest(r.channel.ref.Place)
+	}
+}
+
+func (sh *shard) enqueue(r *request) error {
 	sh.mu.Lock()
 	r.channel.refs++ // held until the commit finishes, because the caller may return earlier
 	sh.mu.Unlock()
-	if err := sh.pipeline.enqueue(r); err != nil {
+	err := sh.pipeline.enqueue(r)
+	if err != nil {
 		sh.release(r.channel)
-		return result{}, err
 	}
+	return err
+}
+
+func (r *request) wait(ctx context.Context) (result, error) {
 	select {
 	case <-r.done:
 		return r.result, r.result.err
 	case <-ctx.Done():
+		return result{}, r.abandon(ctx)
 	}
-	if r.state.CompareAndSwap(reqQueued, reqCanceled) {
-		if r.waits && sh.pipeline.withdraw(r) {
-			sh.release(r.channel)
-		}
-		return result{}, problem.Wrap(ctx.Err(), problem.Unavailable, "the request timed out in the commit queue; try again")
+}
+
+// abandon cancels a queued request whose context is done, and returns the error for its caller.
+func (r *request) abandon(ctx context.Context) error {
+	if !r.state.CompareAndSwap(reqQueued, reqCanceled) {
+		return problem.Wrap(ctx.Err(), problem.Unknown, "the request timed out and may have been applied; retry with the same key")
 	}
-	return result{}, problem.Wrap(ctx.Err(), problem.Unknown, "the request timed out and may have been applied; retry with the same key")
+	if sh := r.channel.sh; r.waits && sh.pipeline.withdraw(r) {
+		sh.release(r.channel)
+	}
+	return errQueueTimeout(ctx)
+}
+
+func errQueueTimeout(ctx context.Context) error {
+	return problem.Wrap(ctx.Err(), problem.Unavailable, "the request timed out in the commit queue; try again")
 }
 
 // draft holds the uncommitted changes that one commit adds to one channel. It is discarded if the

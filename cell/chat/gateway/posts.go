@@ -56,7 +56,7 @@ func (h *requestHandler) post(s *session, f frame.Post) {
 	s.posts = append(s.posts, p)
 	s.mu.Unlock()
 	if !busy {
-		h.tasks.Go(func(ctx context.Context) { h.drainPosts(ctx, s, p) })
+		h.start(sessionPost{p, s})
 	}
 }
 
@@ -167,21 +167,26 @@ func (h *requestHandler) submit(ctx context.Context, s *session, oldest queuedPo
 		oldest.arrived = time.Time{}
 		results = h.commit(ctx, s, oldest, single[:0])
 	}
-	ch := oldest.Channel
 	for i := range results {
-		r, done := &results[i], &results[i].Change
+		r := &results[i]
 		if i > 0 && problem.Is(r.Err, problem.Moved) {
 			break // it is the oldest of the next call
 		}
-		if r.Err == nil {
-			h.hints.changed(topology.ChannelRef{Place: s.place, Channel: ch}) // beacons report all changes, but up to a second later
-		}
-		s.queueResponse(frame.LaneOf(string(ch)), ch, r.req, s.hideChannel(ch, r.Err), frame.AnswerBody{Channel: ch, Message: done.ID, TS: done.TS, Seq: done.Seq, Rev: done.Rev})
+		h.respond(s, oldest.Channel, r.req, &r.PostResult)
 		responded++
 	}
-	h.posts.Add(float64(responded))
 	s.peer.flush()
 	return responded
+}
+
+// respond queues the response to a post. The caller must flush the link.
+func (h *requestHandler) respond(s *session, ch topology.ChannelID, req uint64, r *channel.PostResult) {
+	if r.Err == nil {
+		h.hints.changed(s.channelRef(ch)) // beacons report all changes, but up to a second later
+	}
+	body := frame.AnswerBody{Channel: ch, Message: r.Change.ID, TS: r.Change.TS, Seq: r.Change.Seq, Rev: r.Change.Rev}
+	s.queueResponse(frame.LaneOf(string(ch)), ch, req, s.hideChannel(ch, r.Err), body)
+	h.posts.Inc()
 }
 
 // commit waits for the oldest post's turn, adds the later ones that need not wait, and sends them to their channel
@@ -231,8 +236,12 @@ func (h *requestHandler) admitBehind(s *session, later []queuedPost) (ps []chann
 // canBatch reports whether the post is safe to retry and needs no spans of its own.
 func (f *queuedPost) canBatch() bool { return f.Key != "" && f.Trace == "" }
 
+func (s *session) channelRef(ch topology.ChannelID) topology.ChannelRef {
+	return topology.ChannelRef{Place: s.place, Channel: ch}
+}
+
 func (s *session) postOf(f queuedPost) channel.Post {
-	return channel.Post{Channel: topology.ChannelRef{Place: s.place, Channel: f.Channel}, Author: s.open.User, Root: f.ThreadRoot, Text: f.Text, Key: f.Key}
+	return channel.Post{Channel: s.channelRef(f.Channel), Author: s.open.User, Root: f.ThreadRoot, Text: f.Text, Key: f.Key}
 }
 
 func (s *session) admissionOf(f queuedPost) admission.Request {

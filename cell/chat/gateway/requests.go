@@ -30,6 +30,7 @@ type requestHandler struct {
 	admission *admission.Controller
 	hints     *changeHints
 
+	starting      startingPosts
 	deadlines     sharedDeadline
 	postsInFlight atomic.Int64 // admitted posts of all links
 }
