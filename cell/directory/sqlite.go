@@ -77,6 +77,9 @@ func OpenSQLite(ctx context.Context, cfg SQLiteConfig, now func() time.Time, log
 	if err := widenMemberIndex(ctx, d.write, log); err != nil { // for example, because the disk is full
 		log.Warn("failed to rebuild the membership index; sessions will open more slowly until the next start", "err", err)
 	}
+	if err := fixStatistics(ctx, d.write); err != nil {
+		log.Warn("failed to store the query planner's statistics; large workspaces will be slower until the next start", "err", err)
+	}
 	cacheKiB := strconv.FormatInt(max(cfg.CacheBytes, 1<<20)/typicalReadConns>>10, 10)
 	if d.read, err = openCaching(dsn+"&_pragma=query_only(1)&_pragma=cache_size(-"+cacheKiB+")", readConns, readCacheCapacity, &d.usage); err != nil {
 		_ = d.write.Close() // report the original error

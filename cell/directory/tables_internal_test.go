@@ -44,7 +44,7 @@ func TestTables_MatchTheSchema(t *testing.T) {
 	if version, err := sqliteVersion(t.Context(), d.write); err != nil || version != SchemaVersion() {
 		t.Errorf("the schema has version %d (%v), want %d: the migrations must be numbered without gaps", version, err, SchemaVersion())
 	}
-	names := queryStrings(t, d, `SELECT name FROM sqlite_schema WHERE type = 'table' AND name NOT IN ('goose_db_version', 'sqlite_sequence') ORDER BY name`)
+	names := queryStrings(t, d, `SELECT name FROM sqlite_schema WHERE type = 'table' AND name NOT IN ('goose_db_version', 'sqlite_sequence', 'sqlite_stat1', 'sqlite_stat4') ORDER BY name`)
 	declared := slices.Sorted(slices.Values(tableNames(tables())))
 	for _, name := range names {
 		if !slices.Contains(declared, name) {
