@@ -49,11 +49,12 @@ const (
 	botUserColumns = `u.id, u.name, u.display_name, u.inactive, u.signed_out`
 	holderColumns  = `COALESCE(h.value, ''), CASE WHEN h.value IS NULL THEN 1 ELSE 0 END,
 		CASE WHEN ` + directory.BotRestricted + ` THEN 1 ELSE 0 END, ` + directory.FormerURLHolder
+	// The outer join makes both databases start from the bots, and COALESCE keeps them from reducing it to an inner join.
 	selectBots = `SELECT ` + botUserColumns + `, b.scopes, b.token_hash, b.app_hash, b.created_by, b.created, b.revoked,
 		COALESCE(a.settings, ''), ` + holderColumns + `
-		FROM bots b JOIN users u ON u.workspace = b.workspace AND u.generation = b.generation AND u.id = b.id
+		FROM bots b LEFT JOIN users u ON u.workspace = b.workspace AND u.generation = b.generation AND u.id = b.id
 		LEFT JOIN apps a ON a.workspace = b.workspace AND a.generation = b.generation AND a.bot = b.id` + directory.JoinBotHolder + `
-		WHERE b.workspace = $1 AND b.generation = $2`
+		WHERE b.workspace = $1 AND b.generation = $2 AND COALESCE(u.id, '') <> ''`
 )
 
 func scanBot(s directory.Scanner) (b Bot, err error) {
