@@ -219,6 +219,9 @@ func (tx *Tx) Audit(ctx context.Context, e AuditEntry) error {
 }
 
 // Now returns the directory's current time.
+func (c *Cache) Now() time.Time { return c.now() }
+
+// Now returns the directory's current time.
 func (tx *Tx) Now() time.Time { return tx.txn.now() }
 
 func withPlace(p topology.Place, args []any) []any {

@@ -60,23 +60,10 @@ func (s *Service) FindUsers(ctx context.Context, p topology.Place, key Key, valu
 	})
 }
 
-// Users returns up to limit users after the first offset, sorted by ID, and the number of all users.
-func (s *Service) Users(ctx context.Context, p topology.Place, offset, limit int) (page []UserRecord, total int, err error) {
-	total, err = read(ctx, s, p, func(ctx context.Context, r reader) (int, error) { return r.count(ctx, visibleUsers, s.source) })
-	if err == nil {
-		page, err = s.userPage(ctx, p, "", offset, limit)
-	}
-	return page, total, err
-}
-
 // UsersAfter returns up to PageMax users with a greater ID, sorted by ID.
 func (s *Service) UsersAfter(ctx context.Context, p topology.Place, after topology.UserID) ([]UserRecord, error) {
-	return s.userPage(ctx, p, after, 0, PageMax)
-}
-
-func (s *Service) userPage(ctx context.Context, p topology.Place, after topology.UserID, offset, limit int) ([]UserRecord, error) {
 	return read(ctx, s, p, func(ctx context.Context, r reader) ([]UserRecord, error) {
-		us, err := column[topology.UserID](ctx, r, `SELECT id`+visibleUsers+` AND id > $4 ORDER BY id LIMIT $5 OFFSET $6`, s.source, after, pageSize(limit), max(offset, 0))
+		us, err := column[topology.UserID](ctx, r, `SELECT id`+visibleUsers+` AND id > $4 ORDER BY id LIMIT $5`, s.source, after, PageMax)
 		if err != nil {
 			return nil, err
 		}

@@ -11,6 +11,7 @@ import (
 
 	"parley/cell/directory"
 	"parley/cell/store/router"
+	"parley/internal/cache"
 	"parley/internal/topology"
 	"parley/internal/wire/chat"
 )
@@ -53,14 +54,17 @@ type Deps struct {
 	Bus      router.Bus // tells users that their groups have changed
 }
 
-// Service provisions the users and groups of one source. It has no state of its own.
+// Service provisions the users and groups of one source.
 type Service struct {
 	deps   Deps
 	source Source
+	lists  *cache.Cache[topology.Place, userList]
 }
 
 // New returns the Service for a source.
-func New(source Source, d Deps) *Service { return &Service{deps: d, source: source} }
+func New(source Source, d Deps) *Service {
+	return &Service{deps: d, source: source, lists: newUserLists()}
+}
 
 // User is what a source states about a user. The strings are stored and returned unchanged. The account gets cleaned
 // copies when a value changes at the source, so a user's own edits last until then.

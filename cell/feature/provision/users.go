@@ -19,6 +19,7 @@ func (s *Service) CreateUser(ctx context.Context, p topology.Place, u User) (Use
 	if err := u.check(); err != nil {
 		return UserRecord{}, err
 	}
+	defer s.lists.Invalidate(p)
 	return s.changeUser(ctx, p, func(ctx context.Context, pl planner) (userChange, error) {
 		found, err := pl.byExternalID(ctx, u.ExternalID)
 		if err != nil {
@@ -186,6 +187,7 @@ func (r reader) checkUnique(ctx context.Context, self topology.UserID, u User) (
 
 // DeleteUser deactivates an account and removes it from the source's groups. Afterwards the user is NotFound.
 func (s *Service) DeleteUser(ctx context.Context, p topology.Place, id topology.UserID) error {
+	defer s.lists.Invalidate(p)
 	_, err := s.changeUser(ctx, p, func(ctx context.Context, pl planner) (userChange, error) {
 		old, err := pl.user(ctx, id)
 		if err != nil {
