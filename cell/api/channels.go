@@ -39,6 +39,7 @@ type Roster interface {
 	Remove(ctx context.Context, p topology.Place, ch topology.ChannelID, u, by topology.UserID) (topology.Rev, error)
 	Delete(ctx context.Context, ch topology.ChannelRef, atRev topology.Rev, by topology.UserID) error
 	Update(ctx context.Context, ref topology.ChannelRef, by topology.UserID, edit directory.ChannelEdit) (directory.Channel, error)
+	ApplyOutboxes(ctx context.Context, p topology.Place, chs []topology.ChannelID) error
 	LogDefaultJoins(ctx context.Context, p topology.Place)
 	OpenConversation(ctx context.Context, p topology.Place, u topology.UserID, others []topology.UserID) (directory.Channel, error)
 	CloseConversation(ctx context.Context, ref topology.ChannelRef, u topology.UserID) error

@@ -49,13 +49,8 @@ func (a *API) registerRoles(r *route.Router) {
 func (a *API) applyOutboxes(ctx context.Context, p topology.Place, channels []topology.ChannelID) {
 	ctx, cancel := context.WithTimeout(ctx, route.RequestTimeout/2) // leaves time for the response
 	defer cancel()
-	for _, ch := range channels {
-		if ctx.Err() != nil {
-			return
-		}
-		if _, err := a.roster.Add(ctx, p, ch, nil, ""); err != nil { // adding no users only applies the outbox
-			a.log.Debug("membership change left to the outbox sweep", "workspace", p.Workspace, "channel", ch, "err", err)
-		}
+	if err := a.roster.ApplyOutboxes(ctx, p, channels); err != nil {
+		a.log.Debug("membership change left to the outbox sweep", "workspace", p.Workspace, "err", err)
 	}
 }
 

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"parley/cell/change"
+	"parley/cell/store/coalesce"
 	"parley/internal/failpoint"
 	"parley/internal/sleep"
 	"parley/internal/topology"
@@ -73,6 +74,7 @@ type Cache struct {
 	workspaceReads  *workspaceCoalescer[Workspace]
 	writeCountReads *workspaceCoalescer[uint64]
 	positionReads   *workspaceCoalescer[Replication]
+	completions     coalesce.Group[completionKey, *appliedEntry, struct{}]
 	moveWaiters     moveWaiters
 
 	backups Backups // nil without continuous backup
@@ -130,6 +132,7 @@ func NewCache(d *Directory, cfg CacheConfig) *Cache {
 		writeCountReads: newWorkspaceCoalescer(d.Writes),
 		positionReads:   newWorkspaceCoalescer(d.replication),
 	}
+	c.completions.Call, c.completions.WaitError, c.completions.MaxArgs = c.completeBatch, errStoppedWaiting, maxBatchSize
 	c.workspaces.tracked = func(Workspace) bool { return d.watcher.syncedWithin(cfg.TTL) }
 	c.users.tracked = func(User) bool { return d.watcher.syncedWithin(cfg.TTL) }
 	c.channels.tracked = func(ch Channel) bool { return !ch.Importing && !ch.Deleting && d.watcher.syncedWithin(cfg.TTL) }
@@ -505,14 +508,28 @@ func (c *Cache) RemoveMember(ctx context.Context, p topology.Place, ch topology.
 	return e, err
 }
 
-// OutboxDone removes a completed entry from the outbox.
+// OutboxDone removes a completed entry from the outbox. Concurrent calls for a workspace share a transaction.
 func (c *Cache) OutboxDone(ctx context.Context, e Entry, rev topology.Rev, seq topology.Seq) error {
-	err := c.Directory.OutboxDone(ctx, e, rev, seq)
-	if e.Kind == change.Deleted || e.Blocks {
-		c.invalidateAfter(err, channelChanged(e.Place, e.Channel))
-	}
-	c.invalidateAfter(err, membersChanged(e.Place, e.Channel, e.Subjects)) // their join positions are now set
+	_, err := c.completions.Do(ctx, completionKey{e.Place, ctx.Value(withoutWaitingKey{}) != nil}, &appliedEntry{e, rev, seq})
 	return err
+}
+
+// completionKey identifies the calls of OutboxDone that can share a transaction.
+type completionKey struct {
+	topology.Place
+
+	withoutWaiting bool
+}
+
+func (c *Cache) completeBatch(ctx context.Context, k completionKey, entries []*appliedEntry) (struct{}, error) {
+	err := c.completeEntries(ctx, k.Place, entries)
+	for _, e := range entries {
+		if e.Kind == change.Deleted || e.Blocks {
+			c.invalidateAfter(err, channelChanged(e.Place, e.Channel))
+		}
+		c.invalidateAfter(err, membersChanged(e.Place, e.Channel, e.Subjects)) // their join positions are now set
+	}
+	return struct{}{}, err
 }
 
 // DropMembers removes members from a deleted channel.

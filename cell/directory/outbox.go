@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"parley/cell/change"
+	"parley/internal/collect"
 	"parley/internal/topology"
 )
 
@@ -42,24 +43,56 @@ func scanEntry(s scanner) (e Entry, err error) {
 // OutboxDone removes an entry whose change is in the channel's log at rev. seq is the number of
 // top-level messages up to that rev. OutboxDone is idempotent.
 func (d *Directory) OutboxDone(ctx context.Context, e Entry, rev topology.Rev, seq topology.Seq) error {
+	return d.completeEntries(ctx, e.Place, []*appliedEntry{{e, rev, seq}})
+}
+
+// appliedEntry holds the arguments of OutboxDone.
+type appliedEntry struct {
+	Entry
+
+	rev topology.Rev
+	seq topology.Seq
+}
+
+// completeEntries is OutboxDone for several entries of a workspace, in one transaction.
+func (d *Directory) completeEntries(ctx context.Context, p topology.Place, entries []*appliedEntry) error {
 	return d.tx(ctx, func(tx *txn) error {
-		if err := lockForOutbox(ctx, tx, e.Place); err != nil {
+		if err := lockForOutbox(ctx, tx, p); err != nil {
 			return err
 		}
-		n, err := tx.execCount(ctx, `DELETE FROM outbox WHERE id = $1 AND workspace = $2 AND generation = $3`, e.ID, e.Place.Workspace, e.Place.Generation)
-		if err != nil || n == 0 {
+		args := []any{p.Workspace, p.Generation}
+		ids := placeholders(&args, collect.Map(entries, func(e *appliedEntry) uint64 { return e.ID }))
+		// The expressions keep the planner from scanning the workspace's entries.
+		deleted, err := queryRows(ctx, tx, ScanValue[uint64],
+			`DELETE FROM outbox WHERE id IN (`+ids+`) AND workspace || '' = $1 AND generation + 0 = $2 RETURNING id`, args...)
+		if err != nil {
 			return err
 		}
-		if e.Kind == change.Deleted {
-			return finishDeletion(ctx, tx, e, d.now())
-		}
-		if e.Blocks {
-			if err := touchChannel(ctx, tx, e.Place, e.Channel); err != nil {
+		pending := collect.Set(deleted)
+		for _, e := range entries {
+			if !pending[e.ID] {
+				continue
+			}
+			delete(pending, e.ID)
+			if err := e.complete(ctx, tx); err != nil {
 				return err
 			}
 		}
-		return setJoinPosition(ctx, tx, e, rev, seq)
+		return nil
 	})
+}
+
+// complete stores what follows from an entry that has left the outbox.
+func (e *appliedEntry) complete(ctx context.Context, tx *txn) error {
+	if e.Kind == change.Deleted {
+		return finishDeletion(ctx, tx, e.Entry, tx.now())
+	}
+	if e.Blocks {
+		if err := touchChannel(ctx, tx, e.Place, e.Channel); err != nil {
+			return err
+		}
+	}
+	return setJoinPosition(ctx, tx, e.Entry, e.rev, e.seq)
 }
 
 // setJoinPosition records the channel's seq and rev in the member rows that an entry created.

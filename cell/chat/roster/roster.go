@@ -23,6 +23,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"golang.org/x/sync/errgroup"
+
 	"parley/cell/change"
 	"parley/cell/chat/channel"
 	"parley/cell/directory"
@@ -128,6 +130,24 @@ func (r *Roster) Remove(ctx context.Context, p topology.Place, ch topology.Chann
 		return 0, err
 	}
 	return r.finish(ctx, p, ch, e)
+}
+
+// applyConcurrency is the number of channels that ApplyOutboxes works on at a time. They share the commits of the log
+// and of the directory.
+const applyConcurrency = 64
+
+// ApplyOutboxes applies the pending entries of channels whose members the caller has changed in the directory. It tries
+// every channel (R3) and returns the first error. The sweep applies what remains.
+func (r *Roster) ApplyOutboxes(ctx context.Context, p topology.Place, chs []topology.ChannelID) error {
+	var g errgroup.Group
+	g.SetLimit(applyConcurrency)
+	for _, ch := range chs {
+		g.Go(func() error {
+			_, err := r.finish(ctx, p, ch, directory.Entry{})
+			return err
+		})
+	}
+	return g.Wait()
 }
 
 // finish applies a channel's outbox after a directory write. It returns the rev of the caller's

@@ -26,8 +26,8 @@ func (r *Roster) Update(ctx context.Context, ref topology.ChannelRef, by topolog
 // directory has already made them members, so after a failure the outbox sweep does the rest.
 func (r *Roster) LogDefaultJoins(ctx context.Context, p topology.Place) {
 	chs, err := r.dir.DefaultChannels(ctx, p)
-	for i := 0; i < len(chs) && err == nil; i++ {
-		_, err = r.finish(ctx, p, chs[i], directory.Entry{})
+	if err == nil {
+		err = r.ApplyOutboxes(ctx, p, chs)
 	}
 	if err != nil {
 		r.log.Warn("failed to log joins of default channels; will retry", "workspace", p.Workspace, "err", err)

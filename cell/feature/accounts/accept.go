@@ -273,9 +273,7 @@ func (s *Service) applyJoins(ctx context.Context, p topology.Place, channels []t
 	ctx, cancel := context.WithTimeout(ctx, applyJoinsTimeout)
 	defer cancel()
 	s.roster.LogDefaultJoins(ctx, p)
-	for _, ch := range channels {
-		_, _ = s.roster.Add(ctx, p, ch, nil, "") // adding no users only applies the outbox
-	}
+	_ = s.roster.ApplyOutboxes(ctx, p, channels)
 }
 
 // applyJoinsTimeout keeps a slow channel server from delaying the response until the edge gives up.

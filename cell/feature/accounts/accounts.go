@@ -45,7 +45,7 @@ type Mailer interface {
 // Roster appends the membership changes in the directory's outbox to the channels' logs.
 type Roster interface {
 	LogDefaultJoins(ctx context.Context, p topology.Place)
-	Add(ctx context.Context, p topology.Place, ch topology.ChannelID, us []topology.UserID, by topology.UserID) (topology.Rev, error)
+	ApplyOutboxes(ctx context.Context, p topology.Place, chs []topology.ChannelID) error
 }
 
 // Config configures a Service.
