@@ -2,6 +2,7 @@ package directory
 
 import (
 	"context"
+	"slices"
 
 	"parley/internal/topology"
 	"parley/internal/wire/chat"
@@ -16,11 +17,13 @@ func (tx *Tx) SetRole(ctx context.Context, u topology.UserID, role chat.Role, no
 // LeavePublicChannels removes a user from all public channels. The outbox sweep appends that to their logs.
 func (tx *Tx) LeavePublicChannels(ctx context.Context, u topology.UserID) error {
 	channels, err := userChannels(ctx, tx.txn, tx.place, u)
-	for i := 0; i < len(channels) && err == nil; i++ {
-		if ch := channels[i]; !ch.Private {
-			tx.changed = append(tx.changed, membersChanged(tx.place, ch.ID, []topology.UserID{u}))
-			_, err = removeMember(ctx, tx.txn, topology.ChannelRef{Place: tx.place, Channel: ch.ID}, u, "", tx.Now())
-		}
+	if err != nil {
+		return err
 	}
+	channels = slices.DeleteFunc(channels, func(ch Channel) bool { return ch.Private })
+	for _, ch := range channelIDs(channels) {
+		tx.changed = append(tx.changed, membersChanged(tx.place, ch, []topology.UserID{u}))
+	}
+	_, err = departure{tx.txn, tx.place, u, "", tx.Now()}.leave(ctx, channels)
 	return err
 }

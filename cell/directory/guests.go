@@ -185,10 +185,12 @@ func replaceChannels(ctx context.Context, tx *txn, p topology.Place, u topology.
 			changed, names = append(changed, ch), append(names, "added to #"+row.Name)
 		}
 	}
-	for _, row := range slices.DeleteFunc(current, func(row Channel) bool { return slices.Contains(wanted, row.ID) }) {
-		if _, err := removeMember(ctx, tx, topology.ChannelRef{Place: p, Channel: row.ID}, u, by, tx.now()); err != nil {
-			return nil, err
-		}
+	kept := collect.Set(wanted)
+	left := slices.DeleteFunc(current, func(row Channel) bool { return kept[row.ID] })
+	if _, err := (departure{tx, p, u, by, tx.now()}).leave(ctx, left); err != nil {
+		return nil, err
+	}
+	for _, row := range left {
 		changed, names = append(changed, row.ID), append(names, "removed from #"+row.Name)
 	}
 	if len(changed) == 0 {

@@ -13,13 +13,15 @@ import (
 const ImportRecordPrefix = "import_record/"
 
 // recordFormerMember keeps later imports from adding a user to an imported channel again.
-func recordFormerMember(ctx context.Context, tx *txn, p topology.Place, row *Channel, u topology.UserID) error {
-	if row.Origin == "" {
-		return nil
+func recordFormerMember(ctx context.Context, tx *txn, p topology.Place, channels []Channel, u topology.UserID) error {
+	var rows [][]any
+	for i := range channels {
+		if ch := &channels[i]; ch.Origin != "" { // an importer's record with this name already lists the user
+			name := ImportRecordPrefix + chat.ImportedMembersPrefix + string(ch.ID) + "/" + string(u)
+			rows = append(rows, []any{p.Workspace, p.Generation, name, ch.ID, u})
+		}
 	}
-	// An importer's record with this name already lists the user.
-	name := ImportRecordPrefix + chat.ImportedMembersPrefix + string(row.ID) + "/" + string(u)
-	return tx.exec(ctx, insertSetting+`DO NOTHING`, p.Workspace, p.Generation, name, row.ID, u)
+	return addSettings(ctx, tx, rows)
 }
 
 // recordDeletedImport keeps later imports from creating a deleted channel again.

@@ -1,6 +1,7 @@
 package directory
 
 import (
+	"cmp"
 	"context"
 	"database/sql"
 	"encoding/json"
@@ -74,27 +75,12 @@ func (d *Directory) RemoveMember(ctx context.Context, p topology.Place, ch topol
 }
 
 func removeMember(ctx context.Context, tx *txn, ref topology.ChannelRef, u, by topology.UserID, now time.Time) (Entry, error) {
-	e := Entry{Place: ref.Place, Channel: ref.Channel, Kind: change.Left, Author: by, Subjects: []topology.UserID{u}, At: now}
 	row, err := lockChannel(ctx, tx, ref.Place, ref.Channel, "members")
 	if err != nil || !Storable(string(u)) {
-		return e, err
+		return Entry{}, err
 	}
-	n, err := tx.execCount(ctx, `DELETE FROM members WHERE workspace = $1 AND generation = $2 AND channel = $3 AND member = $4`,
-		ref.Workspace, ref.Generation, ref.Channel, u)
-	if err != nil || n == 0 {
-		return e, err
-	}
-	if err := adjustMemberCount(ctx, tx, ref.Place, ref.Channel, -1); err != nil {
-		return e, err
-	}
-	if err := recordFormerMember(ctx, tx, ref.Place, &row, u); err != nil {
-		return e, err
-	}
-	if err := replaceNotices(ctx, tx, e, row, chat.NoticeRemoved, e.Subjects); err != nil {
-		return e, err
-	}
-	err = appendOutbox(ctx, tx, &e, Lost)
-	return e, err
+	entries, err := departure{tx, ref.Place, u, by, now}.leave(ctx, []Channel{row})
+	return FirstRow(entries, err, nil)
 }
 
 // lockChannel is like lockForWrite, and returns the row of a channel whose members or settings can
@@ -108,15 +94,21 @@ func lockChannel(ctx context.Context, tx *txn, p topology.Place, ch topology.Cha
 	}
 	row, err := scanChannel(tx.QueryRowContext(ctx, `SELECT `+channelColumns+` FROM channels WHERE workspace = $1 AND generation = $2 AND id = $3`,
 		p.Workspace, p.Generation, ch))
-	switch {
-	case errors.Is(err, sql.ErrNoRows):
-		err = problem.New(problem.NotFound, "no such channel")
-	case row.Importing:
-		err = problem.New(problem.Conflict, "cannot change %s while the channel is being imported; try again when the import finishes", what)
-	case row.IsDirect():
-		err = problem.New(problem.Conflict, "cannot change the %s of a direct conversation; close it, or start a new conversation or a private channel", what)
+	if errors.Is(err, sql.ErrNoRows) {
+		return row, problem.New(problem.NotFound, "no such channel")
 	}
-	return row, err
+	return row, cmp.Or(err, row.checkChangeable(what))
+}
+
+// checkChangeable returns Conflict if the channel's members and settings are fixed. what names the one that the caller changes.
+func (c Channel) checkChangeable(what string) error {
+	switch {
+	case c.Importing:
+		return problem.New(problem.Conflict, "cannot change %s while the channel is being imported; try again when the import finishes", what)
+	case c.IsDirect():
+		return problem.New(problem.Conflict, "cannot change the %s of a direct conversation; close it, or start a new conversation or a private channel", what)
+	}
+	return nil
 }
 
 // nonMembers returns the given users who are not members of the channel, in input order.
@@ -181,11 +173,17 @@ func insertOutbox(ctx context.Context, tx *txn, e *Entry) (err error) {
 	if e.ID, err = nextChangeID(ctx, tx); err != nil {
 		return err
 	}
-	// A restored log may have keys from another cluster, whose generations can equal ours.
-	if e.LogKey = ""; tx.locked.Timeline > 0 {
-		e.LogKey = e.Key() + "-t" + strconv.FormatUint(uint64(tx.locked.Timeline), 10)
-	}
+	e.LogKey = logKey(tx, *e)
 	return storeEntries(ctx, tx, *e)
+}
+
+// logKey returns the LogKey for a new entry that has its ID. A restored log may have keys from another cluster, whose
+// generations can equal ours.
+func logKey(tx *txn, e Entry) string {
+	if e.LogKey = ""; tx.locked.Timeline == 0 {
+		return ""
+	}
+	return e.Key() + "-t" + strconv.FormatUint(uint64(tx.locked.Timeline), 10)
 }
 
 // storeEntries inserts entries that have IDs into the outbox.

@@ -83,3 +83,9 @@ func (d *Directory) ChannelSettings(ctx context.Context, p topology.Place, name 
 	_, err := queryAll(ctx, d, scan, `SELECT channel, value FROM settings WHERE workspace = $1 AND generation = $2 AND name = $3`, p.Workspace, p.Generation, name)
 	return out, err
 }
+
+// addSettings inserts the settings that do not exist yet. A row has a workspace, a generation, a name, a channel and a value.
+func addSettings(ctx context.Context, tx *txn, rows [][]any) error {
+	const columns = `workspace, generation, name, channel, value`
+	return execSet(ctx, tx, columns, rows, `INSERT INTO settings (`+columns+`) SELECT * FROM input WHERE true ON CONFLICT DO NOTHING`)
+}

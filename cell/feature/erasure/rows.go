@@ -20,7 +20,7 @@ func userRows() map[string]string {
 		"app_views": person, "modal_stacks": person, "ephemeral_messages": person, "offered_options": person,
 		"user_group_members": `member = $3`,
 		// Devices, keywords and notification preferences.
-		"settings": `name IN ('notify/user/' || $3, '` + keywords.SettingPrefix + `' || $3, 'channel_notice.' || $3)`,
+		"settings": `name IN ('notify/user/' || $3, '` + keywords.SettingPrefix + `' || $3, 'channel_notice.' || $3, 'dismissed_notice.' || $3)`,
 	}
 }
 
