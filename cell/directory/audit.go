@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"parley/internal/collect"
 	"parley/internal/topology"
 )
 
@@ -124,14 +125,39 @@ func (d *Directory) AuditLog(ctx context.Context, p topology.Place, f AuditFilte
 	and(f.Actor != "", `actor = `, f.Actor)
 	and(f.Target != "", `target = `, f.Target)
 	and(!f.Until.IsZero(), `ts < `, f.Until.UnixMicro())
+	query := `SELECT id, ts, actor, action, target, detail, address FROM audit_log WHERE ` + where
 	if f.Action != "" {
-		where += ` AND action || '.' LIKE ` + placeholders(&args, []string{likeEscaper.Replace(strings.TrimSuffix(f.Action, ".")) + ".%"}) + ` ESCAPE '!'`
+		actions, err := d.auditActions(ctx, strings.TrimSuffix(f.Action, "."))
+		if err != nil || len(actions) == 0 {
+			return nil, err
+		}
+		list := placeholders(&args, actions)
+		if f.Actor != "" || f.Target != "" { // one pass over their index
+			query += ` AND action || '' IN (` + list + `)`
+		} else { // one page of each action
+			query = strings.Join(collect.Map(strings.Split(list, `, `), func(action string) string {
+				return `SELECT * FROM (` + query + ` AND action = ` + action + ` ORDER BY id DESC LIMIT $3) AS page`
+			}), ` UNION ALL `)
+		}
 	}
 	scan := func(s scanner) (e AuditEntry, err error) {
 		err = s.Scan(&e.ID, &e.TS, &e.Actor, &e.Action, &e.Target, &e.Detail, &e.Address)
 		return e, err
 	}
-	return queryAll(ctx, d, scan, `SELECT id, ts, actor, action, target, detail, address FROM audit_log WHERE `+where+` ORDER BY id DESC LIMIT $3`, args...)
+	return queryAll(ctx, d, scan, query+` ORDER BY id DESC LIMIT $3`, args...)
+}
+
+// auditActions returns the actions in the cell's audit logs that equal name or have it as their noun, ignoring case.
+// It seeks from one action to the next.
+func (d *Directory) auditActions(ctx context.Context, name string) ([]string, error) {
+	name = strings.ToLower(name)
+	next := func(bound string) string {
+		return `(SELECT action FROM audit_log WHERE action ` + bound + ` AND action < $2 ORDER BY action LIMIT 1)`
+	}
+	actions, err := queryAll(ctx, d, ScanValue[string], `WITH RECURSIVE walk (found) AS (SELECT `+next(`>= $1`)+`
+		UNION ALL SELECT `+next(`> found`)+` FROM walk WHERE found IS NOT NULL) SELECT found FROM walk WHERE found IS NOT NULL`,
+		name, name+"/") // the slash follows the dot
+	return slices.DeleteFunc(actions, func(a string) bool { return !strings.HasPrefix(a+".", name+".") }), err
 }
 
 // AuditNames returns the current names of the users and channels among the actors and targets of

@@ -23,12 +23,15 @@ const (
 	foldBatch = 2000
 )
 
-// backfillNames derives the folded names and the search index of users.
+// backfillNames derives the folded names, the search index and the sort keys of users.
 func (d *Directory) backfillNames(ctx context.Context) error {
 	if err := d.backfill(ctx, "fold user names", unfoldedUsers, d.foldNames); err != nil {
 		return err
 	}
-	return d.backfill(ctx, "index user names", unindexedUsers, d.indexWorkspace)
+	if err := d.backfill(ctx, "index user names", unindexedUsers, d.indexWorkspace); err != nil {
+		return err
+	}
+	return d.backfill(ctx, "sort user names", unsortedUsers, d.sortWorkspace)
 }
 
 // backfill calls fill for each workspace that has users in the FROM clause pending.
@@ -59,6 +62,31 @@ func (d *Directory) backfill(ctx context.Context, step, pending string, fill fun
 		}
 		return nil
 	})
+}
+
+// deriveInBatches calls batch, in one transaction each, until it handles fewer than maxQueryValues users. It writes
+// nothing unless the workspace has rows in the FROM clause pending. Derived rows are not copied, so they may be written
+// during a move. A generation that is being purged is skipped.
+func (d *Directory) deriveInBatches(
+	ctx context.Context, p topology.Place, pending string, batch func(context.Context, *txn, topology.Place) (int, error), advance func(int),
+) error {
+	found, err := queryKeys(ctx, d, ScanValue[int], `SELECT 1`+pending+` AND workspace = $1 AND generation = $2 LIMIT 1`, p.Workspace, p.Generation)
+	for more := len(found) > 0; err == nil && more; {
+		var users int
+		err = d.tx(ctx, func(tx *txn) error {
+			users = 0
+			live, err := exists(ctx, tx, `SELECT 1 FROM workspaces WHERE id = $1 AND generation = $2 AND state <> $3`+tx.forUpdate, p.Workspace, p.Generation, StateDeleted)
+			if err == nil && live {
+				users, err = batch(ctx, tx, p)
+			}
+			return err
+		})
+		if err == nil {
+			advance(users)
+		}
+		more = users == maxQueryValues
+	}
+	return err
 }
 
 // unfoldedUsers selects the users whose folded name is missing. A partial index covers it.

@@ -163,28 +163,53 @@ func (d *Directory) ListChannels(ctx context.Context, p topology.Place, u topolo
 // likeEscaper escapes the wildcards of a LIKE pattern.
 var likeEscaper = strings.NewReplacer(`!`, `!!`, `%`, `!%`, `_`, `!_`) //nolint:gochecknoglobals // a constant table
 
+// membershipSortMax is the most memberships that FindChannels reads and sorts. A user who has more is in so many of the
+// workspace's channels that a walk of their names soon fills a page.
+const membershipSortMax = 500
+
 // FindChannels is like ListChannels, but applies a filter.
 func (d *Directory) FindChannels(ctx context.Context, p topology.Place, u topology.UserID, f ChannelFilter, after string, limit int) ([]Channel, error) {
-	const own = `EXISTS (SELECT 1 FROM members m
-		      WHERE m.workspace = c.workspace AND m.generation = c.generation AND m.channel = c.id AND m.member = $5)`
-	args := []any{p.Workspace, p.Generation, after, BoolToInt(f.All), u, ClampLimit(limit)}
-	which := ` AND (private = 0 OR $4 = 1 OR ` + own + `)`
-	if f.Mine {
-		which += ` AND ` + own
+	hasMember := func(user string) string {
+		return `EXISTS (SELECT 1 FROM members m WHERE m.workspace = $1 AND m.generation = $2 AND m.channel = channels.id AND m.member = ` + user + `)`
 	}
-	if f.Name != "" {
-		which += ` AND (name LIKE $7 ESCAPE '!' OR normalized LIKE $8 ESCAPE '!')`
-		pattern := "%" + strings.ReplaceAll(likeEscaper.Replace(strings.ToLower(f.Name)), " ", "_") + "%" // a space matches any separator
-		args = append(args, pattern, norm.NFC.String(pattern))
+	if !Storable(string(f.Member)) {
+		return nil, nil
+	}
+	args := []any{p.Workspace, p.Generation, after, BoolToInt(f.All), u, ClampLimit(limit)}
+	from, which := `channels WHERE workspace = $1 AND generation = $2`, ` AND (private = 0 OR $4 = 1 OR `+hasMember(`$5`)+`)`
+	var member topology.UserID // a user whom every result has, and that user's placeholder
+	var placeholder string
+	if f.Mine {
+		member, placeholder = u, `$5`
+		which += ` AND ` + hasMember(placeholder)
 	}
 	if f.Member != "" {
-		if !Storable(string(f.Member)) {
-			return nil, nil
+		member, placeholder = f.Member, placeholders(&args, []topology.UserID{f.Member})
+		which += ` AND ` + hasMember(placeholder)
+	}
+	if placeholder != "" {
+		many, err := queryAll(ctx, d, ScanValue[int], `SELECT 1 FROM `+channelsOfMember(`$3`)+` LIMIT 1 OFFSET $4`,
+			p.Workspace, p.Generation, member, membershipSortMax)
+		if err != nil {
+			return nil, err
 		}
-		which += ` AND ` + strings.Replace(own, `$5`, placeholders(&args, []topology.UserID{f.Member}), 1)
+		if len(many) == 0 {
+			from = channelsOfMember(placeholder) + d.engine.joinByKey(`channels`, `id`, `joined`)
+		}
+	}
+	if f.Name != "" {
+		pattern := "%" + strings.ReplaceAll(likeEscaper.Replace(strings.ToLower(f.Name)), " ", "_") + "%" // a space matches any separator
+		like := func(pattern string) string { return ` LIKE ` + placeholders(&args, []string{pattern}) + ` ESCAPE '!'` }
+		which += ` AND (name` + like(pattern) + ` OR normalized` + like(norm.NFC.String(pattern)) + `)`
 	}
 	return queryAll(ctx, d, scanChannel,
-		`SELECT `+channelColumns+` FROM channels c WHERE workspace = $1 AND generation = $2 AND participants = '' AND name > $3 AND importing = 0`+which+` ORDER BY name LIMIT $6`, args...)
+		`SELECT `+channelColumns+` FROM `+from+` AND participants = '' AND name > $3 AND importing = 0`+which+` ORDER BY name LIMIT $6`, args...)
+}
+
+// channelsOfMember returns a table whose column joined has the channels and direct conversations of the user with the
+// given placeholder.
+func channelsOfMember(user string) string {
+	return `(SELECT channel AS joined FROM members WHERE workspace = $1 AND generation = $2 AND member = ` + user + `) AS own`
 }
 
 // AllChannels returns a page of all channels and direct conversations, sorted by name, for

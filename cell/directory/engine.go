@@ -36,10 +36,10 @@ type sqlDialect interface {
 	// given placeholders. from goes after the SET clause, and the other fragment extends the WHERE
 	// clause.
 	inList(column, values string) (from, and string)
-	// joinUsers returns the rest of a FROM clause, and a WHERE clause, that find by index the users
+	// joinByKey returns the rest of a FROM clause, and a WHERE clause, that find by index a table's rows
 	// of workspace $1 and generation $2 whose column equals value, an expression over the preceding
-	// table. If many users share a value, it may return only two of them.
-	joinUsers(column, value string) string
+	// table. If many rows share a value, it may return only two of them.
+	joinByKey(table, column, value string) string
 	// setFolded stores the folded names of one or more users, without scanning the workspace.
 	setFolded(ctx context.Context, tx *txn, p topology.Place, ids, folded []string) error
 	// selectByKeys returns a query that finds by index the rows of workspace $1 and generation $2 that
@@ -100,7 +100,10 @@ func (d *Directory) beginCall(ctx context.Context) (_ context.Context, finish fu
 func (d *Directory) tx(ctx context.Context, do func(*txn) error) error {
 	var tx txn
 	err := d.call(ctx, func(ctx context.Context) error {
-		tx = txn{forUpdate: d.engine.forUpdate(), inList: d.engine.inList, selectRows: d.engine.selectRows, now: d.now, keys: d.keys}
+		tx = txn{
+			forUpdate: d.engine.forUpdate(), inList: d.engine.inList, joinByKey: d.engine.joinByKey, selectRows: d.engine.selectRows,
+			now: d.now, keys: d.keys,
+		}
 		return d.txOnce(ctx, &tx, do)
 	})
 	if len(tx.botsChanged) > 0 && mayHaveApplied(err) {

@@ -91,9 +91,9 @@ func (d *Directory) visibleMatches(ctx context.Context, prefixes []string, args 
 		WHERE workspace = $1 AND generation = $2 AND id IN `+own+`) AS total WHERE true`+fewer, args...)
 	if len(rows) > 0 {
 		return `SELECT name AS candidate FROM (SELECT member AS visible FROM members WHERE workspace = $1 AND generation = $2 AND channel IN ` + own + `
-			UNION SELECT $3) AS known` + d.engine.joinUsers(`id`, `visible`) + matched + ` ORDER BY candidate`, nil
+			UNION SELECT $3) AS known` + d.engine.joinByKey(`users`, `id`, `visible`) + matched + ` ORDER BY candidate`, nil
 	}
-	return `SELECT candidate FROM (` + matchingNames(prefixes) + `) AS unfiltered` + d.engine.joinUsers(`name`, `candidate`) +
+	return `SELECT candidate FROM (` + matchingNames(prefixes) + `) AS unfiltered` + d.engine.joinByKey(`users`, `name`, `candidate`) +
 		` AND ` + sharesChannel(`users.id`) + ` ORDER BY candidate`, err
 }
 

@@ -11,24 +11,46 @@ import (
 	"github.com/pressly/goose/v3"
 )
 
-//go:embed migrations/*.sql
+// migrations has two sequences. Those in migrations change the storage format, and earlier releases refuse the result.
+// Those in additions run afterwards, and add only what earlier releases can ignore, such as an index. They have
+// their own version table, so a rollback stays possible.
+//
+//go:embed migrations/*.sql additions/*.sql
 var migrations embed.FS
 
-// schemaStep names the schema migration in the log.
-const schemaStep = "directory schema"
+const (
+	// schemaStep names the schema migration in the log.
+	schemaStep = "directory schema"
+	// additionsTable records the additions that have been applied.
+	additionsTable = "schema_additions"
+)
 
-// migrate applies pending schema migrations, each in its own transaction.
+// schemaState is the number of migrations and additions that a database has.
+type schemaState struct{ version, additions int64 }
+
+// outdated reports whether this build has migrations or additions to apply.
+func (s schemaState) outdated() bool {
+	return s.version < SchemaVersion() || s.additions < countFiles("additions")
+}
+
+// migrate applies pending schema migrations and additions, each in its own transaction.
 func migrate(ctx context.Context, dialect goose.Dialect, db *sql.DB, from fs.FS, options ...goose.ProviderOption) error {
-	sub, err := fs.Sub(withRowTriggers(from, dialect), "migrations")
-	if err != nil {
+	up := func(from fs.FS, dir, versionTable string) error {
+		sub, err := fs.Sub(from, dir)
+		if err != nil {
+			return err
+		}
+		p, err := goose.NewProvider(dialect, db, sub, append(options, goose.WithTableName(versionTable))...)
+		if err != nil {
+			return err
+		}
+		_, err = p.Up(ctx)
 		return err
 	}
-	p, err := goose.NewProvider(dialect, db, sub, options...)
-	if err != nil {
+	if err := up(withRowTriggers(from, dialect), "migrations", goose.DefaultTablename); err != nil {
 		return err
 	}
-	_, err = p.Up(ctx)
-	return err
+	return up(rewriteFS{from, strings.NewReplacer("TRACK NAMES OF users;", sortKeyTriggers(dialect))}, "additions", additionsTable)
 }
 
 // rewriteFS is a file system that applies text replacements to its SQL files.

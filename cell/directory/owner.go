@@ -8,6 +8,8 @@ import (
 	"os"
 	"strings"
 
+	"github.com/pressly/goose/v3"
+
 	"parley/cell/store/storeowner"
 	"parley/internal/problem"
 	"parley/internal/topology"
@@ -100,7 +102,7 @@ func SQLiteIdentity(ctx context.Context, file string) (id Identity, err error) {
 	if err != nil {
 		return id, problem.Wrap(err, problem.Internal, "failed to open directory database %s", file)
 	}
-	version, err := sqliteVersion(ctx, db)
+	version, err := sqliteVersion(ctx, db, goose.DefaultTablename)
 	if version > 0 {
 		id, err = readIdentity(ctx, db)
 	}

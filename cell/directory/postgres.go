@@ -188,12 +188,12 @@ func (postgres) retryable(err error) bool {
 	}
 }
 
-// joinUsers uses an ordered seek, which only the column's own index can serve without sorting. For
+// joinByKey uses an ordered seek, which only the column's own index can serve without sorting. For
 // an equality condition in a workspace that has no statistics yet, as after an import or a move,
 // the planner may scan the whole workspace through another index.
-func (postgres) joinUsers(column, value string) string {
-	return ` CROSS JOIN LATERAL (SELECT * FROM users WHERE workspace = $1 AND generation = $2 AND ` + column + ` >= ` + value +
-		` ORDER BY ` + column + ` LIMIT 2) AS users WHERE ` + column + ` = ` + value
+func (postgres) joinByKey(table, column, value string) string {
+	return ` CROSS JOIN LATERAL (SELECT * FROM ` + table + ` WHERE workspace = $1 AND generation = $2 AND ` + column + ` >= ` + value +
+		` ORDER BY ` + column + ` LIMIT 2) AS ` + table + ` WHERE ` + column + ` = ` + value
 }
 
 // selectByKeys uses one term per key, because a join may scan the workspace; see lookupClause.

@@ -57,20 +57,19 @@ func (c Config) describe() string {
 	return fmt.Sprintf("%s:%d/%s", cc.Host, cc.Port, cc.Database)
 }
 
-// inspect validates the server and the tables. It returns the schema version, or 0 if there are no
-// tables yet.
-func (c Config) inspect(ctx context.Context, db *sql.DB) (version int64, err error) {
+// inspect validates the server and the tables. It returns the zero state if there are no tables yet.
+func (c Config) inspect(ctx context.Context, db *sql.DB) (schemaState, error) {
 	fault := func(format string, args ...any) error {
 		return problem.New(problem.Precond, "postgres %s: %s", c.describe(), fmt.Sprintf(format, args...))
 	}
 	if err := db.PingContext(ctx); err != nil {
-		return 0, c.connectError(err)
+		return schemaState{}, c.connectError(err)
 	}
 	s, err := c.loadServerInfo(ctx, db)
 	if err != nil {
-		return 0, problem.Wrap(err, problem.Unavailable, "postgres %s: failed to read the server settings and schema", c.describe())
+		return schemaState{}, problem.Wrap(err, problem.Unavailable, "postgres %s: failed to read the server settings and schema", c.describe())
 	}
-	return s.version, errors.Join(append(c.checkServer(s, fault), c.checkTables(s, fault)...)...)
+	return s.schemaState, errors.Join(append(c.checkServer(s, fault), c.checkTables(s, fault)...)...)
 }
 
 // connectError wraps a connection failure with its likely cause and remedy.

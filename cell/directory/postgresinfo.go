@@ -9,11 +9,12 @@ import (
 
 // serverInfo holds the server settings and schema as found before any migration.
 type serverInfo struct {
+	schemaState
+
 	encoding, schema        string // schema is empty if it does not exist
 	serverVersion, maxConns int
 	synchronous, fsync      string
 	mayUse, mayCreate       bool
-	version                 int64
 	columns                 map[string]map[string]string // type and collation, by table and column name
 	denied                  []string                     // tables on which the role lacks read or write privileges
 }
@@ -42,11 +43,15 @@ func (c Config) loadServerInfo(ctx context.Context, pool *sql.DB) (s serverInfo,
 	if err := s.readColumns(ctx, db); err != nil {
 		return s, err
 	}
-	if s.columns["goose_db_version"] == nil || slices.Contains(s.denied, "goose_db_version") {
-		return s, nil
+	for table, version := range map[string]*int64{"goose_db_version": &s.version, additionsTable: &s.additions} {
+		if s.columns[table] == nil || slices.Contains(s.denied, table) {
+			continue
+		}
+		if err := db.QueryRowContext(ctx, `SELECT COALESCE(MAX(version_id), 0) FROM `+table+` WHERE is_applied`).Scan(version); err != nil {
+			return s, err
+		}
 	}
-	err = db.QueryRowContext(ctx, `SELECT COALESCE(MAX(version_id), 0) FROM goose_db_version WHERE is_applied`).Scan(&s.version)
-	return s, err
+	return s, nil
 }
 
 // readColumns queries the system catalog, which also lists tables that the role cannot read.
@@ -73,7 +78,7 @@ func (s *serverInfo) readColumns(ctx context.Context, db *sql.Tx) error {
 	want := latestSchema()
 	s.columns = map[string]map[string]string{}
 	for _, c := range cs {
-		if want[c.table] == nil && c.table != "goose_db_version" {
+		if want[c.table] == nil && c.table != "goose_db_version" && c.table != additionsTable {
 			continue
 		}
 		if s.columns[c.table] == nil {
@@ -120,7 +125,7 @@ func (c Config) checkTables(s serverInfo, fault func(string, ...any) error) (out
 	case len(s.denied) > 0:
 	case s.version > SchemaVersion():
 		add("schema version %d is from a newer Parley, and this build supports up to %d; upgrade Parley", s.version, SchemaVersion())
-	case s.version < SchemaVersion() && !s.mayCreate:
+	case s.outdated() && !s.mayCreate:
 		add("permission denied to create tables in schema %s; GRANT CREATE ON SCHEMA %s to the role", c.Schema, c.Schema)
 	case s.version == 0:
 		for _, t := range slices.Sorted(maps.Keys(latestSchema())) {
@@ -128,7 +133,7 @@ func (c Config) checkTables(s serverInfo, fault func(string, ...any) error) (out
 				add("table %s.%s exists but was not created by Parley; use a dedicated database or schema for the directory", c.Schema, t)
 			}
 		}
-	case s.version == SchemaVersion():
+	case !s.outdated():
 		out = append(out, c.checkColumns(s, fault)...)
 	}
 	return out

@@ -40,15 +40,15 @@ func (c Config) migrateSchema(ctx context.Context, cc connector, log *slog.Logge
 	}
 	db := newPool(own, minConns)      // goose's lock needs its own connection
 	defer func() { _ = db.Close() }() // no queries are in flight
-	version, err := c.inspectWithTimeout(ctx, db)
-	if err != nil || version == SchemaVersion() {
+	state, err := c.inspectWithTimeout(ctx, db)
+	if err != nil || !state.outdated() {
 		return err
 	}
 	locker, err := lock.NewPostgresSessionLocker(lock.WithLockTimeout(1, uint64(migrationLockTimeout/time.Second)))
 	if err != nil {
 		return err
 	}
-	err = progress.Run(log.With("from", version, "to", SchemaVersion()), schemaStep, 0, func(func(int)) error {
+	err = progress.Run(log.With("from", state.version, "to", SchemaVersion()), schemaStep, 0, func(func(int)) error {
 		return migrate(ctx, goose.DialectPostgres, db, rewriteFS{migrations, collateC}, goose.WithSessionLocker(locker))
 	})
 	if err != nil {
@@ -58,7 +58,7 @@ func (c Config) migrateSchema(ctx context.Context, cc connector, log *slog.Logge
 	return err
 }
 
-func (c Config) inspectWithTimeout(ctx context.Context, db *sql.DB) (version int64, err error) {
+func (c Config) inspectWithTimeout(ctx context.Context, db *sql.DB) (schemaState, error) {
 	ctx, cancel := context.WithTimeout(ctx, inspectTimeout)
 	defer cancel()
 	return c.inspect(ctx, db)

@@ -107,7 +107,11 @@ func storeProfile(ctx context.Context, tx *txn, p topology.Place, old, u User) e
 		ClampInt64(entry), u.DisplayName, f.Version, f.Title, f.TimeZone, f.Status.Text, f.Status.Emoji, f.Status.Expires,
 		BoolToInt(f.Away), f.DND.SnoozeUntil, f.DND.Schedule.Days, f.DND.Schedule.Start, f.DND.Schedule.End, f.Avatar, f.Pronouns, f.Phone,
 	})
-	return tx.exec(ctx, `UPDATE users SET (entry, display_name, `+profileColumns+`) = (`+values+`) WHERE workspace = $1 AND generation = $2 AND id = $3`, args...)
+	err = tx.exec(ctx, `UPDATE users SET (entry, display_name, `+profileColumns+`) = (`+values+`) WHERE workspace = $1 AND generation = $2 AND id = $3`, args...)
+	if err != nil {
+		return err
+	}
+	return storeSortKeys(ctx, tx, p)
 }
 
 // UpdateProfile changes a user's profile and notifies the OnStanding callbacks.

@@ -65,27 +65,38 @@ func (t table) rowTriggers(dialect goose.Dialect, when string) (all triggerSQL) 
 	return all
 }
 
-// rowTrigger returns the statements for the table's trigger for one kind of event. In Postgres,
-// replace changes only the function, which does not lock the table.
+// rowTrigger returns the statements for the table's trigger for one kind of event.
 func (t table) rowTrigger(dialect goose.Dialect, event, when string) triggerSQL {
-	const begin, end = "-- +goose StatementBegin\n", "\n-- +goose StatementEnd\n"
-	name, row := "track_"+t.name+"_"+strings.ToLower(event), "NEW."
+	row, arrayFunc := "NEW.", "json_array"
 	if event == "DELETE" {
 		row = "OLD."
 	}
-	record := func(arrayFunc string) string {
-		return fmt.Sprintf(`INSERT INTO row_changes (workspace, generation, name, row_key, writes)
+	if dialect == goose.DialectPostgres {
+		arrayFunc = "json_build_array"
+	}
+	record := fmt.Sprintf(`INSERT INTO row_changes (workspace, generation, name, row_key, writes)
 			SELECT w.id, w.generation, '%[1]s', CAST(%[2]s(%[3]s%[4]s) AS TEXT), w.writes FROM workspaces w
 			WHERE w.id = %[3]sworkspace AND w.generation = %[3]sgeneration AND (%[5]s)
 			ON CONFLICT (workspace, generation, name, row_key) DO UPDATE SET writes = excluded.writes;`,
-			t.name, arrayFunc, row, strings.Join(t.keys(), ", "+row), when)
+		t.name, arrayFunc, row, strings.Join(t.keys(), ", "+row), when)
+	return trigger{name: "track_" + t.name + "_" + strings.ToLower(event), event: event + " ON " + t.name, statement: record}.sql(dialect)
+}
+
+// trigger runs a statement after each row of an event, such as "INSERT ON users". when is an optional condition.
+type trigger struct{ name, event, when, statement string }
+
+// sql returns the trigger's statements. In Postgres, replace changes only the function, which does not lock the table.
+func (t trigger) sql(dialect goose.Dialect) triggerSQL {
+	const begin, end = "-- +goose StatementBegin\n", "\n-- +goose StatementEnd\n"
+	head := "CREATE TRIGGER " + t.name + " AFTER " + t.event + " FOR EACH ROW "
+	if t.when != "" {
+		head += "WHEN (" + t.when + ") "
 	}
-	trigger := "CREATE TRIGGER " + name + " AFTER " + event + " ON " + t.name + " FOR EACH ROW "
 	if dialect != goose.DialectPostgres {
-		create, drop := begin+trigger+"BEGIN "+record("json_array")+" END;"+end, "DROP TRIGGER "+name+";\n"
+		create, drop := begin+head+"BEGIN "+t.statement+" END;"+end, "DROP TRIGGER "+t.name+";\n"
 		return triggerSQL{create, drop + create, drop}
 	}
-	function := begin + "CREATE OR REPLACE FUNCTION " + name + "() RETURNS trigger LANGUAGE plpgsql SET search_path FROM CURRENT AS $$ BEGIN " +
-		record("json_build_array") + " RETURN NULL; END $$;" + end
-	return triggerSQL{function + trigger + "EXECUTE FUNCTION " + name + "();\n", function, "DROP FUNCTION " + name + " CASCADE;\n"}
+	function := begin + "CREATE OR REPLACE FUNCTION " + t.name + "() RETURNS trigger LANGUAGE plpgsql SET search_path FROM CURRENT AS $$ BEGIN " +
+		t.statement + " RETURN NULL; END $$;" + end
+	return triggerSQL{function + head + "EXECUTE FUNCTION " + t.name + "();\n", function, "DROP FUNCTION " + t.name + " CASCADE;\n"}
 }

@@ -8,8 +8,10 @@ import (
 )
 
 // SchemaVersion returns the latest schema version that this build supports.
-func SchemaVersion() int64 {
-	files, _ := migrations.ReadDir("migrations") // an embedded directory is always readable
+func SchemaVersion() int64 { return countFiles("migrations") }
+
+func countFiles(dir string) int64 {
+	files, _ := migrations.ReadDir(dir) // an embedded directory is always readable
 	return int64(len(files))
 }
 
@@ -21,9 +23,10 @@ type schemaColumn struct{ name, kind string }
 func latestSchema() map[string][]schemaColumn {
 	// A match names the table that a statement changes, one of its columns, or both.
 	definition := regexp.MustCompile(`(?m)^(?:CREATE TABLE (\w+)|(?:ALTER TABLE (\w+) ADD COLUMN)? +([a-z]\w*) +([A-Z]+))`)
-	files, _ := fs.Glob(migrations, "migrations/*.sql") // the pattern is valid
+	files, _ := fs.Glob(migrations, "migrations/*.sql") // the patterns are valid
+	additions, _ := fs.Glob(migrations, "additions/*.sql")
 	schema := map[string][]schemaColumn{}
-	for _, file := range files {
+	for _, file := range append(files, additions...) {
 		text, _ := migrations.ReadFile(file) // an embedded file is always readable
 		up, _, _ := strings.Cut(string(text), "-- +goose Down")
 		var name string

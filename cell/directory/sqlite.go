@@ -94,12 +94,16 @@ func OpenSQLite(ctx context.Context, cfg SQLiteConfig, now func() time.Time, log
 
 // migrateSQLite applies pending schema migrations. It refuses a schema from a newer release.
 func migrateSQLite(ctx context.Context, db *sql.DB, file string, log *slog.Logger) error {
-	version, err := sqliteVersion(ctx, db)
+	version, err := sqliteVersion(ctx, db, goose.DefaultTablename)
 	if version > SchemaVersion() {
 		return problem.New(problem.Precond, "directory database %s has schema version %d from a newer Parley, and this build supports up to %d; upgrade Parley",
 			file, version, SchemaVersion())
 	}
-	if err == nil && version < SchemaVersion() {
+	var additions int64
+	if err == nil {
+		additions, err = sqliteVersion(ctx, db, additionsTable)
+	}
+	if err == nil && (schemaState{version, additions}).outdated() {
 		err = progress.Run(log.With("from", version, "to", SchemaVersion()), schemaStep, 0, func(func(int)) error {
 			return migrate(ctx, goose.DialectSQLite3, db, migrations)
 		})
@@ -119,21 +123,21 @@ func NeedsUpgrade(ctx context.Context, file string) (bool, error) {
 	if err != nil {
 		return false, problem.Wrap(err, problem.Internal, "failed to open directory database %s", file)
 	}
-	version, err := sqliteVersion(ctx, db)
+	version, err := sqliteVersion(ctx, db, goose.DefaultTablename)
 	if err = errors.Join(err, db.Close()); err != nil {
 		return false, problem.Wrap(err, problem.Unavailable, "failed to open directory database %s", file)
 	}
 	return version > 0 && version < SchemaVersion(), nil
 }
 
-// sqliteVersion returns the schema version, or 0 if there are no tables yet.
-func sqliteVersion(ctx context.Context, db *sql.DB) (version int64, err error) {
+// sqliteVersion returns the latest version in a version table, or 0 if the table does not exist yet.
+func sqliteVersion(ctx context.Context, db *sql.DB, table string) (version int64, err error) {
 	var tables int
-	err = db.QueryRowContext(ctx, `SELECT COUNT(*) FROM sqlite_schema WHERE name = $1`, goose.DefaultTablename).Scan(&tables)
+	err = db.QueryRowContext(ctx, `SELECT COUNT(*) FROM sqlite_schema WHERE name = $1`, table).Scan(&tables)
 	if err != nil || tables == 0 {
 		return 0, err
 	}
-	err = db.QueryRowContext(ctx, `SELECT COALESCE(MAX(version_id), 0) FROM `+goose.DefaultTablename).Scan(&version)
+	err = db.QueryRowContext(ctx, `SELECT COALESCE(MAX(version_id), 0) FROM `+table).Scan(&version)
 	return version, err
 }
 
@@ -154,9 +158,9 @@ func (sqliteEngine) inList(column, values string) (from, and string) {
 	return "", ` AND ` + column + ` IN (` + values + `)`
 }
 
-// joinUsers uses CROSS JOIN, which fixes the join order.
-func (sqliteEngine) joinUsers(column, value string) string {
-	return ` CROSS JOIN users WHERE workspace = $1 AND generation = $2 AND ` + column + ` = ` + value
+// joinByKey uses CROSS JOIN, which fixes the join order.
+func (sqliteEngine) joinByKey(table, column, value string) string {
+	return ` CROSS JOIN ` + table + ` WHERE workspace = $1 AND generation = $2 AND ` + column + ` = ` + value
 }
 
 // setFolded runs one statement per user, which is cheap in the same process. For a join with a list

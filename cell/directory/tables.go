@@ -77,6 +77,7 @@ func tables() []table {
 
 		{"users", core, "id", "name", replicated, revokeByUpdate, withWorkspace},
 		{"user_prefixes", core, "prefix, name", "", local, noCredentials, withWorkspace}, // each cell derives it from users
+		{"user_sort_keys", core, "person", "", local, noCredentials, withWorkspace},      // likewise
 		{"signins", core, "id", "", replicated, revokeByDelete, withWorkspace | onExpiry},
 		{"signin_keys", core, "signin, hash", "", replicated, revokeByDelete, withWorkspace | onExpiry},
 		{"links", core, "hash", "", replicated, revokeByDelete, withWorkspace | onExpiry},

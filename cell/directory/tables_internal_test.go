@@ -11,6 +11,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/pressly/goose/v3"
+
 	"parley/internal/testkit/testutil"
 	"parley/internal/topology"
 )
@@ -41,10 +43,11 @@ func queryStrings(t *testing.T, d *Directory, query string, args ...any) []strin
 
 func TestTables_MatchTheSchema(t *testing.T) {
 	d, parsed := openSQLite(t), latestSchema()
-	if version, err := sqliteVersion(t.Context(), d.write); err != nil || version != SchemaVersion() {
+	if version, err := sqliteVersion(t.Context(), d.write, goose.DefaultTablename); err != nil || version != SchemaVersion() {
 		t.Errorf("the schema has version %d (%v), want %d: the migrations must be numbered without gaps", version, err, SchemaVersion())
 	}
-	names := queryStrings(t, d, `SELECT name FROM sqlite_schema WHERE type = 'table' AND name NOT IN ('goose_db_version', 'sqlite_sequence', 'sqlite_stat1', 'sqlite_stat4') ORDER BY name`)
+	names := queryStrings(t, d, `SELECT name FROM sqlite_schema WHERE type = 'table' AND name NOT LIKE 'sqlite%' AND name NOT IN ($1, $2) ORDER BY name`,
+		goose.DefaultTablename, additionsTable)
 	declared := slices.Sorted(slices.Values(tableNames(tables())))
 	for _, name := range names {
 		if !slices.Contains(declared, name) {

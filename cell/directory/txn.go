@@ -18,6 +18,7 @@ type txn struct {
 
 	forUpdate  string
 	inList     func(column, values string) (from, and string)
+	joinByKey  func(table, column, value string) string
 	selectRows func(rows [][]any) ([]boundQuery, error)
 	now        func() time.Time
 	keys       secretKeys

@@ -17,42 +17,16 @@ func (n userNames) words() []string { return searchWords(n.displayName + " " + n
 // unindexedUsers selects the users who have no rows in user_prefixes yet. A partial index covers it.
 const unindexedUsers = ` FROM users WHERE indexed_generation <> generation`
 
-// indexWorkspace indexes a workspace's unindexed users, one batch per transaction. The index is not
-// copied, so it may be written during a move. A generation that is being purged is skipped.
+// indexWorkspace indexes a workspace's unindexed users.
 func (d *Directory) indexWorkspace(ctx context.Context, p topology.Place, advance func(int)) error {
-	var more bool
-	err := d.call(ctx, func(ctx context.Context) error {
-		users, err := nextUnindexed(ctx, d.read, p)
-		more = len(users) > 0
-		return err
-	})
-	for err == nil && more {
-		var indexed int
-		err = d.tx(ctx, func(tx *txn) error {
-			indexed = 0
-			live, err := exists(ctx, tx, `SELECT 1 FROM workspaces WHERE id = $1 AND generation = $2 AND state <> $3`+tx.forUpdate, p.Workspace, p.Generation, StateDeleted)
-			if err == nil && live {
-				indexed, err = indexBatch(ctx, tx, p)
-			}
-			return err
-		})
-		if err == nil {
-			advance(indexed)
-		}
-		more = indexed == maxQueryValues
-	}
-	return err
-}
-
-func nextUnindexed(ctx context.Context, db querier, p topology.Place) ([]userNames, error) {
-	scan := func(s scanner) (n userNames, err error) { err = s.Scan(&n.name, &n.displayName); return n, err }
-	return queryRows(ctx, db, scan, `SELECT name, display_name`+unindexedUsers+` AND workspace = $1 AND generation = $2
-		ORDER BY indexed_generation, name LIMIT $3`, p.Workspace, p.Generation, maxQueryValues)
+	return d.deriveInBatches(ctx, p, unindexedUsers, indexBatch, advance)
 }
 
 // indexBatch indexes up to maxQueryValues users of a locked workspace and returns their number.
 func indexBatch(ctx context.Context, tx *txn, p topology.Place) (int, error) {
-	users, err := nextUnindexed(ctx, tx, p)
+	scan := func(s scanner) (n userNames, err error) { err = s.Scan(&n.name, &n.displayName); return n, err }
+	users, err := queryRows(ctx, tx, scan, `SELECT name, display_name`+unindexedUsers+` AND workspace = $1 AND generation = $2
+		ORDER BY indexed_generation, name LIMIT $3`, p.Workspace, p.Generation, maxQueryValues)
 	if err != nil || len(users) == 0 {
 		return 0, err
 	}
@@ -68,8 +42,8 @@ func indexBatch(ctx context.Context, tx *txn, p topology.Place) (int, error) {
 	return len(users), err
 }
 
-// indexCopiedUsers updates the search index after PutTable replaced the users in have with those in
-// want.
+// indexCopiedUsers updates the search index and the sort keys after PutTable replaced the users in have
+// with those in want.
 func indexCopiedUsers(ctx context.Context, tx *txn, p topology.Place, have, want TablePage) error {
 	kept := namesInPage(want)
 	for old := range namesInPage(have) {
@@ -79,6 +53,9 @@ func indexCopiedUsers(ctx context.Context, tx *txn, p topology.Place, have, want
 		if err := deletePrefixes(ctx, tx, p, old); err != nil {
 			return err
 		}
+	}
+	if err := storeSortKeys(ctx, tx, p); err != nil {
+		return err
 	}
 	for {
 		if n, err := indexBatch(ctx, tx, p); err != nil || n < maxQueryValues {

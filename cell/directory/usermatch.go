@@ -448,6 +448,9 @@ func (c *userMatcher) store(ctx context.Context) error {
 	if err := c.insert(ctx, `users (workspace, generation, id, name, display_name, admin, owner, guest, bot, inactive, folded, indexed_generation, title, time_zone, pronouns, phone)`, users, ``); err != nil {
 		return err
 	}
+	if err := storeSortKeys(ctx, c.tx, c.p); err != nil {
+		return err
+	}
 	moves := ` ON CONFLICT (workspace, generation, origin) DO UPDATE SET person = excluded.person`
 	if err := c.insert(ctx, `origins (workspace, generation, origin, person)`, linkRows(c.newOrigins), moves); err != nil {
 		return err

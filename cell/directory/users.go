@@ -71,7 +71,7 @@ func (d *Directory) loadUsers(ctx context.Context, p topology.Place, us []topolo
 
 // selectUsers returns a query for the users whose column matches one of the given placeholders.
 func (d *Directory) selectUsers(columns, column, values string) string {
-	return `SELECT ` + columns + ` FROM ` + valuesTable(values) + d.engine.joinUsers(column, `wanted.column1`)
+	return `SELECT ` + columns + ` FROM ` + valuesTable(values) + d.engine.joinByKey(`users`, column, `wanted.column1`)
 }
 
 // Users returns a page of users, sorted by ID.

@@ -41,7 +41,7 @@ func (d *Directory) FindUsersAs(ctx context.Context, p topology.Place, guest top
 	}
 	matches += ` LIMIT ` + placeholders(&args, []int{ClampLimit(limit)})
 	return queryAll(ctx, d, scanUser, `SELECT `+userColumns+` FROM (`+matches+`) AS matches`+
-		d.engine.joinUsers(`name`, `candidate`)+` ORDER BY candidate`, args...)
+		d.engine.joinByKey(`users`, `name`, `candidate`)+` ORDER BY candidate`, args...)
 }
 
 // matchingNames returns a query for the names that have all the prefixes with the given

@@ -109,12 +109,12 @@ func TestEveryTableIsBackedUp(t *testing.T) {
 	omitted := map[string]string{
 		"workspaces": "the manifest has the workspace's row", "counters": "belongs to the cell", "leases": "belongs to the cell",
 		"row_changes": "is the journal", "user_prefixes": "is derived from users", "copied_outbox": "holds the outbox of a copy until it opens",
-		"ldap_schedules": "holds a lease of the cell",
+		"ldap_schedules": "holds a lease of the cell", "user_sort_keys": "is derived from users",
 	}
 	c := newCell(t)
 	c.backup()
 	got := c.latest().tables
-	migrations, err := filepath.Glob("../../directory/migrations/*.sql")
+	migrations, err := filepath.Glob("../../directory/*/*.sql")
 	testutil.Must(t, err)
 	found := 0
 	for _, file := range migrations {
