@@ -15,6 +15,8 @@ func TestSQLite_PrefersALookupToAScanOfTheWorkspace(t *testing.T) {
 		`SELECT joined_rev FROM members` + where + `channel = 'C1'`:                                                            "channel=?",
 		`SELECT channel FROM members` + where + `member = 'U1' ORDER BY channel`:                                               "member=?",
 		`SELECT * FROM signins` + where + `person = 'U1' ORDER BY id`:                                                          "person=?",
+		`SELECT * FROM users` + where + `entry > 0`:                                                                            "entry>?",
+		`UPDATE invitations SET revoked = 1` + where + `created_by = 'U1'`:                                                     "created_by=?",
 		`SELECT * FROM channels` + where + `id IN (SELECT channel FROM outbox) ORDER BY name`:                                  "id=?",
 	} {
 		scan := func(s scanner) (step string, err error) {
