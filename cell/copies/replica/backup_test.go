@@ -2,16 +2,20 @@ package replica_test
 
 import (
 	"fmt"
+	"net/http"
+	"slices"
 	"testing"
 	"time"
 
 	"github.com/google/go-cmp/cmp"
 
+	"parley/cell/celltest"
 	"parley/cell/change"
 	"parley/cell/copies/replica"
 	"parley/cell/directory"
 	"parley/cell/feature/files"
 	"parley/cell/store/readstate"
+	"parley/internal/auth/pki"
 	"parley/internal/problem"
 	"parley/internal/topology"
 	"parley/internal/wire/cellapi"
@@ -122,5 +126,51 @@ func TestPromotion_RewindsAnUploadWithoutContent(t *testing.T) {
 	to.appendPart(file, 2, "cd")
 	if got := to.content(file); got != "abcd" {
 		t.Errorf("content = %q", got)
+	}
+}
+
+func TestRemoteBackup_ReadsOnlyChangedPositions(t *testing.T) {
+	t.Parallel()
+	from, _, _ := pair(t)
+	checkRemoteBackup(t, from, from.marks)
+}
+
+// checkRemoteBackup reads the positions in store as the CLI does, and once as a continuous backup does.
+func checkRemoteBackup(t *testing.T, from *cell, store readstate.Store) {
+	t.Helper()
+	ca, mux := celltest.NewCA(t), http.NewServeMux()
+	from.source.Register(mux)
+	addr := celltest.Serve(t, mux, ca.Issue(pki.RoleGateway, from.id, "gateway").Server(pki.RoleControl))
+	transport := celltest.Transport(t, ca.Issue(pki.RoleControl, "", "control").Client(pki.RoleGateway))
+	token := ""
+	backUp := func() (read []topology.UserID) {
+		t.Helper()
+		var err error
+		token, err = replica.NewBackupClient(transport, "W1", addr).Marks(t.Context(), token, func(us []cellapi.CopyUser) error {
+			for _, u := range us {
+				if len(u.Marks) > 0 {
+					read = append(read, u.User)
+				}
+			}
+			return nil
+		})
+		from.Must(err)
+		return read
+	}
+	put := func(u topology.UserID, seq topology.Seq) {
+		t.Helper()
+		_, err := store.Put(t.Context(), readstate.User{Place: here, ID: u}, "C0", readstate.Position{Seq: seq})
+		from.Must(err)
+	}
+	put("ann", 1)
+	first, unchanged := backUp(), backUp()
+	put("bob", 1)
+	if changed := backUp(); !cmp.Equal([][]topology.UserID{first, unchanged, changed}, [][]topology.UserID{{"ann"}, nil, {"bob"}}) {
+		t.Errorf("the backups read %v, %v and %v, want ann, nothing and bob", first, unchanged, changed)
+	}
+	put("ann", 2)
+	_, err := from.source.BackupClient("W1").Marks(t.Context(), "", func([]cellapi.CopyUser) error { return nil })
+	if from.Must(err); !slices.Contains(backUp(), "ann") {
+		t.Error("after a continuous backup, the next backup missed a position")
 	}
 }

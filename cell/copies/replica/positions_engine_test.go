@@ -229,6 +229,11 @@ func TestRedis_BackupScansAgainAfterAnInterval(t *testing.T) {
 	expect("long after the last scan", true)
 }
 
+func TestRedis_RemoteBackupReadsOnlyChangedPositions(t *testing.T) {
+	from, _, _ := pair(t)
+	checkRemoteBackup(t, from, from.useRedis(engineAddr(t, "PARLEY_TEST_REDIS"), &discardJournal{}))
+}
+
 // BenchmarkCopyPositions reads 100,000 read positions from Redis through a Source, and writes them to
 // Redis and Kafka. The baseline only writes them, in one call.
 func BenchmarkCopyPositions(b *testing.B) {
