@@ -102,31 +102,75 @@ func (s *readStateStore) Records(ctx context.Context, qs []readstate.Query) ([][
 	if err != nil {
 		return nil, s.db.readError(err)
 	}
-	out := make([][]readstate.Record, len(qs))
-	for i, q := range qs {
-		if out[i], err = s.queryRecords(it, q.Bounded()); err != nil {
-			return nil, errors.Join(err, it.Close())
-		}
-	}
-	return out, s.db.readError(it.Close())
+	out, err := s.readRecords(it, qs)
+	return out, errors.Join(err, s.db.readError(it.Close()))
 }
 
-func (s *readStateStore) queryRecords(it iterator, q readstate.Query) ([]readstate.Record, error) {
-	if q.From >= q.Before {
-		return nil, nil
+// sweepMin is the number of queries from which Records begins with a sweep.
+const sweepMin = 16
+
+// recordRange is a query, its position in a call and its keys.
+type recordRange struct {
+	query     *readstate.Query
+	index     int
+	low, high []byte
+}
+
+func (s *readStateStore) readRecords(it iterator, qs []readstate.Query) (out [][]readstate.Record, err error) {
+	ranges := make([]recordRange, 0, len(qs))
+	for i := range qs {
+		if q := qs[i].Bounded(); q.From < q.Before {
+			ranges = append(ranges, recordRange{&qs[i], i, recordKey(q.User, q.Channel, q.Kind, q.From), recordKey(q.User, q.Channel, q.Kind, q.Before)})
+		}
 	}
-	low := recordKey(q.User, q.Channel, q.Kind, q.From)
-	it.SetBounds(low, recordKey(q.User, q.Channel, q.Kind, q.Before))
-	var out []readstate.Record
-	for ok := it.Last(); ok && len(out) < q.Limit; ok = it.Prev() {
-		r, err := decodeRecord(it.Value())
-		if err != nil {
+	out = make([][]readstate.Record, len(qs))
+	if len(ranges) >= sweepMin {
+		if ranges, err = s.sweepRanges(it, ranges, out); err != nil {
 			return nil, err
 		}
-		r.User, r.Kind, r.Item = q.User, q.Kind, string(it.Key()[len(low)-len(q.From):])
-		out = append(out, r)
 	}
-	return out, s.db.readError(it.Error())
+	for _, r := range ranges {
+		it.SetBounds(r.low, r.high)
+		for ok, limit := it.Last(), r.query.Bounded().Limit; ok && len(out[r.index]) < limit; ok = it.Prev() {
+			if err := r.addCurrent(it, out); err != nil {
+				return nil, err
+			}
+		}
+		if err := it.Error(); err != nil {
+			return nil, s.db.readError(err)
+		}
+	}
+	return out, nil
+}
+
+// sweepRanges answers the queries that have no result or select a single item, and returns the others. Most queries of
+// a large call are such, and ascending seeks cost a fraction of a backward seek with new bounds.
+func (s *readStateStore) sweepRanges(it iterator, ranges []recordRange, out [][]readstate.Record) (rest []recordRange, _ error) {
+	slices.SortFunc(ranges, func(a, b recordRange) int { return bytes.Compare(a.low, b.low) })
+	it.SetBounds(ranges[0].low, slices.MaxFunc(ranges, func(a, b recordRange) int { return bytes.Compare(a.high, b.high) }).high)
+	for _, r := range ranges {
+		if !it.SeekGE(r.low) {
+			break // no later range has a key either
+		}
+		switch {
+		case bytes.Compare(it.Key(), r.high) >= 0:
+		case r.query.IsSingleItem():
+			if err := r.addCurrent(it, out); err != nil {
+				return nil, err
+			}
+		default:
+			rest = append(rest, r)
+		}
+	}
+	return rest, s.db.readError(it.Error())
+}
+
+// addCurrent adds the record at which it is positioned to the range's result.
+func (r recordRange) addCurrent(it iterator, out [][]readstate.Record) error {
+	record, err := decodeRecord(it.Value())
+	record.User, record.Kind, record.Item = r.query.User, r.query.Kind, string(it.Key()[len(r.low)-len(r.query.From):])
+	out[r.index] = append(out[r.index], record)
+	return err
 }
 
 // deleteUserRecords deletes a user's records in chs, or all of them if chs is empty.

@@ -117,8 +117,8 @@ func (s *state) record(item string, version uint64, value []byte) readstate.Reco
 	}
 }
 
-func (s *state) query(prefix string) readstate.Query {
-	return readstate.Query{User: readstate.Everyone(s.channel.Place), Channel: s.channel.Channel, Kind: readstate.KindAuthors}.WithPrefix(prefix)
+func (s *state) query() readstate.Query {
+	return readstate.Query{User: readstate.Everyone(s.channel.Place), Channel: s.channel.Channel, Kind: readstate.KindAuthors}
 }
 
 // load returns the states of channels. It ignores those of an earlier timeline, whose revs may have been reused.
@@ -130,8 +130,7 @@ func (x *Index) load(ctx context.Context, p topology.Place, ids []topology.Chann
 	states, qs := make([]state, len(ids)), make([]readstate.Query, len(ids))
 	for i, id := range ids {
 		states[i] = state{channel: topology.ChannelRef{Place: p, Channel: id}, timeline: w.Timeline, scanned: scanComplete}
-		qs[i] = states[i].query(stateItem)
-		qs[i].Limit = 1
+		qs[i] = states[i].query().WithItem(stateItem)
 	}
 	found, err := x.Records.Records(ctx, qs)
 	for i, rs := range found {
@@ -196,7 +195,7 @@ func (x *Index) selectFrom(ctx context.Context, s *state, user userHash) (out Se
 	}
 	var rs []readstate.Record
 	if s.spilled {
-		if rs, err = readstate.AllRecords(ctx, x.Records, s.query(user.bucket())); err != nil {
+		if rs, err = readstate.AllRecords(ctx, x.Records, s.query().WithPrefix(user.bucket())); err != nil {
 			return out, err
 		}
 	}

@@ -152,8 +152,7 @@ func (s *Service) makeRoomForDraft(ctx context.Context, u readstate.User) error 
 
 func (s *Service) loadDraft(ctx context.Context, u readstate.User, ch topology.ChannelID, root topology.MessageID) (draft, error) {
 	r := readstate.Record{User: u, Channel: ch, Kind: readstate.KindDraft, Item: draftItem(ch, root)}
-	// A space sorts before every other character of an item, so the range holds only this one.
-	found, err := s.Store.Records(ctx, []readstate.Query{{User: u, Kind: r.Kind, From: r.Item, Before: r.Item + " "}})
+	found, err := s.Store.Records(ctx, []readstate.Query{readstate.Query{User: u, Kind: r.Kind}.WithItem(r.Item)})
 	if err == nil && len(found[0]) > 0 {
 		r = found[0][0]
 	}

@@ -37,9 +37,13 @@ func (t *thread) query(kind readstate.Kind) readstate.Query {
 	return channelQuery(t.user.Place, t.channel, kind).WithPrefix(string(t.root))
 }
 
+func (t *thread) lastReplyQuery() readstate.Query {
+	return channelQuery(t.user.Place, t.channel, readstate.KindLastReply).WithItem(string(t.root))
+}
+
 // queries selects all of the thread's records.
 func (t *thread) queries() []readstate.Query {
-	return append(userQueries(t.user, t.root), t.query(readstate.KindThreadMention), t.query(readstate.KindLastReply), t.query(readstate.KindDeletedReply))
+	return append(userQueries(t.user, t.root), t.query(readstate.KindThreadMention), t.lastReplyQuery(), t.query(readstate.KindDeletedReply))
 }
 
 func rootOf(r readstate.Record) topology.MessageID {
@@ -129,7 +133,7 @@ func (s *Service) candidateThreads(ctx context.Context, u readstate.User, ms []d
 		state := t.state()
 		return t.root < horizon || !state.Following && state.MentionCount == 0
 	})
-	_, err = s.fill(ctx, u, ts, collect.Map(out, func(t *thread) readstate.Query { return t.query(readstate.KindLastReply) }))
+	_, err = s.fill(ctx, u, ts, collect.Map(out, (*thread).lastReplyQuery))
 	return out, err
 }
 

@@ -118,6 +118,21 @@ func (q Query) WithPrefix(prefix string) Query {
 	return q
 }
 
+// belowItems sorts before every other character of an item.
+const belowItems = " "
+
+// WithItem restricts q to one item.
+func (q Query) WithItem(item string) Query {
+	q.From, q.Before = item, item+belowItems
+	return q
+}
+
+// IsSingleItem reports whether the range of q can hold only the item From.
+func (q Query) IsSingleItem() bool {
+	rest, ok := strings.CutPrefix(q.Before, q.From)
+	return ok && rest == belowItems
+}
+
 // Bounded returns q with an explicit upper bound and limit.
 func (q Query) Bounded() Query {
 	q.Before = cmp.Or(q.Before, aboveItems)

@@ -100,6 +100,17 @@ func recordRanges(t *testing.T, in Instance) {
 	wantRecords(t, in.Store(), q, b)
 	q.From = "d"
 	wantRecords(t, in.Store(), q)
+
+	var qs []readstate.Query // a driver may read a large call in another way
+	var want [][]readstate.Record
+	for range 10 {
+		q = allSaved()
+		qs = append(qs, q.WithItem("d"), q.WithItem("c"), q.WithPrefix("a"), q.WithItem("a"), q.WithItem("aa"), q.WithPrefix("A"), q)
+		want = append(want, [][]readstate.Record{nil, {c}, {ab, a}, {a}, nil, nil, {c, b, ab, a}}...)
+	}
+	if got, err := in.Store().Records(t.Context(), qs); err != nil || !slices.EqualFunc(got, want, slices.Equal) {
+		t.Errorf("a call with %d queries returned %v (%v), want %v", len(qs), got, err, want)
+	}
 }
 
 func recordOwnersAreIsolated(t *testing.T, in Instance) {
