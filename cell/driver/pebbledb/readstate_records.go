@@ -120,7 +120,8 @@ func (s *readStateStore) readRecords(it iterator, qs []readstate.Query) (out [][
 	ranges := make([]recordRange, 0, len(qs))
 	for i := range qs {
 		if q := qs[i].Bounded(); q.From < q.Before {
-			ranges = append(ranges, recordRange{&qs[i], i, recordKey(q.User, q.Channel, q.Kind, q.From), recordKey(q.User, q.Channel, q.Kind, q.Before)})
+			low, high := recordKey(q.User, q.Channel, q.Kind, q.From), recordKey(q.User, q.Channel, q.Kind, q.Before)
+			ranges = append(ranges, recordRange{&qs[i], i, low, high})
 		}
 	}
 	out = make([][]readstate.Record, len(qs))

@@ -51,7 +51,9 @@ const (
 // It returns len(ids) if there is none. The selection also has the messages that mention u with a name.
 //
 // If the index of a channel cannot be completed by the deadline, or cannot be stored, First selects all of its messages.
-func (x *Index) First(ctx context.Context, p topology.Place, u topology.UserID, ids []topology.ChannelID, deadline time.Time) (int, Selection, error) {
+func (x *Index) First(
+	ctx context.Context, p topology.Place, u topology.UserID, ids []topology.ChannelID, deadline time.Time,
+) (int, Selection, error) {
 	for from, n := 0, firstBatch; from < len(ids); from, n = from+n, 4*n {
 		found, err := x.find(ctx, p, hashOf(u), ids[from:min(from+n, len(ids))], deadline)
 		if err != nil {
@@ -67,7 +69,9 @@ func (x *Index) First(ctx context.Context, p topology.Place, u topology.UserID, 
 }
 
 // find returns a user's selection in each channel.
-func (x *Index) find(ctx context.Context, p topology.Place, user userHash, ids []topology.ChannelID, deadline time.Time) ([]Selection, error) {
+func (x *Index) find(
+	ctx context.Context, p topology.Place, user userHash, ids []topology.ChannelID, deadline time.Time,
+) ([]Selection, error) {
 	states, err := x.load(ctx, p, ids)
 	if err != nil {
 		return nil, err

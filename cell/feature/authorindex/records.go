@@ -158,7 +158,8 @@ func (x *Index) store(ctx context.Context, s *state, entries []entry) error {
 	if s.spilled {
 		value[stateHeader-1] = 1
 	}
-	return x.Records.PutRecords(ctx, []readstate.Record{s.record(stateItem, uint64(s.timeline)<<revBits|uint64(s.rev), append(value, s.inline...))})
+	r := s.record(stateItem, uint64(s.timeline)<<revBits|uint64(s.rev), append(value, s.inline...))
+	return x.Records.PutRecords(ctx, []readstate.Record{r})
 }
 
 // spill moves the entries of s to the buckets.

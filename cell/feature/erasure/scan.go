@@ -137,7 +137,8 @@ func scanListedChannel(row directory.Scanner) (c listedChannel, err error) {
 func (s *scan) seek(ctx context.Context, relation string) error {
 	for after := s.at.Channel; ; relation = ">" {
 		listed, err := directory.Query(ctx, s.deps.Directory, s.place, scanListedChannel,
-			`SELECT id, participants`+s.fromChannels()+` AND id `+relation+` $4 ORDER BY id LIMIT $5`, s.pattern(), after, authorindex.SearchChannels)
+			`SELECT id, participants`+s.fromChannels()+` AND id `+relation+` $4 ORDER BY id LIMIT $5`,
+			s.pattern(), after, authorindex.SearchChannels)
 		if err != nil {
 			return err
 		}

@@ -53,7 +53,9 @@ type pager struct {
 }
 
 // Messages returns the page of a channel's selected messages that follows a cursor. It may include others.
-func (r *Reader) Messages(ctx context.Context, ch topology.ChannelID, selected authorindex.Selection, after string) (chat.ExportMessagePage, error) {
+func (r *Reader) Messages(
+	ctx context.Context, ch topology.ChannelID, selected authorindex.Selection, after string,
+) (chat.ExportMessagePage, error) {
 	at, err := parseCursor(after)
 	if err != nil {
 		return chat.ExportMessagePage{}, err

@@ -40,7 +40,9 @@ type reader struct {
 }
 
 func (r reader) membership(ch topology.ChannelID) (directory.Membership, bool) {
-	i, ok := slices.BinarySearchFunc(r.members, ch, func(m directory.Membership, ch topology.ChannelID) int { return cmp.Compare(m.Channel, ch) })
+	i, ok := slices.BinarySearchFunc(r.members, ch, func(m directory.Membership, ch topology.ChannelID) int {
+		return cmp.Compare(m.Channel, ch)
+	})
 	if !ok {
 		return directory.Membership{}, false
 	}
@@ -110,7 +112,9 @@ func (s *Service) loadReader(ctx context.Context, u readstate.User) (reader, err
 }
 
 // unreadFrom returns the position from which mentions are unread in each of the channels ms.
-func (s *Service) unreadFrom(ctx context.Context, u readstate.User, ms []directory.Membership) (map[topology.ChannelID]readstate.From, error) {
+func (s *Service) unreadFrom(
+	ctx context.Context, u readstate.User, ms []directory.Membership,
+) (map[topology.ChannelID]readstate.From, error) {
 	marks, err := s.Store.MarksIn(ctx, u, collect.Map(ms, func(m directory.Membership) topology.ChannelID { return m.Channel }))
 	return unread.Starts(ms, marks), err
 }

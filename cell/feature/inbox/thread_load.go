@@ -88,7 +88,9 @@ func (s *Service) loadThread(ctx context.Context, u readstate.User, ch topology.
 
 // listThreads returns a page of the threads that a user follows or has unread mentions in, latest reply
 // first, and the next cursor. It looks for channel-wide mentions only in the channels ms.
-func (s *Service) listThreads(ctx context.Context, u readstate.User, ms []directory.Membership, q PageQuery) (out []*thread, next string, _ error) {
+func (s *Service) listThreads(
+	ctx context.Context, u readstate.User, ms []directory.Membership, q PageQuery,
+) (out []*thread, next string, _ error) {
 	unlisted := func(t *thread) bool {
 		state := t.state()
 		return state.UnreadCount == 0 && (q.Unread || !state.Following || t.head() <= t.expired)

@@ -86,7 +86,9 @@ func (r *reader) messages(ctx context.Context, p *page) error {
 }
 
 // readChannel reads one page of the first of ids, and sets the next cursor.
-func (r *reader) readChannel(ctx context.Context, p *page, ids []topology.ChannelID, selected authorindex.Selection, position string) error {
+func (r *reader) readChannel(
+	ctx context.Context, p *page, ids []topology.ChannelID, selected authorindex.Selection, position string,
+) error {
 	position, err := r.searchChannel(ctx, p, ids[0], selected, position)
 	switch {
 	case err != nil && !problem.Is(err, problem.NotFound):
@@ -101,7 +103,9 @@ func (r *reader) readChannel(ctx context.Context, p *page, ids []topology.Channe
 	return nil
 }
 
-func (r *reader) searchChannel(ctx context.Context, p *page, id topology.ChannelID, selected authorindex.Selection, position string) (next string, _ error) {
+func (r *reader) searchChannel(
+	ctx context.Context, p *page, id topology.ChannelID, selected authorindex.Selection, position string,
+) (next string, _ error) {
 	ch, err := r.source.Channel(ctx, id)
 	if err != nil {
 		return "", err
