@@ -10,10 +10,11 @@
   let { label, except, onclick }: { label: string; except?: Channel; onclick: () => void } = $props()
   const nav = getNavigation()
 
+  const isCounted = $derived(
+    !!except && !except.muted && !!nav.workspace?.[except.direct ? 'directs' : 'channels'].includes(except),
+  )
   const count = $derived(
-    nav.app.workspaces
-      .flatMap((ws) => [...ws.channels, ...ws.directs])
-      .reduce((sum, c) => (c.muted || c === except ? sum : sum + c.mentions), 0),
+    nav.app.workspaces.reduce((sum, ws) => sum + ws.mentions, 0) - (except && isCounted ? except.mentions : 0),
   )
 </script>
 

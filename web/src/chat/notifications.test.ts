@@ -2,9 +2,12 @@ import { afterEach, expect, test, vi } from 'vitest'
 import { openFakeApp } from './model/fake.svelte'
 import type { Notice, Workspace } from './model/types'
 import type { Navigation } from './navigation.svelte'
-import { watchNotifications, type NotificationItem } from './notifications'
+import { closeObsolete, watchNotifications, type NotificationItem } from './notifications'
 
-afterEach(() => vi.unstubAllGlobals())
+afterEach(() => {
+  vi.unstubAllGlobals()
+  vi.useRealTimers()
+})
 
 /** Delivers a direct message to a background tab. Returns the notifications and whether the user is prompted. */
 async function deliver(prepare?: (workspace: Workspace) => Promise<void>, permission = 'granted') {
@@ -48,4 +51,13 @@ test('a workspace can hide the text', async () => {
 
 test('a new browser asks for permission although the account has notifications turned on', async () => {
   expect(await deliver(undefined, 'default')).toEqual({ shown: [], prompted: true })
+})
+
+test('a burst of events reads the permission once', () => {
+  vi.useFakeTimers()
+  const get = vi.fn(() => 'denied')
+  vi.stubGlobal('Notification', Object.defineProperty({}, 'permission', { get }))
+  for (let n = 0; n < 100; n++) closeObsolete([])
+  vi.runAllTimers()
+  expect(get).toHaveBeenCalledOnce()
 })

@@ -73,7 +73,6 @@ let closeTimer: ReturnType<typeof setTimeout> | undefined
 /** Removes read and deleted messages from the notifications. Call it in an effect, which then follows the workspaces. */
 export function closeObsolete(workspaces: readonly Workspace[]): void {
   for (const workspace of workspaces) void workspace.notices?.version
-  if (!('Notification' in window) || Notification.permission !== 'granted') return
   const isObsolete = ({ workspaceId, message }: NotificationTarget) =>
     message && workspaces.find((w) => w.id === workspaceId)?.notices?.isObsolete(message)
   // Chromium loses a notification that is being shown while they are listed.
@@ -87,7 +86,8 @@ export function closeObsolete(workspaces: readonly Workspace[]): void {
     })
   closeTimer ??= setTimeout(() => {
     closeTimer = undefined
-    close().catch(() => undefined)
+    // Reading the permission blocks the page until the browser responds, so a burst of events shares one read.
+    if ('Notification' in window && Notification.permission === 'granted') close().catch(() => undefined)
   }, closeDelayMs)
 }
 

@@ -34,13 +34,10 @@
   const recent = $derived(
     [...workspace.channels, ...workspace.directs]
       .filter((c) => c.id !== nav.channelId)
-      .sort(
-        (a, b) =>
-          Number(b.mentions > 0) - Number(a.mentions > 0) ||
-          Number(b.unread > 0) - Number(a.unread > 0) ||
-          b.lastActivity - a.lastActivity,
-      )
-      .slice(0, 8),
+      .map((c) => ({ c, rank: 2 * Number(c.mentions > 0) + Number(c.unread > 0), time: c.lastActivity }))
+      .sort((a, b) => b.rank - a.rank || b.time - a.time)
+      .slice(0, 8)
+      .map(({ c }) => c),
   )
 
   $effect(() => {

@@ -18,7 +18,6 @@ export interface ChannelRow extends Row {
 /** The parts of the workspace that a channel reads. */
 export interface ChannelDeps extends Pick<Workspace, 'me' | 'permissions' | 'user'> {
   readonly inbox: { isMuted(channelId: string): boolean }
-  readonly threads: { readonly mentions: ReadonlyMap<string, number> }
 }
 
 export class ChannelModel implements Channel {
@@ -31,6 +30,9 @@ export class ChannelModel implements Channel {
   unread = $state(0)
   /** The number of unread mentions in top-level messages. */
   topLevelMentions = $state(0)
+  /** The number of threads with unread replies, and of the unread mentions in them. `Threads` maintains both. */
+  unreadThreads = $state(0)
+  threadMentions = $state(0)
   /** A mute that an earlier client stored in this browser, until it is uploaded. */
   mutedLocally = $state(false)
   hasDraft = $state(false)
@@ -98,11 +100,15 @@ export class ChannelModel implements Channel {
   get live() {
     return this.isMember && !this.closed
   }
+  /** Whether the sidebar lists it. The server closes conversations beyond its limit, also unread ones. */
+  get listed() {
+    return this.isMember && (this.direct ? !this.closed || this.unread > 0 : !this.archived)
+  }
   get muted() {
     return this.mutedLocally || this.#ws.inbox.isMuted(this.id)
   }
   get replyMentions() {
-    return this.#ws.threads.mentions.get(this.id) ?? 0
+    return this.isMember ? this.threadMentions : 0
   }
   get mentions() {
     return (this.direct ? this.unread : this.topLevelMentions) + this.replyMentions

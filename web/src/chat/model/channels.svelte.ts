@@ -1,4 +1,5 @@
 import { ChannelModel, type ChannelRow, type ChannelDeps } from './channel.svelte'
+import { filtered, stable } from './chunked.svelte'
 import type { Drafts } from './drafts'
 import { Journal } from './journal'
 import { channelPath } from './paths'
@@ -26,16 +27,19 @@ interface Deps extends ChannelDeps, Pick<Workspace, 'api'> {
 /** The channel cache. */
 export class Channels {
   #all = $state.raw<ReadonlyMap<string, ChannelModel>>(new Map())
-  /** All of the user's known channels and direct conversations. */
-  readonly mine: readonly ChannelModel[] = $derived([...this.#all.values()].filter((c) => c.isMember))
-  readonly joined: readonly ChannelModel[] = $derived(
-    this.mine.filter((c) => !c.direct && !c.archived).sort((a, b) => order.compare(a.name, b.name)),
+  readonly #mine = filtered(
+    () => [...this.#all.values()],
+    (c) => c.isMember,
   )
-  /** The server closes conversations beyond its limit, so unread ones are listed even if they are closed. */
-  readonly directs: readonly ChannelModel[] = $derived(
-    this.mine
-      .filter((c) => c.direct && (!c.closed || c.unread > 0))
-      .sort((a, b) => (b.lastActivity || b.created) - (a.lastActivity || a.created)),
+  readonly #joined = filtered(this.#mine, (c) => !c.direct && c.listed)
+  readonly #directs = filtered(this.#mine, (c) => c.direct && c.listed)
+  readonly #joinedByName = stable(() => sortBy(this.#joined(), (c) => c.name, order.compare))
+  readonly #directsByActivity = stable(() =>
+    sortBy(
+      this.#directs(),
+      (c) => c.lastActivity || c.created,
+      (a, b) => b - a,
+    ),
   )
   readonly #journal = new Journal<ChannelChange>()
   readonly #fetching = new Map<string, Promise<ChannelModel>>()
@@ -49,10 +53,22 @@ export class Channels {
 
   constructor(readonly ws: Deps) {}
 
+  /** All of the user's known channels and direct conversations. */
+  get mine(): readonly ChannelModel[] {
+    return this.#mine()
+  }
+  get joined(): readonly ChannelModel[] {
+    return this.#joinedByName()
+  }
+  get directs(): readonly ChannelModel[] {
+    return this.#directsByActivity()
+  }
+
   async open(): Promise<void> {
     const rows = await this.ws.store.all<ChannelRow>('channels')
-    this.#all = new Map(rows.map((r) => [r.id, new ChannelModel(this.ws, r.id).restore(r)]))
+    this.#all = new Map(rows.map((r) => [r.id, this.getOrPlaceholder(r.id).restore(r)]))
     for (const c of this.#all.values()) {
+      this.#placeholders.delete(c.id)
       c.hasDraft = this.ws.drafts.get(c.id).trim() !== ''
       if (c.private && !c.isMember) this.#revoke(c)
     }
@@ -251,4 +267,12 @@ export class Channels {
     // If the write fails, the next start shows older names and counts until it has connected.
     if (rows.length + lost.length > 0) await this.ws.store.transact([], () => writes).catch(() => undefined)
   }
+}
+
+/** Returns the channels sorted by a key, which it reads only once for each. */
+function sortBy<K>(channels: readonly ChannelModel[], key: (c: ChannelModel) => K, compare: (a: K, b: K) => number) {
+  return channels
+    .map((c) => ({ c, key: key(c) }))
+    .sort((a, b) => compare(a.key, b.key))
+    .map(({ c }) => c)
 }

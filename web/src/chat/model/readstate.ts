@@ -257,6 +257,11 @@ export class ReadState {
     this.#recent = []
   }
 
+  /** Reports whether a channel's first read state on this connection is still to come. */
+  awaits(channelId: string): boolean {
+    return !!this.#awaited?.has(channelId)
+  }
+
   /** Completes the initial counts. After a resume, the server sends all read states and then the inbox. */
   onInbox(): void {
     if (this.#awaited?.size === 0) this.#onStreamCounts?.()

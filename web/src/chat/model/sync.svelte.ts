@@ -34,6 +34,8 @@ const maxReplayTotal = 5_000
 const keyCheckIntervalMs = 5 * 60_000
 /** A new retention period causes a burst of events, which share one reload per this interval. */
 const expiryBatchMs = 500
+/** The longest time that the read states of a new connection wait for the remaining ones. */
+const readStateBatchMs = 250
 const earlyChangesMax = 100
 
 interface Deps extends Pick<Workspace, 'me' | 'notifications' | 'permissions' | 'retention'> {
@@ -56,6 +58,7 @@ interface Deps extends Pick<Workspace, 'me' | 'notifications' | 'permissions' | 
   readonly presence: Pick<PresenceSubscription, 'apply' | 'resend'>
   readonly readState: Pick<
     ReadState,
+    | 'awaits'
     | 'invalidate'
     | 'loadClosed'
     | 'onEvent'
@@ -86,6 +89,9 @@ export class Sync implements Listener {
   readonly #expiring = new Map<string, number>()
   /** The changes that arrived before their conversation's `gained` event, which caches them. */
   #earlyChanges: MessageChange[] = []
+  /** A new connection receives a frame per channel. Applying each at once would update the page as many times. */
+  #readStates: Change[] = []
+  #readStateTimer?: ReturnType<typeof setTimeout>
 
   constructor(readonly ws: Deps) {}
 
@@ -101,6 +107,7 @@ export class Sync implements Listener {
   }
 
   stop(): void {
+    this.#applyReadStates()
     clearTimeout(this.#disconnectTimer)
     clearInterval(this.#keyTimer)
     this.ws.stream.stop()
@@ -118,6 +125,7 @@ export class Sync implements Listener {
 
   hello(hello: Hello): Map<string, number> {
     const { cache, stream, channelList, readState } = this.ws
+    this.#applyReadStates()
     this.ws.recovery.onHello(hello.urev)
     readState.onHello(hello.channels.map((c) => c.id))
     const cursors = new Map([[userCursor, hello.urev]])
@@ -192,6 +200,22 @@ export class Sync implements Listener {
   }
 
   change(e: Change, replayed: boolean): void {
+    if (e.type === 'read_state' && this.ws.readState.awaits(e.channel_id)) {
+      this.#readStates.push(e)
+      this.#readStateTimer ??= setTimeout(() => this.#applyReadStates(), readStateBatchMs)
+      return
+    }
+    this.#applyReadStates()
+    this.#apply(e, replayed)
+  }
+
+  #applyReadStates(): void {
+    clearTimeout(this.#readStateTimer)
+    this.#readStateTimer = undefined
+    for (const e of this.#readStates.splice(0)) this.#apply(e, false)
+  }
+
+  #apply(e: Change, replayed: boolean): void {
     const { ws } = this
     ws.feeds.onEvent(e)
     ws.files.onEvent(e)

@@ -9,7 +9,7 @@ import type { WireThreadState } from './wire'
 const threadsMax = 2_000
 
 interface Deps extends Pick<Workspace, 'channel'> {
-  readonly channelList: Pick<Channels, 'prefetch'>
+  readonly channelList: Pick<Channels, 'getOrPlaceholder' | 'prefetch'>
   readonly inbox: Pick<Inbox, 'request'>
 }
 
@@ -22,18 +22,11 @@ export class Threads {
   /** The read positions that the server has not acknowledged. */
   readonly #reading = new Map<string, number>()
 
-  readonly unread: readonly WireThreadState[] = $derived.by(() =>
-    [...this.#all.values()].filter((s) => s.unread_count > 0 && this.ws.channel(s.channel_id)?.isMember),
-  )
-  /** The number of unread mentions in replies, by channel ID. */
-  readonly mentions: ReadonlyMap<string, number> = $derived(
-    this.unread.reduce(
-      (sums, s) => sums.set(s.channel_id, (sums.get(s.channel_id) ?? 0) + s.mention_count),
-      new Map<string, number>(),
-    ),
-  )
-
   constructor(readonly ws: Deps) {}
+
+  get unread(): readonly WireThreadState[] {
+    return [...this.#all.values()].filter((s) => s.unread_count > 0 && this.ws.channel(s.channel_id)?.isMember)
+  }
 
   get(rootId: string): WireThreadState | undefined {
     return this.#all.get(rootId)
@@ -46,23 +39,38 @@ export class Threads {
 
   apply(s: WireThreadState): void {
     if (s.last_read_seq < (this.#reading.get(s.thread_root) ?? 0)) return
-    this.#all.set(s.thread_root, s)
+    this.#store(s)
     this.#current.add(s.thread_root)
     if (this.#all.size > threadsMax) this.#evict()
     // The thread may be in a closed conversation, which is not in the channel list.
     if (s.unread_count > 0) this.ws.channelList.prefetch(s.channel_id)
   }
 
+  #store(s: WireThreadState): void {
+    this.#count(this.#all.get(s.thread_root), -1)
+    this.#count(s, 1)
+    this.#all.set(s.thread_root, s)
+  }
+
+  /** Adds a thread to its channel's counts, or subtracts it. */
+  #count(s: WireThreadState | undefined, sign: 1 | -1): void {
+    if (!s?.unread_count) return
+    const c = this.ws.channelList.getOrPlaceholder(s.channel_id)
+    c.unreadThreads += sign
+    c.threadMentions += sign * s.mention_count
+  }
+
   #evict(): void {
     const all = [...this.#all.values()]
-    const id = (all.find((s) => s.unread_count === 0) ?? all[0])?.thread_root ?? ''
-    this.#all.delete(id)
-    this.#current.delete(id)
+    const oldest = all.find((s) => s.unread_count === 0) ?? all[0]
+    if (!oldest) return
+    this.#count(oldest, -1)
+    this.#all.delete(oldest.thread_root)
+    this.#current.delete(oldest.thread_root)
   }
 
   replaceUnread(states: readonly WireThreadState[]): void {
-    for (const [id, s] of this.#all)
-      if (s.unread_count > 0) this.#all.set(id, { ...s, unread_count: 0, mention_count: 0 })
+    for (const s of this.#all.values()) if (s.unread_count > 0) this.#store({ ...s, unread_count: 0, mention_count: 0 })
     for (const s of states) this.apply(s)
   }
 

@@ -6,6 +6,7 @@ import { MessageCache } from './cache'
 import type { ChannelModel } from './channel.svelte'
 import { ChannelNoticesModel } from './channel-notices.svelte'
 import { Channels } from './channels.svelte'
+import { summed } from './chunked.svelte'
 import { CommandsModel } from './commands.svelte'
 import { CustomEmojiModel } from './custom-emoji.svelte'
 import { DraftSync } from './draft-sync'
@@ -88,13 +89,10 @@ export class WorkspaceModel implements T.Workspace {
   readonly savedList: T.Feed<T.Entry> = this.feeds.saved
   readonly reactionList: T.Feed<T.Entry> = this.feeds.reactions
 
-  readonly #unmuted = $derived([...this.channels, ...this.directs].filter((c) => !c.muted))
-  readonly unread = $derived(this.#unmuted.reduce((n, c) => n + c.unread, 0))
-  readonly mentions = $derived(this.#unmuted.reduce((n, c) => n + c.mentions, 0))
-  readonly unreadThreads = $derived(this.threads.unread.length)
-  readonly unreadMentions = $derived(
-    this.channelList.mine.reduce((n, c) => n + c.topLevelMentions + c.replyMentions, 0),
-  )
+  readonly unread = $derived.by(this.#total((c) => (c.listed && !c.muted ? c.unread : 0)))
+  readonly mentions = $derived.by(this.#total((c) => (c.listed && !c.muted ? c.mentions : 0)))
+  readonly unreadThreads = $derived.by(this.#total((c) => c.unreadThreads))
+  readonly unreadMentions = $derived.by(this.#total((c) => c.topLevelMentions + c.replyMentions))
 
   constructor(
     readonly sessionInfo: SessionInfo,
@@ -110,6 +108,10 @@ export class WorkspaceModel implements T.Workspace {
     this.outbox = new Outbox(this)
     this.drafts = new Drafts(draftsOf(sessionInfo), (place, text) => this.#onRemoteDraft(place, text))
     this.draftSync = new DraftSync(this, `parley:draft-sync:${this.id}:`)
+  }
+
+  #total(value: (c: ChannelModel) => number): () => number {
+    return summed(() => this.channelList.mine, value)
   }
 
   get id() {
