@@ -113,9 +113,7 @@ it('channel switch, cached', async () => {
 /** Measures the time from clicking a channel until its last message is rendered. */
 async function switched(page: Page, name: string): Promise<number> {
   return page.evaluate(async (name) => {
-    const button = [...document.querySelectorAll('nav a')].find(
-      (b) => b.textContent?.trim() === name,
-    ) as HTMLElement
+    const button = [...document.querySelectorAll('nav a')].find((b) => b.textContent?.trim() === name) as HTMLElement
     const began = performance.now()
     button.click()
     while (!document.querySelector('main')?.textContent?.includes(`${name} 29`))
@@ -189,7 +187,11 @@ describe('a large account', { timeout: 900_000 }, () => {
       await user.composer.waitFor()
       times.push(performance.now() - began)
     }
-    const channels = await user.page.getByRole('navigation', { name: 'Channels' }).getByRole('listitem').count()
+    const channels = await user.page
+      .getByRole('navigation', { name: 'Channels' })
+      .getByRole('listitem')
+      .first()
+      .getAttribute('aria-setsize')
     rows.push([`reload with ${channels} channels`, shown(times), '≤ 2000 ms'])
   })
 

@@ -261,14 +261,8 @@ test('a mention leads to its reply, and a reply can also go to the channel', asy
   await button('Follow thread').waitFor()
 })
 
-test('Unreads shows ten conversations at a time, and Esc in a pane does not mark a channel as read', async () => {
+test('Esc in a pane does not mark a channel as read', async () => {
   await open()
-  await page.goto(`${server.origin}/w/acme?view=unreads&channels=1000&people=16&messages=1`)
-  const conversations = page.getByRole('main').locator('section')
-  await expect.poll(() => conversations.count()).toBe(10)
-  await button('Show more').last().click()
-  await expect.poll(() => conversations.count()).toBe(20)
-
   // The channel stays unread only while its 14 unread messages do not fit in the window.
   await page.setViewportSize({ width: 1280, height: 450 })
   await page.goto(`${server.origin}/w/acme/C0003?channels=7&people=16&messages=20&pins=`)

@@ -57,6 +57,7 @@ const states: Record<string, () => unknown> = {
     ]
     workspace.channelNotices = notices
   },
+  emoji: () => Object.assign(app, { emoji: fullTable }),
   archived: () => changeGeneral({ archived: true }),
   deactivated: () => Object.assign(workspace?.user('U0001') ?? {}, { inactive: true }),
   removed: () => changeGeneral({ isMember: false, noAccess: true }),

@@ -11,6 +11,7 @@
   import { getNavigation } from '../navigation.svelte'
   import type { ChannelInfo, Workspace } from '../model/types'
   import { t } from '../t'
+  import VirtualList from '../VirtualList.svelte'
 
   let { workspace, onclose }: { workspace: Workspace; onclose: () => void } = $props()
   const nav = getNavigation()
@@ -59,9 +60,9 @@
   <div class="content">
     <Field label={t.findChannel} type="search" autofocus bind:value={query} />
     {#if problem}<p class="bad" role="alert">{problem}</p>{/if}
-    <ul aria-busy={loading}>
-      {#each channels as channel (channel.id)}
-        <li>
+    <VirtualList items={channels} key={(channel) => channel.id} rowRem={3.4} partial={!!next} aria-busy={loading}>
+      {#snippet row(channel)}
+        <div class="channel">
           <ChannelIcon {channel} />
           <div class="words">
             <button class="cut" onclick={() => open(channel)}><bdi>{channel.name}</bdi></button>
@@ -84,9 +85,9 @@
               {t.join}
             </Button>
           {/if}
-        </li>
-      {/each}
-    </ul>
+        </div>
+      {/snippet}
+    </VirtualList>
     {#if loading}
       <Progress label={t.loading} />
     {:else if next}
@@ -114,13 +115,7 @@
     color: var(--bad);
   }
 
-  ul {
-    margin: 0;
-    padding: 0;
-    list-style: none;
-  }
-
-  li {
+  .channel {
     display: flex;
     align-items: center;
     gap: var(--s3);

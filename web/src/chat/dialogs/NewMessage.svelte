@@ -9,6 +9,7 @@
   import UserPicker from '../people/UserPicker.svelte'
   import Row from '../sidebar/Row.svelte'
   import { t } from '../t'
+  import VirtualList from '../VirtualList.svelte'
 
   let { workspace, onclose }: { workspace: Workspace; onclose: () => void } = $props()
   const nav = getNavigation()
@@ -66,15 +67,17 @@
     {#if selected.length === 0 && previous.length > 0}
       <div>
         <h3>{t.yourConversations}</h3>
-        {#each previous as channel (channel.id)}
-          <Row
-            label={channel.archived ? `${channel.name}, ${t.archived}` : channel.name}
-            onclick={() => reopen(channel)}
-          >
-            <ChannelIcon {channel} size={16} /><bdi class="cut">{channel.name}</bdi>
-            {#if channel.archived}<small>{t.archived}</small>{/if}
-          </Row>
-        {/each}
+        <VirtualList items={previous} key={(channel) => channel.id} rowRem={nav.phone ? 2.75 : 1.9} partial={!!next}>
+          {#snippet row(channel)}
+            <Row
+              label={channel.archived ? `${channel.name}, ${t.archived}` : channel.name}
+              onclick={() => reopen(channel)}
+            >
+              <ChannelIcon {channel} size={16} /><bdi class="cut">{channel.name}</bdi>
+              {#if channel.archived}<small>{t.archived}</small>{/if}
+            </Row>
+          {/snippet}
+        </VirtualList>
       </div>
       {#if next}<Button {busy} onclick={load}>{t.more}</Button>{/if}
     {/if}

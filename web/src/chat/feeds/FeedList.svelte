@@ -8,6 +8,7 @@
   import { toastOnError } from '../../ui/toasts.svelte'
   import type { Feed } from '../model/types'
   import { t } from '../t'
+  import VirtualList from '../VirtualList.svelte'
   import ScrollArea from './ScrollArea.svelte'
 
   interface Props {
@@ -17,11 +18,14 @@
     icon: IconNode
     empty: string
     hint: string
+    /** The estimated height of a row. */
+    rowRem?: number
     row: Snippet<[E]>
   }
 
-  let { feed, key, icon, empty, hint, row }: Props = $props()
+  let { feed, key, icon, empty, hint, rowRem = 7, row }: Props = $props()
 
+  const items = $derived(feed.items)
   let busy = $state(false)
 
   function load(request: Promise<void>) {
@@ -37,21 +41,12 @@
       {#snippet actions()}<Button small {busy} onclick={() => load(feed.reload())}>{t.tryAgain}</Button>{/snippet}
     </Notice>
   {/if}
-  <ul>
-    {#each feed.items as entry (key(entry))}{@render row(entry)}{/each}
-  </ul>
+  <VirtualList {items} {key} {rowRem} partial={feed.hasMore} {row} />
   {#if feed.loading}
     <Progress label={t.loading} />
   {:else if feed.hasMore}
     <Button {busy} onclick={() => load(feed.more())}>{t.more}</Button>
-  {:else if feed.items.length === 0 && !feed.problem}
+  {:else if items.length === 0 && !feed.problem}
     <Empty {icon} title={empty}><p>{hint}</p></Empty>
   {/if}
 </ScrollArea>
-
-<style>
-  ul {
-    margin: 0;
-    padding: 0;
-  }
-</style>

@@ -13,6 +13,7 @@
 <FeedList
   key={(entry) => entry.message.id}
   feed={workspace.mentionList}
+  rowRem={11}
   icon={AtSign}
   empty={t.noMentions}
   hint={t.noMentionsHint}

@@ -38,8 +38,8 @@
 </script>
 
 <!-- The whole result is clickable. The link supports keyboard use and opening in a new tab. -->
-<!-- svelte-ignore a11y_click_events_have_key_events, a11y_no_noninteractive_element_interactions -->
-<li class={['hit', { current }]} onclick={open}>
+<!-- svelte-ignore a11y_click_events_have_key_events, a11y_no_static_element_interactions -->
+<div class={['hit', { current }]} onclick={open}>
   <div class="context">
     <a class="place cut" href={nav.linkTo(message)}>{message.threadRoot ? t.threadIn(place) : place}</a>
     {@render children?.()}
@@ -62,10 +62,10 @@
     {#if message.replyCount > 0}<Replies {message} />{/if}
     {@render footer?.()}
   </div>
-</li>
+</div>
 
 <style>
-  li {
+  .hit {
     display: grid;
     grid-template-columns: auto minmax(0, 1fr);
     gap: var(--s1) var(--s3);
@@ -76,11 +76,11 @@
     cursor: pointer;
   }
 
-  li:hover {
+  .hit:hover {
     background: var(--hover);
   }
 
-  li.current {
+  .hit.current {
     background: var(--accent-soft);
   }
 

@@ -13,9 +13,12 @@
   /** The scrolling area of a view. */
   let { busy, name = '', children }: Props = $props()
   const { workspace, route } = getNavigation()
+  // The parent recreates this component when the name changes.
+  // svelte-ignore state_referenced_locally
+  const scroll = keepScroll(`${workspace?.id} ${route.view ?? route.channelId} ${name}`)
 </script>
 
-<div aria-busy={busy} data-messages {@attach keepScroll(`${workspace?.id} ${route.view ?? route.channelId} ${name}`)}>
+<div aria-busy={busy} data-messages {@attach scroll}>
   {@render children()}
 </div>
 

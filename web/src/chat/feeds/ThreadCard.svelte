@@ -33,8 +33,8 @@
 </script>
 
 <!-- The whole card is clickable. The link supports keyboard use and opening in a new tab. -->
-<!-- svelte-ignore a11y_click_events_have_key_events, a11y_no_noninteractive_element_interactions -->
-<li class={{ current, unread }} onclick={onCardClick(open)}>
+<!-- svelte-ignore a11y_click_events_have_key_events, a11y_no_static_element_interactions -->
+<div class={['card', { current, unread }]} onclick={onCardClick(open)}>
   <div class="context">
     <a class="cut" href={nav.linkTo(message)} onclick={inPage(open)}>
       {message.threadRoot ? t.threadIn(place) : place}
@@ -54,12 +54,11 @@
     label={s.replyTo(t.threadIn(place))}
     shown={replies ?? []}
   />
-</li>
+</div>
 
 <style>
-  li {
+  .card {
     margin-bottom: var(--s3);
-    list-style: none;
     border: 1px solid var(--line);
     border-radius: var(--round-large);
   }

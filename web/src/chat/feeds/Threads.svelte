@@ -13,6 +13,7 @@
 <FeedList
   key={(entry) => entry.message.id}
   feed={workspace.threadList}
+  rowRem={18}
   icon={MessagesSquare}
   empty={t.noThreads}
   hint={t.noThreadsHint}

@@ -24,7 +24,7 @@
 
   /** Marks only what is displayed as read, and moves the focus on, because this section then disappears. */
   async function markRead() {
-    const next = section?.nextElementSibling?.querySelector<HTMLElement>('header > button')
+    const next = section?.closest('li')?.nextElementSibling?.querySelector<HTMLElement>('header > button')
     ;(next ?? section?.closest('main'))?.focus({ preventScroll: true })
     await workspace.markRead(channel.id, feed.items.at(-1)?.message.id)
   }
@@ -75,6 +75,7 @@
   }
 
   section {
+    margin-bottom: var(--s2);
     padding: var(--s1);
     border: 1px solid var(--line);
     border-radius: var(--round-large);

@@ -1,27 +1,26 @@
 <script lang="ts">
   import { Inbox } from 'lucide'
-  import Button from '../../ui/Button.svelte'
   import Empty from '../../ui/Empty.svelte'
+  import { filtered, stable } from '../model/chunked.svelte'
   import type { Workspace } from '../model/types'
   import { listConversations } from '../sidebar/sections'
   import { s } from '../sidebar/strings'
-  import { t } from '../t'
+  import VirtualList from '../VirtualList.svelte'
   import ScrollArea from './ScrollArea.svelte'
   import UnreadConversation from './UnreadConversation.svelte'
 
   let { workspace }: { workspace: Workspace } = $props()
 
-  /** Each conversation on the page costs one request. */
-  const pageSize = 10
-  let limit = $state(pageSize)
-  const unread = $derived(listConversations(workspace).filter((c) => !c.muted && c.unread > 0))
+  const conversations = stable(() => listConversations(workspace))
+  const unread = filtered(conversations, (c) => !c.muted && c.unread > 0)
 </script>
 
 <ScrollArea>
-  {#each unread.slice(0, limit) as channel (channel.id)}
-    <UnreadConversation {workspace} {channel} />
+  {#if unread().length > 0}
+    <VirtualList items={unread()} key={(channel) => channel.id} rowRem={16}>
+      {#snippet row(channel)}<UnreadConversation {workspace} {channel} />{/snippet}
+    </VirtualList>
   {:else}
     <Empty icon={Inbox} title={s.noUnreads}><p>{s.noUnreadsHint}</p></Empty>
-  {/each}
-  {#if unread.length > limit}<Button onclick={() => (limit += pageSize)}>{t.more}</Button>{/if}
+  {/if}
 </ScrollArea>

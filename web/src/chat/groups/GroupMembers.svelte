@@ -8,6 +8,7 @@
   import { toApiError } from '../model/problem'
   import type { Workspace } from '../model/types'
   import { t } from '../t'
+  import VirtualList from '../VirtualList.svelte'
   import { listMembers } from './api'
   import { g } from './strings'
 
@@ -60,18 +61,20 @@
 
 <!-- The list scrolls, so it must be reachable by keyboard. -->
 <!-- svelte-ignore a11y_no_noninteractive_tabindex -->
-<ul bind:this={list} tabindex="0" aria-label={t.members}>
-  {#each users as user (user.id)}
-    <li>
-      <Avatar {user} size={24} presence />
-      <bdi class="cut">{user.label}</bdi>
-      {#if user.inactive}<span class="quiet">{t.deactivated}</span>{/if}
-      {#if onremove}
-        <Button kind="plain" small icon={X} label={t.removePerson(user.label)} onclick={() => remove(user.id)} />
-      {/if}
-    </li>
-  {/each}
-</ul>
+<div class="members" bind:this={list} tabindex="0" role="group" aria-label={t.members}>
+  <VirtualList items={users} key={(user) => user.id} rowRem={2.25} partial={!!next} aria-label={t.members}>
+    {#snippet row(user)}
+      <div class="user">
+        <Avatar {user} size={24} presence />
+        <bdi class="cut">{user.label}</bdi>
+        {#if user.inactive}<span class="quiet">{t.deactivated}</span>{/if}
+        {#if onremove}
+          <Button kind="plain" small icon={X} label={t.removePerson(user.label)} onclick={() => remove(user.id)} />
+        {/if}
+      </div>
+    {/snippet}
+  </VirtualList>
+</div>
 {#if problem}
   <Notice kind="bad">
     {problem}
@@ -84,15 +87,12 @@
 {/if}
 
 <style>
-  ul {
+  .members {
     max-height: min(16rem, 40dvh);
-    margin: 0;
-    padding: 0;
     overflow: auto;
-    list-style: none;
   }
 
-  li {
+  .user {
     display: flex;
     align-items: center;
     gap: var(--s2);

@@ -11,13 +11,14 @@
   import { getNavigation } from '../navigation.svelte'
   import { s } from '../sidebar/strings'
   import { t } from '../t'
+  import VirtualList from '../VirtualList.svelte'
 
   let { onpick }: { onpick: (emoji: Emoji) => void } = $props()
   const nav = getNavigation()
 
   let query = $state('')
   let shown = $state.raw<Emoji>()
-  /** A workspace can have thousands of custom emoji, and each one shown is a download. */
+  /** A workspace can have thousands of custom emoji, which would bury the standard ones. */
   let customMax = $state(32)
 
   const custom = $derived(nav.workspace?.emoji?.all ?? [])
@@ -52,6 +53,10 @@
   function setTone(skinTone: number) {
     if (nav.workspace) toastOnError(nav.workspace.account.setPreferences({ skinTone }))
   }
+
+  const columns = 8
+  const rowsOf = (emoji: readonly Emoji[]) =>
+    Array.from({ length: Math.ceil(emoji.length / columns) }, (_, i) => emoji.slice(i * columns, (i + 1) * columns))
 
   let list = $state<HTMLElement>()
 
@@ -105,21 +110,25 @@
     {#each groups as group (group.name)}
       {#if group.emoji.length > 0}<div>
           <h2>{t.emojiGroups[group.name] ?? group.name}</h2>
-          <div class="grid" style:--rows={Math.ceil(group.emoji.length / 8)}>
-            {#each group.emoji as base (base.name)}
-              {const one = $derived(group === frequent ? base : withTone(base))}
-              <button
-                type="button"
-                tabindex={group === groups[0] && base === group.emoji[0] ? 0 : -1}
-                aria-label={one.name.replaceAll('_', ' ')}
-                onclick={() => onpick(one)}
-                onpointerenter={() => (shown = one)}
-                onfocus={() => (shown = one)}
-              >
-                {#if one.custom}<EmojiView name={one.name} fallback="" />{:else}{one.symbol}{/if}
-              </button>
-            {/each}
-          </div>
+          <VirtualList items={rowsOf(group.emoji)} key={([first]) => `:${first?.name}:`} rowRem={2.4}>
+            {#snippet row(emoji)}
+              <div class="grid" style:--columns={columns}>
+                {#each emoji as base (base.name)}
+                  {const one = $derived(group === frequent ? base : withTone(base))}
+                  <button
+                    type="button"
+                    tabindex={group === groups[0] && base === group.emoji[0] ? 0 : -1}
+                    aria-label={one.name.replaceAll('_', ' ')}
+                    onclick={() => onpick(one)}
+                    onpointerenter={() => (shown = one)}
+                    onfocus={() => (shown = one)}
+                  >
+                    {#if one.custom}<EmojiView name={one.name} fallback="" />{:else}{one.symbol}{/if}
+                  </button>
+                {/each}
+              </div>
+            {/snippet}
+          </VirtualList>
           {#if group === customGroup && custom.length > customMax}
             <Button small kind="plain" onclick={() => (customMax += 160)}>
               {t.moreEmoji(custom.length - customMax)}
@@ -199,10 +208,7 @@
 
   .grid {
     display: grid;
-    grid-template-columns: repeat(auto-fill, minmax(2.4rem, 1fr));
-    content-visibility: auto;
-    /* Close to the real height, so that a jump to a category lands there. */
-    contain-intrinsic-height: auto calc(var(--rows) * 2.4rem);
+    grid-template-columns: repeat(var(--columns), minmax(0, 1fr));
   }
 
   button {

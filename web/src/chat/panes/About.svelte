@@ -17,6 +17,7 @@
   import { s } from '../sidebar/strings'
   import { t } from '../t'
   import { dayName } from '../time'
+  import VirtualList from '../VirtualList.svelte'
   import ChannelActions from './ChannelActions.svelte'
   import ChannelNotifications from './ChannelNotifications.svelte'
   import Pane from './Pane.svelte'
@@ -112,7 +113,7 @@
       {#if found.length > 0}
         <ul>
           {#each found as user (user.id)}
-            <li>
+            <li class="user">
               <Avatar {user} size={28} presence />
               <bdi class="name cut" title="@{user.name}">{user.label}</bdi>
               <Button small icon={UserPlus} onclick={() => toastOnError(invite(user))}>{t.add}</Button>
@@ -130,9 +131,9 @@
       {#if members.length === 0 && !loading && !problem}<p class="quiet">{t.nothingFound}</p>{/if}
     {/if}
     {#if problem}<p class="bad" role="alert">{problem}</p>{/if}
-    <ul>
-      {#each members as user (user.id)}
-        <li>
+    <VirtualList items={members} key={(user) => user.id} rowRem={2.5} partial={!!next}>
+      {#snippet row(user)}
+        <div class="user">
           <Avatar {user} size={28} presence />
           <button
             class="name bare cut"
@@ -155,9 +156,9 @@
               onclick={() => remove(user)}
             />
           {/if}
-        </li>
-      {/each}
-    </ul>
+        </div>
+      {/snippet}
+    </VirtualList>
     {#if loading}<Progress label={t.loading} />{:else if next}<Button onclick={() => load(next)}>{t.more}</Button>{/if}
   </div>
 </Pane>
@@ -207,7 +208,7 @@
     list-style: none;
   }
 
-  li {
+  .user {
     display: flex;
     align-items: center;
     gap: var(--s3);

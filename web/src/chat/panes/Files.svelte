@@ -24,9 +24,9 @@
 </script>
 
 <Pane title={t.files} about={channelLabel(channel)}>
-  <FeedList {feed} key={(entry) => entry.file.id} icon={Files} empty={t.noFiles} hint={t.noFilesHint}>
+  <FeedList {feed} key={(entry) => entry.file.id} rowRem={4} icon={Files} empty={t.noFiles} hint={t.noFilesHint}>
     {#snippet row({ file, author, time, message })}
-      <li>
+      <div>
         <FileCard {file} onview={() => view(file.id)}>
           {#snippet details()}<bdi>{author.label}</bdi> · {formatShort(time)} · {formatSize(file.size)}{/snippet}
           <Button
@@ -37,14 +37,13 @@
             onclick={() => nav.openMessage(message)}
           />
         </FileCard>
-      </li>
+      </div>
     {/snippet}
   </FeedList>
 </Pane>
 
 <style>
-  li {
+  div {
     margin-bottom: var(--s2);
-    list-style: none;
   }
 </style>

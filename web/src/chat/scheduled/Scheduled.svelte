@@ -78,7 +78,7 @@
 <FeedList key={(item) => item.id} {feed} icon={Clock} empty={s.empty} hint={s.emptyHint}>
   {#snippet row(item)}
     {const { link } = $derived(item)}
-    <li>
+    <div class="item">
       <div class="head">
         <div>
           <b>{title(item)}</b>
@@ -97,7 +97,7 @@
       {#if item.text}<div><Body body={parseBody(item.text)} /></div>{/if}
       {#if link}<div><Button small onclick={() => open(link)}>{s.openMessage}</Button></div>{/if}
       {#if item.reason}<Notice kind="bad">{s.notSent(item.reason)}</Notice>{/if}
-    </li>
+    </div>
   {/snippet}
 </FeedList>
 {#if editing}<EditItem {workspace} item={editing} onclose={() => (editing = undefined)} />{/if}
@@ -114,7 +114,7 @@
 {/if}
 
 <style>
-  li {
+  .item {
     display: grid;
     grid-template-columns: minmax(0, 1fr);
     gap: var(--s2);

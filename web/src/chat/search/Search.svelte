@@ -14,6 +14,7 @@
   import { s } from '../sidebar/strings'
   import { t } from '../t'
   import { formatShort } from '../time'
+  import VirtualList from '../VirtualList.svelte'
   import { searchFor, searchTabs } from './results.svelte'
   import SearchField from './SearchField.svelte'
   import SearchFilters from './SearchFilters.svelte'
@@ -102,25 +103,25 @@
       <Notice kind="warn">{t.searchDegraded(found.coveredFrom ? formatShort(found.coveredFrom) : '')}</Notice>
     {/if}
     {#if count > 0 || page?.next}
-      <ul>
-        {#if search.tab === 'people'}
-          {#each search.people.items as user (user.id)}
-            <li>
-              <button
-                class="person bare"
-                aria-haspopup="dialog"
-                onclick={(event) => nav.showUser(user, event.currentTarget)}
-              >
-                <Avatar {user} presence />
-                <bdi class="cut">{user.label}</bdi>
-                <bdi class="about cut">{user.title || `@${user.name}`}</bdi>
-              </button>
-            </li>
-          {/each}
-        {:else}
-          {#each hits as hit (hit.message.key)}<Result entry={hit} body={hit.body} />{/each}
-        {/if}
-      </ul>
+      {#if search.tab === 'people'}
+        <VirtualList items={search.people.items} key={(user) => user.id} rowRem={3.5} partial={!!page?.next}>
+          {#snippet row(user)}
+            <button
+              class="person bare"
+              aria-haspopup="dialog"
+              onclick={(event) => nav.showUser(user, event.currentTarget)}
+            >
+              <Avatar {user} presence />
+              <bdi class="cut">{user.label}</bdi>
+              <bdi class="about cut">{user.title || `@${user.name}`}</bdi>
+            </button>
+          {/snippet}
+        </VirtualList>
+      {:else}
+        <VirtualList items={hits} key={(hit) => hit.message.key} rowRem={7} partial={!!page?.next}>
+          {#snippet row(hit)}<Result entry={hit} body={hit.body} />{/snippet}
+        </VirtualList>
+      {/if}
       {#if page?.next}<Button {busy} onclick={() => results.more()}>{t.more}</Button>{/if}
     {:else if busy}
       <Progress label={t.searching} />
@@ -187,12 +188,6 @@
     background: var(--page);
     color: var(--quiet);
     font-size: var(--small);
-  }
-
-  ul {
-    margin: 0;
-    padding: 0;
-    list-style: none;
   }
 
   .examples {

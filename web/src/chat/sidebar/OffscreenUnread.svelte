@@ -1,40 +1,24 @@
 <script lang="ts">
   import { ArrowDown, ArrowUp } from 'lucide'
-  import { SvelteMap } from 'svelte/reactivity'
   import Button from '../../ui/Button.svelte'
-  import type { Channel } from '../model/types'
   import { t } from '../t'
+  import type { Offscreen } from './sections'
 
-  /** Counts the direct messages and mentions of the `channels` whose rows are above or below the list's viewport. */
-  let { list, channels, above }: { list: HTMLElement; channels: readonly Channel[]; above?: boolean } = $props()
+  /** Counts the direct messages and mentions in the rows that are above or below the sidebar's viewport. */
+  let { sections, above = false }: { sections: readonly Offscreen[]; above?: boolean } = $props()
 
-  const offscreen = new SvelteMap<string | null, boolean>()
-  const rowOf = ({ id }: Channel) => list.querySelector(`[data-channel="${CSS.escape(id)}"]`)
-
-  $effect(() => {
-    const observer = new IntersectionObserver(
-      (entries) => entries.forEach((e) => offscreen.set(e.target.getAttribute('data-channel'), !e.isIntersecting)),
-      // The large margin makes the rows beyond the opposite edge count as visible.
-      { root: list, rootMargin: above ? '-16px 0px 100000px' : '100000px 0px -16px' },
-    )
-    for (const row of channels.map(rowOf)) if (row) observer.observe(row)
-    return () => observer.disconnect()
-  })
-
-  function reveal(channel: Channel) {
-    const row = rowOf(channel)
-    row?.scrollIntoView({ block: 'center' })
-    row?.querySelector('a')?.focus()
+  function reveal(direct: boolean) {
+    const withBadges = sections.filter((section) => section.countOffscreen(direct, above) > 0)
+    void withBadges.at(above ? -1 : 0)?.revealOffscreen(direct, above)
   }
 </script>
 
 <div class={{ above }}>
   {#each [false, true] as direct (direct)}
-    {const hidden = $derived(channels.filter((c) => c.direct === direct && offscreen.get(c.id)))}
-    {const nearest = $derived(hidden.at(above ? -1 : 0))}
-    {#if nearest}
-      <Button kind="primary" small icon={above ? ArrowUp : ArrowDown} onclick={() => reveal(nearest)}>
-        {(direct ? t.unreadDirects : t.mentions)(hidden.reduce((sum, c) => sum + c.mentions, 0))}
+    {const count = $derived(sections.reduce((sum, section) => sum + section.countOffscreen(direct, above), 0))}
+    {#if count > 0}
+      <Button kind="primary" small icon={above ? ArrowUp : ArrowDown} onclick={() => reveal(direct)}>
+        {(direct ? t.unreadDirects : t.mentions)(count)}
       </Button>
     {/if}
   {/each}

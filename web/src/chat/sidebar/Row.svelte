@@ -55,8 +55,6 @@
     color: var(--quiet);
     text-decoration: none;
     -webkit-touch-callout: none;
-    /* Skip layout for off-screen rows, which have a known height. The list can have a thousand channels. */
-    content-visibility: auto;
   }
 
   /* Icons take as much room as avatars, so that the names line up. */

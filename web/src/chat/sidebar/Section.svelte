@@ -6,10 +6,12 @@
   import { toastOnError } from '../../ui/toasts.svelte'
   import ChannelIcon from '../ChannelIcon.svelte'
   import { isUnread } from '../channels'
+  import { filtered, stable, summed } from '../model/chunked.svelte'
   import type { Channel, Workspace } from '../model/types'
   import { getNavigation } from '../navigation.svelte'
   import StatusEmoji from '../people/StatusEmoji.svelte'
   import { t } from '../t'
+  import VirtualList from '../VirtualList.svelte'
   import Row from './Row.svelte'
   import type { ListedSection } from './sections'
 
@@ -25,17 +27,44 @@
   let { workspace, section, onmenu, children }: Props = $props()
   const nav = getNavigation()
 
-  const { id, title, channels, collapsed: stored } = $derived(section)
+  const { id, title, collapsed: stored } = $derived(section)
+  const channels = stable(() => section.channels)
   let collapsed = $derived(stored)
   const isNew = (channel: Channel) => !!workspace.channelNotices?.added(channel.id)
-  const shown = $derived(
-    collapsed ? channels.filter((c) => isUnread(c) || isNew(c) || c.id === nav.channelId) : channels,
-  )
+  const notable = filtered(channels, (c) => isUnread(c) || isNew(c) || c.id === nav.channelId)
+  const shown = $derived(collapsed ? notable() : channels())
 
   let focusedId = $derived(nav.channelId)
   const tabStop = $derived(shown.find((c) => c.id === focusedId) ?? shown[0])
 
   let heading = $state<HTMLElement>()
+  let list = $state<VirtualList<Channel>>()
+
+  const badge = (channel: Channel) => (channel.muted ? 0 : channel.mentions)
+  const sumBadges = (direct: boolean) =>
+    summed(
+      () => shown,
+      (c) => (c.direct === direct ? badge(c) : 0),
+    )
+  const [inDirects, inChannels] = [sumBadges(true), sumBadges(false)]
+
+  /** A row counts as off-screen while less of it than this is visible. */
+  const visiblePx = 16
+
+  function offscreenRange(above: boolean): [from: number, to: number] {
+    const [from, to] = list?.visibleRange(-visiblePx) ?? [0, Infinity]
+    return above ? [0, from] : [to, Infinity]
+  }
+
+  export function countOffscreen(direct: boolean, above: boolean): number {
+    return (direct ? inDirects : inChannels)(...offscreenRange(above))
+  }
+
+  export async function revealOffscreen(direct: boolean, above: boolean): Promise<void> {
+    const withBadge = shown.slice(...offscreenRange(above)).filter((c) => c.direct === direct && badge(c) > 0)
+    const nearest = withBadge.at(above ? -1 : 0)
+    if (nearest) (await list?.reveal(nearest))?.querySelector('a')?.focus()
+  }
 
   function toggle() {
     collapsed = !collapsed
@@ -80,15 +109,15 @@
     />
     {@render children()}
   </div>
-  <ul>
-    {#each shown as channel (channel.id)}
+  <VirtualList bind:this={list} items={shown} key={(c) => c.id} rowRem={nav.phone ? 2.75 : 1.9} keep={tabStop}>
+    {#snippet row(channel)}
       {const status = $derived(partner(channel)?.status)}
-      <li data-channel={channel.id}>
+      <div data-channel={channel.id}>
         <Row
           label={describe(channel)}
           current={channel.id === nav.channelId}
           unread={isUnread(channel) || isNew(channel)}
-          count={channel.muted ? 0 : channel.mentions}
+          count={badge(channel)}
           tabStop={channel === tabStop}
           onfocusin={() => (focusedId = channel.id)}
           href={nav.href({ channelId: channel.id })}
@@ -115,9 +144,9 @@
             />
           </span>
         {/if}
-      </li>
-    {/each}
-  </ul>
+      </div>
+    {/snippet}
+  </VirtualList>
 </nav>
 
 <style>
@@ -127,7 +156,7 @@
 
   .heading,
   h2 button,
-  li {
+  [data-channel] {
     display: flex;
     align-items: center;
   }
@@ -148,11 +177,6 @@
     outline-offset: -2px;
   }
 
-  ul {
-    margin: 0;
-    padding: 0;
-  }
-
   .close {
     display: none;
   }
@@ -163,7 +187,7 @@
       opacity: 0;
     }
 
-    li:hover .close {
+    [data-channel]:hover .close {
       display: flex;
     }
   }

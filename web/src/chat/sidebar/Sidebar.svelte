@@ -22,7 +22,7 @@
   import OffscreenUnread from './OffscreenUnread.svelte'
   import Row from './Row.svelte'
   import Section from './Section.svelte'
-  import { listSections } from './sections'
+  import { listSections, type Offscreen } from './sections'
   import Views from './Views.svelte'
 
   let { workspace }: { workspace: Workspace } = $props()
@@ -30,9 +30,12 @@
 
   const mac = navigator.platform.startsWith('Mac')
 
-  let list = $state<HTMLElement>()
+  // The parent recreates this component when the workspace changes.
+  // svelte-ignore state_referenced_locally
+  const scroll = keepScroll(`${workspace.id} sidebar`)
   const sections = $derived(listSections(workspace))
-  const withBadge = $derived(sections.flatMap((s) => s.channels).filter((c) => !c.muted && c.mentions > 0))
+  const components = $state<Record<string, Offscreen | null>>({})
+  const offscreen = $derived(sections.flatMap(({ id }) => components[id] ?? []))
   /** The row or heading whose menu is open. */
   let anchor = $state<HTMLElement>()
   const openMenu = (element: HTMLElement) => (anchor = element)
@@ -97,18 +100,17 @@
 
   {#if nav.phone}<Status {workspace} />{/if}
 
-  {#if list}<OffscreenUnread {list} channels={withBadge} above />{/if}
+  <OffscreenUnread sections={offscreen} above />
   <!-- svelte-ignore a11y_no_static_element_interactions -->
   <div
     class="lists"
     onkeydown={focusRow}
-    bind:this={list}
-    {@attach keepScroll(`${workspace.id} sidebar`)}
+    {@attach scroll}
     {@attach contextMenu('[data-channel], [data-section]', openMenu)}
   >
     <Views {workspace} />
     {#each sections as section (section.id)}
-      <Section {workspace} {section} onmenu={openMenu}>
+      <Section bind:this={components[section.id]} {workspace} {section} onmenu={openMenu}>
         {#if section.id === 'directs'}
           <Button kind="plain" small icon={Plus} label={t.startConversation} onclick={() => (nav.dialog = 'direct')} />
         {:else if section.id === 'channels' && !guest}
@@ -134,7 +136,7 @@
     {/if}
   </div>
 
-  {#if list}<OffscreenUnread {list} channels={withBadge} />{/if}
+  <OffscreenUnread sections={offscreen} />
   {#await import('../people/TimeZoneNotice.svelte') then { default: TimeZoneNotice }}
     <TimeZoneNotice {workspace} />
   {:catch}<!-- The notice appears after the next reload. -->{/await}
