@@ -504,8 +504,8 @@ test-browser: build browser ## Run the browser tests on a local cluster (ONLY=ch
 	cd test/web && SLOW_FILES="$(SLOW_BROWSER_FILES)" node_modules/.bin/vitest run $(ONLY)
 
 .PHONY: measure-web
-measure-web: build browser ## Measure chat load time, sign-in time, input latency and channel switching
-	cd test/web && MEASURE=1 node_modules/.bin/vitest run
+measure-web: build browser ## Measure the chat's load time and latency (ONLY=limits, emoji or workspace; BASELINE=/path/to/parley)
+	cd test/web && MEASURE=1 node_modules/.bin/vitest run $(ONLY)
 
 ##@ Code maintenance
 
