@@ -38,7 +38,7 @@ export async function enter(
   users.push(user)
   await user.page.goto(await cluster.link(name, 'eu', origin))
   await user.page.getByRole('button', { name: /^Sign in to / }).click()
-  await user.channel('general').waitFor()
+  await user.page.getByRole('navigation', { name: 'Channels' }).getByRole('link').first().waitFor()
   await user.page.goto(`${origin || cluster.edge('eu')}/w/acme/${path}`)
   return user
 }

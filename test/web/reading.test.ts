@@ -51,6 +51,18 @@ test.each(['unfocused', 'disconnected'])(
   },
 )
 
+/** Scrolls down the search results until the one at a position is rendered and visible, and returns it. */
+async function scrollToResult(user: User, position: number) {
+  const list = user.messages.locator('[data-messages]')
+  const result = list.locator(`li[aria-posinset="${position}"]`)
+  await list.getByRole('listitem').first().waitFor()
+  await list.evaluate((box) => box.scrollTo(0, 0))
+  for (await drawn(user); (await result.count()) === 0; await drawn(user))
+    await list.evaluate((box) => box.scrollBy(0, 400))
+  await result.scrollIntoViewIfNeeded()
+  return result
+}
+
 test('a link past unread messages leaves them unread, and a button leads to them', async () => {
   const channel = await Channel.create('linked')
   const ids = await channel.post(lines('line', 120, 3))
@@ -226,7 +238,7 @@ test('on a phone, the back arrow returns to the previous view and its position',
   await button(ann, 'Search').tap()
   await ann.page.getByRole('searchbox').fill('zebra')
   await ann.page.keyboard.press('Enter')
-  await ann.messages.getByRole('listitem').nth(10).tap()
+  await (await scrollToResult(ann, 11)).tap()
   await ann.composer.waitFor()
   await button(ann, /^Back$/).tap()
   await ann.page.getByRole('searchbox').waitFor()
@@ -243,21 +255,21 @@ test('search results stay beside a thread, and after a visit to a channel', asyn
   await channel.post(lines('yak top', 35))
   await expect.poll(() => cluster.run('search', '--workspace', 'acme', '--user', 'ann', 'yak 35')).toContain('top')
   const ann = await enter('ann', `${channel.id}?search=yak`)
-  const results = ann.messages.getByRole('listitem')
   await ann.sees('20+ results')
   await button(ann, 'Show more').click()
-  await results.nth(37).click()
+  await ann.sees('40+ results')
+  await (await scrollToResult(ann, 38)).click()
   await row(ann.pane, 'yak 8').waitFor()
   await inspect(ann, 'search-thread')
   await button(ann, /^Close$/).click()
-  await results.nth(30).scrollIntoViewIfNeeded()
+  const result = await scrollToResult(ann, 31)
   await drawn(ann)
   const top = await topOf(ann.messages)
-  await results.nth(30).click()
+  await result.click()
   await ann.composer.waitFor()
   await ann.page.goBack()
-  await expect.poll(() => results.count()).toBe(40)
-  expect(await topOf(ann.messages)).toBe(top)
+  await ann.sees('40+ results')
+  await expect.poll(() => topOf(ann.messages)).toBe(top)
   await ann.page.getByRole('searchbox').fill('carol')
   await ann.page.keyboard.press('Enter')
   await ann.messages.getByRole('button', { name: 'People' }).click()

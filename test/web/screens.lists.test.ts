@@ -17,7 +17,7 @@ const devices = ['phone', 'laptop'] as const
 type Device = (typeof devices)[number]
 
 /** More rows than fit in any list's viewport and its margins. */
-const rowsMax = 70
+const rowsMax = 100
 
 beforeAll(async () => {
   server = await serveDemo()
@@ -176,7 +176,7 @@ test('a message updates the sidebar without reading every channel', async () => 
 })
 
 test('a section renders its rows when the one above it collapses', async () => {
-  await open('laptop', '/C0000?channels=500&people=200&messages=1')
+  await open('laptop', '/C0000?channels=100&people=30&messages=1')
   await page.evaluate(async () => {
     const ws = demo.workspaces[0]!
     await Promise.all((await ws.users()).items.map((user) => ws.openDirect([user.id])))

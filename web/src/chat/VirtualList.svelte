@@ -24,7 +24,7 @@
    */
   let { items, key, rowRem, partial = false, keep, row, ...attributes }: Props = $props()
 
-  const overscanPx = 400
+  const overscanPx = 800
   const remPx = parseFloat(getComputedStyle(document.documentElement).fontSize)
   const heights = getRowHeights()
 
