@@ -159,7 +159,9 @@ func (g *generator) signIn(ctx context.Context, u *User) (err error) {
 }
 
 // colleague returns the colleague who is a member of the channel with an index, if the busiest user is.
-func (g *generator) colleague(channel int) topology.UserID { return g.Colleagues[channel%colleagues].ID }
+func (g *generator) colleague(channel int) topology.UserID {
+	return g.Colleagues[channel%colleagues].ID
+}
 
 func (g *generator) addGroupAndBot(ctx context.Context) error {
 	group, err := g.admin.CreateUserGroup(ctx, chat.UserGroupRequest{Handle: new("staff")})

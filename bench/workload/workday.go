@@ -170,13 +170,9 @@ func (w Workday) Run(ctx context.Context, e *Env) (_ []Row, err error) {
 
 // alternate returns the trials by build and round, and the errors of the rounds that failed.
 func (r *workdayRunner) alternate(ctx context.Context) (trials [2][][]workdayRun, failed []string, _ error) {
-	binaries := []string{r.env.Parley}
-	if r.env.Before != "" {
-		binaries = append(binaries, r.env.Before)
-	}
 	for n := range r.env.Runs {
 		r.seed = r.Seed + uint64(n)
-		for i, binary := range binaries {
+		for i, binary := range r.env.builds() {
 			switch runs, err := r.round(ctx, binary); {
 			case err == nil:
 				trials[i] = append(trials[i], runs)
@@ -206,12 +202,9 @@ func (r *workdayRunner) prepare(ctx context.Context) (err error) {
 		r.company, err = workday.Populate(ctx, cli, edge, c.Workspace, r.population(), e.Say)
 		return err
 	}
-	dir := e.Dir
-	if dir == "" {
-		if dir, err = os.UserCacheDir(); err != nil {
-			return problem.Field("dir", "is required, because the user has no cache directory")
-		}
-		dir = filepath.Join(dir, "parley")
+	dir, err := e.preparedDir()
+	if err != nil {
+		return err
 	}
 	r.prepared, err = workday.Prepare(ctx, workday.PrepareConfig{
 		Population: r.population(), Binary: cmp.Or(e.Before, e.Parley), Dir: dir, Machines: r.Machines, Say: e.Say,

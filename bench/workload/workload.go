@@ -83,6 +83,26 @@ func (e *Env) tempDir(name string) (dir string, remove func(), err error) {
 	return dir, func() { _ = os.RemoveAll(dir) }, nil // best-effort cleanup
 }
 
+// preparedDir returns the directory for data that later benchmarks reuse.
+func (e *Env) preparedDir() (string, error) {
+	if e.Dir != "" {
+		return e.Dir, nil
+	}
+	dir, err := os.UserCacheDir()
+	if err != nil {
+		return "", problem.Field("dir", "is required, because the user has no cache directory")
+	}
+	return filepath.Join(dir, "parley"), nil
+}
+
+// builds returns the binary to measure, and the one to compare it with, if any.
+func (e *Env) builds() []string {
+	if e.Before == "" {
+		return []string{e.Parley}
+	}
+	return []string{e.Parley, e.Before}
+}
+
 // subject is a system under test, Parley or a baseline, with its load generator.
 type subject struct {
 	name   string

@@ -54,18 +54,9 @@ type PrepareConfig struct {
 
 // Prepare returns a company's data, and first creates what does not exist. The caller must call Close.
 func Prepare(ctx context.Context, cfg PrepareConfig) (_ *Prepared, err error) {
-	p := &Prepared{dir: filepath.Join(cfg.Dir, cfg.name()), slugs: cfg.slugs(), machines: cfg.Machines, say: cfg.Say}
-	if p.dir, err = filepath.Abs(p.dir); err == nil {
-		err = os.MkdirAll(p.dir, 0o700)
-	}
-	if err == nil {
-		p.lock, err = os.Open(p.dir)
-	}
-	if err != nil {
-		return nil, problem.Wrap(err, problem.Unavailable, "cannot create the directory for the prepared data: %v", err)
-	}
-	if unix.Flock(int(p.lock.Fd()), unix.LOCK_EX|unix.LOCK_NB) != nil {
-		return nil, errors.Join(problem.New(problem.Conflict, "another benchmark is using %s; wait for it, or choose another --dir", p.dir), p.lock.Close())
+	p := &Prepared{slugs: cfg.slugs(), machines: cfg.Machines, say: cfg.Say}
+	if p.dir, p.lock, err = launch.LockDir(filepath.Join(cfg.Dir, cfg.name())); err != nil {
+		return nil, err
 	}
 	text, err := os.ReadFile(p.manifestFile())
 	if err != nil || json.Unmarshal(text, &p.manifest) != nil || time.Now().After(p.Expires) {
