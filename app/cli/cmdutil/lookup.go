@@ -2,6 +2,8 @@ package cmdutil
 
 import (
 	"context"
+	"slices"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -52,12 +54,19 @@ func ForEachChannel(ctx context.Context, c *client.Client, fn func(chat.Channel)
 
 // FindUser looks up a user by ID or name.
 func FindUser(ctx context.Context, c *client.Client, name string) (found chat.User, err error) {
-	err = ForEachUser(ctx, c, func(u chat.User) (more bool) {
-		if string(u.ID) == name || u.Name == name {
-			found = u
-		}
-		return found.ID == ""
-	})
+	matches := func(u chat.User) bool { return string(u.ID) == name || u.Name == name }
+	candidates, err := c.UsersByName(ctx, name) // also resolves an ID
+	if i := slices.IndexFunc(candidates, matches); i >= 0 {
+		return candidates[i], nil
+	}
+	if err == nil && strings.Contains(name, ",") { // the request takes it for several names
+		err = ForEachUser(ctx, c, func(u chat.User) (more bool) {
+			if matches(u) {
+				found = u
+			}
+			return found.ID == ""
+		})
+	}
 	if err == nil && found.ID == "" {
 		err = problem.New(problem.NotFound, "user %q not found in the workspace", name)
 	}

@@ -3,12 +3,14 @@ package workspace
 import (
 	"cmp"
 	"fmt"
+	"slices"
 
 	"github.com/spf13/cobra"
 
 	"parley/app/cli/cmdutil"
 	"parley/client"
 	"parley/internal/bytesize"
+	"parley/internal/collect"
 	"parley/internal/topology"
 	"parley/internal/wire/chat"
 )
@@ -31,8 +33,14 @@ func uploadList() *cobra.Command {
 			all.Uploads, after = append(all.Uploads, page.Uploads...), page.Next
 		}
 		names := map[topology.UserID]string{}
-		if err := cmdutil.ForEachUser(cmd.Context(), c, func(u chat.User) bool { names[u.ID] = u.Name; return true }); err != nil {
-			return err
+		for batch := range slices.Chunk(all.Uploads, chat.UserIDsMax) {
+			users, err := c.UsersByID(cmd.Context(), collect.Map(batch, func(u chat.UnfinishedUpload) topology.UserID { return u.UserID })...)
+			if err != nil {
+				return err
+			}
+			for _, u := range users {
+				names[u.ID] = u.Name
+			}
 		}
 		t := cmdutil.Table{Head: []string{"ID", "USER", "RESERVED", "RECEIVED", "STARTED", "EXPIRES"}}
 		for _, u := range all.Uploads {
