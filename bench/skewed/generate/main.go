@@ -10,9 +10,7 @@ import (
 	"os"
 
 	"parley/bench/skewed"
-	"parley/client"
 	"parley/internal/testkit/testcluster"
-	"parley/internal/topology"
 )
 
 func main() {
@@ -27,28 +25,7 @@ func main() {
 }
 
 func generate(ctx context.Context, cli testcluster.CLI, url, slug string) error {
-	if _, err := cli.Run(ctx, "workspace", "create", "--slug", slug, "--name", slug, "--region", "main"); err != nil {
-		return err
-	}
-	if _, err := cli.Retry(ctx, "user", "list", "--workspace", slug); err != nil {
-		return err
-	}
-	issue := func(ctx context.Context, u topology.UserID, admin bool) (string, error) {
-		role := "member"
-		if admin {
-			role = "admin"
-		}
-		var issued struct{ Token string }
-		err := cli.JSON(ctx, &issued, "workspace", "token", slug, "--user", string(u), "--role", role, "--ttl", "720h")
-		return issued.Token, err
-	}
-	token, err := issue(ctx, "", true)
-	if err != nil {
-		return err
-	}
-	workspace, err := skewed.Generate(ctx, skewed.Config{
-		Size: skewed.Large(1), Seed: 1, Edge: client.Config{URL: url, Token: token}, IssueToken: issue, Say: func(s string) { log.Print(s) },
-	})
+	workspace, err := skewed.Create(ctx, cli, url, slug, skewed.Large(1), func(s string) { log.Print(s) })
 	if err != nil {
 		return err
 	}
