@@ -27,10 +27,12 @@ func (g *generator) addActivity(ctx context.Context) error {
 		{g.Light.ID, lightChannels, ownItems, ownItems},
 	} {
 		// Threads come first, because a post marks its channel as read for its author.
-		if err := forEach(ctx, a.threads, func(ctx context.Context, i int) error { return g.addThread(ctx, a.user, i%a.channels, i) }); err != nil {
+		err := forEach(ctx, a.threads, func(ctx context.Context, i int) error { return g.addThread(ctx, a.user, i%a.channels, i) })
+		if err != nil {
 			return err
 		}
-		if err := forEach(ctx, a.mentions, func(ctx context.Context, i int) error { return g.mention(ctx, a.user, i%a.channels, i) }); err != nil {
+		err = forEach(ctx, a.mentions, func(ctx context.Context, i int) error { return g.mention(ctx, a.user, i%a.channels, i) })
+		if err != nil {
 			return err
 		}
 	}
@@ -53,7 +55,8 @@ func (g *generator) addThread(ctx context.Context, u topology.UserID, channel, i
 }
 
 func (g *generator) mention(ctx context.Context, u topology.UserID, channel, item int) error {
-	_, err := g.clients[g.colleague(channel)].Post(ctx, g.Workspace.Channels[channel], chat.PostRequest{Text: fmt.Sprintf("<@%s> %s", u, g.text(item))})
+	text := fmt.Sprintf("<@%s> %s", u, g.text(item))
+	_, err := g.clients[g.colleague(channel)].Post(ctx, g.Workspace.Channels[channel], chat.PostRequest{Text: text})
 	return err
 }
 

@@ -119,7 +119,9 @@ func (g *generator) addChannel(
 }
 
 // importChannel creates a hidden channel with messages.
-func (g *generator) importChannel(ctx context.Context, q chat.AdminChannelRequest, messages []chat.ImportMessage) (topology.ChannelID, error) {
+func (g *generator) importChannel(
+	ctx context.Context, q chat.AdminChannelRequest, messages []chat.ImportMessage,
+) (topology.ChannelID, error) {
 	q.ImportDigest, q.CreatedTS = q.Name, new(importTime(0))
 	c, err := g.admin.AdminCreateChannel(ctx, q)
 	if err != nil {

@@ -53,15 +53,17 @@ func Generate(ctx context.Context, cfg Config) (*Workspace, error) {
 		return nil, err
 	}
 	g := &generator{
-		Config: cfg, admin: admin.WithRetryFor(client.BulkRetryFor), clients: map[topology.UserID]*client.Client{}, texts: archive.GenerateTexts(),
+		Config: cfg, admin: admin.WithRetryFor(client.BulkRetryFor), clients: map[topology.UserID]*client.Client{},
+		texts: archive.GenerateTexts(),
 	}
 	defer g.close()
 	for _, step := range []struct {
 		name string
 		run  func(context.Context) error
 	}{
-		{"users", g.addUsers}, {"channels", g.addChannels}, {"direct conversations", g.addConversations}, {"group and bot", g.addGroupAndBot},
-		{"emoji", g.addEmoji}, {"reactions", g.addReactions}, {"files", g.addFiles}, {"mentions and threads", g.addActivity},
+		{"users", g.addUsers}, {"channels", g.addChannels}, {"direct conversations", g.addConversations},
+		{"group and bot", g.addGroupAndBot}, {"emoji", g.addEmoji}, {"reactions", g.addReactions}, {"files", g.addFiles},
+		{"mentions and threads", g.addActivity},
 	} {
 		cfg.Say("creating the " + step.name)
 		if err := step.run(ctx); err != nil {

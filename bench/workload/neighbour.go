@@ -197,7 +197,9 @@ func (n Neighbour) beside(ctx context.Context, cell *neighbours, kind string, re
 	var posts runResult
 	var postsErr error
 	if kind == "posts" {
-		all.Go(func() { posts, postsErr = cell.subject.measure(ctx, cell.overloadPlan(overloadFactor*cell.capacity, n.Duration), nil) })
+		all.Go(func() {
+			posts, postsErr = cell.subject.measure(ctx, cell.overloadPlan(overloadFactor*cell.capacity, n.Duration), nil)
+		})
 	} else {
 		defer keepAlive(ctx, []*subject{cell.subject})()
 	}

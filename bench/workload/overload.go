@@ -161,7 +161,9 @@ func (o Overload) measurePart(ctx context.Context, e *Env, part string, all *ove
 		return on(o.measureStandby)
 	}
 	for _, overloaded := range []bool{false, true} {
-		if err := on(func(ctx context.Context, ts *trials, all *overloadRuns) error { return o.measureMove(ctx, ts, overloaded, all) }); err != nil {
+		if err := on(func(ctx context.Context, ts *trials, all *overloadRuns) error {
+			return o.measureMove(ctx, ts, overloaded, all)
+		}); err != nil {
 			return err
 		}
 	}

@@ -116,5 +116,6 @@ func (r scalingRuns) describe(name string) string {
 func (r scalingRuns) slowest() string {
 	all := collect.Map(r[0][0], func(t scaling.Timing) scaling.Timing { return r.medians(0, t.Name) })
 	slices.SortFunc(all, func(a, b scaling.Timing) int { return cmp.Compare(b.Large, a.Large) })
-	return strings.Join(collect.Map(all[:min(slowestShown, len(all))], func(t scaling.Timing) string { return t.Name + " " + Short(t.Large) }), "; ")
+	all = all[:min(slowestShown, len(all))]
+	return strings.Join(collect.Map(all, func(t scaling.Timing) string { return t.Name + " " + Short(t.Large) }), "; ")
 }

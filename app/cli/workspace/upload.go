@@ -34,7 +34,8 @@ func uploadList() *cobra.Command {
 		}
 		names := map[topology.UserID]string{}
 		for batch := range slices.Chunk(all.Uploads, chat.UserIDsMax) {
-			users, err := c.UsersByID(cmd.Context(), collect.Map(batch, func(u chat.UnfinishedUpload) topology.UserID { return u.UserID })...)
+			uploaders := collect.Map(batch, func(u chat.UnfinishedUpload) topology.UserID { return u.UserID })
+			users, err := c.UsersByID(cmd.Context(), uploaders...)
 			if err != nil {
 				return err
 			}

@@ -106,7 +106,8 @@ func (p *Prepared) start(ctx context.Context, binary string) (*server, error) {
 	if err := p.clearWorkDir(); err != nil {
 		return nil, err
 	}
-	if out, err := exec.CommandContext(ctx, "cp", "-a", p.snapshot(), p.workDir()).CombinedOutput(); err != nil { //nolint:gosec // both paths are absolute
+	cp := exec.CommandContext(ctx, "cp", "-a", p.snapshot(), p.workDir()) //nolint:gosec // both paths are absolute
+	if out, err := cp.CombinedOutput(); err != nil {
 		return nil, problem.Wrap(err, problem.Unavailable, "cannot copy the prepared data: %s", out)
 	}
 	if err := unix.Syncfs(int(p.lock.Fd())); err != nil { // the copy's writeback would otherwise delay the server's syncs
