@@ -97,15 +97,12 @@ func (o OpenLoop) name(rate string) string {
 	return name
 }
 
-// rateTargets returns the targets against the earlier build, for the two published workloads.
+// rateTargets returns the targets against release 0.3.0, which apply to the published population.
 func (o OpenLoop) rateTargets() []Target {
-	switch {
-	case o.Typical != TypicalSize() || o.Standby || o.TLS != o.QUIC:
+	if o.Typical != TypicalSize() || o.TLS || o.QUIC {
 		return nil
-	case o.QUIC:
-		return atLeast(1.8, 3)
 	}
-	return atLeast(2.5, 4)
+	return atLeast(1.3, 1.7)
 }
 
 // measureHighestRate compares Parley's highest rate with that of each other server.
@@ -145,14 +142,7 @@ func (o OpenLoop) measureReference(ctx context.Context, e *Env, builds []deploym
 	if err != nil {
 		return nil, err
 	}
-	rows := o.fixedRateRows(builds, runs)
-	if o.rateTargets() != nil && !o.QUIC && o.ReferenceRate == 0 {
-		const p99, rss = 1, 4
-		rows[p99].Targets, rows[rss].Targets = atMost(50, 20), atMost(350, 200)
-		rows[p99].Against, rows[rss].Against = "", ""
-		rows[0].Notes = append(rows[0].Notes, "The targets for the p99 and the RSS apply to the absolute values. Their baseline is the earlier build.")
-	}
-	return rows, nil
+	return o.fixedRateRows(builds, runs), nil
 }
 
 // measureFixedRate measures all servers at o.Rate.

@@ -66,7 +66,11 @@ func (r *workdayRunner) rows(trials [2][][]workdayRun) []Row {
 	}
 	if r.Cluster == nil && !r.Search && !r.seeds() && !r.stalls() && !r.drains() && workday.Event(r.Event) != workday.Scrub {
 		cpu := t.addRun("server CPU, cores", nil, func(run workdayRun) float64 { return run.serverCores })
-		if cpu.Against = earlierBuild; r.Event == "" && r.Machines == 1 && r.Load == 1 {
+		switch cpu.Against = earlierBuild; {
+		case r.Event != "":
+		case cpu.Floor != nil: // the targets then apply to the ratio
+			cpu.Targets = atMost(1)
+		case r.Machines == 1 && r.Load == 1:
 			cpu.Targets = atMost(0.4, 0.25)
 		}
 		t.addRun("load generator CPU, cores", nil, func(run workdayRun) float64 { return run.generatorCores })
