@@ -89,7 +89,7 @@ func (c Class) minLimit(cores int, s sharing, meanHold time.Duration) float64 {
 	case c == Post && shared: // a neighbour's post shares a group commit with these, so fewer would hardly speed it up
 		return max(minRate, float64(32*cores))
 	case c == Post: // smaller group commits would lower the throughput
-		return float64(128 * cores)
+		return float64(256 * cores)
 	case c == Read && !shared: // on a busy process, a read spends most of its time waiting for a processor
 		return float64(4 * cores)
 	case shared:
