@@ -2,12 +2,14 @@ package edge
 
 import (
 	"bytes"
+	"cmp"
 	"container/list"
 	"context"
 	"errors"
 	"net"
 	"runtime"
 	"sync"
+	"sync/atomic"
 	"syscall"
 	"time"
 
@@ -25,10 +27,12 @@ import (
 // therefore yield to all other work. An idle edge writes at once. On a busy one the queue grows, and
 // each write carries the frames that arrived while its socket waited. They stop yielding for sockets that
 // are overdue, because a compaction or a garbage collection keeps the processor for 10 ms after each yield.
+// Near the cell's capacity, they also hold the writes of the busiest workspaces; see holdLimit.
 type flushers struct {
 	wake chan struct{} // capacity 1
 
 	mu     sync.Mutex
+	hold   holdLimit
 	queues map[topology.WorkspaceID]*flushQueue
 	turns  list.List   // of the queues; the front one is next
 	spare  *flushQueue // an emptied queue, so that a post needs no new one
@@ -63,11 +67,11 @@ const (
 	// flushTurn is the number of sockets that a loop writes before it yields.
 	flushTurn = 16
 	// flushOverdue is the time in the queue after which a socket is overdue.
-	flushOverdue = 60 * time.Millisecond
+	flushOverdue = 2 * maxHold
 )
 
-func newFlushers() *flushers {
-	return &flushers{wake: make(chan struct{}, 1), queues: map[topology.WorkspaceID]*flushQueue{}}
+func newFlushers(pendingPosts *atomic.Int64) *flushers {
+	return &flushers{wake: make(chan struct{}, 1), hold: holdLimit{pendingPosts: pendingPosts}, queues: map[topology.WorkspaceID]*flushQueue{}}
 }
 
 // flush queues sockets that are not queued yet.
@@ -102,14 +106,27 @@ func (f *flushers) queueOf(ws topology.WorkspaceID) *flushQueue {
 	return q
 }
 
-// take moves the next sockets to turn. It returns their number, whether others are left, and whether
-// those of the next or the latest workspace are overdue.
-func (f *flushers) take(turn []queuedSocket) (n int, more, overdue bool) {
+// flushState describes the sockets that are left after a turn.
+type flushState struct {
+	more    bool          // some may be due
+	overdue bool          // those of the next or the latest workspace are
+	held    time.Duration // until the first of the held ones is due; 0 if none is held
+}
+
+// take moves the next sockets that are due to turn, and returns their number.
+func (f *flushers) take(turn []queuedSocket) (n int, left flushState) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	for n < len(turn) && f.turns.Len() > 0 {
+	now := time.Now()
+	limit, skipped := f.hold.update(now), 0
+	for n < len(turn) && skipped < f.turns.Len() {
 		next := f.turns.Front()
 		q := queueAt(next)
+		if wait := q.heldFor(limit, now); wait > 0 {
+			skipped, left.held = skipped+1, min(wait, cmp.Or(left.held, wait))
+			f.turns.MoveToBack(next)
+			continue
+		}
 		taken := copy(turn[n:], q.waiting)
 		clear(q.waiting[:taken])
 		if n, q.waiting = n+taken, q.waiting[taken:]; len(q.waiting) > 0 {
@@ -120,8 +137,9 @@ func (f *flushers) take(turn []queuedSocket) (n int, more, overdue bool) {
 		delete(f.queues, q.workspace)
 		f.spare = q
 	}
-	more = f.turns.Len() > 0
-	return n, more, more && (queueAt(f.turns.Front()).overdue() || queueAt(f.turns.Back()).overdue())
+	left.more = skipped < f.turns.Len()
+	left.overdue = left.more && (queueAt(f.turns.Front()).overdue() || queueAt(f.turns.Back()).overdue())
+	return n, left
 }
 
 func queueAt(e *list.Element) *flushQueue {
@@ -135,18 +153,21 @@ func (q *flushQueue) overdue() bool { return time.Since(q.waiting[0].since) > fl
 func (f *flushers) run(ctx context.Context) {
 	scratch := make([]byte, 0, coalesceBytes)
 	var turn [flushTurn]queuedSocket
+	due := time.AfterFunc(maxHoldCheck, func() { sleep.Wake(f.wake) })
+	defer due.Stop()
 	for range sleep.Wakeups(ctx, f.wake) {
 		for more := true; more; {
-			var n int
-			var overdue bool
-			if n, more, overdue = f.take(turn[:]); more {
+			n, left := f.take(turn[:])
+			if more = left.more; more {
 				sleep.Wake(f.wake)
+			} else if left.held > 0 {
+				due.Reset(min(max(left.held, minHoldCheck), maxHoldCheck))
 			}
 			for _, q := range turn[:n] {
 				q.socket.flush(scratch)
 			}
 			clear(turn[:n])
-			if more && !overdue {
+			if more && !left.overdue {
 				runtime.Gosched()
 			}
 		}

@@ -26,9 +26,7 @@ type pool struct {
 	metrics  *metrics
 	log      *slog.Logger
 	sessions atomic.Uint64 // last attachment ID assigned
-	// inFlight is the number of pending requests over all sessions. Batching delays apply only when
-	// it is high.
-	inFlight atomic.Int64
+	pending  pendingCounts
 	flushers *flushers
 	paths    paths
 	// evacuated is updated by the observer.
@@ -45,9 +43,10 @@ type pool struct {
 
 func newPool(cfg Config, t *routeTable, id *pki.Bundle, m *metrics, log *slog.Logger) *pool {
 	p := &pool{
-		cfg: cfg, routes: t, identity: id, metrics: m, log: log, flushers: newFlushers(),
+		cfg: cfg, routes: t, identity: id, metrics: m, log: log,
 		peers: map[topology.GatewayID]*peer{}, retryTimer: time.NewTimer(assignRetryInterval), wake: make(chan struct{}, 1),
 	}
+	p.flushers = newFlushers(&p.pending.posts)
 	p.paths = paths{pool: p, relayed: map[topology.GatewayID]*relayedPath{}}
 	return p
 }

@@ -14,10 +14,20 @@ import (
 // pendingBytesMax limits the total text size of a session's unacknowledged posts.
 const pendingBytesMax = 1 << 20
 
+// pendingCounts counts the pending requests of all sessions, and the posts among them. Batching delays apply only when
+// there are many.
+type pendingCounts struct{ requests, posts atomic.Int64 }
+
+func (c *pendingCounts) add(r *pendingRequest, n int64) {
+	if c.requests.Add(n); r.isPost() {
+		c.posts.Add(n)
+	}
+}
+
 // requestQueue holds a session's requests until their responses arrive. The gateway on which the
 // session is open has been sent every request in the queue, once and in order (E3).
 type requestQueue struct {
-	inFlight *atomic.Int64 // the edge's total, which includes len(pending)
+	total *pendingCounts // of the edge, including pending
 
 	mu      sync.Mutex
 	target  *attachment       // nil unless the session is open on a gateway
@@ -55,7 +65,7 @@ func (q *requestQueue) submit(r *pendingRequest, limit int) (*gatewayLink, error
 	if len(q.pending) >= limit || len(q.pending) > 0 && q.bytes+r.bytes > pendingBytesMax {
 		return nil, &problem.Error{Kind: problem.Exhausted, Msg: "too many requests are in flight on this connection", RetryAfter: time.Second}
 	}
-	q.inFlight.Add(1)
+	q.total.add(r, 1)
 	q.lastReq++
 	r.req = q.lastReq
 	q.bytes += r.bytes
@@ -146,8 +156,8 @@ func (q *requestQueue) hasPost() bool {
 func (q *requestQueue) remove(i, j int) {
 	for _, r := range q.pending[i:j] {
 		q.bytes -= r.bytes
+		q.total.add(r, -1)
 	}
-	q.inFlight.Add(int64(i - j))
 	q.pending = slices.Delete(q.pending, i, j)
 }
 

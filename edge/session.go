@@ -39,7 +39,7 @@ func newSession(k *sockets, c token.Claims, resume bool, now time.Time) *session
 	return &session{
 		number: k.next.Add(1), owner: k, credential: credentialOf(c),
 		frameLimit: *rate.NewLimiter(rate.Limit(k.cfg.FramesPerS), k.cfg.FramesBurst),
-		requests:   requestQueue{inFlight: &k.pool.inFlight},
+		requests:   requestQueue{total: &k.pool.pending},
 		binding:    gatewayBinding{detachedSince: now},
 		stream:     eventStream{resumeAnnounced: resume},
 	}

@@ -47,7 +47,7 @@ func newSockets(cfg Config, p *pool, v *token.Verifier, m *metrics, log *slog.Lo
 	return &sockets{
 		cfg: cfg, pool: p, verifier: v, metrics: m, log: log, all: map[*session]struct{}{}, removed: make(chan struct{}, 1),
 		shares: newSocketShares(cfg.SocketsMax), rates: newRequestRates(m),
-		shared: socketResources{poller: poller{inFlight: &p.inFlight, log: log}, slow: m.slow},
+		shared: socketResources{poller: poller{inFlight: &p.pending.requests, log: log}, slow: m.slow},
 		upgrader: websocket.Upgrader{
 			// Read buffers are pooled. Setting ReadBufferSize would allocate one per socket.
 			WriteBufferSize: 1 << 10, WriteBufferPool: &sync.Pool{}, HandshakeTimeout: 5 * time.Second,
