@@ -62,14 +62,19 @@ func TestRebalance_MovesStandbys(t *testing.T) {
 		return strconv.Itoa(n)
 	}
 
+	// Until every cell has reported its load, a primary's cell can look as idle as eu-5 and eu-6.
+	toIdleCell := regexp.MustCompile(`STANDBY OF .*\nbusy-\d +eu-4 +eu-[56] `)
+	eventually(t, "a move to an idle cell", func() string {
+		if out := d.must(t, nil, "cell", "why", "eu-4"); !toIdleCell.MatchString(out) {
+			return out
+		}
+		return "a move to an idle cell"
+	})
 	var plan struct{ ID string }
 	eventually(t, "true", func() string {
 		d.must(t, &plan, "rebalance", "--max-moves", "1", "-o", "json")
 		return strconv.FormatBool(plan.ID != "")
 	})
-	if out := d.must(t, nil, "cell", "why", "eu-4"); !regexp.MustCompile(`STANDBY OF .*\nbusy-\d +eu-4 +eu-[56] `).MatchString(out) {
-		t.Errorf("cell why does not show the move of a standby:\n%s", out)
-	}
 	d.must(t, nil, "rebalance", "--apply", plan.ID)
 	if got := readyOutside(); got != "1" {
 		t.Fatalf("the plan has moved %s standbys, want 1", got)
