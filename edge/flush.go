@@ -71,7 +71,9 @@ const (
 )
 
 func newFlushers(pendingPosts *atomic.Int64) *flushers {
-	return &flushers{wake: make(chan struct{}, 1), hold: holdLimit{pendingPosts: pendingPosts}, queues: map[topology.WorkspaceID]*flushQueue{}}
+	return &flushers{
+		wake: make(chan struct{}, 1), hold: holdLimit{pendingPosts: pendingPosts}, queues: map[topology.WorkspaceID]*flushQueue{},
+	}
 }
 
 // flush queues sockets that are not queued yet.

@@ -491,8 +491,9 @@ func (w *cell) wireServices() error {
 	deps := api.Deps{
 		Cell: w.ID, Directory: w.cached, Roster: w.roster, Channels: w.servers, Unread: w.unread, Inbox: w.inbox, Bus: w.bus,
 		Files: w.files, Notify: w.notify, Retention: w.wireRetention(),
-		Roles: w.cached, Exports: &export.Service{Directory: w.cached, Channels: w.servers, Authors: w.wireAuthorIndex(marks), Now: time.Now},
-		Search: &w.searches, Rebuild: w.rebuilder(w.index), Keys: w.registry.Keys, Now: time.Now, Log: w.log,
+		Roles:   w.cached,
+		Exports: &export.Service{Directory: w.cached, Channels: w.servers, Authors: w.wireAuthorIndex(marks), Now: time.Now},
+		Search:  &w.searches, Rebuild: w.rebuilder(w.index), Keys: w.registry.Keys, Now: time.Now, Log: w.log,
 		Moves: moves, Source: source, Standbys: standbys, Presence: w.presence, Tracer: w.tracer, Admission: w.admission,
 		Apps:    apps.New(apps.Deps{Directory: w.cached, Roster: w.roster, Messages: w.servers, Bus: w.bus, Now: time.Now}),
 		Streams: streams.New(streams.Deps{Directory: w.cached, Channels: w.servers, Admission: w.admission, Now: time.Now, Log: w.log}),

@@ -35,7 +35,8 @@ func Command() *cobra.Command {
 	f.DurationVar(&e.Profile, "profile", 0, "record a CPU profile of this duration in an extra run (requires the go tool)")
 	f.StringVar(&e.Profiles, "profiles", "", "directory to save profiles in")
 	f.StringVar(&e.Parley, "parley", "", "path to the parley binary to measure (default: this binary)")
-	f.StringVar(&e.Before, "compare-with", "", "path to an older parley binary for workday, open-loop, overload and scaling to compare with")
+	f.StringVar(&e.Before, "compare-with", "",
+		"path to an older parley binary for workday, open-loop, overload and scaling to compare with")
 	f.StringVar(&e.Texts, "texts", "", "Slack export whose message texts open-loop workloads post (default: generated texts)")
 	f.StringVar(&e.Dir, "dir", "", "data directory for the clusters; its disk affects the results (default: $TMPDIR)")
 	cmd.AddCommand(

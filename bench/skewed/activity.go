@@ -41,7 +41,7 @@ func (g *generator) addActivity(ctx context.Context) error {
 
 // addThread lets a user post a message, and react to a colleague's reply.
 func (g *generator) addThread(ctx context.Context, u topology.UserID, channel, item int) error {
-	id := g.Workspace.Channels[channel]
+	id := g.Channels[channel]
 	root, err := g.clients[u].Post(ctx, id, chat.PostRequest{Text: g.text(item)})
 	if err != nil {
 		return err
@@ -56,19 +56,19 @@ func (g *generator) addThread(ctx context.Context, u topology.UserID, channel, i
 
 func (g *generator) mention(ctx context.Context, u topology.UserID, channel, item int) error {
 	text := fmt.Sprintf("<@%s> %s", u, g.text(item))
-	_, err := g.clients[g.colleague(channel)].Post(ctx, g.Workspace.Channels[channel], chat.PostRequest{Text: text})
+	_, err := g.clients[g.colleague(channel)].Post(ctx, g.Channels[channel], chat.PostRequest{Text: text})
 	return err
 }
 
 func (g *generator) addFiles(ctx context.Context) error {
-	g.Workspace.Files = make([]topology.FileID, g.Size.Files)
+	g.Files = make([]topology.FileID, g.Size.Files)
 	return forEach(ctx, g.Size.Files, func(ctx context.Context, i int) error {
 		c, content := g.clients[g.colleague(i)], strings.NewReader(g.text(i))
 		file, err := c.Upload(ctx, fmt.Sprintf("notes-%d.txt", i), content, content.Size(), client.Transfer{})
 		if err != nil {
 			return err
 		}
-		g.Workspace.Files[i] = file.ID
+		g.Files[i] = file.ID
 		_, err = c.Post(ctx, g.Largest(), chat.PostRequest{FileIDs: []topology.FileID{file.ID}})
 		return err
 	})

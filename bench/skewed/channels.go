@@ -32,10 +32,10 @@ func importTime(n int) chat.Timestamp {
 }
 
 func (g *generator) addChannels(ctx context.Context) error {
-	g.Workspace.Channels = make([]topology.ChannelID, g.Size.Channels)
+	g.Channels = make([]topology.ChannelID, g.Size.Channels)
 	err := forEach(ctx, g.Size.Channels, func(ctx context.Context, i int) (err error) {
 		name, members, messages := g.planChannel(i)
-		g.Workspace.Channels[i], err = g.addChannel(ctx, i, name, members, messages)
+		g.Channels[i], err = g.addChannel(ctx, i, name, members, messages)
 		return err
 	})
 	if err != nil {
@@ -142,7 +142,7 @@ func (g *generator) importChannel(
 }
 
 func (g *generator) addConversations(ctx context.Context) error {
-	g.Workspace.Conversations = make([]topology.ChannelID, g.Size.Conversations)
+	g.Conversations = make([]topology.ChannelID, g.Size.Conversations)
 	return forEach(ctx, g.Size.Conversations, func(ctx context.Context, i int) error {
 		pair := []topology.UserID{g.Busiest.ID, g.Others[i]}
 		q := chat.AdminChannelRequest{Name: fmt.Sprint("conversation-", i), Private: true}
@@ -150,7 +150,7 @@ func (g *generator) addConversations(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		g.Workspace.Conversations[i] = id
+		g.Conversations[i] = id
 		return g.admin.FinishDMImportOpen(ctx, id, pair, pair)
 	})
 }

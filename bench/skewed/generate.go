@@ -61,8 +61,13 @@ func Generate(ctx context.Context, cfg Config) (*Workspace, error) {
 		name string
 		run  func(context.Context) error
 	}{
-		{"users", g.addUsers}, {"channels", g.addChannels}, {"direct conversations", g.addConversations},
-		{"group and bot", g.addGroupAndBot}, {"emoji", g.addEmoji}, {"reactions", g.addReactions}, {"files", g.addFiles},
+		{"users", g.addUsers},
+		{"channels", g.addChannels},
+		{"direct conversations", g.addConversations},
+		{"group and bot", g.addGroupAndBot},
+		{"emoji", g.addEmoji},
+		{"reactions", g.addReactions},
+		{"files", g.addFiles},
 		{"mentions and threads", g.addActivity},
 	} {
 		cfg.Say("creating the " + step.name)

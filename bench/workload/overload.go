@@ -129,7 +129,8 @@ func (o Overload) findCapacities(ctx context.Context, e *Env) (builds []*overloa
 			all.setCapacity(found[i])
 		}
 		if all.capacity == 0 {
-			return nil, problem.New(problem.Unavailable, "%s sustained no rate with a p99 below %s; use an idle machine, or set --capacity", d.name, typicalP99Limit)
+			return nil, problem.New(problem.Unavailable,
+				"%s sustained no rate with a p99 below %s; use an idle machine, or set --capacity", d.name, typicalP99Limit)
 		}
 		all.offered = int(o.Factor * float64(all.capacity))
 		builds = append(builds, all)
@@ -346,8 +347,9 @@ func (o Overload) rowsOf(all *overloadRuns) (rows []Row) {
 	add(Row{Workload: name, Measure: "time until latency is normal again, s", Targets: atMost(5)}, all.recovery, nil)
 	add(Row{Workload: name + ", standby", Measure: "failovers or degraded standbys", Targets: atMost(0), Notes: all.notes["standby"]}, all.degraded, nil)
 	add(Row{
-		Workload: fmt.Sprintf("move of a workspace with %d messages that offers %g × the capacity", o.Messages, o.Factor), Measure: "duration, s",
-		Against: "without its load", Targets: atMost(3), Notes: all.notes["move"],
+		Workload: fmt.Sprintf("move of a workspace with %d messages that offers %g × the capacity", o.Messages, o.Factor),
+		Measure:  "duration, s",
+		Against:  "without its load", Targets: atMost(3), Notes: all.notes["move"],
 	}, all.busyMove, all.quietMove)
 	return rows
 }

@@ -33,7 +33,7 @@ type Memberships interface {
 }
 
 // Roster changes memberships; see package roster.
-type Roster interface {
+type Roster interface { //nolint:interfacebloat // one method per kind of change
 	Create(ctx context.Context, p topology.Place, ch directory.Channel, members []topology.UserID) (directory.Channel, error)
 	Add(ctx context.Context, p topology.Place, ch topology.ChannelID, us []topology.UserID, by topology.UserID) (topology.Rev, error)
 	Remove(ctx context.Context, p topology.Place, ch topology.ChannelID, u, by topology.UserID) (topology.Rev, error)

@@ -147,7 +147,7 @@ func (q UserQuery) filter(p topology.Place) (args []any, condition string) {
 	case q.Guest != "":
 		args = append(args, q.Guest)
 	}
-	for _, word := range strings.Fields(withoutAccents(q.Text)) {
+	for word := range strings.FieldsSeq(withoutAccents(q.Text)) {
 		terms = append(terms, `search_text LIKE `+placeholders(&args, []string{"%" + likeEscaper.Replace(word) + "%"})+` ESCAPE '!'`)
 	}
 	return args, strings.Join(terms, ` AND `)

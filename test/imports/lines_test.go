@@ -10,7 +10,7 @@ import (
 )
 
 // maxLongLines is the number of lines that are wider than maxColumns. Lower it when you wrap some, and never raise it.
-const maxLongLines, maxColumns = 3635, 140
+const maxLongLines, maxColumns = 3629, 140
 
 // TestNoNewLongLines applies the line limit to new code, without requiring a pass over the old. A tab has four columns.
 func TestNoNewLongLines(t *testing.T) {

@@ -77,7 +77,7 @@ func newMeter(dir string) *meter {
 		db := uintptr(reflect.ValueOf(conn).Elem().FieldByName("db").Uint())
 		tls := libc.NewTLS()
 		defer tls.Close()
-		callback := *(*uintptr)(unsafe.Pointer(&m.onStatement)) //nolint:gosec // see above
+		callback := *(*uintptr)(unsafe.Pointer(&m.onStatement))
 		if code := sqlite3.Xsqlite3_trace_v2(tls, db, sqlite3.SQLITE_TRACE_PROFILE, callback, 0); code != 0 {
 			return fmt.Errorf("cannot trace %s: SQLite error %d", dsn, code)
 		}

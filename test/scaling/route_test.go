@@ -142,7 +142,7 @@ func (s *site) send(method, target string, p step) ([]byte, error) {
 	for pair := range slices.Chunk(p.headers, 2) {
 		req.Header.Set(pair[0], s.fill(p, pair[1]))
 	}
-	res, err := http.DefaultClient.Do(req)
+	res, err := new(http.Client).Do(req)
 	if err != nil {
 		return nil, err
 	}

@@ -99,7 +99,7 @@ func (s *site) start(t *testing.T) {
 }
 
 func (s *site) config() serve.Config {
-	key, err := age.GenerateX25519Identity()
+	key, err := age.GenerateHybridIdentity()
 	testutil.Must(s.t, err)
 	s.writeFile("backup.key", key.String()+"\n")
 	cfg := serve.Default()

@@ -6,7 +6,7 @@ import (
 	"context"
 	"encoding/json"
 	"flag"
-	"log"
+	"fmt"
 	"os"
 
 	"parley/bench/skewed"
@@ -20,12 +20,13 @@ func main() {
 	flag.Parse()
 	cli := testcluster.CLI{Binary: *binary, Flags: []string{"--data", *data}}
 	if err := generate(context.Background(), cli, *url, flag.Arg(0)); err != nil {
-		log.Fatalf("cannot generate the workspace: %v", err)
+		fmt.Fprintln(os.Stderr, "cannot generate the workspace:", err)
+		os.Exit(1)
 	}
 }
 
 func generate(ctx context.Context, cli testcluster.CLI, url, slug string) error {
-	workspace, err := skewed.Create(ctx, cli, url, slug, skewed.Large(1), func(s string) { log.Print(s) })
+	workspace, err := skewed.Create(ctx, cli, url, slug, skewed.Large(1), func(s string) { fmt.Fprintln(os.Stderr, s) })
 	if err != nil {
 		return err
 	}

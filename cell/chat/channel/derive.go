@@ -288,7 +288,8 @@ func (sh *shard) unappliedChanges(
 		return nil, head, err
 	}
 	if len(cs) == 0 || cs[0].Rev != from { // the log never drops changes that history still needs
-		return nil, head, problem.New(problem.Internal, "cannot apply changes to history: the log of channel %s is missing rev %d", c.ref.Channel, from)
+		return nil, head, problem.New(problem.Internal,
+			"cannot apply changes to history: the log of channel %s is missing rev %d", c.ref.Channel, from)
 	}
 	if i := slices.IndexFunc(cs[1:], func(c change.Change) bool { return c.Kind == change.Expired }); i >= 0 {
 		cs = cs[:i+1]

@@ -131,7 +131,9 @@ func (g *postGroup) queue(ctx context.Context, i int) bool {
 		a.Change, a.Err = op.checkDuplicate(*op.lookup.change)
 		return false
 	}
-	a.queued = &request{channel: op.channel, shutCount: op.shutCount, weight: 1, bytes: op.bytes(), stage: op.stage, done: g.attempted, index: i}
+	a.queued = &request{
+		channel: op.channel, shutCount: op.shutCount, weight: 1, bytes: op.bytes(), stage: op.stage, done: g.attempted, index: i,
+	}
 	if err := op.channel.sh.queue(ctx, a.queued); err != nil {
 		a.queued, a.Err = nil, err
 		return false

@@ -9,6 +9,7 @@ import (
 	"reflect"
 	"regexp"
 	"slices"
+	"strconv"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -344,9 +345,9 @@ func TestANewWriterReadsOnlyWhatChanged(t *testing.T) {
 	counter := &listingCounter{Channels: c.source.Channels, Store: c.source.Marks}
 	c.source.Channels, c.source.Marks = counter, counter
 	makeChange := func(n int) {
-		c.post(fmt.Sprint(n))
+		c.post(strconv.Itoa(n))
 		c.markRead(topology.Seq(n))
-		r := readstate.Record{User: readstate.User{Place: c.place, ID: "U1"}, Kind: readstate.KindPreference, Item: "n", Version: uint64(n), Value: fmt.Sprint(n)}
+		r := readstate.Record{User: readstate.User{Place: c.place, ID: "U1"}, Kind: readstate.KindPreference, Item: "n", Version: uint64(n), Value: strconv.Itoa(n)}
 		testutil.Must(t, c.marks.PutRecords(t.Context(), []readstate.Record{r}))
 	}
 	wantChange := func(n int) {
@@ -354,7 +355,7 @@ func TestANewWriterReadsOnlyWhatChanged(t *testing.T) {
 		c.backup()
 		got := c.latest()
 		want(t, "the newest message, read position and record",
-			[]any{got.texts[len(got.texts)-1], got.readSeq, got.records[len(got.records)-1]}, []any{fmt.Sprint(n), topology.Seq(n), fmt.Sprint(n)})
+			[]any{got.texts[len(got.texts)-1], got.readSeq, got.records[len(got.records)-1]}, []any{strconv.Itoa(n), topology.Seq(n), strconv.Itoa(n)})
 	}
 	makeChange(1)
 	wantChange(1)

@@ -96,7 +96,8 @@ func sharedArchiveNotices(t *testing.T, w *fixture) {
 	for i := range users {
 		users[i] = topology.UserID(fmt.Sprint("U", i))
 	}
-	w.addUsers(t, w.place, append(users, "Uother")...)
+	w.addUsers(t, w.place, users...)
+	w.addUsers(t, w.place, "Uother")
 	w.channel(t, w.place, "C1", "U1")
 	_, err := d.AddMembers(bg(), w.place, "C1", users, "U1", time.Unix(1, 0))
 	want(t, "AddMembers", nil, err)
@@ -134,7 +135,8 @@ func leavingManyChannels(t *testing.T, w *fixture) {
 	want(t, "OutboxPending", []any{3, nil}, []any{len(pending), err})
 	for i, ch := range changed {
 		members, err := d.MemberCount(bg(), w.place, ch)
-		want(t, "changes of "+string(ch), []any{topology.URev(5 + i), ch, ch, 1, nil}, []any{changes[i].URev, changes[i].Channel, pending[i].Channel, members, err})
+		want(t, "changes of "+string(ch), []any{topology.URev(5 + i), ch, ch, 1, nil},
+			[]any{changes[i].URev, changes[i].Channel, pending[i].Channel, members, err})
 	}
 	w.checkUser(t, w.place, "U2", "C1")
 	w.wantNotices(t, "U2", chat.NoticeRemoved, chat.NoticeRemoved, chat.NoticeRemoved)

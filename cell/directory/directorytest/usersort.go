@@ -29,10 +29,12 @@ func idOf(u directory.User) topology.UserID { return u.ID }
 
 // sortedUsersOfMany compares the pages with a sort in memory, for candidates that are dense, sparse and clustered.
 func sortedUsersOfMany(t *testing.T, w *fixture) {
+	t.Helper()
 	d, users := w.Directory(), make([]directory.User, 1200)
 	for i := range users {
 		users[i] = directory.User{
-			ID: topology.UserID(fmt.Sprint("U", i)), Name: fmt.Sprint("user", i), DisplayName: fmt.Sprintf("Zoë %04d", i*7%1100), Inactive: i%9 == 8,
+			ID: topology.UserID(fmt.Sprint("U", i)), Name: fmt.Sprint("user", i), DisplayName: fmt.Sprintf("Zoë %04d", i*7%1100),
+			Inactive: i%9 == 8,
 		}
 	}
 	users[1].DisplayName, users[2].DisplayName, users[3].Profile.Title = "", strings.Repeat("한", 2000), "100% sure"
@@ -69,6 +71,7 @@ func sortedUsersOfMany(t *testing.T, w *fixture) {
 
 // sortedUsersAreCopied copies users in the form of an older cell, and then with a new name and a new title.
 func sortedUsersAreCopied(t *testing.T, w *fixture) {
+	t.Helper()
 	c := newTwoCells(t, w)
 	page := directory.TablePage{Table: "users", Columns: strings.Fields("id name display_name admin title")}
 	put := func(rows ...[]any) {

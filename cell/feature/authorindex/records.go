@@ -43,7 +43,7 @@ const hashBytes = 3
 
 func hashOf(u topology.UserID) userHash {
 	return userHash(xxhash.Sum64String(string(u)) >> (64 - 8*hashBytes))
-} //nolint:gosec // 24 bits
+}
 
 func (h userHash) bucket() string { return strconv.FormatUint(uint64(h%buckets), buckets) }
 
