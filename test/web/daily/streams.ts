@@ -39,7 +39,8 @@ export default {
     async 'a reply grows while a bot streams it'(team) {
       const { cluster, ann } = team
       channel = await openNewChannel(team, 'assistant')
-      token = (await cluster.admin<{ token: string }>('bots', { name: 'ada', channel_ids: [channel] })).token
+      const bot = { name: 'ada', channel_ids: [channel], scopes: ['channels:history', 'chat:write', 'files:write'] }
+      token = (await cluster.admin<{ token: string }>('bots', bot)).token
       const thread_ts = (await call(cluster, 'chat.postMessage', { channel, text: 'Why is it slow?' })).ts
       await openThread(ann)
       await call(cluster, 'assistant.threads.setStatus', { channel_id: channel, thread_ts, status: 'is thinking…' })
