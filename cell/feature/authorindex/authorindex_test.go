@@ -244,6 +244,23 @@ func TestFirst_IsCompleteAfterAnInterruption(t *testing.T) {
 	}
 }
 
+// forgetfulRecords has lost everything but the states, as after a loss of its data in the middle of an update.
+type forgetfulRecords struct{ readstate.RecordStore }
+
+func (s forgetfulRecords) PutRecords(ctx context.Context, rs []readstate.Record) error {
+	return s.RecordStore.PutRecords(ctx, slices.DeleteFunc(rs, func(r readstate.Record) bool { return r.Item != "state" }))
+}
+
+func TestFirst_SelectsAllIfEntriesWereLost(t *testing.T) {
+	t.Parallel()
+	const n = 1000
+	f := newFixture(t)
+	f.index.Records = forgetfulRecords{f.records}
+	if got := f.read(f.importMessages(n), time.Hour); len(got) != n {
+		t.Errorf("the selection has %d of %d messages", len(got), n)
+	}
+}
+
 func TestFirst_SelectsAllAfterTheDeadline(t *testing.T) {
 	t.Parallel()
 	f := newFixture(t)

@@ -23,12 +23,14 @@ import (
 //	Item                       Version           Value
 //	stateItem                  timeline and rev  scanned (8 bytes), spilled (1 byte), the newest entries
 //	bucket, hash of the value  0                 entries whose user hash is in that bucket
+//	firstSpillItem             0                 none
 //
 // A state is written after the entries that it covers, and is valid on its own. Concurrent updates therefore need no
-// lock: whichever state wins the merge, they cause at most duplicate entries.
+// lock: whichever state wins the merge, they cause at most duplicate entries. If the store loses its data
+// during an update, that state outlives the buckets. The record of the first spill is then missing.
 const (
-	stateItem   = "state"
-	stateHeader = 9
+	stateItem, firstSpillItem = "state", "spilled"
+	stateHeader               = 9
 	// inlineBytesMax limits the entries in the state, which every lookup reads. More are spilled to the buckets.
 	inlineBytesMax = 1024
 	buckets        = 16
@@ -183,11 +185,14 @@ func (x *Index) spill(ctx context.Context, s *state) error {
 	for bucket := range values {
 		flush(bucket)
 	}
+	if !s.spilled {
+		rs = append(rs, s.record(firstSpillItem, 0, nil))
+	}
 	s.spilled, s.inline = true, nil
 	return x.Records.PutRecords(ctx, rs)
 }
 
-// selectFrom returns the messages that a channel's index has for a user.
+// selectFrom returns the messages that a channel's index has for a user, or all if it has lost some.
 func (x *Index) selectFrom(ctx context.Context, s *state, user userHash) (out Selection, err error) {
 	add := func(e entry) {
 		if e.user == user {
@@ -198,6 +203,9 @@ func (x *Index) selectFrom(ctx context.Context, s *state, user userHash) (out Se
 	if s.spilled {
 		if rs, err = readstate.AllRecords(ctx, x.Records, s.query().WithPrefix(user.bucket())); err != nil {
 			return out, err
+		}
+		if first, err := readstate.AllRecords(ctx, x.Records, s.query().WithItem(firstSpillItem)); err != nil || len(first) == 0 {
+			return All(), err
 		}
 	}
 	for _, r := range rs {
