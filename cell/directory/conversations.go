@@ -216,6 +216,9 @@ func (c *Cache) FinishClose(ctx context.Context, p topology.Place, u, by topolog
 // AllChannelsOf returns all of a user's memberships. While the database is unavailable, it omits
 // closed conversations, which are not cached. The caller must not modify the result.
 func (c *Cache) AllChannelsOf(ctx context.Context, p topology.Place, u topology.UserID) ([]Membership, error) {
+	if ms, ok := c.withClosedConversations(ctx, userKey{p, u}); ok {
+		return ms, nil
+	}
 	ms, err := c.Directory.AllChannelsOf(ctx, p, u)
 	if isUnreachable(err) {
 		return c.ChannelsOf(ctx, p, u)

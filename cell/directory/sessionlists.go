@@ -148,6 +148,30 @@ func (c *Cache) currentUsers(ctx context.Context, p topology.Place, us []topolog
 	return out, err
 }
 
+// withClosedConversations returns a user's cached list and closed conversations, sorted by channel. ok is false if there is no
+// such list, or if it has changed between the two reads.
+func (c *Cache) withClosedConversations(ctx context.Context, k userKey) (_ []Membership, ok bool) {
+	if c.sessionLists == nil {
+		return nil, false
+	}
+	list, err := c.sessionLists.get(ctx, k)
+	if err != nil {
+		return nil, false
+	}
+	closed, err := queryAll(ctx, c.Directory, scanMembership,
+		`SELECT `+memberColumns+` FROM members WHERE workspace = $1 AND generation = $2 AND member = $3 AND closed = 1`,
+		k.Workspace, k.Generation, k.user)
+	if current, ok := c.sessionLists.find(k); err != nil || !ok || current.urev != list.urev {
+		return nil, false
+	}
+	if len(closed) == 0 {
+		return list.memberships, true
+	}
+	closed = append(closed, list.memberships...)
+	slices.SortFunc(closed, compareChannels)
+	return closed, true
+}
+
 // findMembership returns a membership if the user's list is cached and has it.
 func (l *sessionLists) findMembership(k memberKey) (Membership, bool) {
 	list, _ := l.find(userKey{k.Place, k.user})

@@ -63,3 +63,27 @@ func TestSessionLists_EqualTheRows(t *testing.T) {
 		}
 	}
 }
+
+func TestSessionLists_AllChannelsOfAddsClosedConversations(t *testing.T) {
+	cache, _, clock := cached(t, directory.CacheConfig{})
+	ctx, dm := t.Context(), topology.ChannelRef{Place: place, Channel: "A1"}
+	check := func(channels int) {
+		t.Helper()
+		want, err := cache.Directory.AllChannelsOf(ctx, place, "U1")
+		testutil.Must(t, err)
+		if got, err := cache.AllChannelsOf(ctx, place, "U1"); err != nil || len(got) != channels || !slices.Equal(got, want) {
+			t.Errorf("memberships %v, want the %d of %v: %v", got, channels, want, err)
+		}
+	}
+	joined, err := cache.AddMembers(ctx, place, "C1", []topology.UserID{"U1"}, "U1", clock.now())
+	testutil.Must(t, err)
+	check(1)
+	testutil.Must(t, cache.OutboxDone(ctx, joined, 2, 7))
+	check(1)
+	_, err = cache.CreateConversation(ctx, place, dm.Channel, "U1", nil)
+	testutil.Must(t, err)
+	check(2)
+	_, err = cache.OpenConversation(ctx, dm, "U1", "U1")
+	testutil.Must(t, err)
+	check(2)
+}
