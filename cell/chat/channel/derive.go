@@ -25,13 +25,6 @@ const (
 	// maxBatchDelay, which does not noticeably delay mentions or search.
 	minBatchDelay = 20 * time.Millisecond
 	maxBatchDelay = 160 * time.Millisecond
-	// While at least busyChanges arrive during each such delay, a shared pipeline repeats it, up to maxBusyDelay in total.
-	// History, the event log and the workers pay mostly for each channel, so it waits for changesPerChannel on average.
-	// More would save little, and slow the reads that scan the tail. It also stops at busyDelayLagShare of the lag limit.
-	busyChanges       = 100
-	maxBusyDelay      = time.Second
-	changesPerChannel = 8
-	busyDelayLagShare = bulkLagShare / 2
 )
 
 // budget is the remaining capacity of a round, in changes and their approximate memory.
@@ -73,26 +66,13 @@ func (cp *commitPipeline) deriveLoop() {
 		}
 		return func() (err error) {
 			if !behind {
-				cp.awaitChanges(delay)
+				_ = sleep.For(cp.ctx, delay) // the pass checks the context
 				delay = backoff.Policy{Max: maxBatchDelay}.After(delay)
 			}
 			behind, err = cp.derivePass(cp.dequeueDerive())
 			return err
 		}
 	})
-}
-
-// awaitChanges lets changes accumulate for delay, or for several times as long under load.
-func (cp *commitPipeline) awaitChanges(delay time.Duration) {
-	var before int64
-	for waited := delay; sleep.For(cp.ctx, delay) == nil && cp.shared; waited += delay {
-		changes, bytes := cp.s.lag()
-		enough := changes >= changesPerChannel*int64(cp.queuedForDerive()) || cp.s.lagShare(changes, bytes) >= busyDelayLagShare
-		if enough || changes-before < busyChanges || waited+delay > maxBusyDelay {
-			return
-		}
-		before = changes
-	}
 }
 
 // runRounds runs rounds of background work until the pipeline stops, backing off after failures.

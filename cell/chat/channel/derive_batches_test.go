@@ -46,7 +46,7 @@ func TestDerive_BatchesGrowWithLoadAndLagIsBounded(t *testing.T) {
 		maxLag         time.Duration
 	}{
 		"light load":    {perS: 100, channels: 200, minPerChannel: 1, maxLag: 200 * time.Millisecond},
-		"many channels": {perS: 1000, channels: 200, minPerChannel: 4, maxLag: time.Second},
+		"many channels": {perS: 1000, channels: 200, minPerChannel: 1, maxLag: 200 * time.Millisecond},
 		"one channel":   {perS: 1000, channels: 1, minPerChannel: 100, maxLag: 200 * time.Millisecond},
 	} {
 		t.Run(name, func(t *testing.T) {
