@@ -8,8 +8,10 @@ import (
 
 const (
 	spareProcessors = 4
-	// A scheduling delay above boostDelay starts or extends a boost. resumingDelay applies while sessions are opening.
+	// A scheduling delay above boostDelay starts a boost. resumingDelay applies while sessions are opening.
 	boostDelay, resumingDelay = 50 * time.Millisecond, 10 * time.Millisecond
+	// A delay above extendDelay extends it. The boost itself lowers the delay, and must last until the load falls.
+	extendDelay = 2 * time.Millisecond
 	// boostDuration is long, because changing GOMAXPROCS briefly stops the world.
 	boostDuration = 5 * time.Second
 )
@@ -23,7 +25,7 @@ type processorBoost struct{ until time.Time } // zero while GOMAXPROCS is not ra
 func (b *processorBoost) update(delay time.Duration, resuming bool, now time.Time) {
 	switch {
 	case os.Getenv("GOMAXPROCS") != "":
-	case delay > boostDelay, resuming && delay > resumingDelay:
+	case delay > boostDelay, resuming && delay > resumingDelay, !b.until.IsZero() && delay > extendDelay:
 		if b.until.IsZero() {
 			runtime.GOMAXPROCS(runtime.GOMAXPROCS(0) + spareProcessors)
 		}

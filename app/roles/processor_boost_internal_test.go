@@ -20,8 +20,10 @@ func TestProcessorBoost_LastsWhileTheProcessIsSaturated(t *testing.T) {
 		{0, 20 * time.Millisecond, false, 0},
 		{0, 20 * time.Millisecond, true, spareProcessors},
 		{4 * time.Second, time.Second, false, spareProcessors},
-		{4 * time.Second, 0, false, spareProcessors},
+		{4 * time.Second, 5 * time.Millisecond, false, spareProcessors},
+		{4 * time.Second, time.Millisecond, false, spareProcessors},
 		{2 * time.Second, 0, true, 0},
+		{time.Second, 5 * time.Millisecond, false, 0},
 	} {
 		now = now.Add(step.after)
 		b.update(step.delay, step.resuming, now)

@@ -9,6 +9,8 @@ import (
 	"runtime/metrics"
 	"time"
 
+	"github.com/KimMachineGun/automemlimit/memlimit"
+
 	"parley/internal/sleep"
 )
 
@@ -17,10 +19,14 @@ const (
 	// Go's default of 100 would double the memory that each one uses.
 	minPercent = 50
 	maxPercent = 800
-	// A busy server raises GOGC to collect about once per targetInterval, but keeps no more than maxHeadroom
+	// A busy server raises GOGC to collect about once per targetInterval, but keeps no more than targetHeadroom
 	// bytes of garbage for that.
 	targetInterval = 20 * time.Second
-	maxHeadroom    = 128 << 20
+	targetHeadroom = 128 << 20
+	// Near its capacity, it needs minInterval to catch up after a collection. For that it keeps up to maxHeadroom, or
+	// 1/memoryDivisor of its memory if that is less.
+	minInterval                = 5 * time.Second
+	maxHeadroom, memoryDivisor = 512 << 20, 16
 	// The tuner runs every sampleInterval and looks at the last window.
 	sampleInterval = time.Second
 	window         = 5 * time.Second
@@ -38,11 +44,22 @@ const (
 func Start(ctx context.Context) {
 	if os.Getenv("GOGC") == "" {
 		debug.SetGCPercent(minPercent)
-		go run(ctx)
+		go run(ctx, headroomLimit(memlimit.FromSystem, memlimit.FromCgroup))
 	}
 }
 
-func run(ctx context.Context) {
+// headroomLimit returns the most garbage that the lowest of the memory limits allows. It ignores a limit that is not set.
+func headroomLimit(limits ...memlimit.Provider) uint64 {
+	room := uint64(maxHeadroom)
+	for _, limit := range limits {
+		if bytes, err := limit(); err == nil {
+			room = min(room, bytes/memoryDivisor)
+		}
+	}
+	return room
+}
+
+func run(ctx context.Context, limit uint64) {
 	tick := time.Tick(sampleInterval)
 	var samples [window / sampleInterval]heapStats
 	for i := range samples {
@@ -58,7 +75,7 @@ func run(ctx context.Context) {
 			debug.FreeOSMemory() // collects first
 			now, trimmed = readHeap(), time.Now()
 		}
-		if p := now.percent(before); p != percent {
+		if p := now.percent(before, limit); p != percent {
 			percent = p
 			debug.SetGCPercent(p)
 		}
@@ -94,7 +111,8 @@ func (h heapStats) shouldTrim() bool { return h.held > h.live+max(h.live/10, min
 
 // percent returns the GOGC value for the allocation rate since before, a snapshot taken one window
 // ago. It rounds down to a multiple of 10 so that the value rarely changes.
-func (h heapStats) percent(before heapStats) int {
-	room := min((h.allocated-before.allocated)*uint64(targetInterval/window), maxHeadroom)
+func (h heapStats) percent(before heapStats, limit uint64) int {
+	allocated := h.allocated - before.allocated
+	room := max(min(allocated*uint64(targetInterval/window), targetHeadroom), min(allocated*uint64(minInterval/window), limit))
 	return int(max(minPercent, min(room*10/max(h.live, 1)*10, maxPercent)))
 }

@@ -1,6 +1,10 @@
 package gctune
 
-import "testing"
+import (
+	"testing"
+
+	"github.com/KimMachineGun/automemlimit/memlimit"
+)
 
 func TestHeap_IsTrimmedWhenQuiet(t *testing.T) {
 	const mib = 1 << 20
@@ -24,17 +28,22 @@ func TestHeap_IsTrimmedWhenQuiet(t *testing.T) {
 
 func TestHeap_Percent(t *testing.T) {
 	for name, c := range map[string]struct {
-		live, allocated uint64 // MiB
-		want            int
+		live, allocated, memory uint64 // MiB
+		want                    int
 	}{
-		"before the first collection": {0, 5000, maxPercent},
-		"busy with a small heap":      {5, 5000, maxPercent},
-		"busy":                        {64, 100, 200},
-		"busy with a large heap":      {4096, 5000, minPercent},
-		"light load":                  {64, 16, 100},
-		"idle":                        {64, 3, minPercent},
+		"before the first collection":      {0, 5000, 16384, maxPercent},
+		"busy with a small heap":           {5, 5000, 16384, maxPercent},
+		"busy":                             {64, 100, 16384, 200},
+		"near the capacity":                {128, 384, 16384, 300},
+		"far above the capacity":           {128, 5000, 16384, 400},
+		"near the capacity, little memory": {128, 384, 4096, 200},
+		"near the capacity, least memory":  {128, 384, 512, 100},
+		"busy with a large heap":           {4096, 5000, 16384, minPercent},
+		"light load":                       {64, 16, 16384, 100},
+		"idle":                             {64, 3, 16384, minPercent},
 	} {
-		if got := (heapStats{live: c.live << 20, allocated: c.allocated << 20}).percent(heapStats{}); got != c.want {
+		limit := headroomLimit(memlimit.Limit(c.memory<<20), func() (uint64, error) { return 0, memlimit.ErrNoLimit })
+		if got := (heapStats{live: c.live << 20, allocated: c.allocated << 20}).percent(heapStats{}, limit); got != c.want {
 			t.Errorf("%s: GOGC=%d, want %d", name, got, c.want)
 		}
 	}
