@@ -3,7 +3,6 @@ package channel
 import (
 	"cmp"
 	"context"
-	"runtime"
 	"slices"
 	"time"
 
@@ -12,32 +11,27 @@ import (
 	"parley/internal/backoff"
 	"parley/internal/problem"
 	"parley/internal/sleep"
-	"parley/internal/topology"
 )
 
 const (
+	// deriveChannels, deriveChanges and deriveBytes limit the channels, changes and approximate
+	// text size of one write to the history store.
+	deriveChannels = 1024
+	deriveChanges  = 4096
+	deriveBytes    = 4 << 20
+	// expiryWeight is the cost of an Expired change in a round, in changes. Erasing its messages delays
+	// the other channels, so a round has at most two.
+	expiryWeight = deriveChanges / 2
 	// A failed round is retried with exponential backoff from minDeriveBackoff to maxDeriveBackoff.
 	minDeriveBackoff = 10 * time.Millisecond
 	maxDeriveBackoff = 2 * time.Second
 	// deriveLoop waits briefly to batch changes, because one change costs the stores as much as
 	// fifty, and reads are served from the in-memory tail in the meantime. The delay starts at
-	// minBatchDelay, so that even a short-lived owner makes progress. It doubles each pass up to
+	// minBatchDelay, so that even a short-lived owner makes progress. It doubles each round up to
 	// maxBatchDelay, which does not noticeably delay mentions or search.
 	minBatchDelay = 20 * time.Millisecond
 	maxBatchDelay = 160 * time.Millisecond
 )
-
-// budget is the remaining capacity of a round, in changes and their approximate memory.
-type budget struct{ changes, bytes int }
-
-// roundBudget returns the size of one write to the history store. A shared pipeline's commits go to the same database and
-// wait for that write, so it is short. A remote store divides a large write into concurrent requests.
-func (cp *commitPipeline) roundBudget() budget {
-	if cp.shared {
-		return budget{changes: 256, bytes: 512 << 10}
-	}
-	return budget{changes: 4096, bytes: 4 << 20}
-}
 
 // scheduleDerive queues a channel for deriveLoop. The caller must hold sh.mu.
 func (sh *shard) scheduleDerive(c *openChannel) {
@@ -59,35 +53,43 @@ func (cp *commitPipeline) queueDerive(c *openChannel) {
 // the pipeline stops. Failed work is retried. After a takeover, the next owner resumes from the
 // stored checkpoints.
 func (cp *commitPipeline) deriveLoop() {
-	delay, behind := minBatchDelay, false
-	cp.runRounds(cp.wakeDerive, "apply changes to history", func() func() error {
-		if cp.queuedForDerive() == 0 {
+	cp.runRounds(cp.wakeDerive, minBatchDelay, "apply changes to history", func() func() error {
+		channels := cp.dequeueDerive()
+		if channels == nil {
 			return nil
 		}
-		return func() (err error) {
-			if !behind {
-				_ = sleep.For(cp.ctx, delay) // the pass checks the context
-				delay = backoff.Policy{Max: maxBatchDelay}.After(delay)
-			}
-			behind, err = cp.derivePass(cp.dequeueDerive())
+		return func() error {
+			err := cp.deriveRound(channels)
+			cp.requeue(channels)
+			cp.s.lagReduced.fire()
 			return err
 		}
 	})
 }
 
 // runRounds runs rounds of background work until the pipeline stops, backing off after failures.
-// next returns the next round, or nil if there is no work, in which case runRounds waits for a signal on wake.
-func (cp *commitPipeline) runRounds(wake <-chan struct{}, operation string, next func() (round func() error)) {
+// next returns the next round, or nil if there is no work. When idle, runRounds waits for a signal
+// on wake and then for batchDelay, so that more work can accumulate. Each successful round doubles
+// batchDelay, up to maxBatchDelay.
+func (cp *commitPipeline) runRounds(wake <-chan struct{}, batchDelay time.Duration, operation string, next func() (round func() error)) {
 	retry := backoff.New(minDeriveBackoff, maxDeriveBackoff)
 	for cp.ctx.Err() == nil {
 		round := next()
 		if round == nil {
-			_ = sleep.Until(cp.ctx, wake)
+			select {
+			case <-wake:
+			case <-cp.ctx.Done():
+				return
+			}
+			if batchDelay > 0 {
+				_ = sleep.For(cp.ctx, batchDelay)
+			}
 			continue
 		}
 		err := round()
 		if err == nil {
 			retry.Reset()
+			batchDelay = backoff.Policy{Max: maxBatchDelay}.After(batchDelay)
 			continue
 		}
 		if cp.ctx.Err() == nil {
@@ -98,43 +100,19 @@ func (cp *commitPipeline) runRounds(wake <-chan struct{}, operation string, next
 	}
 }
 
-func (cp *commitPipeline) queuedForDerive() int {
-	cp.mu.Lock()
-	defer cp.mu.Unlock()
-	return len(cp.deriveQueue)
-}
-
-// dequeueDerive empties the queue. It returns the channels sorted, so that a round writes neighboring rows, and appends
-// to few partitions of the event log.
+// dequeueDerive removes and returns the channels for the next round.
 func (cp *commitPipeline) dequeueDerive() []*openChannel {
 	cp.mu.Lock()
-	channels := cp.deriveQueue
-	cp.deriveQueue = nil
-	cp.mu.Unlock()
-	slices.SortFunc(channels, func(a, b *openChannel) int {
-		if a.sh != b.sh {
-			return cmp.Compare(a.sh.id, b.sh.id)
-		}
-		return cmp.Or(cmp.Compare(a.ref.Workspace, b.ref.Workspace), cmp.Compare(a.ref.Channel, b.ref.Channel))
-	})
+	defer cp.mu.Unlock()
+	n := min(deriveChannels, len(cp.deriveQueue))
+	channels := cp.deriveQueue[:n:n]
+	if cp.deriveQueue = cp.deriveQueue[n:]; len(cp.deriveQueue) == 0 {
+		cp.deriveQueue = nil
+	}
 	return channels
 }
 
-// derivePass gives each channel a place in one round. It reports whether it left changes that were due, so that the
-// next pass should not wait. An error in one round does not stop the others.
-func (cp *commitPipeline) derivePass(channels []*openChannel) (behind bool, err error) {
-	for len(channels) > 0 && cp.ctx.Err() == nil {
-		r := deriveRound{left: cp.roundBudget()}
-		roundErr := cp.runRound(&r, channels)
-		cp.requeue(channels[:r.channels])
-		cp.s.lagReduced.fire()
-		channels, behind, err = channels[r.channels:], behind || r.behind || roundErr != nil, cmp.Or(err, roundErr)
-		runtime.Gosched() // posts go first
-	}
-	return behind, err
-}
-
-// requeue puts channels that still have unapplied changes back into the queue.
+// requeue puts channels that still have unapplied changes at the end of the queue.
 func (cp *commitPipeline) requeue(channels []*openChannel) {
 	for _, c := range channels {
 		c.sh.mu.Lock()
@@ -148,12 +126,8 @@ func (cp *commitPipeline) requeue(channels []*openChannel) {
 	}
 }
 
-// deriveRound is one write to the history store.
-type deriveRound struct {
-	left     budget
-	channels int  // the number that it has taken
-	behind   bool // it has left changes of one of them
-}
+// budget is the remaining capacity of a round.
+type budget struct{ changes, bytes int }
 
 // deriveBatch holds the changes of one channel that a round applies to the history store.
 type deriveBatch struct {
@@ -162,8 +136,8 @@ type deriveBatch struct {
 	tombstones []history.Part
 }
 
-// runRound applies pending changes of the first channels to the history store.
-func (cp *commitPipeline) runRound(r *deriveRound, channels []*openChannel) error {
+// deriveRound applies pending changes of the given channels to the history store.
+func (cp *commitPipeline) deriveRound(channels []*openChannel) error {
 	buffer, ok := cp.s.deriveBuffers.Get().(*[]change.Change)
 	if !ok {
 		buffer = new([]change.Change)
@@ -173,7 +147,7 @@ func (cp *commitPipeline) runRound(r *deriveRound, channels []*openChannel) erro
 		*buffer = (*buffer)[:0]
 		cp.s.deriveBuffers.Put(buffer)
 	}()
-	todo, err := cp.gather(r, channels, buffer)
+	todo, err := cp.gather(channels, buffer)
 	if len(todo) == 0 {
 		return err
 	}
@@ -198,23 +172,25 @@ func (cp *commitPipeline) runRound(r *deriveRound, channels []*openChannel) erro
 
 // gather collects the channels' unapplied changes, up to the budget of one round, and redacts the
 // text that they make obsolete in the log. An error in one channel does not block the others.
-func (cp *commitPipeline) gather(r *deriveRound, channels []*openChannel, buffer *[]change.Change) (todo []deriveBatch, err error) {
-	todo = make([]deriveBatch, 0, min(len(channels), r.left.changes))
-	expiryWeight := r.left.changes / 2 // erasing messages delays the other channels, so a round has at most two expiries
-	for ; r.channels < len(channels) && r.left.changes > 0 && r.left.bytes > 0; r.channels++ {
-		c := channels[r.channels]
+func (cp *commitPipeline) gather(channels []*openChannel, buffer *[]change.Change) (todo []deriveBatch, err error) {
+	todo = make([]deriveBatch, 0, len(channels))
+	left := budget{changes: deriveChanges, bytes: deriveBytes}
+	for _, c := range channels {
+		if left.changes <= 0 || left.bytes <= 0 {
+			break // the remaining channels go in a later round
+		}
 		if c.sh.ctx.Err() != nil {
 			continue // shard lost; the next owner applies these changes
 		}
-		cs, head, e := c.sh.unappliedChanges(cp.ctx, c, r, buffer)
-		if err = cmp.Or(e, err); len(cs) == 0 {
-			continue
+		cs, e := c.sh.unappliedChanges(cp.ctx, c, &left, buffer)
+		if len(cs) > 0 && cs[0].Kind == change.Expired {
+			left.changes -= expiryWeight
 		}
-		if cs[0].Kind == change.Expired {
-			r.left.changes -= expiryWeight
+		if e != nil {
+			err = e
+		} else if len(cs) > 0 {
+			todo = append(todo, deriveBatch{channel: c, changes: cs})
 		}
-		r.behind = r.behind || cs[len(cs)-1].Rev < head
-		todo = append(todo, deriveBatch{channel: c, changes: cs})
 	}
 	todo, redactErr := redactLogs(cp.ctx, todo)
 	return todo, cmp.Or(redactErr, err)
@@ -235,46 +211,42 @@ func (sh *shard) recordApplied(b deriveBatch, now time.Time) {
 	sh.scheduleEmit(b.channel.ref, was, last, b.changes)
 }
 
-// unappliedChanges returns the channel's next changes that are not in the history store, and its head. They are
+// unappliedChanges returns the channel's next changes that are not in the history store. They are
 // copied from memory to buffer, or come from the log if the history store has lost writes. Only the first may be an
 // Expired change, because its messages are erased from what the store already has.
-//
-// A channel may take a whole round's budget even if less is left, because the rest would have to wait for another pass.
-func (sh *shard) unappliedChanges(
-	ctx context.Context, c *openChannel, r *deriveRound, buffer *[]change.Change,
-) (_ []change.Change, head topology.Rev, _ error) {
+func (sh *shard) unappliedChanges(ctx context.Context, c *openChannel, left *budget, buffer *[]change.Change) ([]change.Change, error) {
 	c.mu.Lock()
 	t := c.tail
 	from, head := t.applied+1, t.head.Rev
 	if from >= t.from {
-		first, limit, bytes := len(*buffer), sh.pipeline.roundBudget(), 0
-		for rev := from; rev <= head && len(*buffer)-first < limit.changes && bytes < limit.bytes; rev++ {
+		first := len(*buffer)
+		for rev := from; rev <= head && left.changes > 0 && left.bytes > 0; rev++ {
 			e := t.at(rev)
 			if e.Kind == change.Expired && rev > from {
 				break
 			}
-			bytes += e.bytes()
+			left.changes--
+			left.bytes -= e.bytes()
 			*buffer = append(*buffer, e.Change)
 		}
 		c.mu.Unlock()
-		r.left.changes, r.left.bytes = r.left.changes-(len(*buffer)-first), r.left.bytes-bytes
-		return slices.Clip((*buffer)[first:]), head, nil
+		return slices.Clip((*buffer)[first:]), nil
 	}
 	until := t.from - 1
 	c.mu.Unlock()
 	cs, err := sh.hold.Tail(ctx, c.ref, from, int(min(until-from+1, logPage)))
-	r.left.changes -= len(cs)
+	left.changes -= len(cs)
 	if err != nil {
-		return nil, head, err
+		return nil, err
 	}
 	if len(cs) == 0 || cs[0].Rev != from { // the log never drops changes that history still needs
-		return nil, head, problem.New(problem.Internal,
+		return nil, problem.New(problem.Internal,
 			"cannot apply changes to history: the log of channel %s is missing rev %d", c.ref.Channel, from)
 	}
 	if i := slices.IndexFunc(cs[1:], func(c change.Change) bool { return c.Kind == change.Expired }); i >= 0 {
 		cs = cs[:i+1]
 	}
-	return cs, head, nil
+	return cs, nil
 }
 
 // reloadCheckpoint rereads the channel's history checkpoint, which may have moved backwards if the

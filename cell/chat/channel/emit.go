@@ -121,7 +121,7 @@ type eventBatch struct {
 // pipeline stops. An event log outage blocks nothing else.
 func (cp *commitPipeline) emitLoop() {
 	var p *eventBatch
-	cp.runRounds(cp.wakeEmit, "append to event log", func() func() error {
+	cp.runRounds(cp.wakeEmit, 0, "append to event log", func() func() error {
 		if p == nil {
 			queue := cp.dequeueBacklogs()
 			if queue == nil {

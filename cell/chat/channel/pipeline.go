@@ -30,7 +30,7 @@ type commitPipeline struct {
 	workers    map[*commitWorker]struct{} // active commit workers
 	commitDone signal                     // fired after each group commit
 
-	deriveQueue []*openChannel // channels with changes not yet in the history store
+	deriveQueue []*openChannel // FIFO of channels with changes not yet in the history store
 	wakeDerive  chan struct{}  // capacity 1; wakes deriveLoop
 
 	emitQueue []*eventBacklog // FIFO of channels with changes not yet in the event log

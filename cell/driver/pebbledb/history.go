@@ -94,22 +94,20 @@ func (h *historyStore) Apply(ctx context.Context, batches []history.Batch) error
 
 func hasOnlyTombstones(b history.Batch) bool { return len(b.Changes) == 0 && len(b.Tombstones) > 0 }
 
-// stage adds the writes of one Apply call to b: the unsaved checkpoints if flush is true, the rows, and
-// then the deduplication keys. Pebble inserts a row without a search if it directly follows the previous one.
+// stage adds the writes of one Apply call to b: the unsaved checkpoints if flush is true, and then
+// the rows.
 func (h *historyStore) stage(b *pebble.Batch, flush bool, batches []history.Batch) error {
 	if flush {
 		if err := h.stageCheckpoints(b); err != nil {
 			return err
 		}
 	}
-	keys := h.db.pebble.NewBatch()
-	defer keys.Close() //nolint:errcheck // it is never committed
 	for i := range batches {
-		if err := h.stageBatch(b, keys, &batches[i]); err != nil {
+		if err := h.stageBatch(b, &batches[i]); err != nil {
 			return err
 		}
 	}
-	return b.Apply(keys, nil)
+	return nil
 }
 
 func (h *historyStore) stageCheckpoints(b *pebble.Batch) error {
@@ -121,8 +119,8 @@ func (h *historyStore) stageCheckpoints(b *pebble.Batch) error {
 	return nil
 }
 
-// stageBatch adds the rows for a batch's unapplied changes to b, and their deduplication keys to keys.
-func (h *historyStore) stageBatch(b, keys *pebble.Batch, batch *history.Batch) error {
+// stageBatch adds the rows for a batch's unapplied changes to b.
+func (h *historyStore) stageBatch(b *pebble.Batch, batch *history.Batch) error {
 	p, err := h.loadCheckpoint(batch.Channel)
 	if err != nil {
 		return err
@@ -139,7 +137,7 @@ func (h *historyStore) stageBatch(b, keys *pebble.Batch, batch *history.Batch) e
 		return err
 	}
 	for i := range changes {
-		if err := h.stageChange(b, keys, batch.Channel, &changes[i]); err != nil {
+		if err := h.stageChange(b, batch.Channel, &changes[i]); err != nil {
 			return err
 		}
 	}
@@ -155,7 +153,7 @@ func (h *historyStore) stageBatch(b, keys *pebble.Batch, batch *history.Batch) e
 	return nil
 }
 
-func (h *historyStore) stageChange(b, keys *pebble.Batch, ch topology.ChannelRef, c *change.Change) error {
+func (h *historyStore) stageChange(b *pebble.Batch, ch topology.ChannelRef, c *change.Change) error {
 	r, err := h.reader.Read(c)
 	if err != nil {
 		return err
@@ -173,7 +171,7 @@ func (h *historyStore) stageChange(b, keys *pebble.Batch, ch topology.ChannelRef
 	if r.Key == nil {
 		return nil
 	}
-	return h.stageKey(keys, ch, c, r.Key)
+	return h.stageKey(b, ch, c, r.Key)
 }
 
 // stagePart adds a part to b and leaves its key in h.key.
