@@ -24,8 +24,8 @@ const (
 	targetInterval = 20 * time.Second
 	targetHeadroom = 128 << 20
 	// Near its capacity, it needs minInterval to catch up after a collection. For that it keeps up to maxHeadroom, or
-	// 1/memoryDivisor of its memory if that is less.
-	minInterval                = 5 * time.Second
+	// 1/memoryDivisor of its memory if that is less. It averages the load over loadWindow, so that a burst does not count.
+	minInterval, loadWindow    = 5 * time.Second, 30 * time.Second
 	maxHeadroom, memoryDivisor = 512 << 20, 16
 	// The tuner runs every sampleInterval and looks at the last window.
 	sampleInterval = time.Second
@@ -61,7 +61,7 @@ func headroomLimit(limits ...memlimit.Provider) uint64 {
 
 func run(ctx context.Context, limit uint64) {
 	tick := time.Tick(sampleInterval)
-	var samples [window / sampleInterval]heapStats
+	var samples [loadWindow / sampleInterval]heapStats // a ring; the oldest is at i
 	for i := range samples {
 		samples[i] = readHeap()
 	}
@@ -70,12 +70,12 @@ func run(ctx context.Context, limit uint64) {
 		if sleep.Until(ctx, tick) != nil {
 			return
 		}
-		now, before := readHeap(), samples[i]
+		now, before := readHeap(), samples[(i+int((loadWindow-window)/sampleInterval))%len(samples)]
 		if now.idleSince(before) && now.shouldTrim() && time.Since(trimmed) >= trimCooldown {
 			debug.FreeOSMemory() // collects first
 			now, trimmed = readHeap(), time.Now()
 		}
-		if p := now.percent(before, limit); p != percent {
+		if p := now.percent(before, samples[i], limit); p != percent {
 			percent = p
 			debug.SetGCPercent(p)
 		}
@@ -109,10 +109,11 @@ func (h heapStats) idleSince(before heapStats) bool {
 // shouldTrim reports whether enough memory can be released to justify a collection.
 func (h heapStats) shouldTrim() bool { return h.held > h.live+max(h.live/10, minTrimBytes) }
 
-// percent returns the GOGC value for the allocation rate since before, a snapshot taken one window
-// ago. It rounds down to a multiple of 10 so that the value rarely changes.
-func (h heapStats) percent(before heapStats, limit uint64) int {
-	allocated := h.allocated - before.allocated
-	room := max(min(allocated*uint64(targetInterval/window), targetHeadroom), min(allocated*uint64(minInterval/window), limit))
+// percent returns the GOGC value for the allocation rate since before and earliest, the snapshots from one window and
+// one loadWindow ago. It rounds down to a multiple of 10 so that the value rarely changes.
+func (h heapStats) percent(before, earliest heapStats, limit uint64) int {
+	recent := (h.allocated - before.allocated) / uint64(window/time.Second) // per second
+	lasting := min(recent, (h.allocated-earliest.allocated)/uint64(loadWindow/time.Second))
+	room := max(min(recent*uint64(targetInterval/time.Second), targetHeadroom), min(lasting*uint64(minInterval/time.Second), limit))
 	return int(max(minPercent, min(room*10/max(h.live, 1)*10, maxPercent)))
 }

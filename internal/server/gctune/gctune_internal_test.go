@@ -28,22 +28,25 @@ func TestHeap_IsTrimmedWhenQuiet(t *testing.T) {
 
 func TestHeap_Percent(t *testing.T) {
 	for name, c := range map[string]struct {
-		live, allocated, memory uint64 // MiB
-		want                    int
+		live, allocated, earlier, memory uint64 // MiB; allocated in the last window, and in the rest of loadWindow
+		want                             int
 	}{
-		"before the first collection":      {0, 5000, 16384, maxPercent},
-		"busy with a small heap":           {5, 5000, 16384, maxPercent},
-		"busy":                             {64, 100, 16384, 200},
-		"near the capacity":                {128, 384, 16384, 300},
-		"far above the capacity":           {128, 5000, 16384, 400},
-		"near the capacity, little memory": {128, 384, 4096, 200},
-		"near the capacity, least memory":  {128, 384, 512, 100},
-		"busy with a large heap":           {4096, 5000, 16384, minPercent},
-		"light load":                       {64, 16, 16384, 100},
-		"idle":                             {64, 3, 16384, minPercent},
+		"before the first collection":      {0, 5000, 0, 16384, maxPercent},
+		"busy with a small heap":           {5, 5000, 0, 16384, maxPercent},
+		"busy":                             {64, 100, 500, 16384, 200},
+		"a burst":                          {128, 600, 0, 16384, 100},
+		"near the capacity":                {128, 400, 2000, 16384, 310},
+		"after such a load":                {128, 100, 2000, 16384, 100},
+		"far above the capacity":           {128, 5000, 25000, 16384, 400},
+		"near the capacity, little memory": {128, 400, 2000, 4096, 200},
+		"near the capacity, least memory":  {128, 400, 2000, 512, 100},
+		"busy with a large heap":           {4096, 5000, 25000, 16384, minPercent},
+		"light load":                       {60, 15, 0, 16384, 100},
+		"idle":                             {64, 3, 0, 16384, minPercent},
 	} {
 		limit := headroomLimit(memlimit.Limit(c.memory<<20), func() (uint64, error) { return 0, memlimit.ErrNoLimit })
-		if got := (heapStats{live: c.live << 20, allocated: c.allocated << 20}).percent(heapStats{}, limit); got != c.want {
+		now, before := heapStats{live: c.live << 20, allocated: (c.earlier + c.allocated) << 20}, heapStats{allocated: c.earlier << 20}
+		if got := now.percent(before, heapStats{}, limit); got != c.want {
 			t.Errorf("%s: GOGC=%d, want %d", name, got, c.want)
 		}
 	}
