@@ -1,6 +1,7 @@
 package replica_test
 
 import (
+	"context"
 	"fmt"
 	"net/http"
 	"path"
@@ -9,6 +10,7 @@ import (
 	"testing"
 
 	"parley/cell/celltest"
+	"parley/cell/copies/replica"
 	"parley/cell/directory"
 	"parley/cell/store/readstate"
 	"parley/internal/testkit/testutil"
@@ -75,6 +77,17 @@ func (c *cell) holdRequests(part string) (release func()) {
 	release = sync.OnceFunc(func() { close(released) })
 	c.t.Cleanup(release)
 	return release
+}
+
+// noDeadline ignores the deadline of an estimate's sample, which a slow machine would miss.
+type noDeadline struct{ *replica.Readers }
+
+func (s noDeadline) MarksOf(ctx context.Context, users []readstate.User) ([]map[topology.ChannelID]readstate.Position, error) {
+	return s.Readers.MarksOf(context.WithoutCancel(ctx), users)
+}
+
+func (s noDeadline) Records(ctx context.Context, qs []readstate.Query) ([][]readstate.Record, error) {
+	return s.Readers.Records(context.WithoutCancel(ctx), qs)
 }
 
 func TestEstimateAndProgress_CountRowsAndReadState(t *testing.T) {

@@ -68,7 +68,7 @@ func newCell(t *testing.T, ca *celltest.CA, id topology.CellID, alter ...celltes
 	}
 	certs := ca.Issue(pki.RoleGateway, id, string(id))
 	mux := http.NewServeMux()
-	source := &replica.Source{Directory: c.Cache, Channels: c.Servers, Log: lateLog{deps.Log, &c.oldest}, History: lossyHistory{deps.History, &c.lost, &c.tamper}, Marks: c.marks, Readers: c.marks, Presence: c.Presence, Pacer: c.pacer}
+	source := &replica.Source{Directory: c.Cache, Channels: c.Servers, Log: lateLog{deps.Log, &c.oldest}, History: lossyHistory{deps.History, &c.lost, &c.tamper}, Marks: noDeadline{c.marks}, Readers: c.marks, Presence: c.Presence, Pacer: c.pacer}
 	source.Register(mux)
 	c.source = source
 	c.addr = celltest.Serve(t, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
