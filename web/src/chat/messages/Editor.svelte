@@ -44,12 +44,14 @@
   import { findTrigger, findSuggestions, type Trigger, type Suggestion } from './complete'
   import { maxLength } from './edit.svelte'
   import EmojiPopover from './EmojiPopover.svelte'
-  import { startMention, toggleFence, toggleInline, type Replacement } from './format'
+  import { codeBlockAt, lineEnd, lineStart, startMention, toggleFence, type Replacement } from './format'
   import { linkSelection, startLink } from './format-link'
-  import { continueList, toggleList } from './format-list'
+  import { continueList, parseLine, toggleList, toggleQuote } from './format-list'
+  import { Formatter } from './formatter.svelte'
   import type { TextInput } from './input'
   import { PickedNames } from './picked.svelte'
   import PlainInput from './PlainInput.svelte'
+  import { formats } from './styled-text'
   import Suggestions from './Suggestions.svelte'
 
   interface Props {
@@ -109,7 +111,14 @@
   let chosen = $state(0)
 
   const value = $derived(names.shown(draft))
-  const setValue = (text: string) => (draft = names.toDraft(text))
+  const formatter = new Formatter((text, index) => names.at(text, index)?.[0].length ?? 0)
+  const active = $derived(formatter.active(value))
+  const line = $derived(parseLine(value.slice(lineStart(value, formatter.caret), lineEnd(value, formatter.caret))))
+
+  function setValue(text: string) {
+    formatter.onEdit(value)
+    draft = names.toDraft(text)
+  }
 
   const touch = matchMedia('(pointer: coarse)').matches
   const tooLong = $derived(draft.length > limit)
@@ -122,7 +131,7 @@
   function insert(text: string, from = field?.selectionStart ?? 0, to = field?.selectionEnd ?? from) {
     if (!field) return
     field.focus()
-    field.replace(text, from, to)
+    formatter.apply(field, { from, to, text, start: from + text.length, end: from + text.length })
   }
 
   const wantsRich = $derived(!workspace.account.preferences.plainText)
@@ -179,24 +188,30 @@
   /** Applies a command to the selection, and reports whether it changed anything. */
   function format(command: (value: string, from: number, to: number) => Replacement | undefined): boolean {
     const change = field && command(field.value, field.selectionStart, field.selectionEnd)
-    if (!change) return false
-    insert(change.text, change.from, change.to)
-    field?.setSelectionRange(change.start, change.end)
+    if (!field || !change) return false
+    field.focus()
+    formatter.apply(field, change)
     return true
   }
 
-  /** Adds or removes formatting markers around the selection. */
-  const toggleFormat = (marker: string) =>
-    format(marker === '```' ? toggleFence : (...selection) => toggleInline(...selection, marker))
+  function toggleFormat(format: number) {
+    field?.focus()
+    if (field) formatter.toggle(field, format)
+  }
   const formatList = (numbered: boolean) => format((...selection) => toggleList(...selection, numbered))
 
-  /** Adds a prefix to each selected line. */
-  function prefixLines(prefix: string) {
-    if (!field) return
-    const { selectionStart, selectionEnd } = field
-    const from = value.lastIndexOf('\n', selectionStart - 1) + 1
-    const text = value.slice(from, selectionEnd)
-    insert(text.replace(/^/gm, prefix), from, selectionEnd)
+  /** An input method loses its word if the text changes, so the markers wait for its end. */
+  function correctMarkers() {
+    if (field && !composing) formatter.correct(field, !wantsRich)
+  }
+
+  function followSelection() {
+    if (field && box?.contains(document.activeElement)) formatter.follow(field)
+  }
+
+  function onCompositionEnd() {
+    composing = false
+    setTimeout(correctMarkers) // Safari changes the text after this event
   }
 
   const beforeCaret = () => field?.value.slice(0, field.selectionStart) ?? ''
@@ -219,15 +234,15 @@
   function markKeys(event: KeyboardEvent): boolean {
     if (!(event.ctrlKey || event.metaKey) || event.altKey) return false
     const key = shortcutKey(event)
-    if (key === 'b') toggleFormat('*')
-    else if (key === 'i') toggleFormat('_')
+    if (key === 'b') toggleFormat(formats.bold)
+    else if (key === 'i') toggleFormat(formats.italic)
     else if (event.shiftKey && key === 'u') format(startLink)
     // On a German keyboard, Shift+7 is the slash of the shortcut that lists all shortcuts.
     else if (event.shiftKey && event.code === 'Digit7' && key !== '/') formatList(true)
     else if (event.shiftKey && event.code === 'Digit8') formatList(false)
     else if (key === 'u' && picker) picker.click()
-    else if (event.shiftKey && key === 'x') toggleFormat('~')
-    else if (event.shiftKey && key === 'c') toggleFormat('`')
+    else if (event.shiftKey && key === 'x') toggleFormat(formats.struck)
+    else if (event.shiftKey && key === 'c') toggleFormat(formats.code)
     else return false
     return true
   }
@@ -243,6 +258,7 @@
   function onKeydown(event: KeyboardEvent) {
     plainPaste = event.shiftKey
     if (isComposing(event)) return
+    followSelection()
     if (choiceKeys(event) || markKeys(event)) event.preventDefault()
     else if (sends(event)) {
       event.preventDefault()
@@ -287,6 +303,7 @@
     input.value = ''
   }
 
+  const inline = (format: number) => ({ 'aria-pressed': !!(active & format), onclick: () => toggleFormat(format) })
   const attributes = $derived({
     'aria-label': label,
     'aria-autocomplete': 'list',
@@ -296,7 +313,9 @@
   })
   const handlers = {
     onkeydown: onKeydown,
-    oninput() {
+    oninput(restored: boolean) {
+      if (restored && field) formatter.accept(field)
+      else correctMarkers()
       oninput?.()
       void suggest()
     },
@@ -306,6 +325,8 @@
     onpaste: paste,
   }
 </script>
+
+<svelte:document onselectionchange={followSelection} />
 
 <div class="editor">
   {#if suggestions.length > 0}
@@ -318,7 +339,7 @@
       data-draft
       bind:this={box}
       oncompositionstart={() => (composing = true)}
-      oncompositionend={() => (composing = false)}
+      oncompositionend={onCompositionEnd}
     >
       {#if rich && Rich}
         <Rich
@@ -351,15 +372,43 @@
         />
       </div>
       <div class={['marks', { formatting }]}>
-        <Button kind="plain" small icon={Bold} label={t.bold} onclick={() => toggleFormat('*')} />
-        <Button kind="plain" small icon={Italic} label={t.italic} onclick={() => toggleFormat('_')} />
-        <Button kind="plain" small icon={Strikethrough} label={t.struck} onclick={() => toggleFormat('~')} />
+        <Button kind="plain" small icon={Bold} label={t.bold} {...inline(formats.bold)} />
+        <Button kind="plain" small icon={Italic} label={t.italic} {...inline(formats.italic)} />
+        <Button kind="plain" small icon={Strikethrough} label={t.struck} {...inline(formats.struck)} />
         <Button kind="plain" small icon={Link} label={t.addLink} onclick={() => format(startLink)} />
-        <Button kind="plain" small icon={Code} label={t.code} onclick={() => toggleFormat('`')} />
-        <Button kind="plain" small icon={SquareCode} label={t.codeBlock} onclick={() => toggleFormat('```')} />
-        <Button kind="plain" small icon={TextQuote} label={t.quote} onclick={() => prefixLines('> ')} />
-        <Button kind="plain" small icon={List} label={t.list} onclick={() => formatList(false)} />
-        <Button kind="plain" small icon={ListOrdered} label={t.numberedList} onclick={() => formatList(true)} />
+        <Button kind="plain" small icon={Code} label={t.code} {...inline(formats.code)} />
+        <Button
+          kind="plain"
+          small
+          icon={SquareCode}
+          label={t.codeBlock}
+          aria-pressed={!!codeBlockAt(value, formatter.caret, formatter.caret)}
+          onclick={() => format(toggleFence)}
+        />
+        <Button
+          kind="plain"
+          small
+          icon={TextQuote}
+          label={t.quote}
+          aria-pressed={!!line.quote}
+          onclick={() => format(toggleQuote)}
+        />
+        <Button
+          kind="plain"
+          small
+          icon={List}
+          label={t.list}
+          aria-pressed={!!line.marker && !line.number}
+          onclick={() => formatList(false)}
+        />
+        <Button
+          kind="plain"
+          small
+          icon={ListOrdered}
+          label={t.numberedList}
+          aria-pressed={!!line.number}
+          onclick={() => formatList(true)}
+        />
       </div>
       <Button kind="plain" small icon={AtSign} label={t.mention} onclick={() => insert(startMention(beforeCaret()))} />
       <Button

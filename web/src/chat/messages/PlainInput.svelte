@@ -1,7 +1,7 @@
 <script lang="ts">
   import type { InputProps, TextInput } from './input'
 
-  let { input = $bindable(), value = $bindable(), label, attributes, ...handlers }: InputProps = $props()
+  let { input = $bindable(), value = $bindable(), label, attributes, oninput, ...handlers }: InputProps = $props()
 
   function expose(field: HTMLTextAreaElement) {
     const replace: TextInput['replace'] = (text, from, to) => {
@@ -18,8 +18,15 @@
 <!-- A hidden copy of the text sets the input's height, which avoids measuring on each keystroke. -->
 <div class="grow">
   <div class="copy" aria-hidden="true">{value}&nbsp;</div>
-  <textarea {@attach expose} bind:value rows="1" dir="auto" placeholder={label} {...attributes} {...handlers}
-  ></textarea>
+  <textarea
+    {@attach expose}
+    bind:value
+    rows="1"
+    dir="auto"
+    placeholder={label}
+    {...attributes}
+    {...handlers}
+    oninput={(event) => oninput(event instanceof InputEvent && event.inputType.startsWith('history'))}></textarea>
 </div>
 
 <style>

@@ -1,7 +1,7 @@
 <script lang="ts">
-  import { closeHistory, history, redo, undo } from 'prosemirror-history'
+  import { closeHistory, history, isHistoryTransaction, redo, undo } from 'prosemirror-history'
   import { Schema } from 'prosemirror-model'
-  import { EditorState, TextSelection } from 'prosemirror-state'
+  import { EditorState, TextSelection, type Transaction } from 'prosemirror-state'
   import { Decoration, DecorationSet, EditorView } from 'prosemirror-view'
   import 'prosemirror-view/style/prosemirror.css'
   import { untrack } from 'svelte'
@@ -33,6 +33,7 @@
 
   const schema = new Schema({ nodes: { doc: { content: 'text*', code: true, whitespace: 'pre' }, text: {} } })
   let view: EditorView | undefined
+  let lastEdit: Transaction | undefined
 
   function stateOf(text: string): EditorState {
     const doc = schema.node('doc', null, text ? schema.text(text) : [])
@@ -63,9 +64,14 @@
     return [at(range.startContainer, range.startOffset), at(range.endContainer, range.endOffset)]
   }
 
-  function replace(view: EditorView, text: string, [from, to] = selection(view)): true {
+  function replace(view: EditorView, text: string, [from, to] = selection(view), amend = false): true {
     const inserted = text.replace(/\r\n?/g, '\n')
-    const change = closeHistory(view.state.tr).insertText(inserted, from, to)
+    const { tr } = view.state
+    const change = (amend ? tr.setMeta('appendedTransaction', lastEdit) : closeHistory(tr)).insertText(
+      inserted,
+      from,
+      to,
+    )
     view.dispatch(change.setSelection(TextSelection.create(change.doc, from + inserted.length)).scrollIntoView())
     return true
   }
@@ -112,7 +118,8 @@
           created.updateState(created.state.apply(change))
           if (!change.docChanged) return
           value = created.state.doc.textContent
-          oninput()
+          lastEdit = change
+          oninput(isHistoryTransaction(change))
         },
       },
     )
@@ -134,7 +141,7 @@
           tr.setSelection(TextSelection.create(doc, Math.min(from, doc.content.size), Math.min(to, doc.content.size))),
         )
       },
-      replace: (text, from, to) => void replace(created, text, [from, to]),
+      replace: (text, from, to, amend) => void replace(created, text, [from, to], amend),
     }
     return () => created.destroy()
   }

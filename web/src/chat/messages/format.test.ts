@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest'
-import { startMention, toggleFence, toggleInline, type Replacement } from './format'
+import { startMention, toggleFence, type Replacement } from './format'
 import { linkSelection, startLink } from './format-link'
-import { continueList, toggleList } from './format-list'
+import { continueList, toggleList, toggleQuote } from './format-list'
 
 /** Applies a command to text in which guillemets mark the selection. */
 function apply(input: string, command: (value: string, from: number, to: number) => Replacement | undefined) {
@@ -13,26 +13,20 @@ function apply(input: string, command: (value: string, from: number, to: number)
   return `${result.slice(0, start)}«${result.slice(start, end)}»${result.slice(end)}`
 }
 
-test.each([
-  ['ship «it »today', 'ship *«it»* today'],
-  ['ship« it\n»today', 'ship *«it»*\ntoday'],
-  ['re«lea»se', '*«release»*'],
-  ['这是«重要»的', '这是*«重要»*的'],
-  ['«one \n\ntwo»', '*«one* \n\n*two»*'],
-  ['«- one\n> two»', '«- *one*\n> *two*»'],
-  ['say «»', 'say *«»*'],
-  ['say *«»*', 'say «»'],
-  ['ship *«it»* today', 'ship «it» today'],
-  ['ship «*it* »today', 'ship «it» today'],
-  ['*«one*\n*two»*', '«one\ntwo»'],
-])('bold turns %j into %j', (input, want) => {
-  expect(apply(input, (...selection) => toggleInline(...selection, '*'))).toBe(want)
-})
-
 test('a code fence keeps indentation and can be removed again', () => {
   const fenced = apply('«  run()»', toggleFence)
   expect(fenced).toBe('```\n«  run()»\n```')
   expect(apply(fenced ?? '', toggleFence)).toBe('«  run()»')
+  expect(apply('see\n```\nrun«»()\n```', toggleFence)).toBe('see\nrun«»()')
+  expect(apply(apply('«»', toggleFence) ?? '', toggleFence)).toBe('«»')
+})
+
+test.each([
+  ['«»', '> «»'],
+  ['> on«»e', 'on«»e'],
+  ['«> one\ntwo»', '«> one\n> two»'],
+])('the quote button turns %j into %j', (input, want) => {
+  expect(apply(input, toggleQuote)).toBe(want)
 })
 
 test('a mention is separated from the preceding word', () => {
@@ -44,6 +38,8 @@ test.each([
   ['a\n  9) one«»\nb', 'a\n  9) one\n  10) «»\nb'],
   ['> * one«»two', '> * one\n> * «»two'],
   ['- one\n- «»', '- one\n«»'],
+  ['> one«»', '> one\n> «»'],
+  ['> one\n> «»', '> one\n«»'],
   ['«»- one', undefined],
   ['-5«»', undefined],
 ])('a line break turns %j into %j', (input, want) => {

@@ -5,8 +5,8 @@ export interface TextInput {
   readonly selectionEnd: number
   focus(): void
   setSelectionRange(from: number, to: number): void
-  /** Replaces a range as if the user had typed the text, so that undo works. */
-  replace(text: string, from: number, to: number): void
+  /** Replaces a range as if the user had typed the text, so that undo works. `amend` makes it a part of the last edit. */
+  replace(text: string, from: number, to: number, amend?: boolean): void
 }
 
 export interface InputProps {
@@ -16,8 +16,8 @@ export interface InputProps {
   label: string
   attributes: Record<string, string | undefined>
   onkeydown: (event: KeyboardEvent) => void
-  /** Called after the user has changed `value`. */
-  oninput: () => void
+  /** Called after the user has changed `value`. `restored` is true after undo and redo. */
+  oninput: (restored: boolean) => void
   onpaste: (event: ClipboardEvent) => void
   onclick: () => void
   onfocus: () => void

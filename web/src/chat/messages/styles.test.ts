@@ -5,6 +5,8 @@ const known = { picked: () => 0, user: (name: string) => name === 'ann', channel
 
 test.each<[string, string[]]>([
   ['a *b _c_* ~d~', ['bold b ', 'bold italic c', 'struck d']],
+  ['*a* a [*b* c](https://x.org)', ['bold a', 'bold b', 'link [*b* c](https://x.org)']],
+  ['- *- a*', ['bold - a']],
   ['2 * 3 * 4 and snake_case_name', []],
   ['`*a*` https://x.org/_b_', ['code `*a*`', 'link https://x.org/_b_']],
   ['@ann, @nobody and @here in #ops. #none', ['mention @ann', 'mention @here', 'mention #ops']],

@@ -1,6 +1,5 @@
-import { parseBody } from '../model/body'
+import { styles, tokensOf, type Token } from '../model/body'
 import { fold, isEveryone, spans } from '../model/spans'
-import type { Block, Inline } from '../model/types'
 import { typedChannel } from './complete'
 
 /** A range of a draft, with the classes that show how it will look. */
@@ -25,36 +24,27 @@ export function findStyles(text: string, known: Known): Styled[] {
   return text.length > lengthMax ? [] : [...formatting(text), ...references(text, known)]
 }
 
-/** Parses the text as a message, and looks for each part of the result in it. The rest are the markers. */
+/** Parses the text as a message. What the message does not show is a marker. */
 function formatting(text: string): Styled[] {
   const out: Styled[] = []
   let at = 0
-  const take = (part: string, style: string) => {
-    const from = part ? text.indexOf(part, at) : -1
-    if (from < 0) return
-    if (text.slice(at, from).trim()) out.push({ from: at, to: from, style: 'marker' })
-    at = from + part.length
-    if (style) out.push({ from, to: at, style })
+  const skipTo = (to: number) => text.slice(at, to).trim() && out.push({ from: at, to, style: 'marker' })
+  const add = (token: Token, outer: Token = token) => {
+    if (token.marker) return
+    if (token.label) return token.label.forEach((part) => add(part, token))
+    const inset = token.node.type === 'code' ? 1 : 0
+    const [from, to] = [token.from + inset, token.to - inset]
+    const names = styles.filter((_, bit) => ((token.style | outer.style) >> bit) & 1)
+    const style = [...(outer.quoted ? ['quote'] : []), ...names, ...(inset && token !== outer ? ['code'] : [])].join(
+      ' ',
+    )
+    skipTo(from)
+    at = to
+    if (style) out.push({ from, to, style })
   }
-  const inline = (part: Inline, style: string): void => {
-    if (part.type === 'link') part.content.forEach((p) => inline(p, style))
-    else if ('content' in part) part.content.forEach((p) => inline(p, `${style} ${part.type}`))
-    else if (part.type === 'emoji') take(`:${part.name}:`, style)
-    else if (part.type === 'text' || part.type === 'code') for (const line of part.text.split('\n')) take(line, style)
-    else take(/<[@#!][^>]*>|@(channel|here|everyone)/i.exec(text.slice(at))?.[0] ?? '', style)
-  }
-  const block = (b: Block, style: string): void => {
-    if (b.type === 'code') take(b.text, style)
-    else if (b.type === 'quote') b.content.forEach((inner) => block(inner, `${style} quote`))
-    else if (b.type === 'paragraph') b.content.forEach((part) => inline(part, style))
-    else
-      for (const item of b.items) {
-        item.content.forEach((part) => inline(part, style))
-        item.lists.forEach((list) => block(list, style))
-      }
-  }
-  parseBody(text).forEach((b) => block(b, ''))
-  return text.slice(at).trim() ? [...out, { from: at, to: text.length, style: 'marker' }] : out
+  for (const token of tokensOf(text)) add(token)
+  skipTo(text.length)
+  return out
 }
 
 function references(text: string, known: Known): Styled[] {

@@ -12,20 +12,30 @@ export function parseBody(
   resolveUser: ResolveUser = () => undefined,
   found: readonly Highlight[] = [],
 ): Block[] {
+  return parse(text, resolveUser, found).blocks
+}
+
+/** Returns the visible parts and the emphasis markers of a text, in order. The rest is prefixes and fences. */
+export function tokensOf(text: string): readonly Token[] {
+  return parse(text, () => undefined, []).tokens
+}
+
+function parse(text: string, resolveUser: ResolveUser, found: readonly Highlight[]): BlockBuilder {
   const hits = new Hits(text, found)
   const builder = new BlockBuilder()
   let at = 0
   for (const s of spans(text)) {
     if (s.kind === 'code' && s.raw.startsWith('```')) {
-      builder.block(s.raw, hits.within(at, at + s.raw.length))
+      builder.block(s.raw, at, hits.within(at, at + s.raw.length))
     } else if (s.kind === 'plain') {
-      builder.plain(s.raw, hits.within(at, at + s.raw.length))
+      builder.plain(s.raw, at, hits.within(at, at + s.raw.length))
     } else {
       for (const p of tokenize(s, at, hits, resolveUser)) builder.add(p)
     }
     at += s.raw.length
   }
-  return builder.end()
+  builder.end()
+  return builder
 }
 
 /** Reports whether the text mentions a user. It follows the server's rules but resolves only cached usernames. */
@@ -107,15 +117,28 @@ class Hits {
 }
 
 /** A token in a line. A `fixed` token is literal: its characters are never treated as formatting markers. */
-interface Token {
+export interface Token {
   text: string
   node: Inline
   fixed: boolean
   style: number
+  /** The token's range in the text. */
+  from: number
+  to: number
+  /** True for a marker that has an effect, and is therefore not shown. */
+  marker?: boolean
+  quoted?: boolean
+  /** The tokens of a link's label. */
+  label?: Token[]
 }
 
-function fixed(node: Inline, text: string): Token {
-  return { text: text || ' ', node, fixed: true, style: 0 }
+function fixed(node: Inline, text: string, from: number, to: number): Token {
+  return { text: text || ' ', node, fixed: true, style: 0, from, to }
+}
+
+/** Returns a plain token with only the end of its text. */
+function shortened(p: Token, text: string): Token {
+  return { ...p, text, node: { ...p.node, text } as Inline, from: p.to - text.length }
 }
 
 function tokenize(s: Exclude<Span, { kind: 'plain' }>, at: number, hits: Hits, resolveUser: ResolveUser): Token[] {
@@ -124,36 +147,36 @@ function tokenize(s: Exclude<Span, { kind: 'plain' }>, at: number, hits: Hits, r
   switch (s.kind) {
     case 'code': {
       const text = s.raw.slice(1, -1)
-      return [fixed({ type: 'code', text, hit }, text)]
+      return [fixed({ type: 'code', text, hit }, text, at, end)]
     }
     case 'everyone':
-      return [everyone(s.id, hit)]
+      return [everyone(s.id, hit, at, end)]
     case 'person': {
       const label = s.label.replace(/^@/, '')
-      return [fixed({ type: 'person', id: s.id, label, hit }, `@${label || s.id}`)]
+      return [fixed({ type: 'person', id: s.id, label, hit }, `@${label || s.id}`, at, end)]
     }
     case 'channel': {
       const label = s.label || (isOwnId(s.id) ? 'private-channel' : s.id)
-      return [fixed({ type: 'channel', id: s.id, label, hit }, `#${s.label}`)]
+      return [fixed({ type: 'channel', id: s.id, label, hit }, `#${s.label}`, at, end)]
     }
     case 'link':
       return [link(s, at, hits)]
     case 'name': {
       const name = s.names.find((n) => isEveryone(n) || resolveUser(n))
-      if (!name) return plainTokens(s.raw, hits.within(at, end))
+      if (!name) return plainTokens(s.raw, at, hits.within(at, end))
       const to = at + 1 + name.length
       const id = resolveUser(name) ?? ''
       const mention = isEveryone(name)
-        ? everyone(name, hits.any(at, to))
-        : fixed({ type: 'person', id, label: name, typed: name, hit: hits.any(at, to) }, `@${name}`)
-      return [mention, ...plainTokens(s.raw.slice(1 + name.length), hits.within(to, end))]
+        ? everyone(name, hits.any(at, to), at, to)
+        : fixed({ type: 'person', id, label: name, typed: name, hit: hits.any(at, to) }, `@${name}`, at, to)
+      return [mention, ...plainTokens(s.raw.slice(1 + name.length), to, hits.within(to, end))]
     }
   }
 }
 
-function everyone(word: string, hit: true | undefined): Token {
+function everyone(word: string, hit: true | undefined, from: number, to: number): Token {
   const text = `@${fold(word)}` as '@channel' | '@here' | '@everyone'
-  return fixed({ type: 'everyone', text, hit }, text)
+  return fixed({ type: 'everyone', text, hit }, text, from, to)
 }
 
 /** Builds a link. If the label looks like a different URL, the real target is shown too, to prevent spoofing. */
@@ -161,20 +184,22 @@ function link(s: { raw: string; id: string; label: string }, at: number, hits: H
   const words = s.label.trim() ? s.label : s.id
   const from = at + (s.raw[0] === '[' ? s.raw.indexOf(words, 1) : s.raw.lastIndexOf(words))
   const isAddress = bare(words) === bare(s.id)
-  const content = isAddress ? marked(words, hits.within(from, from + words.length)) : formattedLabel(words, from, hits)
+  const label = isAddress ? undefined : labelTokens(words, from, hits)
+  const content = label ? inlineOf(label) : marked(words, hits.within(from, from + words.length))
   const hidden = !isAddress && /\.|。[a-z]|:\/\//i.test(words.normalize('NFKC'))
-  return fixed({ type: 'link', href: s.id, content, ...(hidden ? { address: s.id } : {}) }, words)
+  const node: Inline = { type: 'link', href: s.id, content, ...(hidden ? { address: s.id } : {}) }
+  return { ...fixed(node, words, at, at + s.raw.length), label }
 }
 
 /** Parses the label of a link, in which emphasis, code and emoji have their usual meaning. */
-function formattedLabel(label: string, at: number, hits: Hits): Inline[] {
+function labelTokens(label: string, at: number, hits: Hits): Token[] {
   const tokens = spans(label).flatMap((s) => {
     const from = at
     at += s.raw.length
     const isCode = s.kind === 'code' && !s.raw.startsWith('```')
-    return isCode ? tokenize(s, from, hits, () => undefined) : plainTokens(s.raw, hits.within(from, at))
+    return isCode ? tokenize(s, from, hits, () => undefined) : plainTokens(s.raw, from, hits.within(from, at))
   })
-  return nested(emphasized(tokens), 0)
+  return emphasized(tokens)
 }
 
 function bare(address: string): string {
@@ -203,20 +228,30 @@ function marked(text: string, hits: readonly Mark[]): Inline[] {
 }
 
 /** Tokenizes plain text. Each formatting marker and emoji becomes a separate token. */
-function plainTokens(text: string, hits: readonly Mark[]): Token[] {
+function plainTokens(text: string, offset: number, hits: readonly Mark[]): Token[] {
   const out: Token[] = []
   for (const part of marked(text, hits)) {
     if (part.type !== 'text') continue
     const addText = (from: number, to?: number) => {
       for (const t of part.text.slice(from, to).split(/(\*+|~+|_)/))
-        if (t) out.push({ text: t, node: { ...part, text: t }, fixed: false, style: 0 })
+        if (t)
+          out.push({
+            text: t,
+            node: { ...part, text: t },
+            fixed: false,
+            style: 0,
+            from: offset,
+            to: (offset += t.length),
+          })
     }
     let at = 0
     for (const { 0: run, index } of part.text.matchAll(shortcodes)) {
       if (continuesToken(part.text[index - 1]) || continuesToken(part.text[index + run.length])) continue
       addText(at, index)
-      for (const name of run.slice(1, -1).split('::'))
-        out.push(fixed({ type: 'emoji', name, ...(part.hit ? { hit: true } : {}) }, '\u{1f389}'))
+      for (const name of run.slice(1, -1).split('::')) {
+        const node: Inline = { type: 'emoji', name, ...(part.hit ? { hit: true } : {}) }
+        out.push(fixed(node, '\u{1f389}', offset, (offset += name.length + 2)))
+      }
       at = index + run.length
     }
     addText(at)
@@ -241,7 +276,8 @@ const fenceHeader = new RegExp(String.raw`^(?:\r?\n|(${languages.replace(/\s+/g,
 
 /** Groups lines into blocks. */
 class BlockBuilder {
-  #blocks: Block[] = []
+  readonly blocks: Block[] = []
+  readonly tokens: Token[] = []
   #line: Token[] = []
   /** True right after a code block. The block already ends the line, so leading spaces and one newline are skipped. */
   #afterCodeBlock = false
@@ -252,24 +288,24 @@ class BlockBuilder {
     if (this.#afterCodeBlock && this.#line.length === 0 && !p.fixed) {
       const text = p.text.replace(/^ +/, '')
       if (!text) return
-      p = { ...p, text, node: { ...p.node, text } as Inline }
+      p = shortened(p, text)
     }
     this.#line.push(p)
   }
 
-  plain(raw: string, hits: readonly Mark[]): void {
+  plain(raw: string, offset: number, hits: readonly Mark[]): void {
     let at = 0
     for (const [n, text] of raw.split('\n').entries()) {
       if (n > 0) this.#close()
       const own = hits
         .filter((h) => h.start < at + text.length && h.end > at)
         .map((h) => ({ start: Math.max(0, h.start - at), end: Math.min(text.length, h.end - at) }))
-      for (const p of plainTokens(text.replace(/\r$/, ''), own)) this.add(p)
+      for (const p of plainTokens(text.replace(/\r$/, ''), offset + at, own)) this.add(p)
       at += text.length + 1
     }
   }
 
-  block(raw: string, hits: readonly Mark[]): void {
+  block(raw: string, offset: number, hits: readonly Mark[]): void {
     if (this.#line.length > 0) this.#close()
     const inner = raw.slice(3, -3)
     const [{ length: lead } = '', language] = fenceHeader.exec(inner) ?? []
@@ -277,14 +313,14 @@ class BlockBuilder {
     const marks = hits
       .map((h) => ({ start: Math.max(0, h.start - 3 - lead), end: Math.min(text.length, h.end - 3 - lead) }))
       .filter((h) => h.start < h.end)
-    this.#blocks.push({ type: 'code', text, language: language?.toLowerCase(), ...(marks.length ? { marks } : {}) })
+    this.blocks.push({ type: 'code', text, language: language?.toLowerCase(), ...(marks.length ? { marks } : {}) })
+    this.tokens.push(fixed({ type: 'text', text }, text, offset + 3 + lead, offset + 3 + lead + text.length))
     this.#lists = undefined
     this.#afterCodeBlock = true
   }
 
-  end(): Block[] {
-    if (this.#line.length > 0 || this.#blocks.length === 0) this.#close()
-    return this.#blocks
+  end(): void {
+    if (this.#line.length > 0 || this.blocks.length === 0) this.#close()
   }
 
   #close(): void {
@@ -295,8 +331,10 @@ class BlockBuilder {
     if (skipped) return
     const source = line.map((p) => (p.fixed ? '\ufffc' : p.text)).join('')
     const quote = /^>(?: |$)/.exec(source)?.[0].length ?? 0
-    const [into, prefix] = this.#place(quote ? this.#quote() : this.#blocks, source.slice(quote))
-    joined(nested(emphasized(withoutPrefix(line, quote + prefix)), 0), into)
+    const [into, prefix] = this.#place(quote ? this.#quote() : this.blocks, source.slice(quote))
+    const tokens = emphasized(withoutPrefix(line, quote + prefix))
+    for (const p of tokens) this.tokens.push(quote ? { ...p, quoted: true } : p)
+    joined(inlineOf(tokens), into)
   }
 
   /** Returns the paragraph or list item of `blocks` that a line belongs to, and the length of its list prefix. */
@@ -316,10 +354,10 @@ class BlockBuilder {
   }
 
   #quote(): Block[] {
-    const last = this.#blocks.at(-1)
+    const last = this.blocks.at(-1)
     if (last?.type === 'quote') return last.content as Block[]
     const content: Block[] = []
-    this.#blocks.push({ type: 'quote', content })
+    this.blocks.push({ type: 'quote', content })
     return content
   }
 }
@@ -332,7 +370,7 @@ function withoutPrefix(line: readonly Token[], length: number): Token[] {
     if (length <= 0) return p
     const text = p.text.slice(length)
     length -= p.text.length
-    return text ? { ...p, text, node: { ...p.node, text } as Inline } : []
+    return text ? shortened(p, text) : []
   })
 }
 
@@ -347,9 +385,14 @@ function joined(line: readonly Inline[], out: Inline[] = []): Inline[] {
   return out
 }
 
-const styles = ['bold', 'italic', 'struck'] as const
+export const styles = ['bold', 'italic', 'struck'] as const
 /** The styles of each marker, as a bit mask over `styles`. The repeated markers are Markdown's. */
 const styleOf = new Map(Object.entries({ '*': 1, '**': 1, '***': 3, _: 2, '~': 4, '~~': 4 }))
+
+function inlineOf(line: readonly Token[]): Inline[] {
+  const visible = line.filter((p) => !p.marker)
+  return nested(visible, 0)
+}
 
 /** Groups adjacent tokens of the same style into nested elements, outermost style first. */
 function nested(line: readonly Token[], depth: number): Inline[] {
@@ -369,31 +412,37 @@ function nested(line: readonly Token[], depth: number): Inline[] {
 }
 
 /**
- * Applies emphasis and removes its markers. Markers count only around words, so those inside a word, formula, path or
+ * Applies emphasis and flags its markers. Markers count only around words, so those inside a word, formula, path or
  * pattern remain literal.
  */
 function emphasized(line: readonly Token[]): Token[] {
   const out = line.map((p) => ({ ...p }))
-  const consumed = new Set<number>()
   const unmatched = new Set<string>()
   for (const [i, p] of out.entries()) {
     const style = styleOf.get(p.text) ?? 0
-    if (p.fixed || !style || consumed.has(i) || unmatched.has(p.text) || p.style & style || !opens(out, i)) continue
+    if (p.fixed || !style || p.marker || unmatched.has(p.text) || p.style & style || !opens(out, i)) continue
     const end = closing(out, i)
     if (end < 0) {
       unmatched.add(p.text)
       continue
     }
     for (const q of out.slice(i + 1, end)) q.style |= style
-    consumed.add(i).add(end)
+    p.marker = (out[end] as Token).marker = true
   }
-  return out.filter((_, i) => !consumed.has(i))
+  return out
 }
 
 const isMark = (p: Token | undefined) => !!p && !p.fixed && styleOf.has(p.text)
 const ends = /^[\p{Pe}\p{Pf}.,;:!?…。、，！？：]/u
 const quotes = /^["'—–]/
 const space = /\s/
+const separatesWords = (r: string) => /[\s\p{So}\ufe0f]/u.test(r) || quotes.test(r)
+const precedesWord = (r: string) => separatesWords(r) || /^[\p{Ps}\p{Pi}]/u.test(r)
+const followsWord = (r: string) => separatesWords(r) || ends.test(r)
+
+/** Report whether emphasis can start after a character, and whether it can end before one. */
+export const opensAfter = (r: string) => precedesWord(r) || bordersUnspacedText(r, undefined)
+export const closesBefore = (r: string) => followsWord(r) || bordersUnspacedText(r, undefined)
 
 function closing(line: readonly Token[], i: number): number {
   let word = false
@@ -409,23 +458,23 @@ function opens(line: readonly Token[], i: number): boolean {
   const next = line[i + 1]
   if (!next || next.text === line[i]?.text) return false
   if (!next.fixed && (space.test(next.text[0] ?? '') || ends.test(next.text) || next.text[0] === '/')) return false
-  return atWordBoundary(line, i, -1, (r) => /^[\p{Ps}\p{Pi}]/u.test(r) || quotes.test(r))
+  return atWordBoundary(line, i, -1, precedesWord)
 }
 
 function closes(line: readonly Token[], i: number): boolean {
   const last = line[i - 1]
   if (!last || last.text === line[i]?.text || (!last.fixed && space.test(last.text.at(-1) ?? ''))) return false
-  return atWordBoundary(line, i, 1, (r) => ends.test(r) || quotes.test(r))
+  return atWordBoundary(line, i, 1, followsWord)
 }
 
 /** Reports whether a marker is at a word boundary in the given direction, skipping other markers. */
-function atWordBoundary(line: readonly Token[], i: number, step: 1 | -1, mark: (r: string) => boolean): boolean {
+function atWordBoundary(line: readonly Token[], i: number, step: 1 | -1, isBoundary: (r: string) => boolean): boolean {
   let at = i + step
   for (; isMark(line[at]); at += step) if (line[at]?.text === line[i]?.text) return false
   const p = line[at]
   if (!p) return true
   const r = step > 0 ? String.fromCodePoint(p.text.codePointAt(0) ?? 32) : ([...p.text.slice(-2)].at(-1) ?? ' ')
-  return space.test(r) || mark(r) || /[\p{So}\ufe0f]/u.test(r) || bordersUnspacedText(r, line[i - step])
+  return isBoundary(r) || bordersUnspacedText(r, line[i - step])
 }
 
 /** Reports whether a marker borders a script that has no spaces. Between such text and a digit, `*` is arithmetic. */

@@ -51,12 +51,12 @@ function special(text: string, i: number): Span | undefined {
 }
 
 /** Returns the code point before index i, or '' at the start of the text. */
-function before(text: string, i: number): string {
+export function before(text: string, i: number): string {
   const low = text.charCodeAt(i - 1)
   return low >= 0xdc00 && low < 0xe000 ? text.slice(Math.max(0, i - 2), i) : text.slice(Math.max(0, i - 1), i)
 }
 
-function after(text: string, i: number): string {
+export function after(text: string, i: number): string {
   return i < text.length ? String.fromCodePoint(text.codePointAt(i) ?? 0) : ''
 }
 
@@ -71,9 +71,13 @@ function code(text: string, i: number): Span | undefined {
   let end = i + 1
   while (end < text.length && text[end] !== '`' && text[end] !== '\n') end++
   if (end === i + 1 || text[end] !== '`') return undefined
-  const beside = (r: string) => r !== '' && letter.test(r) && !unspaced(r)
-  if (beside(before(text, i)) || beside(after(text, end + 1))) return undefined
+  if (touchesCode(before(text, i)) || touchesCode(after(text, end + 1))) return undefined
   return { kind: 'code', raw: text.slice(i, end + 1) }
+}
+
+/** Reports whether a character next to a backtick keeps it from starting or ending inline code. */
+export function touchesCode(r: string): boolean {
+  return letter.test(r) && !unspaced(r)
 }
 
 /** The length limit for text between < and >, in UTF-8 bytes to match the server. */
@@ -114,7 +118,7 @@ function linkSpan({ raw, href }: Link): Span {
 }
 
 /** The maximum username length and candidates per mention. In scripts without spaces, a name can end anywhere. */
-const nameMax = 80
+export const nameMax = 80
 const namesMax = 16
 
 function parseMention(text: string, i: number): Span | undefined {
