@@ -105,7 +105,7 @@ test('a photo posted in one region opens in the other, also after a move', async
   await decodedWidth(bob.messages.locator('.avatar')).toBeGreaterThan(0)
 })
 
-test('an interrupted upload resumes, and a refused one keeps the draft', async () => {
+test('an interrupted upload resumes, a later message follows it, and a refused one keeps the draft', async () => {
   const line = await new FaultProxy(cluster.edge('eu')).open()
   ann = await enter('ann', 'eu', line.url)
   const data = randomBytes(36 * 2 ** 20)
@@ -115,10 +115,15 @@ test('an interrupted upload resumes, and a refused one keeps the draft', async (
   await ann.messages.locator('input[type=file]').setInputFiles(path)
   await ann.post('the backup')
   await ann.page.getByText('The connection was lost. Try again').waitFor()
-  expect(await draftOf(ann.composer)).toBe('the backup')
+  expect(await draftOf(ann.composer)).toBe('')
   line.restore()
+  const { promise: held, resolve: release } = Promise.withResolvers<void>()
+  await ann.page.route('**/api/v1/uploads/*', (route) => held.then(() => route.continue()), { times: 1 })
   await button(ann, 'Retry upload of backup.bin').click()
-  await ann.composer.press('Enter')
+  await ann.post('the next message')
+  await ann.sees('the next message')
+  release()
+  await expect.poll(() => bob.texts(/^the (backup|next message)$/)).toEqual(['the backup', 'the next message'])
   expect(await download(bob, 'backup.bin')).toEqual(['backup.bin', hash(data)])
   expect(line.sent).toBeLessThan(1.25 * data.length)
 

@@ -28,6 +28,7 @@ export async function preload(): Promise<void> {
     import('./dialogs/WhyNotified.svelte'),
     import('./emoji/ManageEmoji.svelte'),
     import('./feeds/FailedNotice.svelte'),
+    import('./files/QueuedFiles.svelte'),
     import('./files/media/AnimationBadge.svelte'),
     import('./files/media/MediaCard.svelte'),
     import('./groups/GroupCard.svelte'),

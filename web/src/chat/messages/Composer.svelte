@@ -39,12 +39,12 @@
   const nav = getNavigation()
 
   let editor = $state<Editor>()
-  let broadcast = $state(false)
   /** The name of the command that awaits its response. */
   let running = $state('')
   /** Why the last command failed or the draft was refused. Typing or sending clears it. */
   let failure = $state('')
   const { attachments } = $derived(timeline)
+  const broadcast = $derived(!!broadcastLabel && timeline.broadcast)
   const apps = $derived(appsUi(workspace))
   /** The draft starts with the link to a quoted message, which is shown as a card and not in the input. */
   const quote = $derived(quoteLine(timeline.draft, workspace))
@@ -52,7 +52,7 @@
   const command = $derived(parseCommand(input))
   const blocked = $derived(attachments.items.some(({ state }) => state === 'failed' || state === 'interrupted'))
   const empty = $derived(timeline.draft.trim() === '' && attachments.items.length === 0)
-  const sendable = $derived(!empty && !blocked && !attachments.waiting && timeline.draft.length <= maxLength)
+  const sendable = $derived(!empty && !blocked && timeline.draft.length <= maxLength)
 
   /** Returns the IDs of the other users who have written here, most recent first. */
   function participants(): string[] {
@@ -88,7 +88,7 @@
   /** Runs the draft as a command. If that fails for any reason, the draft returns to the input. */
   async function run(typed: TypedCommand) {
     const [target, draft] = [timeline, timeline.draft]
-    const context = { nav, workspace, channelId, timeline, broadcast: broadcast && !!broadcastLabel }
+    const context = { nav, workspace, channelId, timeline, broadcast }
     target.draft = ''
     running = typed.name
     onpost?.()
@@ -101,7 +101,7 @@
     if (!error) {
       const posted = postedBy(typed, context.workspace, context.channelId)
       checkMembers(posted, posted.channelId === context.channelId ? target : undefined)
-      broadcast = false
+      target.broadcast = false
       return
     }
     target.draft = `${draft}\n${target.draft}`.trimEnd()
@@ -131,7 +131,6 @@
   function setQuote(link: string) {
     timeline.draft = link ? `${link}\n${input}` : input
     failure = ''
-    attachments.stopWaiting()
     focus()
   }
 
@@ -140,16 +139,10 @@
     element.addEventListener('quote', (e) => setQuote((e as CustomEvent<string>).detail))
 
   function post() {
-    // Uploads can finish after this component is gone, so the callback must not read its props.
-    const [target, done] = [timeline, onpost]
-    const text = toMessageText(target.draft, workspace)
-    const options = { broadcast: broadcast && !!broadcastLabel }
-    attachments.sendWhenReady((files) => {
-      target.post(text, { ...options, files })
-      target.draft = ''
-      broadcast = false
-      if (editor) done?.()
-    })
+    timeline.post(toMessageText(timeline.draft, workspace), { broadcast, attach: true })
+    timeline.draft = ''
+    timeline.broadcast = false
+    onpost?.()
     focus()
   }
 
@@ -160,13 +153,11 @@
 
   function reset() {
     failure = ''
-    broadcast = false
     focus()
   }
 
   function onInput() {
     failure = ''
-    attachments.stopWaiting()
     if (!/^[/／]/.test(input)) timeline.typing()
   }
 
@@ -178,7 +169,6 @@
 
   const note = $derived.by(() => {
     if (running) return commandText.running(running)
-    if (attachments.waiting) return t.sendsAfterUpload
     if (blocked) return t.uploadBlocksSending
     if (timeline.typists.length > 0) return t.typing(timeline.typists.map((user) => user.label))
     if (timeline.botStatus) return timeline.botStatus
@@ -224,7 +214,9 @@
   >
     {#snippet options()}
       {#if attachments.items.length > 0}<Uploads uploads={attachments.items} onaction={focus} />{/if}
-      {#if broadcastLabel}<div class="broadcast"><Checkbox label={broadcastLabel} bind:checked={broadcast} /></div>{/if}
+      {#if broadcastLabel}<div class="broadcast">
+          <Checkbox label={broadcastLabel} bind:checked={timeline.broadcast} />
+        </div>{/if}
     {/snippet}
     {#if apps}<apps.ShortcutMenu {workspace} />{/if}
     <Button
@@ -235,14 +227,7 @@
       disabled={!sendable}
       onclick={submit}
     />
-    <SendLater
-      {workspace}
-      {channelId}
-      {timeline}
-      broadcast={broadcast && !!broadcastLabel}
-      confirm={confirmSchedule}
-      {onscheduled}
-    />
+    <SendLater {workspace} {channelId} {timeline} {broadcast} confirm={confirmSchedule} {onscheduled} />
   </Editor>
   <p class="typing cut" aria-live="off">
     {#if command}

@@ -26,9 +26,10 @@
   import { isReminder } from '../scheduled/reminder'
   import { t } from '../t'
   import { clock, formatDated, formatFull } from '../time'
-  import { canReact, messageActions, openThread } from './actions'
+  import { canReact, messageActions, openThread, startEdit } from './actions'
   import Collapsible from './Collapsible.svelte'
   import Content from './Content.svelte'
+  import { wasEditing } from './edit.svelte'
   import EmojiPopover from './EmojiPopover.svelte'
   import Marks from './Marks.svelte'
   import MessageEditor from './MessageEditor.svelte'
@@ -96,6 +97,17 @@
   const cards = $derived(hasPreviews ? splitCards(message, nav.workspace) : undefined)
   const body = $derived(cards?.body ?? message.body)
   const session = $derived(nav.editing?.isFor(message, inThread) ? nav.editing : undefined)
+
+  $effect(() => {
+    if (
+      message.mine &&
+      !nav.editing &&
+      nav.workspace &&
+      wasEditing(nav.workspace, message, inThread) &&
+      message.canEdit
+    )
+      untrack(() => startEdit(nav, message, inThread))
+  })
 
   const onreact = (anchor: Element) => (pickerAnchor = anchor)
   const showAuthor = (event: { currentTarget: Element }) => nav.showUser(message.author, event.currentTarget)
@@ -194,6 +206,12 @@
       <Content {body} rich={message.rich} edited={message.edited} />
     {/if}
     {#if message.files.length > 0 && !session}<MessageFiles {message} />{/if}
+    {#if message.attachments}
+      {const { attachments } = $derived(message)}
+      {#await import('../files/QueuedFiles.svelte') then { default: QueuedFiles }}
+        {#if attachments}<QueuedFiles {attachments} />{/if}
+      {:catch}<LoadFailed />{/await}
+    {/if}
     {#if hasPreviews}<Previews {message} />{/if}
     {#if streaming}
       <p class="state">{t.writing}</p>

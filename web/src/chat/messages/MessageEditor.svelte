@@ -10,7 +10,7 @@
   import { confirmDelete } from './actions'
   import { addsCommand, checkMembers, confirmMention, refusalOf, type Outgoing } from './checks'
   import { commandText } from './command-strings'
-  import { maxLength, unfinishedEdits, type EditSession } from './edit.svelte'
+  import { maxLength, type EditSession } from './edit.svelte'
   import Editor from './Editor.svelte'
 
   let { message, session: current }: { message: Message; session: EditSession } = $props()
@@ -31,10 +31,12 @@
     box?.scrollIntoView({ block: 'nearest' })
   })
 
+  $effect(() => session.store())
+
   async function close() {
     const row = box?.closest('article')
     if (nav.editing === session) nav.editing = undefined
-    unfinishedEdits.delete(session.message)
+    session.end()
     await tick()
     if (document.activeElement !== document.body) return
     if (session.opener?.isConnected && session.opener.matches(`article, ${textInput}`)) return session.opener.focus()

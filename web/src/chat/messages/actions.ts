@@ -28,7 +28,7 @@ import type { Navigation } from '../navigation.svelte'
 import { permissionText } from '../permission-strings'
 import { readable } from '../plain'
 import { t } from '../t'
-import { EditSession, unfinishedEdits } from './edit.svelte'
+import { EditSession } from './edit.svelte'
 
 /** Returns the actions that the user may take on a message, in groups. The menu and the shortcuts both use them. */
 export function messageActions(nav: Navigation, message: Message, inThread: boolean): MenuItem[][] {
@@ -164,12 +164,7 @@ export function openThread(nav: Navigation, { channelId, id, threadRoot, broadca
 export function startEdit(nav: Navigation, message: Message, inThread: boolean): void {
   if (!nav.workspace) return
   if (!inEditWindow(nav.workspace, message.time)) return void toast(permissionText.editWindowClosed)
-  const session = new EditSession(nav.workspace, message, inThread)
-  const earlier = unfinishedEdits.get(message)
-  if (earlier && earlier.text !== earlier.original)
-    Object.assign(session, { text: earlier.text, version: earlier.version, removed: earlier.removed })
-  unfinishedEdits.set(message, session)
-  nav.editing = session
+  nav.editing = new EditSession(nav.workspace, message, inThread)
 }
 
 export function confirmDelete(nav: Navigation, message: Message): void {

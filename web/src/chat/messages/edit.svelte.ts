@@ -1,3 +1,4 @@
+import { untrack } from 'svelte'
 import { linkedMessage } from '../model/message-links'
 import type { Message, Workspace } from '../model/types'
 import { linkChannels } from './complete'
@@ -20,10 +21,17 @@ export function toInput(text: string, workspace: Workspace): string {
   return linkChannels(input, workspace) === linkChannels(text, workspace) ? input : text
 }
 
-/** The edits that were neither saved nor canceled. Editing such a message again continues with their text. */
-export const unfinishedEdits = new WeakMap<Message, EditSession>()
+const keyOf = (message: Message) => `${message.channelId}/${message.id}`
+/** The key in `Workspace.edits` that names the row with the open editor. */
+const openKey = 'open'
+const rowOf = (message: Message, inThread: boolean) => `${keyOf(message)}/${inThread}`
 
-/** The unsaved edit of one message. */
+/** Reports whether a row had the open editor when the page was reloaded. */
+export function wasEditing(workspace: Workspace, message: Message, inThread: boolean): boolean {
+  return workspace.edits.get(openKey) === rowOf(message, inThread)
+}
+
+/** The unsaved edit of one message. It continues an earlier one that was neither saved nor canceled. */
 export class EditSession {
   text = $state('')
   /** The IDs of the files that saving removes. */
@@ -55,6 +63,24 @@ export class EditSession {
     this.text = this.original = text
     this.#mentions = mentions
     this.version = message.version
+    Object.assign(this, JSON.parse(workspace.edits.get(keyOf(message)) || '{}'))
+  }
+
+  /** Stores the edit for a reload, or for the next time that the user edits this message. */
+  store(): void {
+    const { workspace, message, text, removed, version } = this
+    const changed = text !== this.original || removed.length > 0
+    untrack(() => {
+      workspace.edits.set(keyOf(message), changed ? JSON.stringify({ text, removed, version }) : '')
+      workspace.edits.set(openKey, rowOf(message, this.inThread))
+    })
+  }
+
+  /** Deletes the stored edit. */
+  end(): void {
+    const { workspace, message } = this
+    workspace.edits.set(keyOf(message), '')
+    if (wasEditing(workspace, message, this.inThread)) workspace.edits.set(openKey, '')
   }
 
   /** The text that saving sends. */

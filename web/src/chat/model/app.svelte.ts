@@ -195,7 +195,7 @@ export class AppModel implements T.App {
     this.workspaces = this.workspaces.filter((o) => o !== w)
     this.#saveSessions()
     await w.stop()
-    w.drafts.clear()
+    for (const drafts of [w.drafts, w.broadcasts, w.edits]) drafts.clear()
     w.draftSync.clear()
     w.uploads.clear()
     await Promise.all([this.env.deleteStore(nameOf(w.sessionInfo)), deleteShare()])

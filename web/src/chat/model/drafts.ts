@@ -2,9 +2,11 @@ import { SvelteMap } from 'svelte/reactivity'
 
 const saveDelayMs = 250
 
+type Area = 'localStorage' | 'sessionStorage'
+
 /**
- * Stores message drafts. It uses localStorage because writes complete before the page unloads and other tabs are
- * notified of them.
+ * Stores message drafts. It uses Web Storage because writes complete before the page unloads. Other tabs are notified
+ * of those in localStorage.
  */
 export class Drafts {
   #texts = new SvelteMap<string, string>()
@@ -14,9 +16,10 @@ export class Drafts {
   /** `onChange` is called when another tab or device edits a draft. */
   constructor(
     readonly prefix: string,
-    readonly onChange: (timelineId: string, text: string) => void,
+    readonly onChange?: (timelineId: string, text: string) => void,
+    readonly area: Area = 'localStorage',
   ) {
-    for (const timelineId of keysWith(prefix)) this.#texts.set(timelineId, read(prefix + timelineId))
+    for (const timelineId of keysWith(prefix, area)) this.#texts.set(timelineId, read(prefix + timelineId, area))
     globalThis.addEventListener?.('storage', this.#onStorage)
     globalThis.addEventListener?.('pagehide', this.save)
     globalThis.document?.addEventListener('visibilitychange', this.save)
@@ -41,16 +44,16 @@ export class Drafts {
   replace(timelineId: string, text: string): void {
     this.set(timelineId, text)
     this.save()
-    this.onChange(timelineId, text)
+    this.onChange?.(timelineId, text)
   }
 
   /** Reads a draft that another tab may have changed, unless this tab has an unsaved change. */
   refresh(timelineId: string): void {
-    const text = read(this.prefix + timelineId)
+    const text = read(this.prefix + timelineId, this.area)
     if (this.#dirty.has(timelineId) || text === this.get(timelineId)) return
     if (text) this.#texts.set(timelineId, text)
     else this.#texts.delete(timelineId)
-    this.onChange(timelineId, text)
+    this.onChange?.(timelineId, text)
   }
 
   save = (): void => {
@@ -59,8 +62,8 @@ export class Drafts {
     for (const timelineId of this.#dirty) {
       const text = this.#texts.get(timelineId)
       try {
-        if (text) localStorage.setItem(this.prefix + timelineId, text)
-        else localStorage.removeItem(this.prefix + timelineId)
+        if (text) globalThis[this.area].setItem(this.prefix + timelineId, text)
+        else globalThis[this.area].removeItem(this.prefix + timelineId)
         this.#dirty.delete(timelineId)
       } catch {
         // Storage is full or blocked, so the draft stays in memory only.
@@ -85,18 +88,18 @@ export class Drafts {
   }
 }
 
-/** Returns the rest of each localStorage key that starts with a prefix. */
-export function keysWith(prefix: string): string[] {
+/** Returns the rest of each stored key that starts with a prefix. */
+export function keysWith(prefix: string, area: Area = 'localStorage'): string[] {
   try {
-    return Object.keys(localStorage).flatMap((key) => (key.startsWith(prefix) ? key.slice(prefix.length) : []))
+    return Object.keys(globalThis[area]).flatMap((key) => (key.startsWith(prefix) ? key.slice(prefix.length) : []))
   } catch {
     return []
   }
 }
 
-function read(key: string): string {
+function read(key: string, area: Area): string {
   try {
-    return localStorage.getItem(key) ?? ''
+    return globalThis[area].getItem(key) ?? ''
   } catch {
     return ''
   }

@@ -55,7 +55,6 @@ function refusalOf(name: string): ApiError {
 /** A file whose name starts with "fail" is rejected, and one whose name starts with "slow" never finishes. */
 export class FakeAttachments implements Attachments {
   items = $state.raw<readonly Upload[]>([])
-  waiting = $state(false)
   add(files: readonly File[]) {
     for (const { name, type } of files) {
       const state = name.startsWith('fail') ? 'failed' : name.startsWith('slow') ? 'uploading' : 'done'
@@ -73,16 +72,6 @@ export class FakeAttachments implements Attachments {
       this.items = [...this.items, upload]
     }
     return 0
-  }
-  sendWhenReady(send: (files: readonly StoredFile[]) => void) {
-    const files = this.items.flatMap((u) => u.file ?? [])
-    this.waiting = files.length < this.items.length
-    if (this.waiting) return
-    this.items = []
-    send(files)
-  }
-  stopWaiting() {
-    this.waiting = false
   }
 }
 

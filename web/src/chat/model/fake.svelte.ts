@@ -61,6 +61,7 @@ class FakeTimeline implements T.ChannelTimeline, T.Thread {
   nonMembers = $state.raw<readonly T.User[]>([])
   #draft = $state('')
   attachments = new FakeAttachments()
+  broadcast = $state(false)
   version = $state(0)
   firstUnread = ''
   constructor(
@@ -122,10 +123,13 @@ class FakeTimeline implements T.ChannelTimeline, T.Thread {
     if (this.root) this.root.replyCount++
   }
   /** Posts a message. Text that starts with "fail" is rejected, to demonstrate the error state. */
-  post(text: string, { broadcast = false, files = [] }: T.PostOptions = {}) {
+  post(text: string, { broadcast = false, attach = false }: T.PostOptions = {}) {
     const ws = this.workspace
     const m = ws.message(this.channel, ws.me, text, this.root?.id ?? '', Date.now())
-    m.files = files
+    if (attach) {
+      m.files = this.attachments.items.flatMap((upload) => upload.file ?? [])
+      this.attachments.items = []
+    }
     if (broadcast) ws.open(this.channel.id).add(ws.broadcast(m))
     // Priya is treated as a non-member of every channel.
     this.nonMembers = text.includes('@priya') ? [ws.user('U0015')] : []
@@ -380,6 +384,7 @@ class FakeWorkspace implements T.Workspace {
     return [...this.channels, ...this.directs].reduce((n, c) => n + (c.muted ? 0 : c.mentions), 0)
   }
   unsent: T.Message[] = []
+  edits = new Map<string, string>()
   channel(id: string) {
     return this.all.find((c) => c.id === id)
   }

@@ -17,16 +17,11 @@ export interface StoredFile {
 
 export type FileVariant = 'content' | 'thumbnail'
 
-/** The files of a draft. Uploads continue while the user is in another channel. */
+/** The files of a draft, or of a message that waits for them. Uploads continue while the user is in another channel. */
 export interface Attachments {
   readonly items: readonly Upload[]
   /** Starts uploading files. Returns how many it left out because the message is full. */
   add(files: readonly File[]): number
-  /** Calls `send` with the files once all are uploaded, and empties the list. A failure or change cancels this. */
-  sendWhenReady(send: (files: readonly StoredFile[]) => void): void
-  /** True while `sendWhenReady` waits for uploads. */
-  readonly waiting: boolean
-  stopWaiting(): void
 }
 
 export interface Upload {

@@ -27,30 +27,6 @@ beforeEach(() => {
 })
 
 describe('a draft with files', () => {
-  it('is sent when its last upload finishes, with the files in the order in which they were added', async () => {
-    const { room } = await visit()
-    room.attachments.add(pick('a', 'b'))
-    room.attachments.sendWhenReady((files) => room.post('', { files }))
-    await settled(transfers.get('b')?.finish())
-    expect([room.attachments.waiting, room.items]).toEqual([true, []])
-    await settled(transfers.get('a')?.finish())
-    expect(server.room('C1').messages.map((m) => m.files?.map((f) => f.id))).toEqual([['F-a', 'F-b']])
-    expect([room.attachments.items, sessionStorage.length]).toEqual([[], 0])
-  })
-
-  it('is kept after a failed upload, and a retry resumes the upload without sending the message', async () => {
-    const { room } = await visit()
-    const send = vi.fn()
-    room.attachments.add(pick('a'))
-    room.attachments.sendWhenReady(send)
-    await settled(transfers.get('a')?.fail(new ApiError('full', 'the disk is full')))
-    const [item] = room.attachments.items
-    expect([item?.state, item?.problem?.kind]).toEqual(['failed', 'full'])
-    item?.retry()
-    await settled(transfers.get('a')?.finish())
-    expect([transfers.get('a')?.resumed, item?.state, send.mock.calls]).toEqual(['F-a', 'done', []])
-  })
-
   it('survives a reload, and resumes an interrupted upload when the file is added again', async () => {
     const before = await visit()
     before.room.attachments.add(pick('a', 'b'))
@@ -73,12 +49,78 @@ describe('a draft with files', () => {
 })
 
 describe('a message with files', () => {
+  const posted = () => server.room('C1').messages.map((m) => [m.text, ...(m.files ?? []).map((f) => f.id)].join(' '))
+  async function send(text: string, ...names: string[]) {
+    const page = await visit()
+    page.room.attachments.add(pick(...names))
+    await settled(page.room.post(text, { attach: true }))
+    return page
+  }
+
+  it('leaves the draft at once, and is sent with its files before the next message', async () => {
+    const { room } = await send('first', 'a', 'b')
+    expect([room.attachments.items, sessionStorage.length]).toEqual([[], 0])
+    room.attachments.add(pick('c'))
+    room.post('second', { attach: true })
+    room.post('third', { attach: true })
+    await settled([transfers.get('c')?.finish(), transfers.get('b')?.finish()])
+    expect([texts(room), posted()]).toEqual([['first', 'second', 'third'], []])
+    await settled(transfers.get('a')?.finish())
+    expect(posted()).toEqual(['first F-a F-b', 'second F-c', 'third'])
+    expect(room.items.map((m) => [m.state, m.attachments])).toEqual(Array(3).fill(['sent', undefined]))
+  })
+
+  it('does not delay another conversation', async () => {
+    const root = server.post('C1', 'U2', 'root')
+    const { ws } = await send('first', 'a')
+    await settled(ws.thread('C1', root.message_id).post('reply'))
+    expect(ws.unsent.map((m) => m.text)).toEqual(['first'])
+  })
+
+  it('fails with its upload, lets later messages pass, and resumes the upload in a retry', async () => {
+    const { room } = await send('first', 'a')
+    room.post('second')
+    await settled(transfers.get('a')?.fail(new ApiError('full', 'the disk is full')))
+    const first = message(room, 'first')
+    expect([first.state, first.attachments?.items[0]?.problem?.kind, posted()]).toEqual(['failed', 'full', ['second']])
+    await settled(first.retry())
+    await settled(transfers.get('a')?.finish())
+    expect([transfers.get('a')?.resumed, posted()]).toEqual(['F-a', ['second', 'first F-a']])
+  })
+
+  it('is sent without a canceled file only in a retry, and deletes its uploads when it is discarded', async () => {
+    const { room } = await send('first', 'a')
+    await settled(message(room, 'first').attachments?.items[0]?.remove())
+    expect([message(room, 'first').state, posted()]).toEqual(['failed', []])
+    await settled(message(room, 'first').retry())
+    room.attachments.add(pick('b'))
+    await settled(room.post('second', { attach: true }))
+    await settled(message(room, 'second').discard())
+    expect([transfers.get('b')?.signal.aborted, texts(room), posted()]).toEqual([true, ['first'], ['first']])
+    expect(discard).toHaveBeenLastCalledWith(expect.anything(), 'F-b', false)
+  })
+
+  it('waits in a second tab, which can resume the upload once the first is closed', async () => {
+    const { app } = await send('first', 'a')
+    const { room } = await visit()
+    await settled(room.post('second'))
+    expect([message(room, 'first').state, posted()]).toEqual(['sending', []])
+    await settled(app.close())
+    const { state, attachments } = message(room, 'first')
+    expect([state, attachments?.items[0]?.state, posted()]).toEqual(['failed', 'interrupted', ['second']])
+    await settled(attachments?.add(pick('a')))
+    await settled(transfers.get('a')?.finish())
+    expect([transfers.get('a')?.resumed, posted()]).toEqual(['F-a', ['second', 'first F-a']])
+  })
+
   it('keeps its place in the outbox across an outage and a reload', async () => {
     const { app, room } = await visit()
+    room.attachments.add(pick('a'))
+    await settled(transfers.get('a')?.finish())
     network().down = true
     server.cut()
     room.post('first')
-    room.post('second', { files: [stored('a')] })
+    room.post('second', { attach: true })
     room.post('third')
     await settled()
     app.close()

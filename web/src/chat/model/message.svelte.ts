@@ -48,6 +48,7 @@ export class MessageModel implements Message {
   stale = false
   state = $state<MessageState>('sent')
   problem = $state<string>()
+  attachments = $state.raw<Message['attachments']>()
   retry = (): void => undefined
   discard = (): void => undefined
   readonly #ws: MessageDeps

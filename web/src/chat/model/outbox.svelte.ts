@@ -3,10 +3,11 @@ import { MessageModel, type MessageDeps } from './message.svelte'
 import { channelPath } from './paths'
 import { toApiError, ApiError } from './problem'
 import { Queue, type QueuedMessage } from './queue'
+import { QueuedUploads } from './queued-uploads'
 import type { Store } from './store'
 import type { Stream } from './stream'
 import type { Tabs } from './tabs'
-import type { PostOptions } from './types'
+import type { AttachmentsModel, Uploads } from './uploads.svelte'
 import type { Posted, WireMessage } from './wire'
 
 /** The server retains idempotency keys for 24 h. A later retry of an unacknowledged message could duplicate it. */
@@ -19,6 +20,16 @@ interface Deps extends MessageDeps {
   readonly store: Store
   readonly stream: Pick<Stream, 'isLive' | 'request' | 'rev'>
   readonly tabs: Pick<Tabs, 'broadcast' | 'lock'>
+  readonly uploads: Uploads
+}
+
+/** Returns the first message that can be sent. One with uploads delays the later ones of its conversation. */
+function nextToSend(rows: readonly QueuedMessage[]): QueuedMessage | undefined {
+  const waiting = new Set<string>()
+  return rows.find(({ channel, root, uploads, problem }) => {
+    if (uploads && !problem) waiting.add(`${channel}/${root}`)
+    return !problem && !waiting.has(`${channel}/${root}`)
+  })
 }
 
 /**
@@ -33,9 +44,15 @@ export class Outbox {
   #drainAgain = false
   #count = 0
   readonly #queue: Queue
+  readonly #uploads: QueuedUploads
 
   constructor(readonly ws: Deps) {
     this.#queue = new Queue(ws.store)
+    this.#uploads = new QueuedUploads(ws, this.#queue, (id, change) => this.#change(id, change))
+  }
+
+  stop(): void {
+    this.#uploads.stop()
   }
 
   #notifyTabs(): void {
@@ -49,6 +66,7 @@ export class Outbox {
   }
 
   #show(rows: readonly QueuedMessage[]): void {
+    this.#uploads.follow(rows)
     const existing = new Map(this.items.map((m) => [m.key, m]))
     const acked = this.items.filter((m) => m.id)
     this.items = [
@@ -70,8 +88,9 @@ export class Outbox {
       last_reply_ts: null,
       client_msg_id: r.id,
       broadcast: r.broadcast,
-      files: r.files,
     })
+    if (r.files && !m.wire.files) m.wire = { ...m.wire, files: r.files }
+    m.attachments = this.#uploads.of(r.id)
     m.state = r.problem ? 'failed' : 'sending'
     m.problem = r.problem
     m.retry = () => void this.#change(r.id, (was) => ({ ...was, problem: undefined, tried: undefined }))
@@ -86,11 +105,14 @@ export class Outbox {
     this.#notifyTabs()
   }
 
-  add(channel: string, root: string, text: string, { broadcast, files }: PostOptions): MessageModel {
+  add(channel: string, root: string, text: string, broadcast: boolean, attachments?: AttachmentsModel): MessageModel {
     const now = Date.now()
     const random = crypto.getRandomValues(new Uint32Array(2)).join('-')
     const id = `${String(now).padStart(15, '0')}-${String(this.#count++).padStart(6, '0')}-${random}`
-    const row: QueuedMessage = { id, channel, root, text, broadcast, files, time: now }
+    const files = attachments?.stored
+    const uploads = files ? undefined : attachments?.saved
+    const row: QueuedMessage = { id, channel, root, text, broadcast, files, uploads, time: now }
+    if (attachments && uploads) this.#uploads.add(id, attachments)
     const m = this.#toModel(row)
     this.items = [...this.items, m]
     void this.#queue
@@ -130,7 +152,7 @@ export class Outbox {
         while (this.ws.stream.isLive) {
           this.#drainAgain = false
           const rows = await this.#queue.all()
-          const next = rows.find((r) => !r.problem)
+          const next = nextToSend(rows)
           // Another tab may have sent messages that this tab's stream has skipped.
           if (!next) return this.#show(rows)
           await this.#send(next)

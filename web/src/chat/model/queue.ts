@@ -1,5 +1,6 @@
 import type { StoredFile } from './file-types'
 import type { Row, Store, Table } from './store'
+import type { SavedUpload } from './uploads.svelte'
 
 /** A queued message. Its ID is both its sort key and its idempotency key. */
 export interface QueuedMessage extends Row {
@@ -8,6 +9,8 @@ export interface QueuedMessage extends Row {
   text: string
   broadcast?: boolean
   files?: readonly StoredFile[]
+  /** The files in place of `files`, until all are uploaded. */
+  uploads?: readonly SavedUpload[]
   time: number
   /** The time of the first send attempt. Retries are safe only while the server retains the idempotency key. */
   tried?: number

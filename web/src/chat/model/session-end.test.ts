@@ -26,10 +26,8 @@ it.each(['the socket', 'an HTTP post'])(
     const app = await browser.open()
     const ws = first(app)
     ws.drafts.set('C1', 'a draft')
-    ws.outbox.add('C1', '', 'first', {
-      files: by === 'the socket' ? [] : [{ id: 'F1', name: 'a.txt', type: 'text/plain', size: 1 }],
-    })
-    ws.outbox.add('C1', '', 'second', {})
+    ws.outbox.add('C1', '', 'first', by !== 'the socket') // a broadcast needs the HTTP API
+    ws.outbox.add('C1', '', 'second', false)
     if (by === 'the socket') server.signOut('old')
     else server.sessions.delete('old')
     await advance(5_000)

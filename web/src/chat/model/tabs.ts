@@ -1,8 +1,8 @@
 /** Messaging and locking between the tabs of one browser. */
 export interface Tabs {
   broadcast(message: string): void
-  /** Runs work under a lock that all tabs share. */
-  lock(work: () => Promise<void>): Promise<void>
+  /** Runs work under a lock that all tabs share. Each key has its own lock. */
+  lock(work: () => Promise<void>, key?: string): Promise<void>
   close(): void
 }
 
@@ -13,8 +13,8 @@ export function openTabs(name: string, listener: (message: string) => void): Tab
   return {
     broadcast: (message) => channel?.postMessage(message),
     // Web Locks are unavailable on remote plain-HTTP origins. Idempotency keys still prevent duplicate messages.
-    lock: async (work) => {
-      if (typeof navigator !== 'undefined' && 'locks' in navigator) await navigator.locks.request(name, work)
+    lock: async (work, key = '') => {
+      if (typeof navigator !== 'undefined' && 'locks' in navigator) await navigator.locks.request(name + key, work)
       else await work()
     },
     close: () => channel?.close(),

@@ -43,6 +43,8 @@ export interface Source {
   status(t: TimelineModel): string
   mark(t: TimelineModel, messageId: string): void
   draft(t: TimelineModel, text: string): void
+  broadcasts(t: TimelineModel): boolean
+  setBroadcast(t: TimelineModel, on: boolean): void
 }
 
 const pageSize = 50
@@ -140,6 +142,14 @@ export class TimelineModel implements ChannelTimeline, Thread {
   set draft(text: string) {
     this.#draft = text
     this.source.draft(this, text)
+  }
+
+  get broadcast(): boolean {
+    return this.source.broadcasts(this)
+  }
+
+  set broadcast(on: boolean) {
+    this.source.setBroadcast(this, on)
   }
 
   /** Applies a draft edited in another tab or on another device. */
@@ -543,9 +553,9 @@ export class TimelineModel implements ChannelTimeline, Thread {
     this.#findUnread()
   }
 
-  post(text: string, { broadcast = false, files }: PostOptions = {}): void {
+  post(text: string, { broadcast = false, attach }: PostOptions = {}): void {
     this.keepUnread = false
-    this.source.send(this, text, { broadcast: broadcast && this.rootId !== '', files })
+    this.source.send(this, text, { broadcast: broadcast && this.rootId !== '', attach })
     void this.toEnd().catch(() => undefined)
   }
 

@@ -26,6 +26,7 @@ const statusTimeoutMs = 120_000
 
 interface Deps extends Pick<Workspace, 'me' | 'openDirect'> {
   readonly api: Api
+  readonly broadcasts: Pick<Drafts, 'get' | 'set'>
   readonly cache: Pick<MessageCache, 'find' | 'putPage' | 'putSingle' | 'tail' | 'touch'>
   readonly channelList: Pick<Channels, 'fetch'>
   readonly drafts: Pick<Drafts, 'get' | 'set'>
@@ -122,8 +123,9 @@ export class Timelines implements Source {
     return this.ws.outbox.items.filter((m) => m.channelId === t.channel.id && m.threadRoot === t.rootId)
   }
 
-  send(t: TimelineModel, text: string, options: PostOptions): void {
-    this.ws.outbox.add(t.channel.id, t.rootId, text, options)
+  send(t: TimelineModel, text: string, { broadcast = false, attach }: PostOptions): void {
+    const files = attach ? this.ws.uploads.of(tailId(t.channel.id, t.rootId)).take() : undefined
+    this.ws.outbox.add(t.channel.id, t.rootId, text, broadcast, files)
     this.#typingSentAt = 0
     t.nonMembers = []
     if (t.channel.direct || !text.includes('@')) return
@@ -227,8 +229,16 @@ export class Timelines implements Source {
   draft(t: TimelineModel, text: string): void {
     this.ws.drafts.set(tailId(t.channel.id, t.rootId), text)
     this.ws.draftSync.onEdit(tailId(t.channel.id, t.rootId))
-    // A message that waited for uploads can clear the draft of a timeline that has been evicted and reopened since.
+    // A command that fails can restore the draft of a timeline that has been evicted and reopened since.
     this.get(t.channel.id, t.rootId)?.applyRemoteDraft(text)
     if (!t.rootId) t.channel.hasDraft = text.trim() !== ''
+  }
+
+  broadcasts(t: TimelineModel): boolean {
+    return this.ws.broadcasts.get(tailId(t.channel.id, t.rootId)) !== ''
+  }
+
+  setBroadcast(t: TimelineModel, on: boolean): void {
+    this.ws.broadcasts.set(tailId(t.channel.id, t.rootId), on ? 'on' : '')
   }
 }

@@ -109,6 +109,8 @@ export interface Workspace {
   readonly unreadMentions: number
   /** Unsent and rejected messages in all channels. */
   readonly unsent: readonly Message[]
+  /** The unsaved edits of this tab, which persist across reloads. An empty value deletes one. */
+  readonly edits: { get(key: string): string | undefined; set(key: string, value: string): void }
   readonly account: Account
   readonly files: Files
   /** Missing in the demo. */
@@ -484,6 +486,8 @@ export interface Message {
   readonly body: readonly Block[]
   /** A message with files can have empty text. */
   readonly files: readonly StoredFile[]
+  /** The uploads that an unsent message waits for, in the tab that runs them. */
+  readonly attachments?: Attachments
   /** A bot's blocks, attachments and author override. `text` then holds their plain form. */
   readonly rich?: Rich
   readonly state: MessageState
@@ -609,6 +613,8 @@ export interface Timeline {
   readonly botStatus: string
   /** The unsent text. It persists across reloads, and is synchronized with the user's other devices. */
   draft: string
+  /** Whether a thread's draft is also for the channel. It persists across reloads. */
+  broadcast: boolean
   readonly attachments: Attachments
   /** Marks a range of messages that are on the screen as read, unless an earlier message is unread. */
   markSeen(firstId: string, lastId: string): void
@@ -624,7 +630,8 @@ export interface ScrollPosition {
 
 export interface PostOptions {
   readonly broadcast?: boolean
-  readonly files?: readonly StoredFile[]
+  /** Moves the draft's files to the message, which is sent when they are uploaded. */
+  readonly attach?: boolean
 }
 
 export interface ChannelTimeline extends Timeline {

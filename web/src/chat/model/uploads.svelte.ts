@@ -8,7 +8,7 @@ import type { Workspace } from './types'
 const concurrentMax = 3
 
 /** An attachment as it is saved for the next page load. */
-interface SavedUpload {
+export interface SavedUpload {
   id: string
   name: string
   size: number
@@ -36,7 +36,9 @@ export class Uploads {
   }
 
   of(timelineId: string): AttachmentsModel {
-    const draft = this.#drafts.get(timelineId) ?? new AttachmentsModel(this, this.#prefix + timelineId)
+    const key = this.#prefix + timelineId
+    const draft = this.#drafts.get(timelineId) ?? new AttachmentsModel(this, restore(key))
+    draft.onChange = () => save(key, draft.saved)
     this.#drafts.set(timelineId, draft)
     return draft
   }
@@ -71,21 +73,33 @@ export class Uploads {
 
 export class AttachmentsModel implements Attachments {
   items: readonly UploadModel[]
-  #send = $state.raw<(files: readonly StoredFile[]) => void>()
+  /** Called when an upload is added or removed, gets its ID, or ends. */
+  onChange = (): void => undefined
+  #canceled = false
 
   constructor(
     readonly uploads: Uploads,
-    readonly key: string,
+    saved: readonly SavedUpload[],
   ) {
-    this.items = $state.raw(restore(key).map((saved) => new UploadModel(this, saved)))
+    this.items = $state.raw(saved.map((upload) => new UploadModel(this, upload)))
   }
 
-  get waiting(): boolean {
-    return this.#send !== undefined
+  get saved(): SavedUpload[] {
+    return this.items.map((u) => u.saved)
+  }
+
+  /** The files, once all are uploaded. */
+  get stored(): StoredFile[] | undefined {
+    const files = this.items.flatMap((u) => u.file ?? [])
+    return files.length === this.items.length ? files : undefined
+  }
+
+  /** Whether an upload has failed, or the user has removed one since the last attempt. */
+  get stopped(): boolean {
+    return this.#canceled || this.items.some((u) => u.state === 'failed' || u.state === 'interrupted')
   }
 
   add(files: readonly File[]): number {
-    this.stopWaiting()
     let omitted = 0
     for (const file of files) {
       const { name, size, lastModified } = file
@@ -101,40 +115,33 @@ export class AttachmentsModel implements Attachments {
   }
 
   remove(item: UploadModel): void {
-    this.stopWaiting()
+    this.#canceled = true
     this.items = this.items.filter((u) => u !== item)
-    this.save()
+    this.onChange()
   }
 
-  sendWhenReady(send: (files: readonly StoredFile[]) => void): void {
-    this.#send = send
-    this.onSettled()
+  retry(): void {
+    this.#canceled = false
+    for (const item of this.items) item.retry()
+    this.onChange()
   }
 
-  stopWaiting(): void {
-    this.#send = undefined
+  /** Moves the files to a new list, where their uploads continue. */
+  take(): AttachmentsModel {
+    const taken = new AttachmentsModel(this.uploads, [])
+    for (const item of this.items) item.list = taken
+    ;[taken.items, this.items] = [this.items, []]
+    this.onChange()
+    return taken
   }
+}
 
-  /** Sends the waiting message if the last upload has finished. */
-  onSettled(): void {
-    if (this.items.some((u) => u.state === 'failed' || u.state === 'interrupted')) this.stopWaiting()
-    const send = this.#send
-    const files = this.items.flatMap((u) => u.file ?? [])
-    if (send && files.length === this.items.length) {
-      this.stopWaiting()
-      this.items = []
-      send(files)
-    }
-    this.save()
-  }
-
-  save(): void {
-    try {
-      if (this.items.length > 0) sessionStorage.setItem(this.key, JSON.stringify(this.items.map((u) => u.saved)))
-      else sessionStorage.removeItem(this.key)
-    } catch {
-      // Storage is full or blocked, so the attachments stay in memory only.
-    }
+function save(key: string, uploads: readonly SavedUpload[]): void {
+  try {
+    if (uploads.length > 0) sessionStorage.setItem(key, JSON.stringify(uploads))
+    else sessionStorage.removeItem(key)
+  } catch {
+    // Storage is full or blocked, so the attachments stay in memory only.
   }
 }
 
@@ -159,7 +166,7 @@ class UploadModel implements Upload, Transfer {
   readonly #lastModified: number
 
   constructor(
-    readonly draft: AttachmentsModel,
+    public list: AttachmentsModel,
     saved: SavedUpload,
   ) {
     this.name = saved.name
@@ -176,7 +183,7 @@ class UploadModel implements Upload, Transfer {
 
   set id(id: string) {
     this.#id = id
-    this.draft.save()
+    this.list.onChange()
   }
 
   get saved(): SavedUpload {
@@ -190,11 +197,11 @@ class UploadModel implements Upload, Transfer {
 
   start(source: File): void {
     const { signal } = (this.#controller = new AbortController())
-    const { uploads } = this.draft
+    const { uploads } = this.list
     this.#source = source
     this.state = 'uploading'
     this.problem = undefined
-    this.draft.save()
+    this.list.onChange()
     uploads.enqueue(async () => {
       try {
         this.file = await upload(uploads.ws.api, source, this, signal)
@@ -203,7 +210,7 @@ class UploadModel implements Upload, Transfer {
         this.problem = toApiError(err)
         this.state = 'failed'
       }
-      if (!signal.aborted) this.draft.onSettled()
+      if (!signal.aborted) this.list.onChange()
     })
   }
 
@@ -217,7 +224,7 @@ class UploadModel implements Upload, Transfer {
 
   remove(): void {
     this.abort()
-    this.draft.remove(this)
-    if (this.id) discard(this.draft.uploads.ws.api, this.id, this.state === 'done')
+    this.list.remove(this)
+    if (this.id) discard(this.list.uploads.ws.api, this.id, this.state === 'done')
   }
 }

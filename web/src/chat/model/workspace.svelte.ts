@@ -78,6 +78,9 @@ export class WorkspaceModel implements T.Workspace {
   readonly stream: Stream
   readonly cache: MessageCache
   readonly outbox: Outbox
+  /** The threads whose draft is also for the channel. */
+  readonly broadcasts: Drafts
+  readonly edits: Drafts
   readonly drafts: Drafts
   name = $state('')
   icon = $state<string>()
@@ -107,6 +110,8 @@ export class WorkspaceModel implements T.Workspace {
     this.stream = new Stream(api, this.sync)
     this.outbox = new Outbox(this)
     this.drafts = new Drafts(draftsOf(sessionInfo), (place, text) => this.#onRemoteDraft(place, text))
+    this.broadcasts = new Drafts(`parley:broadcast:${this.id}:`)
+    this.edits = new Drafts(`parley:edit:${this.id}:`, undefined, 'sessionStorage')
     this.draftSync = new DraftSync(this, `parley:draft-sync:${this.id}:`)
   }
 
@@ -187,9 +192,10 @@ export class WorkspaceModel implements T.Workspace {
     this.sync.stop()
     this.presence.stop()
     this.channelNotices.stop()
-    this.drafts.close()
+    for (const drafts of [this.drafts, this.broadcasts, this.edits]) drafts.close()
     this.draftSync.stop()
     this.uploads.stop()
+    this.outbox.stop()
     this.files.close()
     await Promise.all([this.channelList.save(), this.inbox.flush(), this.cache.close()])
     this.tabs.close()
@@ -213,6 +219,7 @@ export class WorkspaceModel implements T.Workspace {
     this.timelines.get(channelId, rootId)?.applyRemoteDraft(text)
     if (!rootId) this.channelList.getOrPlaceholder(channelId).hasDraft = text.trim() !== ''
     if (text) this.channelList.prefetch(channelId)
+    else this.broadcasts.set(place, '')
   }
 
   // Methods called by the UI.

@@ -42,6 +42,7 @@ export async function scheduleDraft(nav: Navigation, draft: Draft, choice: 'tomo
       ...when,
     })
     if (timeline.draft === typed) timeline.draft = ''
+    timeline.broadcast = false
     draft.onscheduled()
     confirm(nav, s.scheduled(formatDue(item.at, item.time_zone)))
   }

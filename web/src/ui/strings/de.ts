@@ -531,7 +531,7 @@ export const chat: typeof en.chat = {
     proxy_limit: 'Ein Proxy vor Parley begrenzt die Größe von Uploads. Bitte deinen Admin, das Limit zu erhöhen.',
     unreadable: 'Die Datei ist nicht lesbar. Vielleicht ist sie ein Ordner oder wurde geändert oder gelöscht.',
   },
-  sendsAfterUpload: 'Deine Nachricht wird nach dem Hochladen gesendet.',
+  uploadIncomplete: 'Das Hochladen wurde nicht abgeschlossen.',
   uploadBlocksSending: 'Lade die Datei erneut hoch oder entferne sie, um zu senden.',
   download: 'Herunterladen',
   downloadFile: (name) => `${name} herunterladen`,

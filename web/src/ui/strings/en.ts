@@ -501,7 +501,7 @@ export const chat = {
     proxy_limit: 'A proxy in front of Parley limits the size of uploads. Ask your admin to raise its limit.',
     unreadable: 'This file can’t be read. It may be a folder, or it was changed or removed.',
   } as Record<string, string>,
-  sendsAfterUpload: 'Your message will be sent when the upload finishes.',
+  uploadIncomplete: 'The upload did not finish.',
   uploadBlocksSending: 'Retry or remove the failed upload before you send.',
   download: 'Download',
   downloadFile: (name: string) => `Download ${name}`,

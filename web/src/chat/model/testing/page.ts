@@ -42,10 +42,10 @@ export class Browser {
       broadcast: (message) => {
         for (const t of this.#tabs) if (t !== tab && t.name === name) setTimeout(() => t.listener(message), 1)
       },
-      lock: async (work) => {
-        const turn = (this.#locks.get(name) ?? Promise.resolve()).then(work)
+      lock: async (work, key = '') => {
+        const turn = (this.#locks.get(name + key) ?? Promise.resolve()).then(work)
         this.#locks.set(
-          name,
+          name + key,
           turn.catch(() => undefined),
         )
         await turn
