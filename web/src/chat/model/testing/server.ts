@@ -383,7 +383,7 @@ export class Server {
   }
 
   #postFiles(channelId: string, userId: string, body: Record<string, unknown>): object {
-    const files = (body.file_ids as string[]).map((id) => ({ id, name: id, type: 'text/plain', size: 1 }))
+    const files = (body.file_ids as string[] | undefined)?.map((id) => ({ id, name: id, type: 'text/plain', size: 1 }))
     const m = this.post(channelId, userId, String(body.text), '', String(body.client_msg_id), files)
     return { ...m, rev: m.version }
   }
