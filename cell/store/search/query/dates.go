@@ -34,12 +34,15 @@ func (q *Query) addDate(t term, now time.Time) error {
 
 // MomentAt parses a year, month, day, "today", "yesterday" or RFC 3339 time and returns the half-open
 // interval that it covers. Dates are in the time zone of now. A month's name means its latest occurrence.
+// It also accepts German words, and German dates such as 24.12.2026.
 func MomentAt(s string, now time.Time) (first, end time.Time, ok bool) {
 	switch strings.ToLower(s) {
-	case "today":
+	case "today", "heute":
 		s = now.Format(time.DateOnly)
-	case "yesterday":
-		s = time.Date(now.Year(), now.Month(), now.Day()-1, 0, 0, 0, 0, time.UTC).Format(time.DateOnly)
+	case "yesterday", "gestern":
+		s = daysBefore(now, 1)
+	case "vorgestern":
+		s = daysBefore(now, 2)
 	default:
 		if month, ok := latestMonth(s, now); ok {
 			s = month.Format("2006-01")
@@ -48,13 +51,17 @@ func MomentAt(s string, now time.Time) (first, end time.Time, ok bool) {
 	for _, f := range []struct {
 		layout              string
 		years, months, days int
-	}{{layout: "2006", years: 1}, {layout: "2006-01", months: 1}, {layout: time.DateOnly, days: 1}} {
+	}{{layout: "2006", years: 1}, {layout: "2006-01", months: 1}, {layout: time.DateOnly, days: 1}, {layout: "2.1.2006", days: 1}} {
 		if t, err := time.Parse(f.layout, s); err == nil {
 			return startOfDay(t, now.Location()), startOfDay(t.AddDate(f.years, f.months, f.days), now.Location()), true
 		}
 	}
 	t, err := time.Parse(time.RFC3339Nano, s)
 	return t, t.Add(time.Microsecond), err == nil
+}
+
+func daysBefore(now time.Time, days int) string {
+	return time.Date(now.Year(), now.Month(), now.Day()-days, 0, 0, 0, 0, time.UTC).Format(time.DateOnly)
 }
 
 // latestMonth returns the latest month up to now that has an English or German name, or its first three letters.

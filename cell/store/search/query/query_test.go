@@ -101,6 +101,10 @@ func TestParseAt_UsesTheTimeZone(t *testing.T) {
 	for _, c := range []struct{ zone, query, want string }{
 		{"America/Los_Angeles", "on:today", "12-24 08:00 for 24h0m0s"},
 		{"America/Los_Angeles", "on:yesterday", "12-23 08:00 for 24h0m0s"},
+		{"Europe/Berlin", "on:Heute", "12-24 23:00 for 24h0m0s"},
+		{"Europe/Berlin", "on:gestern", "12-23 23:00 for 24h0m0s"},
+		{"Europe/Berlin", "on:vorgestern", "12-22 23:00 for 24h0m0s"},
+		{"Europe/Berlin", "on:3.02.2026", "02-02 23:00 for 24h0m0s"},
 		{"America/Los_Angeles", "on:2026-11-01", "11-01 07:00 for 25h0m0s"},
 		{"Asia/Kolkata", "after:2026-12-23 before:2026-12-25", "12-23 18:30 for 24h0m0s"},
 		{"America/Sao_Paulo", "on:2018-11-04", "11-04 03:00 for 23h0m0s"}, // this day had no midnight
