@@ -46,4 +46,8 @@ func TestUnsubscribe(t *testing.T) {
 			t.Errorf("%s %s: %d %s, after %d changes", c.method, c.token, res.code, res.body, unsubscribed.Load())
 		}
 	}
+	res := w.request(t, e, "GET", "/unsubscribe/W1.U1.good", "", "Accept-Language", "de-DE,de;q=0.9,en;q=0.8")
+	if page := string(res.body); !strings.Contains(page, `<html lang="de">`) || !strings.Contains(page, ">Abbestellen</button>") {
+		t.Errorf("a German browser got %s", page)
+	}
 }

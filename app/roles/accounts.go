@@ -33,6 +33,7 @@ func hashCommand() []string {
 func (w *cell) addAccounts(deps *api.Deps) error {
 	deps.Accounts = accounts.New(accounts.Config{PublicURL: w.Notifications.PublicURL, HashCommand: hashCommand(), FirstChannel: "general"}, accounts.Deps{
 		Directory: w.cached, Roster: w.roster, Mail: w.mailer, Metrics: w.metrics.newRegistry("accounts"), Now: time.Now, Log: w.log,
+		ReadState: w.inbox.Store,
 	})
 	w.add(lifecycle.Part{Name: "account mail", Run: deps.Accounts.Run})
 	w.add(lifecycle.Part{Name: "session expiry", Run: deps.Accounts.RunSessionExpiry})

@@ -11,7 +11,7 @@ import (
 func (w *cell) wireScheduler(d *api.Deps) {
 	s := scheduler.New(scheduler.Deps{
 		Directory: d.Roles, Channels: d.Channels, Roster: d.Roster, Admission: d.Admission, PublicURL: w.Notifications.PublicURL,
-		Now: d.Now, Log: d.Log,
+		ReadState: d.Inbox.Store, Now: d.Now, Log: d.Log,
 	})
 	d.Scheduler = s
 	w.metrics.newRegistry("scheduler").MustRegister(s.Collectors()...)

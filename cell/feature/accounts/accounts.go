@@ -30,6 +30,7 @@ import (
 	"parley/cell/directory"
 	"parley/cell/feature/notify/mail"
 	"parley/cell/job/pace"
+	"parley/cell/store/readstate"
 	"parley/internal/collect"
 	"parley/internal/problem"
 	"parley/internal/topology"
@@ -61,9 +62,10 @@ type Config struct {
 // Deps holds a Service's dependencies. Only Directory is required.
 type Deps struct {
 	Directory *directory.Cache
-	Roster    Roster      // if nil, joins wait for the outbox sweep
-	Mail      Mailer      // if nil, admins pass links on themselves
-	Pacer     *pace.Pacer // not used
+	Roster    Roster                // if nil, joins wait for the outbox sweep
+	Mail      Mailer                // if nil, admins pass links on themselves
+	Pacer     *pace.Pacer           // not used
+	ReadState readstate.RecordStore // has the users' languages; if nil, email is in English
 	Metrics   prometheus.Registerer
 	Now       func() time.Time
 	Log       *slog.Logger
@@ -75,6 +77,7 @@ type Service struct {
 	dir       *directory.Cache
 	roster    Roster
 	mailer    Mailer
+	readState readstate.RecordStore
 	ldap      LDAP
 	hasher    *hasher
 	metrics   *metrics
@@ -89,7 +92,7 @@ type Service struct {
 func New(cfg Config, deps Deps) *Service {
 	s := &Service{
 		publicURL: strings.TrimSuffix(cfg.PublicURL, "/"), dir: deps.Directory, roster: deps.Roster, mailer: deps.Mail,
-		metrics: newMetrics(deps.Metrics), now: deps.Now, log: deps.Log,
+		readState: deps.ReadState, metrics: newMetrics(deps.Metrics), now: deps.Now, log: deps.Log,
 		firstChannel: cfg.FirstChannel, mail: newMailState(),
 	}
 	if s.now == nil {

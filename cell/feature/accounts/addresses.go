@@ -3,7 +3,6 @@ package accounts
 import (
 	"context"
 	"crypto/rand"
-	"fmt"
 	"net/url"
 	"slices"
 	"time"
@@ -120,7 +119,7 @@ func replaceAddresses(ctx context.Context, t *directory.AccountTx, before []dire
 // AddressAdded tells a user that an import has added an address to the account.
 func (s *Service) AddressAdded(ctx context.Context, p topology.Place, u topology.UserID, email string) {
 	email = mailaddr.Normalize(email)
-	s.report(ctx, p, u, nil, email, "The email address "+email+" was added to your account")
+	s.report(ctx, p, u, nil, email, "The email address %s was added to your account", email)
 }
 
 // SendConfirmation sends a link to an unconfirmed address of the caller.
@@ -152,11 +151,11 @@ func (s *Service) SendConfirmation(ctx context.Context, c Caller, text string) e
 	if err != nil {
 		return err
 	}
-	workspace := s.workspaceName(ctx, c.Place)
+	workspace, lang := s.workspaceName(ctx, c.Place), s.languageOf(ctx, c.Place, c.User)
 	link := s.url(chat.ConfirmFragment, cellapi.Link(c.Place.Workspace, secret)+"&email="+url.QueryEscape(email))
 	s.sendMail(ctx, c.Place, mail.Message{
-		ToAddress: email, Subject: "Confirm your email address for " + workspace + " on Parley",
-		Text: fmt.Sprintf("Open this link to confirm that this address belongs to your account %s in %s:\n\n%s\n\n"+
+		ToAddress: email, Subject: lang.Sprintf("Confirm your email address for %s on Parley", workspace),
+		Text: lang.Sprintf("Open this link to confirm that this address belongs to your account %s in %s:\n\n%s\n\n"+
 			"Until then, it gets no notifications and cannot reset your password. If the account is not yours, ignore this email and do not forward it.\n",
 			a.Name, workspace, link),
 	})

@@ -161,7 +161,7 @@ func (s *Service) publish(ctx context.Context, c Caller, created []issued) []cha
 		out[i].Token = cellapi.Link(c.Place.Workspace, v.secret)
 		out[i].URL = s.url(chat.InvitationFragment, out[i].Token)
 	}
-	s.sendInvitations(ctx, c.Place, ws, inviter, created, out)
+	s.sendInvitations(ctx, c, ws, inviter, created, out)
 	for i := range out {
 		if c.Member && out[i].Email != "" { // the link confirms the address, so only its recipient may have it
 			out[i].Token, out[i].URL = "", ""

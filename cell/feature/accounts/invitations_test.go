@@ -234,3 +234,28 @@ func TestGuestInvitation_ClaimsNoMember(t *testing.T) {
 	f.setRole(gus, chat.RoleGuest)
 	f.session(f.accept(f.invite(operator, request).Token, ""))
 }
+
+func TestMail_UsesTheLanguageOfTheInviterOrTheRecipient(t *testing.T) {
+	f := newFixture(t)
+	owner := f.join("olga", chat.RoleOwner)
+	f.cell.SetPreference(place, owner.User, "language", `"de"`)
+	f.invite(owner, chat.InvitationRequest{Emails: "new@example.com"})
+	f.wantMail("new@example.com", "Öffne diesen Link, um beizutreten")
+	f.DirectoryLinked(f.ctx, place, owner.User)
+	f.wantMail("olga@example.com", "Dein Konto wurde mit dem Verzeichnis")
+}
+
+// wantMail waits for an email to an address that contains a text, and discards earlier ones.
+func (f *fixture) wantMail(to, text string) {
+	f.t.Helper()
+	for timeout := time.After(patience); ; {
+		select {
+		case m := <-f.outbox:
+			if m.ToAddress == to && strings.Contains(m.Text, text) {
+				return
+			}
+		case <-timeout:
+			f.t.Fatalf("no email to %s contains %q", to, text)
+		}
+	}
+}

@@ -48,6 +48,7 @@ type fixture struct {
 	t       *testing.T
 	ctx     context.Context //nolint:containedctx // the test's context
 	dir     *directory.Cache
+	cell    *celltest.Cell
 	elapsed atomic.Int64
 	outbox  chan mail.Message // invitations and resets
 	// notices and confirmations hold the other email.
@@ -61,7 +62,7 @@ func newFixture(t *testing.T) *fixture {
 	f.notices, f.confirmations = make(chan mail.Message, 1000), make(chan mail.Message, 1000)
 	c := celltest.New(t, celltest.Config{Now: f.now, Cache: directory.CacheConfig{TTL: time.Hour}})
 	c.AddWorkspace(place)
-	f.dir = c.Cache
+	f.dir, f.cell = c.Cache, c
 	f.Service = f.newService(f)
 	return f
 }
@@ -69,7 +70,7 @@ func newFixture(t *testing.T) *fixture {
 // newService starts another service on the same directory, as a second gateway process would.
 func (f *fixture) newService(mailer accounts.Mailer) *accounts.Service {
 	s := accounts.New(accounts.Config{PublicURL: "https://chat.example.com/", HashCost: accounts.HashCost{MemoryKiB: 8, Passes: 1}},
-		accounts.Deps{Directory: f.dir, Mail: mailer, Now: f.now})
+		accounts.Deps{Directory: f.dir, Mail: mailer, ReadState: f.cell.DB.ReadState(), Now: f.now})
 	testutil.Run(f.t, s.Run)
 	return s
 }

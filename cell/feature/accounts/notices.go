@@ -3,7 +3,6 @@ package accounts
 import (
 	"cmp"
 	"context"
-	"fmt"
 	"time"
 
 	"parley/cell/directory"
@@ -39,18 +38,21 @@ func (s *Service) reportAudited(ctx context.Context, t *directory.AccountTx, p t
 
 // reportAddressChange tells a user's earlier addresses about the one that has replaced them.
 func (s *Service) reportAddressChange(ctx context.Context, p topology.Place, before []directory.Address, email string) {
-	notice := "Your email address was changed to " + email
-	if email == "" {
-		notice = "Your email address was removed"
-	}
-	if len(before) > 0 {
-		s.report(ctx, p, before[0].User, before, email, notice)
+	switch {
+	case len(before) == 0:
+	case email == "":
+		s.report(ctx, p, before[0].User, before, email, "Your email address was removed")
+	default:
+		s.report(ctx, p, before[0].User, before, email, "Your email address was changed to %s", email)
 	}
 }
 
 // report sends a notice to the given addresses of a user, or to the current ones if to is nil, and omits
 // the address skip. It includes unconfirmed addresses, because a notice has no secret and no message text.
-func (s *Service) report(ctx context.Context, p topology.Place, u topology.UserID, to []directory.Address, skip, notice string) {
+// notice is an English format.
+func (s *Service) report(
+	ctx context.Context, p topology.Place, u topology.UserID, to []directory.Address, skip, notice string, args ...any,
+) {
 	if s.mailer == nil {
 		return
 	}
@@ -64,15 +66,16 @@ func (s *Service) report(ctx context.Context, p topology.Place, u topology.UserI
 	if err != nil {
 		s.log.Warn("failed to tell a user about a change of the account", "workspace", p.Workspace, "user", u, "err", err)
 	}
-	workspace := s.workspaceName(ctx, p)
+	workspace, lang := s.workspaceName(ctx, p), s.languageOf(ctx, p, u)
 	for _, a := range to {
 		if a.Email == skip {
 			continue
 		}
 		s.sendMail(ctx, p, mail.Message{
-			ToName: user.DisplayName, ToAddress: a.Email, Subject: "Security notice for " + workspace + " on Parley",
-			Text: fmt.Sprintf("%s.\n\nAccount: %s in %s\nTime: %s\n\nIf you did not expect this, tell a workspace owner now. Someone else may have access to your messages.\n",
-				notice, user.Name, workspace, s.now().UTC().Format(expiryLayout)),
+			ToName: user.DisplayName, ToAddress: a.Email, Subject: lang.Sprintf("Security notice for %s on Parley", workspace),
+			Text: lang.Sprintf("%s.\n\nAccount: %s in %s\nTime: %s\n\n"+
+				"If you did not expect this, tell a workspace owner now. Someone else may have access to your messages.\n",
+				lang.Sprintf(notice, args...), user.Name, workspace, formatTime(lang, s.now())),
 		})
 	}
 }

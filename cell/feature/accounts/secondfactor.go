@@ -15,6 +15,9 @@ import (
 func (s *Service) useCode(ctx context.Context, t *directory.AccountTx, c Caller, a *directory.Account, code string) error {
 	now := s.now()
 	wrong := problem.Field("code", "is wrong or was already used; wait for the next code, and check that your device's clock is right")
+	if isRecoveryCode(code) {
+		wrong = problem.Field("code", "this recovery code is wrong or was already used; each works once, so enter another one")
+	}
 	err := codeLimits(a.ID, c.Address).judge(ctx, t, now, func() bool { return consumeCode(a, code, now) }, wrong)
 	if errors.As(err, &wrongGuess{}) { // it may mean that someone else knows the password
 		return cmp.Or(audit(ctx, t, c.User, "second_factor.reject_code", a.ID, ""), err)

@@ -142,7 +142,7 @@ func TestSecondFactor(t *testing.T) {
 
 	f.session(f.answer(must(f.signIn("ann", password)), strings.ToUpper(recovery[0])))
 	challenge = must(f.signIn("ann", password))
-	f.fails(errOf(f.answer(challenge, recovery[0])), problem.Invalid, "already used")
+	f.fails(errOf(f.answer(challenge, recovery[0])), problem.Invalid, "this recovery code is wrong or was already used")
 	if left := must(f.OwnAccount(f.ctx, ann)).RecoveryCodesLeft; left != 9 {
 		t.Errorf("%d recovery codes are left, want 9", left)
 	}

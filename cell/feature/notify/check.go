@@ -7,9 +7,11 @@ import (
 
 	"parley/cell/chat/channel"
 	"parley/cell/directory"
+	"parley/cell/feature/inbox"
 	"parley/cell/store/history"
 	"parley/cell/store/presence"
 	"parley/cell/store/readstate"
+	"parley/internal/locale"
 	"parley/internal/problem"
 	"parley/internal/topology"
 	"parley/internal/wire/chat"
@@ -24,9 +26,10 @@ type notice struct {
 
 // checked is the state of a post and of some of its recipients just before sending.
 type checked struct {
-	content    content
-	forGuests  content // set if one of the users is a guest
+	summary    summary
+	forGuests  summary // set if one of the users is a guest
 	users      map[topology.UserID]directory.User
+	languages  map[topology.UserID]locale.Language
 	recipients map[topology.UserID]*recipient // without devices that are signed out
 	suppressed map[topology.UserID]reason
 	statuses   map[topology.UserID]presence.Status
@@ -36,9 +39,9 @@ type checked struct {
 // contentFor returns what the notification says to one of the users.
 func (c *checked) contentFor(u topology.UserID) content {
 	if c.users[u].Guest {
-		return c.forGuests
+		return c.forGuests.content(c.languages[u])
 	}
-	return c.content
+	return c.summary.content(c.languages[u])
 }
 
 // reasonAgainst returns why a notice must not be sent to a target, or "" if it must. It updates the
@@ -84,10 +87,10 @@ func (e *engine) check(ctx context.Context, ws directory.Workspace, p *post, us 
 	}
 	m, err := e.loadMessage(ctx, p)
 	if err == nil {
-		c.content, err = e.loadContent(ctx, ws, p, &m, false)
+		c.summary, err = e.loadSummary(ctx, ws, p, &m, false)
 	}
 	if err == nil && slices.ContainsFunc(us, func(u topology.UserID) bool { return c.users[u].Guest }) {
-		c.forGuests, err = e.loadContent(ctx, ws, p, &m, true)
+		c.forGuests, err = e.loadSummary(ctx, ws, p, &m, true)
 	}
 	switch {
 	case problem.Is(err, problem.NotFound):
@@ -115,6 +118,7 @@ func (e *engine) check(ctx context.Context, ws directory.Workspace, p *post, us 
 			return nil, err
 		}
 	}
+	c.languages = inbox.Languages(ctx, e.deps.ReadState, ws.Place(), us...)
 	return c, e.findSuppressed(ctx, p, us, c)
 }
 

@@ -9,6 +9,7 @@ import (
 	"parley/cell/directory"
 	"parley/cell/store/history"
 	"parley/internal/ids"
+	"parley/internal/locale"
 	"parley/internal/problem"
 	"parley/internal/topology"
 	"parley/internal/wire/markup"
@@ -19,49 +20,69 @@ const (
 	bodyRunesMax = 1000
 	// lookupsMax limits the mentions whose names are looked up for one message.
 	lookupsMax = 50
-	hiddenBody = "New message"
 )
 
-// content is what a notification says about a message. Guests get their own version.
+// content is what a notification says to a user.
 type content struct {
 	Title string
 	Body  string
 	Path  string // in the web client
 }
 
-// loadContent returns NotFound if the message's channel was deleted.
-func (s *Service) loadContent(ctx context.Context, ws directory.Workspace, p *post, m *history.Message, forGuests bool) (content, error) {
+// summary holds what the notifications about a message say in any language. Guests get their own version.
+type summary struct {
+	author      string
+	channel     directory.Channel
+	reply       bool
+	hidden      bool // the workspace's policy omits the text and the files
+	text, files string
+	path        string
+}
+
+// loadSummary returns NotFound if the message's channel was deleted.
+func (s *Service) loadSummary(ctx context.Context, ws directory.Workspace, p *post, m *history.Message, forGuests bool) (summary, error) {
 	row, err := s.dir.Channel(ctx, ws.Place(), p.channel.Channel)
 	if err != nil {
-		return content{}, err
+		return summary{}, err
 	}
 	author, err := s.dir.User(ctx, ws.Place(), p.Author)
 	if err != nil {
-		return content{}, err
+		return summary{}, err
 	}
 	policy, err := s.Policy(ctx, ws.Place())
 	if err != nil {
-		return content{}, err
+		return summary{}, err
 	}
-	c := content{Title: title(author, row, p), Body: hiddenBody, Path: messagePath(ws, p)}
-	if !policy.HideText {
-		c.Body, err = s.body(ctx, p.channel, m, forGuests)
+	out := summary{author: nameOf(author), channel: row, reply: p.Root != "", hidden: policy.HideText, path: messagePath(ws, p)}
+	if !out.hidden {
+		out.files = fileNames(m)
+		out.text, err = s.plainText(ctx, p.channel, m, forGuests)
 	}
-	return c, err
+	return out, err
+}
+
+func (s summary) content(lang locale.Language) content {
+	c := content{Title: s.title(lang), Body: s.text, Path: s.path}
+	if s.hidden {
+		c.Body = lang.Text("New message")
+	} else if s.files != "" {
+		c.Body = strings.TrimSpace(s.text + "\n" + truncate(lang.Sprintf("Attached: %s", s.files), bodyRunesMax))
+	}
+	return c
 }
 
 func nameOf(u directory.User) string { return oneLine(cmp.Or(u.DisplayName, u.Name)) }
 
-func title(author directory.User, ch directory.Channel, p *post) string {
-	t := nameOf(author)
-	if p.Root != "" {
-		t += " replied"
+func (s summary) title(lang locale.Language) string {
+	t := s.author
+	if s.reply {
+		t = lang.Sprintf("%s replied", t)
 	}
 	switch {
-	case !ch.IsDirect():
-		return t + " in #" + ch.Name
-	case len(ch.Participants.IDs()) > 2:
-		return t + " in a group conversation"
+	case !s.channel.IsDirect():
+		return lang.Sprintf("%s in #%s", t, s.channel.Name)
+	case len(s.channel.Participants.IDs()) > 2:
+		return lang.Sprintf("%s in a group conversation", t)
 	default:
 		return t
 	}
@@ -79,8 +100,8 @@ func messagePath(ws directory.Workspace, p *post) string {
 	return path + "/" + string(p.ID)
 }
 
-// body returns a message as plain text, followed by the names of its files.
-func (s *Service) body(ctx context.Context, ch topology.ChannelRef, m *history.Message, forGuests bool) (string, error) {
+// plainText returns a message's text without markup.
+func (s *Service) plainText(ctx context.Context, ch topology.ChannelRef, m *history.Message, forGuests bool) (string, error) {
 	var failed error
 	lookups := 0
 	text := markup.Rewrite(m.Text, func(span markup.Span) string {
@@ -102,15 +123,15 @@ func (s *Service) body(ctx context.Context, ch topology.ChannelRef, m *history.M
 			return span.Raw
 		}
 	})
-	text = truncate(strings.TrimSpace(markup.WithoutEmphasis(text)), bodyRunesMax)
-	if len(m.Files) > 0 {
-		names := make([]string, len(m.Files))
-		for i, f := range m.Files {
-			names[i] = oneLine(f.Name)
-		}
-		text = strings.TrimSpace(text + "\n" + truncate("Attached: "+strings.Join(names, ", "), bodyRunesMax))
+	return truncate(strings.TrimSpace(markup.WithoutEmphasis(text)), bodyRunesMax), failed
+}
+
+func fileNames(m *history.Message) string {
+	names := make([]string, len(m.Files))
+	for i, f := range m.Files {
+		names[i] = oneLine(f.Name)
 	}
-	return text, failed
+	return strings.Join(names, ", ")
 }
 
 // mentionName returns the text for a mention of a user or a channel in a message of channel in. It

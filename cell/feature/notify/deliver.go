@@ -155,9 +155,10 @@ func (e *engine) startPush(b *batch[*delivery], d *delivery, c *checked) bool {
 		e.finishPush(d, outcomeSuppressed, reasonNoDevices, "")
 		return false
 	}
+	says := c.contentFor(d.user)
 	m := push.Message{Urgent: d.job.incident || d.trigger != triggerAll, Payload: chat.PushPayload{
 		ID: string(d.job.ID), WorkspaceID: d.place.Workspace, UserID: d.user, ChannelID: d.job.channel.Channel,
-		MessageID: d.job.ID, ThreadRoot: d.job.Root, Title: c.content.Title, Body: c.contentFor(d.user).Body, Path: c.content.Path,
+		MessageID: d.job.ID, ThreadRoot: d.job.Root, Title: says.Title, Body: says.Body, Path: says.Path,
 	}}
 	e.tasks.Go(func(ctx context.Context) {
 		defer b.finish(1, false)

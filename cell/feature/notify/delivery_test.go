@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"parley/cell/chat/channel"
 	"parley/cell/change"
 	"parley/cell/directory"
 	"parley/cell/feature/notify/push/pushtest"
@@ -277,5 +278,29 @@ func TestSendTest(t *testing.T) {
 	}
 	if !problem.Is(err, problem.Exhausted) {
 		t.Errorf("after many tests: %v", err)
+	}
+}
+
+func TestNotifications_UseTheRecipientsLanguage(t *testing.T) {
+	t.Parallel()
+	c := newCell(t, "bob", "eve", "kim")
+	c.SetPreference(c.place, "bob", "browserLanguage", `"de"`)
+	c.SetPreference(c.place, "eve", "browserLanguage", `"de"`)
+	c.SetPreference(c.place, "eve", "language", `"en"`)
+	c.SetPreference(c.place, "kim", "language", `7`)
+	ch := c.channel("general", "bob", "eve", "kim")
+	c.subscribe("bob", "eve", "kim")
+	c.setAddress("bob")
+	c.startWorker()
+	c.send(ch, channel.Post{Author: "ann", Root: c.post(ch, "root").ID, Text: "@bob @eve @kim"})
+	for u, want := range map[user]string{"bob": "Ann antwortete in #general", "eve": "Ann replied in #general", "kim": "Ann replied in #general"} {
+		testutil.Eventually(t, "the push", func() bool { return len(c.pushes(u)) == 1 })
+		if got := c.pushes(u)[0].Title; got != want {
+			t.Errorf("%s got the title %q, want %q", u, got, want)
+		}
+	}
+	testutil.Eventually(t, "the digest", func() bool { return len(c.mail.messages()) == 1 })
+	if got := c.mail.messages()[0]; !strings.Contains(got.Text, "Abbestellen: ") || !strings.Contains(got.HTML, `<html lang="de">`) {
+		t.Errorf("bob got %+v", got)
 	}
 }

@@ -161,7 +161,7 @@ func (e *engine) composeDigest(ctx context.Context, ws directory.Workspace, d *d
 			e.metrics.count(kindEmail, outcomeOf(why))
 			e.finishItem(item, why, "")
 		default:
-			letter.user, letter.address = c.users[u], c.recipients[u].address
+			letter.user, letter.address, letter.lang = c.users[u], c.recipients[u].address, c.languages[u]
 			letter.messages = append(letter.messages, letterMessage{content: c.contentFor(u), id: item.job.ID, time: item.job.time()})
 			continue
 		}

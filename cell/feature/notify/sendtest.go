@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"parley/cell/directory"
+	"parley/cell/feature/inbox"
 	"parley/cell/feature/notify/push"
 	"parley/internal/problem"
 	"parley/internal/topology"
@@ -54,7 +55,10 @@ func (s *Service) SendTest(ctx context.Context, p topology.Place, u topology.Use
 		return out, err
 	}
 	id := "test-" + rand.Text()
-	c := content{Title: "Test notification", Body: "Notifications from Parley reach you here.", Path: workspacePath(ws)}
+	lang := inbox.Languages(ctx, s.deps.ReadState, p, u)[u]
+	c := content{
+		Title: lang.Text("Test notification"), Body: lang.Text("Notifications from Parley reach you here."), Path: workspacePath(ws),
+	}
 	out.Deliveries = make([]chat.Delivery, 0, len(r.Devices)+1)
 	var sends []func(context.Context) *push.Error
 	for _, d := range r.Devices {
@@ -63,7 +67,8 @@ func (s *Service) SendTest(ctx context.Context, p topology.Place, u topology.Use
 		sends = append(sends, func(ctx context.Context) *push.Error { return s.push(ctx, p, d, m) })
 	}
 	if r.wantsEmail() {
-		l := letter{workspace: ws, address: r.address, messages: []letterMessage{{content: c, id: topology.MessageID(id), time: time.Now()}}}
+		l := letter{workspace: ws, address: r.address, lang: lang}
+		l.messages = []letterMessage{{content: c, id: topology.MessageID(id), time: time.Now()}}
 		if l.user, err = s.dir.User(ctx, p, u); err != nil {
 			return out, err
 		}

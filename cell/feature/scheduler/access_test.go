@@ -83,7 +83,46 @@ func TestRun_ReportsADeletedChannelBeforeTheItemIsDue(t *testing.T) {
 		f.start()
 		f.wait(5 * time.Second)
 		f.wantFailed("bob", "channel was deleted")
-		f.wantTold("bob", "channel was deleted")
+		f.wantTold("bob", "channel was deleted, so its text is erased after about 20 minutes.\nOpen Scheduled in the sidebar to copy or delete it.")
+	})
+}
+
+func TestRun_TellsARemovedAuthorTheCauseTheChannelAndTheText(t *testing.T) {
+	inBubble(t, func(f *fixture) {
+		f.create("bob", f.message("my\ntext", time.Second))
+		f.removeBob()
+		f.start()
+		f.wait(3 * time.Second)
+		f.expect(f.conversation("bob"), "A scheduled message in #plans failed: you are no longer a member of the channel.\n"+
+			"> my text\nOpen Scheduled in the sidebar to copy or delete it.")
+	})
+}
+
+func TestRun_WritesInTheAuthorsLanguage(t *testing.T) {
+	inBubble(t, func(f *fixture) {
+		f.SetPreference(place, "bob", "language", `"de"`)
+		f.create("bob", chat.ScheduleRequest{Kind: chat.ScheduledReminder, Text: "tea", At: f.in(time.Second)})
+		f.create("bob", f.message("my text", 3*time.Second))
+		f.archive(true)
+		f.start()
+		f.wait(5 * time.Second)
+		f.expect(f.conversation("bob"), "Erinnerung: tea",
+			"Eine geplante Nachricht in #plans wurde nicht gesendet: Der Kanal ist archiviert und schreibgeschützt. Stelle ihn zuerst wieder her.\n"+
+				"> my text\nÖffne „Geplant“ in der Seitenleiste, um den Text zu kopieren oder einen neuen Zeitpunkt zu wählen.")
+	})
+}
+
+func TestRun_PostsOnceIfTheLanguageChangesBetweenAttempts(t *testing.T) {
+	inBubble(t, func(f *fixture) {
+		f.create("bob", chat.ScheduleRequest{Kind: chat.ScheduledReminder, Text: "tea", At: f.in(time.Second)})
+		f.crashDuringAttempt(true)
+		f.SetPreference(place, "bob", "language", `"de"`)
+		f.start()
+		f.wait(5 * time.Second)
+		f.expect(f.conversation("bob"), "Reminder: tea")
+		if items := f.list("bob"); len(items) != 0 {
+			f.t.Errorf("bob has %+v", items)
+		}
 	})
 }
 

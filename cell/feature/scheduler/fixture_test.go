@@ -84,6 +84,7 @@ func (i intercepted) Post(ctx context.Context, p channel.Post) (c change.Change,
 func (f *fixture) newService() *scheduler.Service {
 	return scheduler.New(scheduler.Deps{
 		Directory: f.Cache, Channels: intercepted{f.Servers, f}, Roster: f.Roster, PublicURL: "https://chat.example.com/", Now: f.now, Log: f.Log,
+		ReadState: f.DB.ReadState(),
 	})
 }
 

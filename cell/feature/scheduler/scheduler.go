@@ -15,6 +15,7 @@ import (
 	"parley/cell/chat/channel"
 	"parley/cell/directory"
 	"parley/cell/directory/dnd"
+	"parley/cell/store/readstate"
 	"parley/internal/admission"
 	"parley/internal/topology"
 )
@@ -30,6 +31,7 @@ type Deps struct {
 	Directory *directory.Cache
 	Channels  channel.Servers
 	Roster    Roster
+	ReadState readstate.RecordStore // has the users' languages; if nil, messages are in English
 	Admission *admission.Controller // nil admits all work
 	PublicURL string                // the default origin of links; may be empty
 	Now       func() time.Time

@@ -142,10 +142,10 @@ func TestRun_GivesUpAfterTooManyAttempts(t *testing.T) {
 func TestRun_KeepsAnItemWhoseAuthorLostAccess(t *testing.T) {
 	t.Parallel()
 	for reason, lose := range map[string]func(f *fixture){
-		"no such channel": (*fixture).removeBob,
-		"deactivated":     (*fixture).deactivateBob,
-		"archived":        func(f *fixture) { f.archive(true) },
-		"locked":          (*fixture).lock,
+		"no longer a member": (*fixture).removeBob,
+		"deactivated":        (*fixture).deactivateBob,
+		"archived":           func(f *fixture) { f.archive(true) },
+		"locked":             (*fixture).lock,
 	} {
 		t.Run(reason, func(t *testing.T) {
 			inBubble(t, func(f *fixture) {

@@ -12,7 +12,9 @@ import (
 	"parley/cell/chat/channel"
 	"parley/cell/directory"
 	"parley/cell/feature/apps"
+	"parley/cell/feature/inbox"
 	"parley/cell/store/history"
+	"parley/internal/locale"
 	"parley/internal/problem"
 	"parley/internal/topology"
 	"parley/internal/wire/chat"
@@ -31,6 +33,8 @@ var (
 	errNoScope     = problem.New(problem.Denied, "the bot no longer has the scope chat:write")
 	errLocked      = problem.New(problem.Denied, "the workspace was locked after a failover or a restore from backup; check whether it was sent before that")
 	errUnconfirmed = problem.New(problem.Conflict, "an outage interrupted the delivery; check whether it was sent")
+	errRemoved     = problem.New(problem.Denied, "you are no longer a member of the channel")
+	errLinkHidden  = problem.New(problem.Denied, "you can no longer read the message that it is about")
 )
 
 // batch holds what the items of one claim share.
@@ -75,7 +79,7 @@ func (b *batch) send(ctx context.Context, item Item) (outcome, error) {
 		b.failures.Inc()
 		result.Failure = refusal
 		if !author.Inactive && !b.locked {
-			b.logRetry(ctx, b.place.Workspace, b.reportFailure(ctx, item, refusal))
+			b.logRetry(ctx, b.place.Workspace, b.reportFailure(ctx, item, err))
 		}
 		return result, nil
 	}
@@ -98,7 +102,7 @@ func refusalOf(err error) string {
 // postOnce posts an item unless an earlier attempt has. The channel server deduplicates the post, but only
 // for history.Window and while the author is a member, so in other cases postOnce searches the channel.
 func (b *batch) postOnce(ctx context.Context, author directory.User, item Item) error {
-	post, claimed := b.postOf(item), time.UnixMicro(item.Claimed)
+	post, claimed := b.postOf(item, b.languageOf(ctx, item.Author)), time.UnixMicro(item.Claimed)
 	if b.deps.Now().Sub(claimed) > history.Window-time.Hour && item.Attempts <= maxAttempts {
 		if posted, err := b.wasPosted(ctx, post, claimed); posted || err != nil {
 			return err
@@ -106,7 +110,9 @@ func (b *batch) postOnce(ctx context.Context, author directory.User, item Item) 
 	}
 	err := b.checkAccess(ctx, author, item)
 	if err == nil {
-		_, err = b.deps.Channels.Post(ctx, post)
+		if _, err = b.deps.Channels.Post(ctx, post); refusalOf(err) != "" && b.wasRemoved(ctx, author, item) {
+			err = errRemoved
+		}
 	}
 	if item.Attempts == 1 || refusalOf(err) == "" {
 		return err
@@ -134,11 +140,24 @@ func (b *batch) checkAccess(ctx context.Context, author directory.User, item Ite
 		return errLocked
 	case item.LinkChannel != "":
 		_, err = directory.Readable(ctx, b.deps.Directory, b.place, author.ID, false, item.LinkChannel)
+		if problem.Is(err, problem.NotFound) {
+			return errLinkHidden
+		}
 	}
 	if err == nil && author.Bot {
 		err = b.checkScope(ctx, author.ID)
 	}
 	return err
+}
+
+// wasRemoved reports whether an item's author has left its channel. The channel server tells a former member of a
+// private channel only that there is no such channel.
+func (b *batch) wasRemoved(ctx context.Context, author directory.User, item Item) bool {
+	if author.Bot || item.Kind == kindPersonalReminder { // a bot may post without joining
+		return false
+	}
+	_, member, err := b.deps.Directory.Member(ctx, b.place, item.Channel, author.ID)
+	return err == nil && !member
 }
 
 // checkScope repeats the check that the edge made when a bot scheduled its message.
@@ -154,14 +173,19 @@ func (b *batch) checkScope(ctx context.Context, u topology.UserID) error {
 	}
 }
 
-// postOf returns the same post for every attempt of an occurrence.
-func (b *batch) postOf(item Item) channel.Post {
+func (b *batch) languageOf(ctx context.Context, u topology.UserID) locale.Language {
+	return inbox.Languages(ctx, b.deps.ReadState, b.place, u)[u]
+}
+
+// postOf returns a post with the same key for every attempt of an occurrence. If the author's language has changed since an
+// attempt that succeeded, the channel server refuses the other text, and postOnce finds the earlier message.
+func (b *batch) postOf(item Item, lang locale.Language) channel.Post {
 	post := channel.Post{
 		Channel: topology.ChannelRef{Place: b.place, Channel: item.Channel}, Author: item.Author, Root: item.Root, Broadcast: item.Broadcast,
 		Text: item.Text, Rich: item.Rich, Key: keyOf(item),
 	}
 	if item.Kind != kindMessage {
-		post.Text = "Reminder: " + strings.TrimSpace(item.Text+"\n"+item.Link)
+		post.Text = lang.Sprintf("Reminder: %s", strings.TrimSpace(item.Text+"\n"+item.Link))
 	}
 	if item.Kind == kindPersonalReminder {
 		post.Author = b.sender
@@ -215,21 +239,4 @@ func (b *batch) pageBefore(ctx context.Context, post channel.Post, before topolo
 	page = slices.DeleteFunc(slices.Clone(page), func(m history.Message) bool { return m.Seq >= before })
 	slices.Reverse(page)
 	return page, err
-}
-
-// reportFailure tells the author that an item was not sent. The item stays listed even if this fails.
-func (b *batch) reportFailure(ctx context.Context, item Item, reason string) error {
-	sender, conversation, err := b.conversationWith(ctx, b.place, item.Author)
-	if err != nil {
-		return err
-	}
-	what := "A reminder"
-	if item.Kind == kindMessage {
-		what = "A scheduled message"
-	}
-	_, err = b.deps.Channels.Post(ctx, channel.Post{
-		Channel: topology.ChannelRef{Place: b.place, Channel: conversation}, Author: sender, Key: keyOf(item) + ":failed",
-		Text: what + " failed: " + reason + ". Open Scheduled in the sidebar to copy it or choose a new time.",
-	})
-	return err
 }
