@@ -656,4 +656,17 @@ test('the pages are translated', async () => {
   await page.getByRole('link', { name: 'Integrationen' }).click()
   await shows(page, 'Noch keine Webhooks')
   await inspect('german')
+  await open('import')
+  await shows(page, 'bitte den Betreiber des Servers um den Import')
+  await inspect('german-import')
+})
+
+test('the server’s errors are translated, and search takes German dates', async () => {
+  await page.evaluate(() => localStorage.setItem('parley.language', 'de'))
+  await page.goto(`${origin}/w/acme?search=on:irgendwann`)
+  await shows(page, 'on:irgendwann ist kein gültiges Datum')
+  await inspect('german-search')
+  const response = page.waitForResponse(/api\/v1\/search.*gestern/)
+  await page.goto(`${origin}/w/acme?search=on:gestern`)
+  expect((await response).status()).toBe(200)
 })

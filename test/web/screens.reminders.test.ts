@@ -103,6 +103,18 @@ describe.each([
     expect(await page.evaluate(() => demo.workspaces[0]!.account.dnd.snoozeUntil)).toBe(Date.UTC(2037, 2, 9, 9))
   })
 
+  test('pauses notifications until 9:00 in the profile’s time zone', async () => {
+    await open('/w/acme')
+    await setProfileZone('Asia/Tokyo')
+    await page.getByRole('button', { name: /^Your account/ }).click()
+    await page.getByRole('menuitem', { name: 'Do not disturb' }).click()
+    await page.getByLabel('Pause notifications').selectOption('tomorrow')
+    await button('Save').click()
+    const end = () => page.evaluate(() => demo.workspaces[0]!.account.dnd.snoozeUntil)
+    await expect.poll(end).not.toBe(0)
+    expect(new Date(await end()).toISOString()).toContain('T00:00:00')
+  })
+
   test('sets the time zone of a new profile, and offers to update one that differs', async () => {
     await open('/w/acme')
     await setProfileZone('')
@@ -116,7 +128,7 @@ describe.each([
     expect(await profileZone()).toBe('Asia/Tokyo')
 
     await setProfileZone('America/New_York')
-    await page.getByText('use New York time').waitFor()
+    await page.getByText('your profile’s New York time').waitFor()
     expect(await defects(page, `time-zone-${device}`)).toEqual([])
     await button('Update time zone').click()
     await expect.poll(profileZone).toBe('Europe/Paris')

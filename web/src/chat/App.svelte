@@ -52,7 +52,7 @@
 {#snippet unavailable(err: unknown)}
   <Card>
     <h1>{t.signIn}</h1>
-    <p class="reason">{err instanceof Error ? err.message : String(err)}</p>
+    <p>{err instanceof Error ? err.message : String(err)}</p>
     <Button kind="primary" onclick={() => location.reload()}>{t.tryAgain}</Button>
   </Card>
 {/snippet}

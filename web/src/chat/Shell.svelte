@@ -7,6 +7,7 @@
   import { channelLabel } from './channels'
   import ChannelPage from './channel/ChannelPage.svelte'
   import LoadFailed from './LoadFailed.svelte'
+  import { setTimeZone } from './model/time-zone.svelte'
   import { getNavigation } from './navigation.svelte'
   import Dialogs from './dialogs/Dialogs.svelte'
   import ViewPage from './feeds/ViewPage.svelte'
@@ -37,9 +38,11 @@
   let adminTitle = $state('')
   const pageTitle = $derived(admin ? adminTitle : view ? t.views[view] : channelLabel(nav.channel))
   const title = $derived([pageTitle, ws?.name, 'Parley'].filter(Boolean).join(' · '))
+  const profileZone = $derived(ws?.me.timeZone ?? '')
   const mentions = $derived(nav.app.workspaces.reduce((sum, w) => sum + w.mentions, 0))
   const unread = $derived(nav.app.workspaces.some((w) => w.unread > 0 || w.unreadThreads > 0))
 
+  $effect.pre(() => setTimeZone(profileZone))
   $effect(() => showBadge(mentions, unread))
   $effect(() => watchNotifications(nav, (text) => (announcement = { text })))
   $effect(() => nav.app.workspaces.forEach(maintainPush))

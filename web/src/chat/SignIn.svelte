@@ -50,7 +50,7 @@
     <p class="hint">{t.linkOnce}</p>
   {:catch err}
     <h1>{t.linkInvalid}</h1>
-    <p class="reason">{err instanceof Error ? err.message : String(err)}</p>
+    <p>{err instanceof Error ? err.message : String(err)}</p>
     <p class="hint">{t.linkNew}</p>
     <div class="buttons">
       <Button onclick={() => attempt++}>{t.tryAgain}</Button>

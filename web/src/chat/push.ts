@@ -3,6 +3,7 @@
  * key, and each workspace has its own key, so each account registers the worker under a scope of its own.
  */
 import { pushDeviceKey } from './model/device'
+import { translatedError } from './model/problem'
 import type { Workspace } from './model/types'
 
 /** Browsers wait indefinitely for a push service that they cannot reach. */
@@ -90,7 +91,10 @@ async function exclusively(workspace: Workspace, work: () => Promise<void>): Pro
 
 function withTimeout<R>(work: Promise<R>): Promise<R> {
   return new Promise((resolve, reject) => {
-    const timer = setTimeout(() => reject(new Error('the browser’s push service did not respond')), timeoutMs)
+    const timer = setTimeout(
+      () => reject(translatedError('offline', 'the browser’s push service did not respond')),
+      timeoutMs,
+    )
     void work.then(resolve, reject).finally(() => clearTimeout(timer))
   })
 }

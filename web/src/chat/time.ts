@@ -1,5 +1,6 @@
 import { createSubscriber } from 'svelte/reactivity'
 import { language } from '../ui/language.svelte'
+import { fromWall, timeZone, toLocalInput, toWall } from './model/time-zone.svelte'
 
 const pollMs = 10_000
 
@@ -28,16 +29,17 @@ export const nowByMinute = reactiveClock((time) => Math.floor(time / 60_000))
 
 /** Returns a full hour on the local date `days` after `time`. Days around a clock change are not 24 hours long. */
 export function addDays(time: number, days: number, hour = 0): number {
-  const date = new Date(time)
-  return new Date(date.getFullYear(), date.getMonth(), date.getDate() + days, hour).getTime()
+  const wall = toWall(time)
+  return fromWall(Date.UTC(wall.getUTCFullYear(), wall.getUTCMonth(), wall.getUTCDate() + days, hour))
 }
 
-/** Returns a format function that caches one Intl formatter per locale, because creating them is expensive. */
+/** Returns a format function that caches one Intl formatter per locale and zone, because creating them is expensive. */
 function format(options: Intl.DateTimeFormatOptions): (time: number) => string {
   const cache = new Map<string, Intl.DateTimeFormat>()
   return (time) => {
-    let known = cache.get(language.tag)
-    if (!known) cache.set(language.tag, (known = new Intl.DateTimeFormat(language.tag, options)))
+    const key = `${language.tag} ${timeZone()}`
+    let known = cache.get(key)
+    if (!known) cache.set(key, (known = new Intl.DateTimeFormat(language.tag, { ...options, timeZone: timeZone() })))
     return known.format(time)
   }
 }
@@ -49,13 +51,11 @@ const dayWithYear = format({ day: 'numeric', month: 'short', year: 'numeric' })
 const longDay = format({ weekday: 'long', day: 'numeric', month: 'long' })
 const longDayWithYear = format({ weekday: 'long', day: 'numeric', month: 'long', year: 'numeric' })
 
-const sameYear = (a: number, b: number) => new Date(a).getFullYear() === new Date(b).getFullYear()
+const sameYear = (a: number, b: number) => toWall(a).getUTCFullYear() === toWall(b).getUTCFullYear()
 
 /** Returns the date in the user's time zone, such as `2026-03-01`. */
 export function dayOf(time: number): string {
-  const date = new Date(time)
-  const two = (n: number) => String(n).padStart(2, '0')
-  return `${date.getFullYear()}-${two(date.getMonth() + 1)}-${two(date.getDate())}`
+  return toLocalInput(time).slice(0, 10)
 }
 
 export function clock(time: number): string {
@@ -94,14 +94,10 @@ export function formatDeadline(time: number): string {
 }
 
 /** Returns the current time in an IANA time zone, or '' if the browser does not know the zone. */
-export function clockIn(timeZone: string): string {
+export function clockIn(zone: string): string {
   try {
-    return new Date(nowByMinute()).toLocaleTimeString(language.tag, { timeStyle: 'short', timeZone })
+    return new Date(nowByMinute()).toLocaleTimeString(language.tag, { timeStyle: 'short', timeZone: zone })
   } catch {
     return ''
   }
-}
-
-export function browserTimeZone(): string {
-  return Intl.DateTimeFormat().resolvedOptions().timeZone
 }

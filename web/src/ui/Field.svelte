@@ -27,7 +27,7 @@
     aria-describedby={error || hint ? `${id}-about` : undefined}
   />
   {#if error}
-    <p id="{id}-about" class="error reason" role="alert">{error}</p>
+    <p id="{id}-about" class="error" role="alert">{error}</p>
   {:else if hint}
     <p id="{id}-about">{hint}</p>
   {/if}

@@ -16,7 +16,7 @@
 
 <div class="notice {kind}" role={kind === 'bad' ? 'alert' : 'status'}>
   <Icon icon={kind === 'info' ? Info : CircleAlert} />
-  <div class="reason">{@render children()}</div>
+  <div>{@render children()}</div>
   {#if actions}<span>{@render actions()}</span>{/if}
 </div>
 

@@ -9,7 +9,7 @@
 <div class="toasts" role="status">
   {#each toasts.shown as toast (toast.id)}
     <div class={['toast', { bad: toast.bad }]}>
-      <p class={{ reason: toast.bad }} dir="auto">{toast.text}</p>
+      <p dir="auto">{toast.text}</p>
       {const action = $derived(toast.action)}
       {#if action}
         <Button

@@ -83,7 +83,7 @@
   </div>
   {#if failure}
     <div class="failure">
-      <p class="error reason" role="alert">{failure.message}</p>
+      <p class="error" role="alert">{failure.message}</p>
       <button
         type="button"
         class="bare"

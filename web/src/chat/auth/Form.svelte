@@ -2,8 +2,10 @@
   import { onMount, tick, type Snippet } from 'svelte'
   import Button from '../../ui/Button.svelte'
   import { uiStrings } from '../../ui/i18n'
+  import { language } from '../../ui/language.svelte'
   import Notice from '../../ui/Notice.svelte'
   import { toApiError, type ApiError } from '../model/problem'
+  import { serverMessage } from '../server-text'
 
   interface Props {
     /** The label of the submit button. */
@@ -30,9 +32,9 @@
 
   function errorOf(field: string): string | undefined {
     if (problem?.field !== field) return undefined
-    // Most of the API's messages continue a sentence that starts with the field's name.
-    return /^(is|must|has|was|contains) /.test(problem.message)
-      ? `${field.replaceAll('_', ' ')} ${problem.message}`
+    // Most of the API's English messages continue a sentence that starts with the field's name.
+    return language.current === 'en' && /^(is|must|has|was|contains) /.test(problem.detail)
+      ? serverMessage(`${field.replaceAll('_', ' ')} ${problem.detail}`)
       : problem.message
   }
 

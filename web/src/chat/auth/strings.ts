@@ -59,11 +59,11 @@ const en = {
   // Passwords
   forgot: 'Forgot your password?',
   resetTitle: 'Reset your password',
-  resetHelp: 'Enter your email address to get a link for choosing a new password.',
+  resetHelp: 'Enter your confirmed email address to get a link for choosing a new password.',
   resetByAdmin: 'This server doesn’t send email. Ask a workspace admin for a password reset link.',
   sendReset: 'Send reset link',
   resetSent: (email: string) =>
-    `If ${email} belongs to an account, a link is on its way. If it doesn’t arrive, check your spam folder or ask a workspace admin.`,
+    `If ${email} is the confirmed address of an account, a link is on its way. If it doesn’t arrive, check your spam folder. If you never confirmed the address, ask a workspace admin for a link.`,
   choosePassword: 'Choose a new password',
   resetFor: (login: string, workspace: string) =>
     `This sets the password of ${login} in ${workspace}, and signs you out everywhere else.`,
@@ -209,11 +209,11 @@ const de: typeof en = {
 
   forgot: 'Passwort vergessen?',
   resetTitle: 'Passwort zurücksetzen',
-  resetHelp: 'Gib deine E-Mail-Adresse ein, um einen Link für ein neues Passwort zu erhalten.',
+  resetHelp: 'Gib deine bestätigte E-Mail-Adresse ein, um einen Link für ein neues Passwort zu erhalten.',
   resetByAdmin: 'Dieser Server versendet keine E-Mails. Bitte einen Workspace-Admin um einen Link zum Zurücksetzen.',
   sendReset: 'Link senden',
   resetSent: (email) =>
-    `Wenn ${email} zu einem Konto gehört, ist ein Link unterwegs. Kommt er nicht an, prüfe deinen Spam-Ordner oder frage einen Workspace-Admin.`,
+    `Wenn ${email} die bestätigte Adresse eines Kontos ist, ist ein Link unterwegs. Kommt er nicht an, prüfe deinen Spam-Ordner. Hast du die Adresse nie bestätigt, bitte einen Workspace-Admin um einen Link.`,
   choosePassword: 'Neues Passwort wählen',
   resetFor: (login, workspace) =>
     `Damit legst du das Passwort von ${login} in ${workspace} fest und wirst überall sonst abgemeldet.`,

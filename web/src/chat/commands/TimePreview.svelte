@@ -60,7 +60,7 @@
         </p>
       {:else}
         {#if !failure}<Icon icon={Clock} size={16} />
-          <p class="reason">{preview.refusal}</p>{/if}
+          <p>{preview.refusal}</p>{/if}
         {#if target}<Button small onclick={() => (picking = true)}>{timeText.chooseTime}</Button>{/if}
       {/if}
     </div>

@@ -31,8 +31,8 @@ export async function loadPreview(
     const [text = '', at = '', zone = '', repeat = ''] = args
     return { time: formatSchedule(at, zone, repeat), text: toInput(text, workspace) }
   } catch (err) {
-    const { code = '', args = [], message } = toApiError(err)
-    if (code === 'time_missing' || message.startsWith('usage:')) return { refusal: timeText.noTime }
+    const { code = '', args = [], detail, message } = toApiError(err)
+    if (code === 'time_missing' || detail.startsWith('usage:')) return { refusal: timeText.noTime }
     return /^(time|reminder_text)_/.test(code) ? { refusal: errorText[code]?.(...args) ?? message } : undefined
   }
 }

@@ -79,7 +79,7 @@ async function explain({ nav, workspace, channelId }: Context, name: string, err
   const command = await findCommand(workspace, name, error.retryable)
   if (error.field === 'command' || (error.kind === 'not_found' && !command?.builtin)) return s.unknown(name)
   if (!command?.builtin) return error.message
-  if (error.message.startsWith('usage:')) return s.usage(describe(command).syntax)
+  if (error.detail.startsWith('usage:')) return s.usage(describe(command).syntax)
   const channel = workspace.channel(channelId)
   if (name === 'leave' && error.kind === 'conflict' && channel?.private) {
     const run = () => workspace.leave(channelId, true).then(() => nav.back())

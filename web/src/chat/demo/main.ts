@@ -1,11 +1,11 @@
 import { start } from '../../ui/start'
 import App from '../App.svelte'
+import { browserTimeZone } from '../model/time-zone.svelte'
 import type { App as Model, Channel, Status, Timeline, Workspace } from '../model/types'
 import { ChannelNoticesModel } from '../model/channel-notices.svelte'
 import { EmojiModel } from '../model/emoji.svelte'
 import { openFakeApp } from '../model/fake.svelte'
-import { ApiError } from '../model/problem'
-import { browserTimeZone } from '../time'
+import { translatedError } from '../model/problem'
 
 /**
  * Runs the chat client on fake data, for previews and screen tests. It is not part of the production build. Query
@@ -21,7 +21,7 @@ const app = openFakeApp({
 })
 
 // Screen tests change the model to simulate other users and server errors.
-const demoError = (message: string, code: string) => Object.assign(new ApiError('invalid', message), { code })
+const demoError = (message: string, code: string) => Object.assign(translatedError('invalid', message), { code })
 Object.assign(window, { demo: app, demoError })
 
 for (const { me } of app.workspaces) Object.assign(me, { timeZone: browserTimeZone() })

@@ -2,6 +2,7 @@
   import { Check, CircleAlert, Clock } from 'lucide'
   import Icon from '../../ui/Icon.svelte'
   import type { Delivery } from '../model/policy-types'
+  import { serverMessage } from '../server-text'
   import { t } from '../t'
 
   let { deliveries }: { deliveries: readonly Delivery[] } = $props()
@@ -15,7 +16,7 @@
       <Icon icon={icons[status]} size={16} />
       <span>
         <bdi>{name || (kind === 'email' ? t.email : t.unnamedDevice)}</bdi>: {t.deliveryStatus[status]}
-        {#if error}<small class="reason">{error}</small>{/if}
+        {#if error}<small>{serverMessage(error)}</small>{/if}
       </span>
     </li>
   {/each}

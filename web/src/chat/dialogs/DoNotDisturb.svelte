@@ -5,9 +5,9 @@
   import FormDialog from '../../ui/FormDialog.svelte'
   import { language } from '../../ui/language.svelte'
   import Select from '../../ui/Select.svelte'
+  import { browserTimeZone } from '../model/time-zone.svelte'
   import type { Workspace } from '../model/types'
   import { t } from '../t'
-  import { browserTimeZone } from '../time'
   import { changedFields } from './changes'
   import { deadlineOptions, resolveDeadline } from './deadlines'
 

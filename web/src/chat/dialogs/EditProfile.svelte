@@ -3,10 +3,10 @@
   import Field from '../../ui/Field.svelte'
   import FormDialog from '../../ui/FormDialog.svelte'
   import Select from '../../ui/Select.svelte'
+  import { browserTimeZone } from '../model/time-zone.svelte'
   import type { Workspace } from '../model/types'
   import PictureEditor from '../people/PictureEditor.svelte'
   import { t } from '../t'
-  import { browserTimeZone } from '../time'
   import { changedFields } from './changes'
 
   let { workspace, onclose }: { workspace: Workspace; onclose: () => void } = $props()

@@ -1,10 +1,11 @@
+import { toWall } from '../model/time-zone.svelte'
 import { t } from '../t'
 import { addDays, formatDeadline } from '../time'
 
 const hourMs = 3_600_000
 
 /** Returns an hour on the first Monday after today. */
-const nextMonday = (now: number, hour: number) => addDays(now, (8 - new Date(now).getDay()) % 7 || 7, hour)
+const nextMonday = (now: number, hour: number) => addDays(now, (8 - toWall(now).getUTCDay()) % 7 || 7, hour)
 
 const presets = {
   halfHour: (now: number) => now + hourMs / 2,

@@ -19,7 +19,7 @@
     <!-- svelte-ignore a11y_no_noninteractive_tabindex (keyboard users must be able to scroll) -->
     <ul aria-label={s.failures} tabindex="0">
       {#each job.failures as failure (failure)}
-        <li><bdi>{failure.source}</bdi> <span class="reason">{failure.reason}</span></li>
+        <li><bdi>{failure.source}</bdi> <span>{failure.reason}</span></li>
       {/each}
     </ul>
   {/if}

@@ -20,7 +20,7 @@
       <div>
         <bdi class="cut" title={name}>{name}</bdi>
         {#if problem}
-          <p class="reason" role="alert" {@attach (p) => void p.closest('li')?.scrollIntoView({ block: 'nearest' })}>
+          <p role="alert" {@attach (p) => void p.closest('li')?.scrollIntoView({ block: 'nearest' })}>
             {uploadProblem(problem)}
           </p>
         {:else if state === 'interrupted'}

@@ -105,7 +105,7 @@
       <EditFiles {files} onremove={removeFile} />
     {:catch}<LoadFailed />{/await}
   {/if}
-  {#if problem}<p class="reason" role="alert">{problem}</p>{/if}
+  {#if problem}<p role="alert">{problem}</p>{/if}
 </div>
 
 <style>

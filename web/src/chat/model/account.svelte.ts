@@ -2,6 +2,7 @@ import type { Api } from './api'
 import type { Inbox } from './inbox.svelte'
 import { Journal } from './journal'
 import { toApiError } from './problem'
+import { browserTimeZone } from './time-zone.svelte'
 import { discard, upload } from './transfer'
 import type * as T from './types'
 import type { UserCache } from './users.svelte'
@@ -9,10 +10,6 @@ import type { PresenceSettings, WireDnd, WireUser } from './wire'
 
 const path = '/api/v1/users/me'
 const avatarTimeoutMs = 10 * 60_000
-
-export function browserTimeZone(): string {
-  return Intl.DateTimeFormat().resolvedOptions().timeZone
-}
 
 interface Deps extends Pick<T.Workspace, 'me'> {
   readonly api: Api

@@ -139,7 +139,7 @@ describe('a reaction', () => {
     server.post('C1', 'U2', 'shipped')
     const m = message((await visit()).room, 'shipped')
     server.rejectWith = 'unknown emoji'
-    await expect(settled(m.react('nope', true))).rejects.toThrow('unknown emoji')
+    await expect(settled(m.react('nope', true))).rejects.toThrow('Unknown emoji')
     expect(m.reactions).toEqual([])
   })
 })

@@ -1,6 +1,6 @@
 import type { Edges, Transport, WireEdge } from './edges'
 import type { Pool } from './pools'
-import { ApiError } from './problem'
+import { ApiError, translatedError } from './problem'
 import type { HttpClient, RequestOptions } from './types'
 import type { WireSession } from './wire'
 
@@ -42,7 +42,7 @@ export class Api implements HttpClient {
 
   /** Sends a request, retrying transient errors and failing over between edges. */
   async call<T>(method: string, path: string, call: RequestOptions = {}): Promise<T> {
-    let last = new ApiError('offline', 'cannot reach the server; check your connection')
+    let last = translatedError('offline', 'cannot reach the server; check your connection')
     for (let attempt = 0; attempt < maxAttempts; attempt++) {
       const [edge = '', other] = this.usableEdges()
       const pool = this.#poolFor(edge)
@@ -124,7 +124,8 @@ export class Api implements HttpClient {
     const url = `${edge.replace(/^http/, 'ws')}/connect?resume=1&waiting=1`
     if (this.edges.isOwn(edge)) return [`${url}&session=${encodeURIComponent(this.session)}`]
     const headers = this.credentials(edge)
-    if (!headers) throw new ApiError('unavailable', 'cannot fail over to this edge: no session key has been issued yet')
+    if (!headers)
+      throw translatedError('unavailable', 'cannot fail over to this edge: no session key has been issued yet')
     if (!this.#ticketEdges.has(edge)) {
       const base64url = btoa(this.#key?.key ?? '').replace(/[+/=]/g, (c) => ({ '+': '-', '/': '_' })[c] ?? '')
       return [url, ['parley', `parley.bearer.${base64url}`]]
@@ -190,7 +191,7 @@ export async function request<T>(
     if (res.ok) return (res.status === 204 ? undefined : await res.json()) as T
     problem = await responseError(res)
   } catch {
-    problem = new ApiError('offline', 'cannot reach the server; check your connection')
+    problem = translatedError('offline', 'cannot reach the server; check your connection')
     problem.outcomeUnknown = true
   } finally {
     clearTimeout(timer)
@@ -214,7 +215,7 @@ type ProblemDocument = Partial<Record<'kind' | 'detail' | 'field' | 'outcome' | 
 
 export async function responseError(res: Response): Promise<ApiError> {
   const d = (await res.json().catch(() => ({}))) as ProblemDocument
-  const t = new ApiError(
+  const t = translatedError(
     d.kind ?? kinds[res.status] ?? (res.status >= 500 ? 'unavailable' : 'invalid'),
     d.detail ?? describeStatus(res.status),
     d.field,

@@ -226,7 +226,10 @@ describe('a post', () => {
     server.cut()
     room.post('later')
     await advance(10_000)
-    expect([ws.status, ws.outage]).toEqual(['reconnecting', server.outage])
+    expect([ws.status, ws.outage]).toEqual([
+      'reconnecting',
+      'The workspace is unavailable because of a storage failure',
+    ])
     server.outage = ''
     await advance(20_000)
     expect([ws.status, ws.outage]).toEqual(['online', ''])
@@ -242,8 +245,8 @@ describe('a post', () => {
     room.post('b')
     await advance(100)
     expect(room.items.map((m) => [m.state, m.problem])).toEqual([
-      ['failed', 'it is too long'],
-      ['failed', 'it is too long'],
+      ['failed', 'It is too long'],
+      ['failed', 'It is too long'],
     ])
     server.rejectWith = ''
     room.items[1]?.retry()

@@ -2,7 +2,7 @@
 import type { Attachments, StoredFile, Upload } from './file-types'
 import { fakeFeed } from './fake-entities.svelte'
 import type * as T from './policy-types'
-import { ApiError } from './problem'
+import { translatedError, type ApiError } from './problem'
 import type { FileEntry, Files } from './types'
 
 export const sampleFiles = {
@@ -48,8 +48,8 @@ export class FakeFiles implements Files {
 }
 
 function refusalOf(name: string): ApiError {
-  if (name.includes('busy')) return new ApiError('unavailable', 'the server is busy with other transfers')
-  return new ApiError('too_large', 'the file exceeds the limit of 1 GB')
+  if (name.includes('busy')) return translatedError('unavailable', 'the server is busy with other transfers')
+  return translatedError('too_large', 'the file exceeds the limit of 1 GB')
 }
 
 /** A file whose name starts with "fail" is rejected, and one whose name starts with "slow" never finishes. */

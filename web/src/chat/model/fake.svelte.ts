@@ -3,7 +3,7 @@ import { parseBody } from './body'
 import { FakeAccount, FakeChannel, fakeFeed, FakeMessage, FakeUser } from './fake-entities.svelte'
 import { FakeSections } from './fake-sections.svelte'
 import { FakeAttachments, FakeFiles, FakeNotifications, FakeRetention, sampleFiles } from './fake-settings.svelte'
-import { ApiError } from './problem'
+import { translatedError } from './problem'
 import type * as T from './types'
 
 /**
@@ -41,7 +41,7 @@ const sentences = [
     'We would never have caught it without the new dashboards, so thanks to everyone who helped build them.',
 ]
 
-const noServer = () => Promise.reject(new ApiError('offline', 'the demo has no server'))
+const noServer = () => Promise.reject(translatedError('offline', 'the demo has no server'))
 
 const demoGet = <R>(path: string): Promise<R> =>
   path === '/api/v1/admin/calls'
@@ -402,7 +402,7 @@ class FakeWorkspace implements T.Workspace {
     let room = this.rooms.get(key)
     if (!room) {
       const c = this.channel(channelId)
-      if (!c) throw new ApiError('not_found', 'channel not found')
+      if (!c) throw translatedError('not_found', 'channel not found')
       const root = c.all.find((m) => rootId && m.id === rootId)
       room = new FakeTimeline(this, c, root ? root.replies : c.all, root)
       this.rooms.set(key, room)
@@ -430,7 +430,7 @@ class FakeWorkspace implements T.Workspace {
   }
   async search(query: string): Promise<T.SearchPage> {
     await simulateLatency()
-    if (query.includes('from:nobody')) throw new ApiError('invalid', 'no user is named nobody', 'q')
+    if (query.includes('from:nobody')) throw translatedError('invalid', 'no user is named nobody', 'q')
     const items: T.SearchHit[] = []
     for (const channel of this.channels) {
       for (const message of channel.all) {
@@ -480,7 +480,7 @@ class FakeWorkspace implements T.Workspace {
   }) {
     await simulateLatency()
     if (this.all.some((c) => c.name === name))
-      throw new ApiError('conflict', `a channel named ${name} already exists`, 'name')
+      throw translatedError('conflict', `a channel named ${name} already exists`, 'name')
     const c = new FakeChannel(this.me, `C${String(this.all.length).padStart(4, '0')}`, name, isPrivate)
     c.topic = topic
     c.memberCount = 1
@@ -545,7 +545,7 @@ class FakeApp implements T.App {
   }
   async previewLink(link: string): Promise<T.Invitation> {
     await simulateLatency()
-    if (!link.includes('.')) throw new ApiError('unauthentic', 'this link has expired or was already used')
+    if (!link.includes('.')) throw translatedError('unauthentic', 'this link has expired or was already used')
     return {
       workspace: { id: 'W3', name: 'Initech' },
       user: { name: 'ann', displayName: 'Ann' },

@@ -1,3 +1,4 @@
+import { language } from '../../ui/language.svelte'
 import type { Channels } from './channels.svelte'
 import { Journal } from './journal'
 import { Optimistic } from './optimistic.svelte'
@@ -57,7 +58,9 @@ export class Inbox {
   }
 
   #migrateOnce(): void {
-    this.#migration ??= this.#migrate().catch(() => (this.#migration = undefined))
+    this.#migration ??= this.#migrate()
+      .then(() => this.#reportLanguage())
+      .catch(() => (this.#migration = undefined))
   }
 
   /** Uploads the mutes and preferences that earlier clients kept in this browser. The server's preferences win. */
@@ -70,6 +73,13 @@ export class Inbox {
     }
     const missing = Object.entries(this.#local).filter(([name]) => this.#settings.preferences[name] === undefined)
     if (missing.length > 0 && this.#choosing.all.length === 0) await this.setPreferences(Object.fromEntries(missing))
+  }
+
+  /** Stores the page's language for email, push notifications and Parleybot, unless the user has chosen one. */
+  async #reportLanguage(): Promise<void> {
+    const { browserLanguage = 'en' } = this.#settings.preferences
+    if (this.preferences.language || browserLanguage === language.current) return
+    await this.setPreferences({ browserLanguage: language.current })
   }
 
   /** Sends a request and applies its response, followed by the events that arrived in the meantime. */
@@ -160,7 +170,7 @@ function validPreferences({
   sortByActivity,
   notices,
   theme,
-  language,
+  language: chosen,
 }: Record<string, unknown>): Partial<Preferences> {
   return {
     ...(typeof enterSends === 'boolean' && { enterSends }),
@@ -170,7 +180,7 @@ function validPreferences({
     ...(Array.isArray(sortByActivity) && { sortByActivity }),
     ...((notices === 'mentions' || notices === 'none') && { notices }),
     ...(typeof theme === 'string' && { theme }),
-    ...(typeof language === 'string' && { language }),
+    ...(typeof chosen === 'string' && { language: chosen }),
   }
 }
 

@@ -1,9 +1,18 @@
-import { describe, expect, it } from 'vitest'
+import { describe, expect, it, onTestFinished, vi } from 'vitest'
+import { language } from '../../ui/language.svelte'
 import { display } from './testing/display.svelte'
 import { message, network, server, settled, useWorkspace, visit } from './testing/fixture'
 import { advance } from './testing/page'
 
 useWorkspace()
+
+it('tells the server the browser’s language without making it the user’s choice', async () => {
+  const current = vi.spyOn(language, 'current', 'get').mockReturnValue('de')
+  onTestFinished(() => current.mockRestore())
+  const { ws } = await visit()
+  const stored = await settled(ws.api.get<{ preferences: object }>('/api/v1/inbox'))
+  expect(stored.preferences).toEqual({ browserLanguage: 'de' })
+})
 
 describe('a thread', () => {
   it('keeps a mention under an old message unread until the reply is read', async () => {

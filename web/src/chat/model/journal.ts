@@ -1,4 +1,4 @@
-import { ApiError } from './problem'
+import { translatedError } from './problem'
 
 const eventsMax = 10_000
 const attemptsMax = 4
@@ -48,6 +48,6 @@ export class Journal<E> {
         this.#open.delete(recording)
       }
     }
-    throw new ApiError('unavailable', 'the data kept changing while it was loading; try again')
+    throw translatedError('unavailable', 'the data kept changing while it was loading; try again')
   }
 }

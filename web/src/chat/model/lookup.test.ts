@@ -59,8 +59,15 @@ describe('a search', () => {
     expect(server.requests.at(-1)).toContain('tz=Asia%2FKolkata')
   })
 
+  it('prefers the time zone of the profile', async () => {
+    const { ws } = await visit()
+    vi.spyOn(ws.me, 'timeZone', 'get').mockReturnValue('Asia/Tokyo')
+    await settled(ws.search('on:today'))
+    expect(server.requests.at(-1)).toContain('tz=Asia%2FTokyo')
+  })
+
   it('reports an invalid query without the parameter name, as not retryable', async () => {
     const { ws } = await visit()
-    await expect(settled(ws.search('from:zed'))).rejects.toMatchObject({ message: 'unknown user', retryable: false })
+    await expect(settled(ws.search('from:zed'))).rejects.toMatchObject({ message: 'Unknown user', retryable: false })
   })
 })

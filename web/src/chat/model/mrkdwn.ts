@@ -3,6 +3,7 @@ import { language } from '../../ui/language.svelte'
 import { lineText, parseBody } from './body'
 import { isGroupId } from './groups.svelte'
 import { isAddress, isEveryone, spans } from './spans'
+import { timeZone } from './time-zone.svelte'
 import type { Block, Inline, List } from './types'
 
 /** Unicode noncharacters stand for these characters while `parseBody` runs, so that they stay text. */
@@ -114,7 +115,7 @@ export function formatDate(seconds: unknown, format: string): string {
   if (Number.isNaN(date.getTime())) return ''
   return format.replace(/\{((?:date|time|ago)\w*?)(?:_pretty)?\}/g, (token, name: string) => {
     const options = dateFormats[name]
-    return options ? date.toLocaleString(language.tag, options) : token
+    return options ? date.toLocaleString(language.tag, { ...options, timeZone: timeZone() }) : token
   })
 }
 

@@ -1,7 +1,7 @@
 import { sleep } from './api'
 import { MessageModel, type MessageDeps } from './message.svelte'
 import { channelPath } from './paths'
-import { toApiError, ApiError } from './problem'
+import { toApiError, translatedError } from './problem'
 import { Queue, type QueuedMessage } from './queue'
 import { QueuedUploads } from './queued-uploads'
 import type { Store } from './store'
@@ -184,7 +184,7 @@ export class Outbox {
     const m = this.items.find((i) => i.key === r.id)
     try {
       if (r.tried && Date.now() - r.tried > retryWindowMs) {
-        throw new ApiError('conflict', 'this message may already have been sent; check the channel before retrying')
+        throw translatedError('conflict', 'this message may already have been sent; check the channel before retrying')
       }
       const ready = await this.#prepare(r)
       if (!ready) return

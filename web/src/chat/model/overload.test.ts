@@ -41,7 +41,7 @@ describe.each(['exhausted', 'unavailable'] as const)('a cell that refuses with %
     const room = ws.open('C2')
     const search = ws.search('hello', {}).catch((err: Error) => err.message)
     await advance(30_000)
-    expect([room.problem, await search]).toEqual(['the workspace is busy', 'the workspace is busy'])
+    expect([room.problem, await search]).toEqual(['The workspace is busy', 'The workspace is busy'])
   })
 
   it('gets no new socket before the delay has passed', async () => {

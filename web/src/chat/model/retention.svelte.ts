@@ -1,5 +1,5 @@
 import type { Retention, RetentionImpact, RetentionPeriod } from './policy-types'
-import { ApiError } from './problem'
+import { translatedError } from './problem'
 import type { Workspace } from './types'
 import type { WireRetentionResult } from './wire'
 
@@ -48,7 +48,7 @@ export class RetentionModel implements Retention {
       after = page.next
       if (!after) return { ...sum, days: page.days, inherited: page.inherited }
     }
-    throw new ApiError('internal', 'the dry run did not finish; set the period for each channel instead')
+    throw translatedError('internal', 'the dry run did not finish; set the period for each channel instead')
   }
 }
 

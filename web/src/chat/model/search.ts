@@ -1,14 +1,14 @@
 import { language } from '../../ui/language.svelte'
-import { browserTimeZone } from './account.svelte'
 import { parseBody } from './body'
 import type { Channels } from './channels.svelte'
 import type { Messages } from './messages'
 import { toApiError } from './problem'
+import { browserTimeZone } from './time-zone.svelte'
 import type { SearchOptions, SearchPage, Workspace } from './types'
 import type { UserCache } from './users.svelte'
 import type { WireSearch } from './wire'
 
-interface Deps extends Pick<Workspace, 'api'> {
+interface Deps extends Pick<Workspace, 'api' | 'me'> {
   readonly channelList: Pick<Channels, 'attach'>
   readonly messages: Pick<Messages, 'load'>
   readonly userCache: Pick<UserCache, 'resolveOrLoad'>
@@ -19,7 +19,7 @@ export async function search(ws: Deps, q: string, options: SearchOptions): Promi
   const lang = language.current
   const query = { q, cursor: options.cursor, sort: options.sort, channel_id: options.channelId, limit: 20, lang }
   const request = () =>
-    ws.api.get<WireSearch>('/api/v1/search', { ...query, tz: browserTimeZone() }).catch((err) => {
+    ws.api.get<WireSearch>('/api/v1/search', { ...query, tz: ws.me.timeZone || browserTimeZone() }).catch((err) => {
       // Fall back to UTC if the server does not know the browser's time zone.
       if (toApiError(err).field !== 'tz') throw err
       return ws.api.get<WireSearch>('/api/v1/search', query)

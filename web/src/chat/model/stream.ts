@@ -1,6 +1,6 @@
 import type { Api } from './api'
 import { Dialer, maxDialTimeoutMs, type Connection } from './connection'
-import { ApiError } from './problem'
+import { ApiError, translatedError } from './problem'
 import { userCursor, type Change, type ErrorEvent, type Event, type Hello, type Posted } from './wire'
 
 /** Receives the events of a stream. */
@@ -181,7 +181,7 @@ export class Stream {
   /** Sends a frame and waits for its ack. The error has `outcomeUnknown` set if the request may have been applied. */
   request(frame: Record<string, unknown>): Promise<Posted> {
     const conn = this.#conn
-    if (!conn) return Promise.reject(new ApiError('offline', 'not connected to the server'))
+    if (!conn) return Promise.reject(translatedError('offline', 'not connected to the server'))
     const id = String(++this.#ids)
     return new Promise<Posted>((resolve, reject) => {
       const timer = setTimeout(
@@ -352,7 +352,7 @@ export class Stream {
 
   #onError(e: ErrorEvent): void {
     if (e.id) {
-      const t = new ApiError(e.kind, e.detail, e.field)
+      const t = translatedError(e.kind, e.detail, e.field)
       t.retryAfterMs = e.retry_ms ?? 0
       t.outcomeUnknown = e.outcome === 'unknown' || e.kind === 'unknown'
       return this.#settleRequest(e.id, t)
@@ -387,7 +387,7 @@ export class Stream {
 }
 
 function unknown(why: string): ApiError {
-  const t = new ApiError('unknown', why)
+  const t = translatedError('unknown', why)
   t.outcomeUnknown = true
   return t
 }

@@ -77,7 +77,7 @@ it('names the proxy if it refuses the smallest request', async () => {
 
 it('does not repeat a request that Parley refuses', async () => {
   const refusal = JSON.stringify({ kind: 'too_large', detail: 'the quota is exceeded' })
-  await expect(send(3 * MiB, () => [413, refusal])).rejects.toThrow('the quota is exceeded')
+  await expect(send(3 * MiB, () => [413, refusal])).rejects.toThrow('The quota is exceeded')
   expect(requests).toEqual([3 * MiB])
 })
 

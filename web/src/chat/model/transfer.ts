@@ -2,7 +2,7 @@ import type { DetailedError } from 'tus-js-client'
 import { responseError, sleep, type Api } from './api'
 import type { StoredFile } from './file-types'
 import { filePath, uploadPath, uploadsPath } from './paths'
-import { ApiError, toApiError } from './problem'
+import { toApiError, translatedError } from './problem'
 
 /** The size of one request, unless a proxy refuses it. */
 const maxChunkBytes = 32 * 2 ** 20
@@ -72,7 +72,7 @@ async function checkReadable(file: File): Promise<void> {
   try {
     await (file.size > 0 ? file.slice(0, 1) : file).arrayBuffer()
   } catch {
-    throw new ApiError('unreadable', 'cannot read the file; it may be a folder, or it was changed or removed')
+    throw translatedError('unreadable', 'cannot read the file; it may be a folder, or it was changed or removed')
   }
 }
 
@@ -89,7 +89,7 @@ interface Attempt {
 
 /** Sends the rest of a file to one edge, without retries. */
 async function attempt({ api, edge, file, transfer, chunkBytes, signal, onStored }: Attempt): Promise<void> {
-  const offline = new ApiError('offline', 'the connection was lost during the upload')
+  const offline = translatedError('offline', 'the connection was lost during the upload')
   const { Upload } = await import('tus-js-client').catch(() => Promise.reject(offline))
   signal.throwIfAborted()
   if (!api.credentials(edge)) throw offline

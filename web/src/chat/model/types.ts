@@ -359,6 +359,8 @@ export interface Preferences {
   /** This and the following preference are undefined until the user makes a choice. */
   readonly theme?: string
   readonly language?: string
+  /** The language of the browser that was opened last. The server writes in it if `language` is not set. */
+  readonly browserLanguage?: string
 }
 
 export interface DoNotDisturb {

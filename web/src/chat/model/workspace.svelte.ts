@@ -33,6 +33,7 @@ import { Stream } from './stream'
 import { Sync } from './sync.svelte'
 import type { Tabs } from './tabs'
 import { Threads } from './threads.svelte'
+import { fromLocalInput } from './time-zone.svelte'
 import type { TimelineModel } from './timeline.svelte'
 import { Timelines } from './timelines.svelte'
 import { upload, type Transfer } from './transfer'
@@ -282,7 +283,7 @@ export class WorkspaceModel implements T.Workspace {
       return { room, messageId: room.firstUnread || (room.sent.at(-1)?.id ?? '') }
     }
     if ('date' in place) {
-      const time = typeof place.date === 'number' ? new Date(place.date) : new Date(`${place.date}T00:00:00`)
+      const time = new Date(typeof place.date === 'number' ? place.date : fromLocalInput(`${place.date}T00:00`))
       const messageId = await this.#since(channelId, time)
       await (messageId ? room.around(messageId) : room.toEnd())
       return { room, messageId: messageId || (room.sent.at(-1)?.id ?? '') }

@@ -51,7 +51,7 @@
 {:else if saved?.incident}
   <p>{t.incidentChannel}: {t.incidentChannelHint}</p>
 {/if}
-{#if problem}<p class="bad reason" role="alert">{problem}</p>{/if}
+{#if problem}<p class="bad" role="alert">{problem}</p>{/if}
 
 <style>
   p {

@@ -4,8 +4,8 @@
   import { bundledStrings } from '../../ui/language.svelte'
   import Notice from '../../ui/Notice.svelte'
   import { toastOnError } from '../../ui/toasts.svelte'
+  import { browserTimeZone } from '../model/time-zone.svelte'
   import type { Workspace } from '../model/types'
-  import { browserTimeZone } from '../time'
   import { clocksDiffer, initializeTimeZone } from './time-zone'
 
   /** Gives a new profile this device's time zone, and offers to update a profile whose zone differs. */
@@ -14,13 +14,13 @@
   const s = bundledStrings(
     {
       differs: (device: string, profile: string) =>
-        `This device uses ${device} time, but your profile and reminders use ${profile} time.`,
+        `This device uses ${device} time, but Parley uses your profile’s ${profile} time.`,
       update: 'Update time zone',
       keep: 'Keep',
     },
     {
       differs: (device: string, profile: string) =>
-        `Dieses Gerät nutzt die Zeitzone ${device}, dein Profil und deine Erinnerungen aber ${profile}.`,
+        `Dieses Gerät nutzt die Zeitzone ${device}, Parley aber die deines Profils, ${profile}.`,
       update: 'Zeitzone anpassen',
       keep: 'Beibehalten',
     },

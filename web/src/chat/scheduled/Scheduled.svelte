@@ -12,6 +12,7 @@
   import type { Workspace } from '../model/types'
   import { getNavigation } from '../navigation.svelte'
   import { parseRoute } from '../route'
+  import { serverMessage } from '../server-text'
   import { t } from '../t'
   import { cancel, changes, list, reloadDelay, sendNow, type Item } from './api.svelte'
   import EditItem from './EditItem.svelte'
@@ -96,7 +97,9 @@
       </div>
       {#if item.text}<div><Body body={parseBody(item.text)} /></div>{/if}
       {#if link}<div><Button small onclick={() => open(link)}>{s.openMessage}</Button></div>{/if}
-      {#if item.reason}<Notice kind="bad">{s.notSent(item.reason)}</Notice>{/if}
+      {#if item.reason}<Notice kind="bad">
+          {s.notSent(serverMessage(item.reason.replace(/^thread_root: /, '')))}
+        </Notice>{/if}
     </div>
   {/snippet}
 </FeedList>

@@ -1,7 +1,7 @@
 import { allPages } from '../model/pages'
 import { toApiError } from '../model/problem'
+import { browserTimeZone } from '../model/time-zone.svelte'
 import type { Workspace } from '../model/types'
-import { browserTimeZone } from '../time'
 import type { When } from './times'
 
 export const repeats = ['never', 'daily', 'weekdays', 'weekly', 'monthly'] as const

@@ -58,7 +58,7 @@ export function remindOf(nav: Navigation, { channelId, id }: Message): void {
 
 /** Asks when to repeat a reminder that has arrived. Its last line can link to the message that it is about. */
 export function snooze(nav: Navigation, reminder: Message, onset: () => void): void {
-  const lines = reminder.text.slice(reminderPrefix.length).split('\n')
+  const lines = reminder.text.replace(reminderPrefix, '').split('\n')
   const last = lines.at(-1) ?? ''
   const target = nav.workspace && !/\s/.test(last) ? linkTarget(last, nav.workspace) : undefined
   if (!target?.id) return remind(nav, { text: lines.join('\n') }, onset)

@@ -3,6 +3,7 @@
   import { untrack } from 'svelte'
   import Button from '../../ui/Button.svelte'
   import Empty from '../../ui/Empty.svelte'
+  import { language } from '../../ui/language.svelte'
   import Notice from '../../ui/Notice.svelte'
   import Progress from '../../ui/Progress.svelte'
   import Avatar from '../Avatar.svelte'
@@ -44,16 +45,16 @@
     field?.focus()
   }
 
-  const examples = [
+  const examples = $derived([
     'deplo*',
     'from:ann',
     'in:#general',
     'in:@bob',
-    'on:yesterday',
+    `on:${new Intl.RelativeTimeFormat(language.current, { numeric: 'auto' }).format(-1, 'day')}`,
     'has:link',
     'has::tada:',
     'is:thread',
-  ]
+  ])
   const hits = $derived(search.messages.items.filter((hit) => isVisible(hit, workspace)))
   const count = $derived(search.tab === 'people' ? search.people.items.length : hits.length)
 </script>

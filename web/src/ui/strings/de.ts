@@ -74,7 +74,7 @@ export const chat: typeof en.chat = {
       'Alle aktiven Mitglieder, Bots und Webhooks erhalten wieder Zugriff. Wiederhole zuerst fehlende Deaktivierungen, Rollenänderungen und Entfernungen aus privaten Kanälen.',
     unlocked: 'Der Workspace ist entsperrt',
   },
-  outage: (reason) => `Der Workspace ist nicht verfügbar. Der Server meldet: ${reason}.`,
+  outage: (reason) => `Keine Verbindung: ${reason}`,
   waiting: (n) => `${plural(n, 'Nachricht', 'Nachrichten')} noch nicht gesendet.`,
 
   // Channels
@@ -310,7 +310,7 @@ export const chat: typeof en.chat = {
   jobTitle: 'Position',
   jobTitleHint: 'Was ist deine Aufgabe?',
   timeZone: 'Zeitzone',
-  timeZoneHint: 'Gilt für deine Ortszeit und deinen „Nicht stören“-Zeitplan.',
+  timeZoneHint: 'Gilt für alle Uhrzeiten, die du siehst oder eingibst.',
   status: 'Status',
   statusHint: 'Was ist dein Status?',
   setStatus: 'Status festlegen',

@@ -305,7 +305,7 @@ export const chat = {
   jobTitle: 'Title',
   jobTitleHint: 'What do you do?',
   timeZone: 'Time zone',
-  timeZoneHint: 'Used for your local time and your do not disturb schedule.',
+  timeZoneHint: 'Applies to all times that you see or enter.',
   status: 'Status',
   statusHint: 'What’s your status?',
   setStatus: 'Set a status',

@@ -3,6 +3,7 @@
   import Button from '../../../ui/Button.svelte'
   import Field from '../../../ui/Field.svelte'
   import Select from '../../../ui/Select.svelte'
+  import { fromLocalInput } from '../../model/time-zone.svelte'
   import type { Workspace } from '../../model/types'
   import UserPicker from '../../people/UserPicker.svelte'
   import { addDays, formatFull } from '../../time'
@@ -12,7 +13,7 @@
   import Section from '../Section.svelte'
   import { a } from '../strings'
   import Summary from '../Summary.svelte'
-  import { sentence, type AuditEntry } from './sentence'
+  import { detailOf, sentence, type AuditEntry } from './sentence'
 
   let { workspace }: { workspace: Workspace } = $props()
 
@@ -21,7 +22,7 @@
 
   /** Returns the start of a local date plus `days`, or undefined if the date is empty or only partly typed. */
   function startOf(date: string, days: number): string | undefined {
-    const time = new Date(`${date}T00:00:00`).getTime()
+    const time = fromLocalInput(`${date}T00:00`)
     return time > 0 ? new Date(addDays(time, days)).toISOString() : undefined
   }
 
@@ -58,7 +59,7 @@
     hint={filtered ? a.changeFilters : undefined}
   >
     {#snippet row(entry)}
-      <Summary title={sentence(entry)} details={[formatFull(Date.parse(entry.ts)), entry.detail, entry.address]} />
+      <Summary title={sentence(entry)} details={[formatFull(Date.parse(entry.ts)), detailOf(entry), entry.address]} />
       {#if entry.actor_id && !filter.actor}
         <Button
           kind="plain"

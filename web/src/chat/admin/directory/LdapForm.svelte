@@ -7,6 +7,7 @@
   import TextArea from '../../../ui/TextArea.svelte'
   import { toast } from '../../../ui/toasts.svelte'
   import type { Problem, Workspace } from '../../model/types'
+  import { serverMessage } from '../../server-text'
   import { t } from '../../t'
   import { a } from '../strings'
   import {
@@ -135,7 +136,7 @@
   </details>
   {#if problem && !fields.includes(problem.field ?? '')}<Notice kind="bad">{problem.message}</Notice>{/if}
   {#if failed}
-    <Notice kind="bad">{failed.error}</Notice>
+    <Notice kind="bad">{serverMessage(failed.error ?? '')}</Notice>
   {:else if steps}
     <Notice>
       <p>{d.testPassed}</p>
@@ -147,7 +148,7 @@
       {/each}
     </Notice>
     {#each steps.flatMap((step) => step.warnings ?? []) as warning, index (index)}
-      <Notice kind="warn">{warning}</Notice>
+      <Notice kind="warn">{serverMessage(warning)}</Notice>
     {/each}
   {/if}
   <div class="buttons">

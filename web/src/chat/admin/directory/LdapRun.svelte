@@ -2,6 +2,7 @@
   import Button from '../../../ui/Button.svelte'
   import { formatNumber } from '../../../ui/language.svelte'
   import Notice from '../../../ui/Notice.svelte'
+  import { serverMessage } from '../../server-text'
   import { formatFull } from '../../time'
   import Summary from '../Summary.svelte'
   import { changeKinds, type Run } from './api'
@@ -18,7 +19,7 @@
 
 <div class="run" role="group" aria-label={title}>
   <Summary {title} details={[formatFull(Date.parse(run.finished_ts)), !failed && d.found(run.users, run.groups)]} />
-  {#if failed}<Notice kind="bad">{run.error}</Notice>{/if}
+  {#if failed}<Notice kind="bad">{serverMessage(run.error ?? '')}</Notice>{/if}
   {#if stopped}<Notice kind="warn">{dry ? d.wouldStop : d.stopped}</Notice>{/if}
   {#if run.disabled}<p>{d.alreadyDeactivated}: <bdi>{run.disabled.join(', ')}</bdi></p>{/if}
   {#if changes.length > 0}
@@ -40,7 +41,7 @@
     <Notice kind="warn">
       {d.skipped(run.skipped)}
       <ul>
-        {#each run.problems ?? [] as problem, index (index)}<li dir="auto">{problem}</li>{/each}
+        {#each run.problems ?? [] as problem, index (index)}<li dir="auto">{serverMessage(problem)}</li>{/each}
       </ul>
     </Notice>
   {/if}

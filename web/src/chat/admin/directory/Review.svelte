@@ -6,6 +6,7 @@
   import { toastOnError } from '../../../ui/toasts.svelte'
   import type { Workspace } from '../../model/types'
   import { getNavigation } from '../../navigation.svelte'
+  import { serverMessage } from '../../server-text'
   import List from '../List.svelte'
   import { setStatus } from '../members/api'
   import { Pager, Resource } from '../resource.svelte'
@@ -62,7 +63,7 @@
     {#each findings as finding (finding)}
       <Notice kind="bad">
         <p>{r.stopped}</p>
-        <p class="finding" dir="auto">{finding}</p>
+        <p dir="auto">{serverMessage(finding)}</p>
       </Notice>
     {/each}
     {#if doubts.length > 0}
@@ -123,10 +124,6 @@
 {/if}
 
 <style>
-  .finding::first-letter {
-    text-transform: uppercase;
-  }
-
   ul {
     margin: 0;
     padding: 0;

@@ -2,7 +2,6 @@
   import { KeyRound, MailPlus, Upload } from 'lucide'
   import { untrack } from 'svelte'
   import Button from '../../../ui/Button.svelte'
-  import CopyField from '../../../ui/CopyField.svelte'
   import Notice from '../../../ui/Notice.svelte'
   import Progress from '../../../ui/Progress.svelte'
   import Select from '../../../ui/Select.svelte'
@@ -108,14 +107,7 @@
     <input type="file" accept=".zip,.jsonl,.json,application/zip" hidden bind:this={picker} onchange={picked} />
     <div><Button kind="primary" icon={Upload} onclick={() => picker?.click()}>{i.chooseFile}</Button></div>
     {#if job.problem}<Notice kind="bad">{job.problem}</Notice>{/if}
-  </Section>
-  <Section title={i.cli} hint={i.cliHint}>
-    {#each ['Slack', 'Mattermost'] as product (product)}
-      <CopyField
-        label={i.command(product)}
-        value="parley import {product.toLowerCase()} export.zip --workspace {workspace.slug}"
-      />
-    {/each}
+    <p>{i.tooLarge}</p>
   </Section>
 {/if}
 {#if inviting}<InviteAll {workspace} mail={methods.value?.mail} onclose={() => (inviting = false)} />{/if}

@@ -1,5 +1,6 @@
 <script lang="ts">
   import { formatNumber } from '../../../ui/language.svelte'
+  import { serverPhrase } from '../../server-text'
   import Section from '../Section.svelte'
   import Summary from '../Summary.svelte'
   import type { Report } from './api'
@@ -15,7 +16,7 @@
       {#each notes as note, index (index)}
         <li>
           <Summary
-            title="{formatNumber(note.count)} × {i.noteTexts[note.kind] ?? note.what}"
+            title="{formatNumber(note.count)} × {serverPhrase(note.what)}"
             details={[
               note.left_out ? i.skipped : i.adjusted,
               note.names?.join('; ') ?? note.example,

@@ -1,5 +1,5 @@
 import { sleep } from '../../model/api'
-import { ApiError } from '../../model/problem'
+import { translatedError } from '../../model/problem'
 import type { HttpClient } from '../../model/types'
 import type { WireUser } from '../../model/wire'
 
@@ -96,7 +96,7 @@ export async function runImport(
     await api.post('/api/v1/admin/imports/slack', body, { onLine, signal, timeoutMs: stallTimeoutMs })
     if (last.report ?? last.slack_workspaces ?? last.teams) return last
     const { kind, detail, field } = last.problem ?? { kind: 'offline', detail: 'the connection was lost' }
-    const problem = new ApiError(kind, detail, field)
+    const problem = translatedError(kind, detail, field)
     const delay = retryDelaysMs[failures]
     if (!problem.retryable || kind === 'full' || delay === undefined) throw problem
     await sleep(delay)

@@ -22,9 +22,7 @@ export const en = {
     'Review the plan. Nothing changes until you start the import.',
   ],
   chooseFile: 'Upload export',
-  cli: 'Import from a terminal',
-  cliHint: 'For an export above the file size limit, an operator can use the command line.',
-  command: (product: string) => `Command for ${product}`,
+  tooLarge: 'If the export exceeds the file size limit, ask the server’s operator to import it.',
   keepOpen: 'Keep this tab open. You can use the chat meanwhile, and resume the import if it is interrupted.',
   progress: 'Import progress',
   uploading: (sent: string, size: string) => `Uploaded ${sent} of ${size}.`,
@@ -75,16 +73,6 @@ export const en = {
   position: (file: string, line: number) => `${file}, line ${line}`,
   skipped: 'Skipped',
   adjusted: 'Adjusted',
-  /** Replaces the server's texts that name flags or commands. */
-  noteTexts: {
-    file: 'files that are not in the archive, imported as links',
-    'channel-deleted': 'channels that were deleted in Parley',
-    'group-deleted': 'user groups that were deleted in Parley',
-    'emoji-deleted': 'custom emoji that were deleted in Parley',
-    'other-workspace': 'files of other workspaces in the Enterprise Grid export',
-    'person-settled': 'people marked as new who keep their account from an earlier import',
-    'email-shared': 'people who get an email address that another member has too',
-  } as Record<string, string>,
   files: 'Files',
   filesHint: (n: number) =>
     `The export has only links to ${plural(n, 'file', 'files')}. Download them now or with a later import.`,

@@ -3,6 +3,7 @@
   import Dialog from '../../../ui/Dialog.svelte'
   import Notice from '../../../ui/Notice.svelte'
   import type { Workspace } from '../../model/types'
+  import { serverPhrase } from '../../server-text'
   import { formatShort } from '../../time'
   import Loaded from '../Loaded.svelte'
   import { loaded } from '../resource.svelte'
@@ -29,7 +30,9 @@
           </Notice>
         {/if}
         {#if delivery?.last_error && delivery.last_error_ts}
-          <p>{a.lastFailedRequest(formatShort(Date.parse(delivery.last_error_ts)), delivery.last_error)}</p>
+          <p>
+            {a.lastFailedRequest(formatShort(Date.parse(delivery.last_error_ts)), serverPhrase(delivery.last_error))}
+          </p>
         {/if}
         <Unsupported parts={app.unsupported} />
       {/snippet}

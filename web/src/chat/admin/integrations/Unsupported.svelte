@@ -1,5 +1,6 @@
 <script lang="ts">
   import Notice from '../../../ui/Notice.svelte'
+  import { serverPhrase } from '../../server-text'
   import { a } from '../strings'
 
   /** Lists the parts of a manifest that have no effect. Each has the form "path: reason". */
@@ -8,10 +9,10 @@
 
 {#if parts.length > 0}
   <Notice kind="warn">{a.unsupportedCount(parts.length)}</Notice>
-  <ul aria-label={a.unsupported} lang="en">
+  <ul aria-label={a.unsupported}>
     {#each parts as part, i (i)}
       {const [path, ...reason] = $derived(part.split(': '))}
-      <li><span>{path}</span> {reason.join(': ')}</li>
+      <li><span>{path}</span> {serverPhrase(reason.join(': '))}</li>
     {/each}
   </ul>
 {:else}

@@ -1,6 +1,5 @@
 <script lang="ts">
   import Button from '../../../ui/Button.svelte'
-  import { language } from '../../../ui/language.svelte'
   import Notice from '../../../ui/Notice.svelte'
   import Select from '../../../ui/Select.svelte'
   import { toast } from '../../../ui/toasts.svelte'
@@ -12,6 +11,7 @@
   import Loaded from '../Loaded.svelte'
   import { loaded } from '../resource.svelte'
   import Section from '../Section.svelte'
+  import { describeWindow } from './labels'
   import { p } from './strings'
   import Unsaved from '../Unsaved.svelte'
 
@@ -20,7 +20,6 @@
   const byRole: Level[] = ['members', 'admins']
   const byChannel: Level[] = ['members', 'creator', 'admins']
   const presets = [-1, 0, 60, 300, 1_800, 3_600, 86_400, 604_800]
-  const units = Object.entries({ day: 86_400, hour: 3_600, minute: 60 })
 
   let form = $state({ ...defaultRules })
   let problem = $state('')
@@ -38,12 +37,6 @@
   function windows(current: number): [string, string][] {
     const all = presets.includes(current) ? presets : [...presets, current].sort((a, b) => a - b)
     return all.map((seconds) => [String(seconds), describeWindow(seconds)])
-  }
-
-  function describeWindow(seconds: number): string {
-    if (seconds <= 0) return seconds < 0 ? p.anyTime : p.never
-    const [unit, length] = units.find(([, n]) => seconds % n === 0) ?? ['second', 1]
-    return p.within((seconds / length).toLocaleString(language.current, { style: 'unit', unit, unitDisplay: 'long' }))
   }
 
   /** Sends only the changed permissions, so that it keeps another admin's changes to the others. */

@@ -1,9 +1,9 @@
 <script lang="ts">
+  import { fromLocalInput, toLocalInput } from '../../model/time-zone.svelte'
   import { bare, type Option } from '../controls'
-  import { fromLocalInput, toLocalInput } from './datetime'
   import type { ElementProps } from './props'
 
-  /** A date, a time, or both in the browser's time zone. */
+  /** A date, a time, or both in the user's time zone. The value of both is in Unix seconds. */
   let { form, control, attributes }: ElementProps<'date' | 'time' | 'datetime'> = $props()
 
   const both = $derived(control.kind === 'datetime')
@@ -14,7 +14,7 @@
   let beforeTyping: readonly Option[] | undefined
 
   function change(text: string) {
-    const value = text ? [bare(both ? fromLocalInput(text) : text)] : []
+    const value = text ? [bare(both ? String(Math.floor(fromLocalInput(text) / 1000)) : text)] : []
     beforeTyping ??= form.value(control)
     form.set(control, value)
     if (!keyDown) commit()
@@ -39,7 +39,7 @@
   type={both ? 'datetime-local' : control.kind}
   max={both ? '9999-12-31T23:59' : control.kind === 'date' ? '9999-12-31' : undefined}
   {...attributes}
-  bind:value={() => (both ? toLocalInput(stored) : stored), change}
+  bind:value={() => (both ? toLocalInput(parseInt(stored) * 1000) : stored), change}
   {onkeydown}
   onkeyup={() => (keyDown = false)}
   onblur={() => {

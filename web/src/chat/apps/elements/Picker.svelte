@@ -175,7 +175,7 @@
           {/each}
         </div>
       {:else}
-        <p class={['reason', { problem: problem && searchable }]} role="status">{status}</p>
+        <p class={{ problem: problem && searchable }} role="status">{status}</p>
       {/if}
     </div>
   </Popover>
