@@ -41,6 +41,14 @@ func (c *Client) RemoveFromSection(ctx context.Context, ch topology.ChannelID) (
 	return c.changeSidebar(ctx, http.MethodDelete, "channels/", string(ch), nil)
 }
 
+// Unstar returns a starred conversation to the section that it was in before.
+func (c *Client) Unstar(ctx context.Context, ch topology.ChannelID) (chat.Sidebar, error) {
+	var out chat.Sidebar
+	path := "/api/v1/sidebar/channels/" + url.PathEscape(string(ch))
+	err := c.do(ctx, call{method: http.MethodDelete, path: path, query: url.Values{"unstar": {"true"}}, idempotent: true}, &out)
+	return out, err
+}
+
 func (c *Client) changeSidebar(ctx context.Context, method, collection, id string, body any) (chat.Sidebar, error) {
 	var out chat.Sidebar
 	err := c.do(ctx, call{method: method, path: "/api/v1/sidebar/" + collection + url.PathEscape(id), body: body, idempotent: true}, &out)

@@ -91,6 +91,38 @@ func TestSidebar_Sections(t *testing.T) {
 	r.wantSections("directs- starred Fun channels New")
 }
 
+func TestSidebar_UnstarringRestoresTheSection(t *testing.T) {
+	t.Parallel()
+	r := newInboxRoom(t)
+	placement := "/api/v1/sidebar/channels/" + string(r.id)
+	move := func(section string) { r.do("Ubob", "PUT", placement, chat.SectionChoice{SectionID: section}) }
+	unstar := func() { r.do("Ubob", "DELETE", placement+"?unstar=true", nil) }
+	r.do("Ubob", "PUT", sectionsPath+"a", `{"name":"Work"}`)
+	move("a")
+	for range 2 { // the second request is a retry
+		move("starred")
+		r.wantSections("starred* Work channels directs")
+	}
+	for range 2 {
+		unstar()
+		r.wantSections("starred Work* channels directs")
+	}
+
+	move("starred")
+	r.do("Ubob", "DELETE", placement, nil)
+	r.wantSections("starred Work channels directs")
+	move("starred")
+	unstar()
+	r.wantSections("starred Work channels directs")
+
+	move("a")
+	move("starred")
+	r.do("Ubob", "DELETE", sectionsPath+"a", nil)
+	r.do("Ubob", "PUT", sectionsPath+"a", `{"name":"New"}`)
+	unstar()
+	r.wantSections("starred New channels directs")
+}
+
 func TestSidebar_ConcurrentChangesToDifferentPropertiesAllApply(t *testing.T) {
 	t.Parallel()
 	r := newInboxRoom(t)

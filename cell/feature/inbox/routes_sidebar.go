@@ -25,8 +25,9 @@ type changeSectionIn struct {
 	Body    chat.SectionChange
 }
 
-type channelIn struct {
+type removeIn struct {
 	Channel topology.ChannelID `path:"channel_id"`
+	Unstar  bool               `query:"unstar" doc:"only unstar the conversation, which returns it to the section that it was in before"`
 }
 
 type moveIn struct {
@@ -111,8 +112,12 @@ func (h *handlers) moveToSection(ctx context.Context, in *moveIn) (*route.Body[c
 	return h.sidebarAfter(ctx, func(u readstate.User) error { return h.inbox.MoveToSection(ctx, u, in.Channel, in.Body.SectionID) }, in.Channel)
 }
 
-func (h *handlers) removeFromSection(ctx context.Context, in *channelIn) (*route.Body[chat.Sidebar], error) {
-	return h.sidebarAfter(ctx, func(u readstate.User) error { return h.inbox.RemoveFromSection(ctx, u, in.Channel) }, in.Channel)
+func (h *handlers) removeFromSection(ctx context.Context, in *removeIn) (*route.Body[chat.Sidebar], error) {
+	remove := h.inbox.RemoveFromSection
+	if in.Unstar {
+		remove = h.inbox.Unstar
+	}
+	return h.sidebarAfter(ctx, func(u readstate.User) error { return remove(ctx, u, in.Channel) }, in.Channel)
 }
 
 func (h *handlers) listDrafts(ctx context.Context, in *draftsIn) (*route.Body[chat.DraftPage], error) {

@@ -21,6 +21,7 @@ const (
 	itemName      = "name/"      // followed by a section ID; a custom section exists while it has a name
 	itemCollapsed = "collapsed/" // followed by a section ID
 	itemChannel   = "channel/"   // followed by a channel ID; the value is a section ID
+	itemPrevious  = "previous/"  // followed by a channel ID; the value is the section that it was in when it was last starred
 	itemOrder     = "order"      // the value lists section IDs, separated by spaces
 )
 
@@ -119,8 +120,8 @@ func (s *Service) DeleteSection(ctx context.Context, u readstate.User, id string
 	return s.changeLayout(ctx, u, func(l *layout) error {
 		l.set(itemName+id, "", "")
 		l.set(itemCollapsed+id, "", "")
-		for _, r := range l.placements() {
-			if r.Value == id {
+		for _, r := range l.records {
+			if r.Channel != "" && r.Value == id {
 				l.set(r.Item, r.Channel, "")
 			}
 		}
@@ -148,6 +149,9 @@ func (s *Service) MoveToSection(ctx context.Context, u readstate.User, ch topolo
 		if len(placed) >= chat.SectionChannelsMax && l.records[item].Value == "" {
 			return problem.New(problem.Conflict, "you have reached the limit of %d conversations in sections; remove one first", chat.SectionChannelsMax)
 		}
+		if from := l.records[item].Value; id == chat.SectionStarred && from != id {
+			l.set(itemPrevious+string(ch), ch, from)
+		}
 		l.set(item, ch, id)
 		return nil
 	})
@@ -157,6 +161,19 @@ func (s *Service) MoveToSection(ctx context.Context, u readstate.User, ch topolo
 func (s *Service) RemoveFromSection(ctx context.Context, u readstate.User, ch topology.ChannelID) error {
 	return s.changeLayout(ctx, u, func(l *layout) error {
 		l.set(itemChannel+string(ch), ch, "")
+		return nil
+	})
+}
+
+// Unstar returns a starred conversation to the section that it was in before. Any other conversation stays where it is.
+func (s *Service) Unstar(ctx context.Context, u readstate.User, ch topology.ChannelID) error {
+	return s.changeLayout(ctx, u, func(l *layout) error {
+		item := itemChannel + string(ch)
+		id := l.records[item].Value
+		if id == chat.SectionStarred {
+			id = l.records[itemPrevious+string(ch)].Value
+		}
+		l.set(item, ch, id)
 		return nil
 	})
 }
