@@ -184,7 +184,7 @@ func Handler(d Deps) http.Handler {
 	previews.Register(r, d.Previews, d.Channels)
 	streams.Register(r, a.streams, d.Bus)
 	a.registerFeatures(root, d)
-	permissions.Register(r)
+	permissions.Register(r, a.bus)
 	documentEdge(r)
 
 	document := sync.OnceValues(r.OpenAPI().MarshalJSON) // encoding takes about 60 ms

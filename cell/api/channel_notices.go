@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"parley/cell/chat/route"
+	"parley/cell/store/router"
 	"parley/internal/paging"
 	"parley/internal/problem"
 	"parley/internal/wire/chat"
@@ -42,5 +43,10 @@ func (a *API) dismissNotices(ctx context.Context, in *route.Body[chat.DismissNot
 	if c.User == "" {
 		return nil, errNoNotices()
 	}
-	return nil, a.router.Cache.DismissNotices(ctx, c.Place, c.User, in.Body.IDs)
+	err := a.router.Cache.DismissNotices(ctx, c.Place, c.User, in.Body.IDs)
+	if err == nil && a.bus != nil {
+		event := chat.Encode(chat.NoticesChangedEvent{Type: chat.TypeNoticesChanged})
+		a.bus.Publish(router.UserTopic(c.User), router.Notice{Kind: router.NoticeEvent, Event: string(event)}.Encode())
+	}
+	return nil, err
 }

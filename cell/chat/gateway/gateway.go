@@ -237,6 +237,7 @@ func (g *Gateway) Run(ctx context.Context, ready func()) error {
 	g.topics.Follow(router.BeaconTopic)
 	g.topics.Follow(router.MovesTopic)
 	g.topics.Follow(router.MembersTopic)
+	g.topics.Follow(router.WorkspacesTopic)
 	g.topics.Follow(router.ArrivalsTopic)
 	g.gaps.beacons.start(g.deps.Now())
 	defer g.deps.Directory.OnStanding(g.accounts.onChange)()

@@ -65,6 +65,9 @@ func (r *receiver) handleMessage(m router.Message) error {
 		r.gaps.handleBeacons(bs)
 	case m.Topic == router.MembersTopic:
 		return r.handleMembersNotice(m.Payload)
+	case m.Topic == router.WorkspacesTopic:
+		ws, event, _ := strings.Cut(string(m.Payload), " ")
+		r.tasks.Go(func(context.Context) { r.sendToWorkspace(topology.WorkspaceID(ws), []byte(event)) })
 	case m.Topic == router.MovesTopic:
 		ws := topology.WorkspaceID(m.Payload)
 		r.tasks.Go(func(ctx context.Context) { r.moves.announce(ctx, ws) })
@@ -104,6 +107,16 @@ func (r *receiver) handleEvent(e router.Event) {
 	if f := r.followers.find(e.Channel); f != nil {
 		f.handleEvent(e)
 	}
+}
+
+// sendToWorkspace sends a client event to all sessions of a workspace.
+func (r *receiver) sendToWorkspace(ws topology.WorkspaceID, event []byte) {
+	for _, u := range r.users.all() {
+		if u.key.Workspace == ws {
+			u.sendTransient(event)
+		}
+	}
+	r.peers.flush()
 }
 
 // handleMembersNotice passes a notice to every user who subscribes to its channel.

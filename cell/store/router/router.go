@@ -106,6 +106,10 @@ const ArrivalsTopic = "arrivals"
 // MembersTopic carries notices for all members of a channel. The payload is an encoded Notice.
 const MembersTopic = "members"
 
+// WorkspacesTopic carries client events for all sessions of a workspace. The payload is the workspace ID, a space and
+// the encoded event.
+const WorkspacesTopic = "workspaces"
+
 // ChannelTopic returns the topic for a channel's events.
 func ChannelTopic(ch topology.ChannelID) string { return "channel:" + string(ch) }
 

@@ -31,3 +31,11 @@ type ChannelNoticePage struct {
 type DismissNoticesRequest struct {
 	IDs []string `json:"ids" maxItems:"200" doc:"unknown IDs are ignored"`
 }
+
+// TypeNoticesChanged is the type of a NoticesChangedEvent.
+const TypeNoticesChanged = "channel_notices_changed"
+
+// NoticesChangedEvent tells a user's sessions that the user has dismissed channel notices. It is not replayed after a reconnect.
+type NoticesChangedEvent struct {
+	Type string `json:"type" enum:"channel_notices_changed"`
+}

@@ -175,6 +175,7 @@ func Events() map[string]any {
 		TypePong: PongEvent{}, TypeEphemeral: EphemeralEvent{}, TypeCommand: CommandEvent{},
 		TypeInbox: InboxEvent{}, TypeDraft: DraftEvent{}, TypeThreadState: ThreadStateEvent{}, TypeMessagesExpired: MessagesExpiredEvent{},
 		TypeEmojiChanged: EmojiChangedEvent{}, TypeMentionsChanged: MentionsChangedEvent{},
+		TypePermissionsChanged: PermissionsChangedEvent{}, TypeNoticesChanged: NoticesChangedEvent{},
 		TypeMessageEdited: AmendmentEvent{}, TypeMessageDeleted: AmendmentEvent{}, TypeReactionAdded: AmendmentEvent{},
 		TypeReactionRemoved: AmendmentEvent{}, TypePinAdded: AmendmentEvent{}, TypePinRemoved: AmendmentEvent{},
 		TypePreviewRemoved: AmendmentEvent{}, TypeModals: ModalsEvent{}, TypeAppHome: AppHomeEvent{},

@@ -43,6 +43,15 @@ type Permissions struct {
 	EditWindowSeconds     int64           `json:"edit_window_s" doc:"-1 means no limit, and 0 that messages cannot be edited"`
 }
 
+// TypePermissionsChanged is the type of a PermissionsChangedEvent.
+const TypePermissionsChanged = "permissions_changed"
+
+// PermissionsChangedEvent carries a workspace's new permissions. It is not replayed after a reconnect.
+type PermissionsChangedEvent struct {
+	Type        string      `json:"type" enum:"permissions_changed"`
+	Permissions Permissions `json:"permissions"`
+}
+
 // PermissionsRequest changes the permissions that it contains.
 type PermissionsRequest struct {
 	CreatePublicChannels  PermissionLevel `json:"create_public_channels,omitempty" enum:"members,admins"`
