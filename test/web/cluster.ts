@@ -112,7 +112,7 @@ export class Cluster {
       body: JSON.stringify(body),
     })
     if (!res.ok) throw new Error(`${path}: ${await res.text()}`)
-    return (await res.json()) as T
+    return (res.status === 204 ? undefined : await res.json()) as T
   }
 
   /** Posts messages as a user through the HTTP API. */

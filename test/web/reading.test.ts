@@ -76,6 +76,101 @@ test('a link past unread messages leaves them unread, and a button leads to them
   expect(await inView(row(ann.messages, 'line 3'))).toBe(true)
 })
 
+test('a post from the middle of a backlog leaves the unseen messages unread', async () => {
+  for (const count of [45, 200]) {
+    const channel = await Channel.create(`backlog-${count}`)
+    const ids = await channel.post(lines('line', count, 26))
+    const ann = await enter('ann', channel.id, { viewport: { width: 1280, height: 500 } })
+    await expect.poll(async () => (await channel.readState()).unread_count).toBeLessThan(count)
+    await ann.post('my answer')
+    await expect.poll(() => inView(row(ann.messages, 'my answer'))).toBe(true)
+    await button(ann, 'Jump to first unread').waitFor()
+    await ann.open('general') // flushes the read position
+    await ann
+      .channel(`backlog-${count}`)
+      .and(ann.page.getByRole('link', { name: /1 mention/ }))
+      .waitFor()
+    expect((await channel.readState()).last_read_message_id! < ids[25]!).toBe(true)
+  }
+})
+
+test.for([
+  ['desktop', {}],
+  ['phone', phone],
+] as const)('a card on a %s is read once it is answered or marked', async ([device, options]) => {
+  await cluster.request('ann', 'mark_all_read', {})
+  const channel = await Channel.create(`cards-${device}`)
+  const [root] = await channel.post([`${device} question`], { by: 'ann' })
+  await channel.post([`${device} first @ann`, `${device} second @ann`])
+  const ann = await enter('ann', '?view=mentions', options)
+  const card = (text: string) => ann.messages.getByRole('listitem').filter({ hasText: `${device} ${text}` })
+  const markRead = (text: string) => card(text).getByRole('button', { name: /^Mark as read/ })
+  const isMarked = (text: string) => markRead(text).waitFor({ state: 'detached' })
+  async function answer(text: string) {
+    await markRead(text).waitFor()
+    await card(text)
+      .getByRole('button', { name: /^Reply…/ })
+      .click()
+    await card(text).getByRole('textbox').fill('on it')
+    await card(text).getByRole('button', { name: 'Send', exact: true }).click()
+  }
+  const openView = (view: string) => ann.page.goto(`${cluster.edge('eu')}/w/acme/?view=${view}`)
+
+  await markRead('first').waitFor()
+  await inspect(ann, `mentions-${device}`)
+  await markRead('first').press('Enter')
+  await isMarked('first')
+  expect(await card('first').locator(':focus').count()).toBe(1)
+  await expect.poll(() => ann.page.title()).toMatch(/^\(1\) /)
+  await answer('second')
+  await isMarked('second')
+  await expect.poll(() => ann.page.title()).not.toMatch(/^\(/)
+
+  await channel.post([`${device} news`])
+  await openView('unreads')
+  await answer('news')
+  await isMarked('news')
+  await isRead(channel)
+
+  await channel.post(['one'], { root })
+  await openView('threads')
+  await markRead('question').waitFor()
+  await inspect(ann, `threads-${device}`)
+  await markRead('question').click()
+  await isMarked('question')
+  await channel.post(['two'], { root })
+  await markRead('question').waitFor()
+  await row(card('question'), 'two').focus()
+  await card('question')
+    .getByRole('button', { name: /React with.*\+1/ })
+    .click()
+  await isMarked('question')
+})
+
+test('the sidebar follows permissions, notices and a demotion without a reload', async () => {
+  const kept = await Channel.create('still-open')
+  await kept.post(['for members'])
+  const [one, two] = [await enter('carol', kept.id), await enter('carol', kept.id)]
+  for (const user of [one, two]) await user.sees('for members')
+
+  const invite = button(one, 'Invite people')
+  await cluster.run('permissions', 'set', '--workspace', 'acme', '--invite', 'members')
+  await invite.waitFor()
+  await cluster.run('permissions', 'set', '--workspace', 'acme', '--invite', 'admins')
+  await invite.waitFor({ state: 'detached' })
+
+  await Channel.create('added')
+  const isNew = async () => /, new/i.test((await one.channel('added').getAttribute('aria-label')) ?? '')
+  await expect.poll(isNew).toBe(true)
+  await two.open('added')
+  await expect.poll(isNew).toBe(false)
+
+  onTestFinished(async () => void (await cluster.run('user', 'role', 'carol', 'member', '--workspace', 'acme')))
+  await cluster.run('user', 'role', 'carol', 'guest', '--channel', 'added', '--workspace', 'acme')
+  await one.page.getByText('You don’t have access').waitFor()
+  await expect.poll(() => one.storedData()).not.toContain('for members')
+})
+
 test('a cached thread opens at its first unread reply, which can be marked as unread again', async () => {
   const channel = await Channel.create('thread')
   const [root] = await channel.post(['the root'], { by: 'ann' })

@@ -78,11 +78,18 @@ test.for([
   expect(await shown()).toBe('')
   await receive('DU0001')
   await expect.poll(shown).toBe('1')
-  await change('C0002', { mentions: 5, muted: true })
+  await change('C0002', { unread: 9, mentions: 5, muted: true })
   await receive('C0003', 2, 1)
-  await expect.poll(shown).toBe('3')
-  expect(await button(/^Back/).getAttribute('title')).toContain('3 unread')
+  await expect.poll(shown).toBe('8')
+  expect(await button(/^Back/).getAttribute('title')).toContain('8 unread')
   await check(`back-${name}`)
+})
+
+test.for(devices)('a %s shows progress until the channels have loaded', async (device) => {
+  await open(device, '?state=loading')
+  expect(await page.getByRole('progressbar').count()).toBe(device === 'phone' ? 1 : 2)
+  expect(await page.getByText('You haven’t joined any channels yet').count()).toBe(0)
+  await check(`loading-${device}`)
 })
 
 test('a phone shows the whole channel name, and has the other actions in a menu', async () => {

@@ -191,8 +191,8 @@ test('Threads, Mentions and Unreads have reactions, the menu and a reply field',
   await channel.post(['@ann please look'], { by: 'carol' })
   for (const [view, text, device] of [
     ['threads', 'answer 5', {}],
-    ['mentions', '@ann please', phone],
     ['unreads', '@ann please', {}],
+    ['mentions', '@ann please', phone],
   ] as const) {
     const ann = await enter('ann', `?view=${view}`, device)
     const card = ann.messages.locator('section, li').filter({ hasText: text }).first()

@@ -3,7 +3,8 @@ import { draftOf, User } from '../user'
 import { button, dialog, gone, openNewChannel, row, shot, type Feature, type Team } from './feature'
 
 const section = (u: User, name: string) => u.page.getByRole('navigation', { name, exact: true })
-const entry = (u: User, title: string, name: string) => section(u, title).getByRole('link', { name: new RegExp(`^${name}(,|$)`) })
+const entry = (u: User, title: string, name: string) =>
+  section(u, title).getByRole('link', { name: new RegExp(`^${name}(,|$)`) })
 const view = (u: User, name: string) => button(section(u, 'Activity'), new RegExp(`^${name}(,|$)`)).click()
 const choose = (u: User, name: string) => u.page.getByRole('menuitem', { name, exact: true }).click()
 const titles = (u: User) => u.page.locator('[data-section] h2').allInnerTexts()
@@ -59,6 +60,10 @@ const feature: Feature = {
       await longPress(phone, 'side-project')
       await choose(phone, 'Move to a new section')
       await enterName(phone, 'Work')
+      await entry(ann, 'Work', 'side-project').click({ button: 'right' })
+      await choose(ann, 'Star')
+      await entry(ann, 'Starred', 'side-project').click({ button: 'right' })
+      await choose(ann, 'Unstar')
       await entry(ann, 'Work', 'side-project').waitFor()
 
       await sectionMenu(ann, 'Work', 'Rename section')

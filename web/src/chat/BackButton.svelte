@@ -10,11 +10,8 @@
   let { label, except, onclick }: { label: string; except?: Channel; onclick: () => void } = $props()
   const nav = getNavigation()
 
-  const isCounted = $derived(
-    !!except && !except.muted && !!nav.workspace?.[except.direct ? 'directs' : 'channels'].includes(except),
-  )
   const count = $derived(
-    nav.app.workspaces.reduce((sum, ws) => sum + ws.mentions, 0) - (except && isCounted ? except.mentions : 0),
+    nav.app.workspaces.reduce((sum, ws) => sum + ws.mentions, 0) - (except?.isMember ? except.mentions : 0),
   )
 </script>
 

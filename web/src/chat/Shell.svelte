@@ -72,8 +72,6 @@
   const shown = $derived(nav.phone ? (pane ? 'pane' : nav.channelId || view ? 'channel' : 'list') : 'all')
 </script>
 
-<!-- The user may have dismissed a notice on another device. -->
-<svelte:window onfocus={() => ws?.channelNotices?.items.length && ws.channelNotices.invalidate()} />
 <svelte:document ondragover={guardFileDrop} ondrop={guardFileDrop} />
 <svelte:head><title>{mentions > 0 ? `(${mentions}) ` : unread ? '• ' : ''}{title}</title></svelte:head>
 

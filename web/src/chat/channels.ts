@@ -15,7 +15,7 @@ export function normalizeName(text: string): string {
 
 /** Reports whether the sidebar highlights the channel. */
 export function isUnread(channel: Channel): boolean {
-  return !channel.muted && (channel.unread > 0 || channel.mentions > 0)
+  return channel.mentions > 0 || (channel.unread > 0 && !channel.muted)
 }
 
 /** Reports whether a search result may still be shown. It can be deleted or become inaccessible after the search. */

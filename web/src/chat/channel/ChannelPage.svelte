@@ -4,6 +4,7 @@
   import Button from '../../ui/Button.svelte'
   import Empty from '../../ui/Empty.svelte'
   import Notice from '../../ui/Notice.svelte'
+  import Progress from '../../ui/Progress.svelte'
   import { toastOnError } from '../../ui/toasts.svelte'
   import { appsUi } from '../apps/lazy.svelte'
   import ChannelIcon from '../ChannelIcon.svelte'
@@ -97,14 +98,18 @@
 {#if !room}
   <h1 class="unseen">{workspace.name}</h1>
   <Status {workspace} />
-  <Empty icon={Hash} title={workspace.channels.length > 0 ? t.chooseChannel : t.noChannels}>
-    {#if workspace.me.guest}
-      {t.guestNoChannels}
-    {:else}
-      <Button onclick={() => (nav.dialog = 'browse')}>{t.browseChannels}</Button>
-      {#if workspace.me.admin}{@render invite()}{/if}
-    {/if}
-  </Empty>
+  {#if workspace.channels.length === 0 && !workspace.channelsLoaded}
+    <Progress label={t.loading} />
+  {:else}
+    <Empty icon={Hash} title={workspace.channels.length > 0 ? t.chooseChannel : t.noChannels}>
+      {#if workspace.me.guest}
+        {t.guestNoChannels}
+      {:else}
+        <Button onclick={() => (nav.dialog = 'browse')}>{t.browseChannels}</Button>
+        {#if workspace.me.admin}{@render invite()}{/if}
+      {/if}
+    </Empty>
+  {/if}
 {:else if channel?.noAccess}
   <Status {workspace} />
   <h1 class="unseen">{workspace.name}</h1>
@@ -164,7 +169,7 @@
       {channelId}
       timeline={room}
       label={t.writeTo(channelLabel(channel))}
-      onpost={() => toastOnError(list?.toEnd() ?? Promise.resolve())}
+      onpost={() => toastOnError(list?.showEnd() ?? Promise.resolve())}
       onup={(edit) => (edit ? list?.editLast() : list?.focusLast())}
     />
   {:else if channel?.name}

@@ -57,6 +57,12 @@ const states: Record<string, () => unknown> = {
     ]
     workspace.channelNotices = notices
   },
+  loading: () =>
+    Object.defineProperties(workspace, {
+      channels: { value: [] },
+      directs: { value: [] },
+      channelsLoaded: { value: false },
+    }),
   emoji: () => Object.assign(app, { emoji: fullTable }),
   archived: () => changeGeneral({ archived: true }),
   deactivated: () => Object.assign(workspace?.user('U0001') ?? {}, { inactive: true }),

@@ -1,5 +1,5 @@
 <script lang="ts">
-  import { tick } from 'svelte'
+  import { tick, untrack } from 'svelte'
   import Composer from '../messages/Composer.svelte'
   import MessageRow from '../messages/Message.svelte'
   import type { Message, Timeline, Workspace } from '../model/types'
@@ -13,10 +13,12 @@
     label: string
     /** The messages above, which need no second row after they are sent. */
     shown: readonly Message[]
+    /** Called when the user has sent a message from the field. */
+    onpost: () => void
   }
 
   /** A field for replying without leaving a view. It loads its conversation only when it is used. */
-  let { workspace, channelId, rootId, label, shown }: Props = $props()
+  let { workspace, channelId, rootId, label, shown, onpost }: Props = $props()
 
   let timeline = $state.raw<Timeline>()
   let composer = $state<Composer>()
@@ -32,7 +34,9 @@
   // The outbox has each message until it is acknowledged.
   $effect(() => {
     const own = workspace.unsent.filter((m) => m.channelId === channelId && m.threadRoot === (rootId ?? ''))
-    if (own.some((m) => !posted.includes(m))) posted = [...new Set([...posted, ...own])]
+    if (own.every((m) => posted.includes(m))) return
+    posted = [...new Set([...posted, ...own])]
+    if (timeline) untrack(onpost)
   })
   const isListed = (m: Message) =>
     m.state === 'sent' ? !m.deleted && !shown.includes(m) : workspace.unsent.includes(m)

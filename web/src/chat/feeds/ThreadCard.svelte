@@ -1,5 +1,6 @@
 <script lang="ts">
-  import type { Snippet } from 'svelte'
+  import { Check } from 'lucide'
+  import { untrack, type Snippet } from 'svelte'
   import Button from '../../ui/Button.svelte'
   import { channelLabel } from '../channels'
   import MessageRow from '../messages/Message.svelte'
@@ -30,16 +31,43 @@
   const earlier = $derived(replies ? message.replyCount - replies.length : 0)
 
   const open = () => (replies ? nav.openThread(message.channelId, message.id) : nav.openMessage(message))
+
+  let link = $state<HTMLElement>()
+  const newest = $derived(replies ? replies.at(-1) : message)
+
+  function markRead() {
+    if (unread) newest?.markRead()
+  }
+
+  // Adding a reaction answers the card, as a reply does.
+  let ownReactions = new Map<Message, number>()
+  $effect(() => {
+    const before = ownReactions
+    ownReactions = new Map([message, ...(replies ?? [])].map((m) => [m, m.reactions.filter((r) => r.mine).length]))
+    if ([...ownReactions].some(([m, count]) => count > (before.get(m) ?? count))) untrack(markRead)
+  })
 </script>
 
 <!-- The whole card is clickable. The link supports keyboard use and opening in a new tab. -->
 <!-- svelte-ignore a11y_click_events_have_key_events, a11y_no_static_element_interactions -->
 <div class={['card', { current, unread }]} onclick={onCardClick(open)}>
   <div class="context">
-    <a class="cut" href={nav.linkTo(message)} onclick={inPage(open)}>
+    <a class="cut" bind:this={link} href={nav.linkTo(message)} onclick={inPage(open)}>
       {message.threadRoot ? t.threadIn(place) : place}
     </a>
     {#if unread}<b>{replies ? t.newReplies(message.newReplies) : t.new}</b>{/if}
+    {#if unread && newest}
+      <Button
+        kind="plain"
+        small
+        icon={Check}
+        label={s.markRead}
+        onclick={() => {
+          link?.focus() // this button is about to disappear
+          markRead()
+        }}
+      />
+    {/if}
     {@render children?.()}
   </div>
   <MessageRow {message} dated reachable expanded={!!replies} />
@@ -53,6 +81,7 @@
     rootId={message.broadcastOf?.rootId ?? (message.threadRoot || message.id)}
     label={s.replyTo(t.threadIn(place))}
     shown={replies ?? []}
+    onpost={markRead}
   />
 </div>
 

@@ -28,6 +28,12 @@
     ;(next ?? section?.closest('main'))?.focus({ preventScroll: true })
     await workspace.markRead(channel.id, feed.items.at(-1)?.message.id)
   }
+
+  /** Marks an answered conversation as read, unless that could skip a mention that is not displayed. */
+  function onpost() {
+    const mentionsShown = feed.items.filter((e) => e.message.mentionsMe).length
+    if (hidden === 0 || channel.mentions <= mentionsShown) toastOnError(markRead())
+  }
 </script>
 
 {#snippet caption()}{s.markRead}{/snippet}
@@ -66,7 +72,7 @@
   {#if hidden > 0 && !feed.loading && !feed.problem}
     <Button kind="plain" small onclick={() => nav.openChannel(channel.id)}>{s.earlierUnread(hidden)}</Button>
   {/if}
-  <InlineReply {workspace} channelId={channel.id} label={t.writeTo(channelLabel(channel))} shown={[]} />
+  <InlineReply {workspace} channelId={channel.id} label={t.writeTo(channelLabel(channel))} shown={[]} {onpost} />
 </section>
 
 <style>

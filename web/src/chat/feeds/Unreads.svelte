@@ -1,10 +1,12 @@
 <script lang="ts">
   import { Inbox } from 'lucide'
   import Empty from '../../ui/Empty.svelte'
+  import Progress from '../../ui/Progress.svelte'
   import { filtered, stable } from '../model/chunked.svelte'
   import type { Workspace } from '../model/types'
   import { listConversations } from '../sidebar/sections'
   import { s } from '../sidebar/strings'
+  import { t } from '../t'
   import VirtualList from '../VirtualList.svelte'
   import ScrollArea from './ScrollArea.svelte'
   import UnreadConversation from './UnreadConversation.svelte'
@@ -20,6 +22,8 @@
     <VirtualList items={unread()} key={(channel) => channel.id} rowRem={16}>
       {#snippet row(channel)}<UnreadConversation {workspace} {channel} />{/snippet}
     </VirtualList>
+  {:else if conversations().length === 0 && !workspace.channelsLoaded}
+    <Progress label={t.loading} />
   {:else}
     <Empty icon={Inbox} title={s.noUnreads}><p>{s.noUnreadsHint}</p></Empty>
   {/if}

@@ -318,11 +318,18 @@
     }
   }
 
-  /** Jumps to the newest message, and so skips the unread ones before it. */
-  export async function toEnd() {
+  /** Scrolls to the newest message. Unread messages that end up above the viewport stay unread. */
+  export async function showEnd() {
     timeline.holdAt = ''
     if (!timeline.atEnd) await timeline.toEnd()
     await scrollToMessage('')
+    // This cannot wait for the next frame, because `restore` would scroll back to those messages.
+    if (box?.clientHeight) markVisibleRead(box)
+  }
+
+  /** Jumps to the newest message, and so skips the unread ones before it. */
+  async function toEnd() {
+    await showEnd()
     skipped = true
   }
 

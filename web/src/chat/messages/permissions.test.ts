@@ -1,6 +1,7 @@
 import { expect, it } from 'vitest'
-import { defaultRules, inEditWindow } from '../model/permissions'
-import { useWorkspace, visit } from '../model/testing/fixture'
+import { defaultRules, inEditWindow, may } from '../model/permissions'
+import { network, server, settled, useWorkspace, visit } from '../model/testing/fixture'
+import { advance } from '../model/testing/page'
 import { refusalOf } from './checks'
 
 useWorkspace()
@@ -13,6 +14,16 @@ it('refuses only a text that certainly adds a mention of everyone', async () => 
   for (const text of ['@here', 'lunch, @Here.', '<!here>']) expect(refusal(text)).toContain('can’t use @here')
   for (const text of ['`@here`', '@here.now', '@bob']) expect(refusal(text)).toBe('')
   expect(refusal('@here two', '@here one')).toBe('')
+})
+
+it('follows a change of the permissions, even if an older response arrives after it', async () => {
+  const { ws } = await visit()
+  expect(may(ws, 'invite')).toBe(false)
+  network().responseMs = 300
+  void ws.permissions.load()
+  await advance(100)
+  await settled(server.emit('U1', { type: 'permissions_changed', permissions: { ...defaultRules, invite: 'members' } }))
+  expect(may(ws, 'invite')).toBe(true)
 })
 
 it('applies the edit window, even if the clock is behind', async () => {

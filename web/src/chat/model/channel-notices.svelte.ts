@@ -21,8 +21,8 @@ export class ChannelNoticesModel implements ChannelNotices {
   }
 
   /**
-   * Reloads the notices unless they are known to be current. A new notice comes with a channel change, but no event
-   * reports that another device has dismissed one.
+   * Reloads the notices unless they are known to be current. A new notice comes with a channel change, but the event
+   * for a dismissal is not replayed.
    */
   onConnected(missedChanges: boolean): void {
     if (missedChanges || this.#stale || this.items.length > 0) this.invalidate()

@@ -111,7 +111,7 @@ export class ChannelModel implements Channel {
     return this.isMember ? this.threadMentions : 0
   }
   get mentions() {
-    return (this.direct ? this.unread : this.topLevelMentions) + this.replyMentions
+    return (this.direct && !this.muted ? this.unread : this.topLevelMentions) + this.replyMentions
   }
   get topicAuthor() {
     const change = this.topicChange

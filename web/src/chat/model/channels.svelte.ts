@@ -70,8 +70,17 @@ export class Channels {
     for (const c of this.#all.values()) {
       this.#placeholders.delete(c.id)
       c.hasDraft = this.ws.drafts.get(c.id).trim() !== ''
-      if (c.private && !c.isMember) this.#revoke(c)
     }
+    this.revokeUnreadable()
+  }
+
+  /** Erases the channels that the user may not read. A change of role can arrive after the `lost` events that it caused. */
+  revokeUnreadable(): void {
+    for (const c of this.#all.values()) if (!c.isMember && !c.noAccess && this.#needsMembership(c)) this.#revoke(c)
+  }
+
+  #needsMembership(c: ChannelModel): boolean {
+    return c.private || this.ws.me.guest
   }
 
   get(id: string): ChannelModel | undefined {
@@ -205,7 +214,7 @@ export class Channels {
         return this.#patch(c, { is_member: true, closed: false })
       case 'lost':
         if (e.closed) return this.#patch(c, { closed: true })
-        return c.private || this.ws.me.guest ? this.#revoke(c) : this.#patch(c, { is_member: false })
+        return this.#needsMembership(c) ? this.#revoke(c) : this.#patch(c, { is_member: false })
       case 'deleted':
         return this.#revoke(c)
     }

@@ -43,6 +43,24 @@ describe('removal from a private channel', () => {
   })
 })
 
+it.each(['before', 'after'])('erases a public channel if the user becomes a guest %s losing it', async (order) => {
+  server.post('C1', 'U2', 'for members')
+  const { ws, room } = await visit()
+  const user = { id: 'U1', name: 'ann', display_name: 'Ann', guest: true, profile_version: 1 }
+  const steps = [() => server.emit('U1', { type: 'user_updated', user }), () => server.leave('C1', 'U1')]
+  for (const step of order === 'before' ? steps : steps.toReversed()) await settled(step())
+  expect([room.channel.noAccess, room.items, ws.channel('C2')?.noAccess]).toEqual([true, [], false])
+  expect(await browser.stored()).not.toContain('for members')
+})
+
+it('dismisses a channel notice in all windows', async () => {
+  server.account('U1').channelNotices = [{ id: 'N1', kind: 'added', channel_id: 'C2', channel_name: 'plans', by: 'U2' }]
+  const [one, two] = [(await visit()).ws.channelNotices, (await visit()).ws.channelNotices]
+  expect(two.added('C2')).toBeDefined()
+  await settled(one.dismiss(one.items))
+  expect(two.added('C2')).toBeUndefined()
+})
+
 describe('a direct conversation', () => {
   it('appears with its first message, notifies, and stays readable after it is closed', async () => {
     server.direct('D1', ['U1', 'U2', 'U3'])

@@ -160,6 +160,11 @@ export class FakeMessage implements T.Message {
   async follow(on: boolean) {
     this.following = on
   }
+  markRead() {
+    const root = this.channel.all.find((m) => m.id === this.threadRoot)
+    if (root) root.newReplies = 0
+    else Object.assign(this.channel, { unread: 0, mentions: 0 })
+  }
   async markUnread() {
     this.channel.unread = this.channel.all.filter((m) => m.id >= this.id).length
   }

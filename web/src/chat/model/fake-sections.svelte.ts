@@ -3,6 +3,7 @@ import type * as T from './types'
 
 export class FakeSections implements T.Sections {
   all = $state.raw(builtInSections)
+  readonly #previous = new Map<string, string | undefined>()
   async create(id: string, name: string) {
     const at = this.all.findIndex((s) => s.id === 'channels')
     this.all = this.all.toSpliced(at, 0, { id, name, collapsed: false, channel_ids: [] })
@@ -14,6 +15,10 @@ export class FakeSections implements T.Sections {
   }
   async delete(id: string) {
     this.all = this.all.filter((s) => s.id !== id)
+  }
+  async star(channelId: string, on: boolean) {
+    if (on) this.#previous.set(channelId, this.all.find((s) => s.channel_ids.includes(channelId))?.id)
+    await this.move(channelId, on ? 'starred' : this.#previous.get(channelId))
   }
   async move(channelId: string, sectionId: string | undefined) {
     this.all = this.all.map((s) => ({

@@ -381,7 +381,7 @@ class FakeWorkspace implements T.Workspace {
     return [...this.channels, ...this.directs].reduce((n, c) => n + (c.muted ? 0 : c.unread), 0)
   }
   get mentions() {
-    return [...this.channels, ...this.directs].reduce((n, c) => n + (c.muted ? 0 : c.mentions), 0)
+    return [...this.channels, ...this.directs].reduce((n, c) => n + c.mentions, 0)
   }
   unsent: T.Message[] = []
   edits = new Map<string, string>()

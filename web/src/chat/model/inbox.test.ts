@@ -54,6 +54,40 @@ describe('a thread', () => {
   })
 })
 
+it('marks mentions as read without opening their conversation, also across a disconnect', async () => {
+  const root = server.post('C1', 'U2', '@ann first')
+  server.post('C1', 'U2', '@ann second')
+  server.post('C1', 'U2', '@ann reply', root.message_id)
+  const { ws } = await visit('C2')
+  const view = await settled(display(() => ws.mentionList.items.filter((e) => e.unread).map((e) => e.message.text)))
+  const markRead = (text: string) =>
+    settled(ws.mentionList.items.find((e) => e.message.text === text)?.message.markRead())
+  await markRead('@ann reply')
+  expect([ws.unreadMentions, ws.unreadThreads]).toEqual([2, 0])
+  server.cut()
+  await markRead('@ann first')
+  expect([ws.unreadMentions, view.value]).toEqual([1, ['@ann second']])
+})
+
+it('counts the mentions in muted conversations everywhere, and their other messages nowhere', async () => {
+  server.direct('D1', ['U1', 'U2'])
+  const { ws } = await visit('C2')
+  for (const id of ['C1', 'D1']) {
+    await settled(server.post(id, 'U2', 'hello'))
+    await settled(ws.mute(id, true))
+  }
+  const counts = () => [
+    ws.unread,
+    ws.mentions,
+    ws.unreadMentions,
+    ws.channel('C1')?.mentions,
+    ws.channel('D1')?.mentions,
+  ]
+  expect(counts()).toEqual([0, 0, 0, 0, 0])
+  await settled(['C1', 'D1'].map((id) => server.post(id, 'U2', '@ann ping')))
+  expect(counts()).toEqual([0, 2, 2, 1, 1])
+})
+
 it('keeps a channel that was marked unread so in all tabs until it is reopened', async () => {
   for (const text of ['a', 'b', 'c']) server.post('C1', 'U2', text)
   const [one, two] = [await visit(), await visit()]

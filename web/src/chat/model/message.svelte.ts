@@ -32,7 +32,7 @@ export interface MessageDeps extends Pick<Workspace, 'api' | 'me' | 'user' | 'ch
     get(channelId: string, id: string): MessageModel | undefined
     fetch(channelId: string, id: string): Promise<MessageModel>
   }
-  readonly readState: { markUnread(m: MessageModel): Promise<void> }
+  readonly readState: { markRead(m: MessageModel): void; markUnread(m: MessageModel): Promise<void> }
 }
 
 export class MessageModel implements Message {
@@ -292,6 +292,10 @@ export class MessageModel implements Message {
 
   follow(on: boolean): Promise<void> {
     return this.#ws.threads.follow(this.channelId, this.#rootId, on)
+  }
+
+  markRead(): void {
+    this.#ws.readState.markRead(this)
   }
 
   markUnread(): Promise<void> {

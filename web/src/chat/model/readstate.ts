@@ -59,7 +59,7 @@ export class ReadState {
   constructor(readonly ws: Deps) {}
 
   /** Marks a message and all earlier ones as read. */
-  mark(t: TimelineModel, messageId: string): void {
+  mark(t: Pick<TimelineModel, 'channel' | 'rootId' | 'sent' | 'atEnd'>, messageId: string): void {
     const c = t.channel
     if (!c.isMember) return
     if (t.rootId) {
@@ -73,6 +73,12 @@ export class ReadState {
     c.marks.set(t.rootId, messageId)
     this.ws.channelList.markDirty(c)
     this.#send(c, t.rootId)
+  }
+
+  /** Like `mark`, for a message whose timeline may not be loaded. The server then sends the new counts. */
+  markRead(m: MessageModel): void {
+    const channel = this.ws.channelList.getOrPlaceholder(m.channelId)
+    this.mark({ channel, rootId: m.threadRoot, sent: [m], atEnd: false }, m.id)
   }
 
   /**

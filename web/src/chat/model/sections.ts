@@ -38,6 +38,10 @@ export class SectionsModel implements Sections {
     return this.#send(section_id ? 'PUT' : 'DELETE', `channels/${channelId}`, section_id && { section_id })
   }
 
+  star(channelId: string, on: boolean): Promise<void> {
+    return on ? this.move(channelId, 'starred') : this.#send('DELETE', `channels/${channelId}?unstar=true`)
+  }
+
   /** Sends the requests in order, so that the user's last change wins. */
   #send(method: string, path: string, body?: unknown): Promise<void> {
     const send = () => this.ws.inbox.changeSections(method, `/api/v1/sidebar/${path}`, body)

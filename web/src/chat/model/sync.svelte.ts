@@ -15,6 +15,7 @@ import type { Messages } from './messages'
 import type { Notices } from './notices.svelte'
 import { settingsMaxAgeMs } from './notifications.svelte'
 import type { Outbox } from './outbox.svelte'
+import type { PermissionCache } from './permission-cache.svelte'
 import type { PresenceSubscription } from './presence'
 import type { ReadState } from './readstate'
 import type { RecoveryModel } from './recovery.svelte'
@@ -38,7 +39,7 @@ const expiryBatchMs = 500
 const readStateBatchMs = 250
 const earlyChangesMax = 100
 
-interface Deps extends Pick<Workspace, 'me' | 'notifications' | 'permissions' | 'retention'> {
+interface Deps extends Pick<Workspace, 'me' | 'notifications' | 'retention'> {
   readonly api: Pick<Api, 'renewKey'>
   readonly account: Pick<AccountModel, 'apply'>
   readonly apps: Pick<AppsModel, 'invalidate' | 'of' | 'onEvent'>
@@ -55,6 +56,7 @@ interface Deps extends Pick<Workspace, 'me' | 'notifications' | 'permissions' | 
   readonly messages: Pick<Messages, 'apply' | 'erase' | 'expire' | 'intern' | 'invalidate'>
   readonly notices: Pick<Notices, 'onEvent' | 'onMessage' | 'onThreadState'>
   readonly outbox: Pick<Outbox, 'drain' | 'dropAcked'>
+  readonly permissions: Pick<PermissionCache, 'load' | 'onEvent'>
   readonly presence: Pick<PresenceSubscription, 'apply' | 'resend'>
   readonly readState: Pick<
     ReadState,
@@ -193,7 +195,7 @@ export class Sync implements Listener {
     // The user's keywords and groups decide which messages are mentions.
     const loads = [ws.notifications.load(settingsMaxAgeMs), ws.userCache.groups.load(settingsMaxAgeMs)]
     void Promise.allSettled(loads).then(() => ws.readState.recount())
-    void ws.permissions?.load(settingsMaxAgeMs)
+    void ws.permissions.load()
     void ws.draftSync.load().catch(() => undefined)
     void ws.api.renewKey().catch(() => undefined)
     for (const t of ws.timelines.all) t.retry()
@@ -255,6 +257,10 @@ export class Sync implements Listener {
         return void Promise.allSettled([ws.notifications.load(), ws.userCache.groups.load()]).then(() =>
           ws.readState.scheduleRefetch(),
         )
+      case 'permissions_changed':
+        return ws.permissions.onEvent(e.permissions)
+      case 'channel_notices_changed':
+        return ws.channelNotices.invalidate()
       case 'user_updated':
         return void ws.apps.of(ws.userCache.update([e.user])[0])
       case 'messages_expired':

@@ -56,7 +56,7 @@ describe('a reconnect', () => {
   it('requests only the state whose events are not replayed', async () => {
     const { ws } = await visit()
     await reconnect(() => server.account('U1').muted.add('C2'))
-    expect(requests()).toEqual(['GET /drafts'])
+    expect(requests().sort()).toEqual(['GET /drafts', 'GET /permissions'])
     expect(ws.channel('C2')?.muted).toBe(true)
     await advance(60_000)
     await reconnect()

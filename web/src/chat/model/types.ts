@@ -100,8 +100,9 @@ export interface Workspace {
   readonly directs: readonly Channel[]
   /** False while `channels` and `directs` hold only what was cached or has arrived so far. */
   readonly channelsLoaded: boolean
-  /** Totals across unmuted channels and direct conversations. The badge shows `mentions`. */
+  /** The total across unmuted channels and direct conversations. */
   readonly unread: number
+  /** The total across all channels and direct conversations, which the title and the badges show. */
   readonly mentions: number
   /** The number of followed threads with unread replies. */
   readonly unreadThreads: number
@@ -192,7 +193,7 @@ export interface Workspace {
   leave(channelId: string, last?: boolean): Promise<void>
   invite(channelId: string, userIds: readonly string[]): Promise<void>
   remove(channelId: string, userId: string): Promise<void>
-  /** Mutes or unmutes a channel on all devices. A muted channel has no badge or notifications. */
+  /** Mutes or unmutes a channel on all devices. A muted channel sends no notifications, and its badge counts only mentions. */
   mute(channelId: string, muted: boolean): Promise<void>
   updateChannel(channelId: string, change: Partial<ChannelSettings>): Promise<void>
   /** Loads a channel's description, or replaces it with `text`. No event reports a change by another user. */
@@ -305,6 +306,8 @@ export interface Sections {
   delete(id: string): Promise<void>
   /** Moves a conversation to a section, or back to `channels` or `directs` if the section is undefined. */
   move(channelId: string, sectionId: string | undefined): Promise<void>
+  /** Stars a conversation, or returns it to the section that it was in before. */
+  star(channelId: string, on: boolean): Promise<void>
 }
 
 export interface Section {
@@ -447,7 +450,7 @@ export interface ChannelInfo extends ChannelSettings {
 
 export interface Channel extends ChannelInfo {
   readonly unread: number
-  /** Unread mentions, including those in threads. In a direct conversation, every unread message counts. */
+  /** Unread mentions, including those in threads. In an unmuted direct conversation, every unread message counts. */
   readonly mentions: number
   readonly muted: boolean
   /** True if the channel was deleted, or is private and the user is not a member. Its timelines are then empty. */
@@ -541,6 +544,8 @@ export interface Message {
   pin(on: boolean): Promise<void>
   save(on: boolean): Promise<void>
   follow(on: boolean): Promise<void>
+  /** Marks this message and the earlier ones of its channel or thread as read. */
+  markRead(): void
   /** Marks this message and later ones as unread. Its timeline ignores `markRead` until the user reopens it or posts. */
   markUnread(): Promise<void>
 }

@@ -36,6 +36,7 @@ export class UserCache {
     readonly api: Api,
     readonly store: Store,
     readonly watch: (id: string) => () => void,
+    readonly onProfileChange: (user: UserModel) => void,
   ) {
     this.groups = new UserGroups(api, () => this.namesVersion++)
   }
@@ -137,6 +138,7 @@ export class UserCache {
       p.update({ profile: u, label: u.name })
       affected.add(was).add(now).add(name)
       changed.push(u)
+      this.onProfileChange(p)
       return p
     })
     for (const key of affected) for (const id of this.#idsByDisplayName.get(key) ?? []) this.#label(this.get(id))

@@ -1,5 +1,6 @@
 /** Wire types of the HTTP and WebSocket APIs. See docs/api. */
 import type { StoredFile } from './file-types'
+import type { Rules } from './permissions'
 import type { NotificationLevel, RetentionPeriod } from './policy-types'
 import type { ChannelSettings, Presence, Rich, Schedule, Section } from './types'
 
@@ -288,6 +289,8 @@ export type Change =
   | { type: 'modals'; version: number }
   | { type: 'app_home'; app_id: string }
   | { type: 'mentions_changed' }
+  | { type: 'permissions_changed'; permissions: Rules }
+  | { type: 'channel_notices_changed' }
   | { type: 'user_updated'; user: WireUser }
   | ({ type: 'read_state' } & WireReadState)
   | { type: 'thread_status'; channel_id: string; thread_root: string; user_id: string; status: string }

@@ -94,7 +94,7 @@ export class WorkspaceModel implements T.Workspace {
   readonly reactionList: T.Feed<T.Entry> = this.feeds.reactions
 
   readonly unread = $derived.by(this.#total((c) => (c.listed && !c.muted ? c.unread : 0)))
-  readonly mentions = $derived.by(this.#total((c) => (c.listed && !c.muted ? c.mentions : 0)))
+  readonly mentions = $derived.by(this.#total((c) => c.mentions))
   readonly unreadThreads = $derived.by(this.#total((c) => c.unreadThreads))
   readonly unreadMentions = $derived.by(this.#total((c) => c.topLevelMentions + c.replyMentions))
 
@@ -105,7 +105,9 @@ export class WorkspaceModel implements T.Workspace {
     readonly tabs: Tabs,
   ) {
     this.applySettings(sessionInfo.workspace)
-    this.userCache = new UserCache(api, store, this.presence.watch)
+    this.userCache = new UserCache(api, store, this.presence.watch, (user) => {
+      if (user === this.me) this.channelList.revokeUnreadable()
+    })
     this.me = this.userCache.update([sessionInfo.user], false)[0] as UserModel
     this.cache = new MessageCache(store, this.me.id)
     this.stream = new Stream(api, this.sync)

@@ -27,10 +27,7 @@
 
 <div>
   {#if channel.isMember}
-    <Button
-      icon={starred ? StarOff : Star}
-      onclick={() => toastOnError(workspace.sections.move(channel.id, starred ? undefined : 'starred'))}
-    >
+    <Button icon={starred ? StarOff : Star} onclick={() => toastOnError(workspace.sections.star(channel.id, !starred))}>
       {starred ? t.unstar : t.star}
     </Button>
     <Button

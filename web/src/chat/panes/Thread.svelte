@@ -97,7 +97,7 @@
       timeline={thread}
       label={t.reply}
       broadcastLabel={channel.canPost ? broadcastLabel : undefined}
-      onpost={() => toastOnError(list?.toEnd() ?? Promise.resolve())}
+      onpost={() => toastOnError(list?.showEnd() ?? Promise.resolve())}
       onup={(edit) => (edit ? list?.editLast() : list?.focusLast())}
     />
   {:else if channel?.name}

@@ -40,11 +40,10 @@
   let heading = $state<HTMLElement>()
   let list = $state<VirtualList<Channel>>()
 
-  const badge = (channel: Channel) => (channel.muted ? 0 : channel.mentions)
   const sumBadges = (direct: boolean) =>
     summed(
       () => shown,
-      (c) => (c.direct === direct ? badge(c) : 0),
+      (c) => (c.direct === direct ? c.mentions : 0),
     )
   const [inDirects, inChannels] = [sumBadges(true), sumBadges(false)]
 
@@ -61,7 +60,7 @@
   }
 
   export async function revealOffscreen(direct: boolean, above: boolean): Promise<void> {
-    const withBadge = shown.slice(...offscreenRange(above)).filter((c) => c.direct === direct && badge(c) > 0)
+    const withBadge = shown.slice(...offscreenRange(above)).filter((c) => c.direct === direct && c.mentions > 0)
     const nearest = withBadge.at(above ? -1 : 0)
     if (nearest) (await list?.reveal(nearest))?.querySelector('a')?.focus()
   }
@@ -80,7 +79,7 @@
       channel.name,
       isNew(channel) && t.new,
       isSelf(channel) && t.you,
-      !channel.direct && channel.mentions > 0 && t.mentions(channel.mentions), // first, to match the visible badge
+      (!channel.direct || channel.muted) && channel.mentions > 0 && t.mentions(channel.mentions), // first, to match the visible badge
       !channel.direct && channel.private && t.privateChannel,
       channel.unread > 0 && t.unread(channel.unread),
       channel.hasDraft && t.draft,
@@ -117,7 +116,7 @@
           label={describe(channel)}
           current={channel.id === nav.channelId}
           unread={isUnread(channel) || isNew(channel)}
-          count={badge(channel)}
+          count={channel.mentions}
           tabStop={channel === tabStop}
           onfocusin={() => (focusedId = channel.id)}
           href={nav.href({ channelId: channel.id })}

@@ -4,6 +4,7 @@
   import Empty from '../../ui/Empty.svelte'
   import Icon from '../../ui/Icon.svelte'
   import Menu from '../../ui/Menu.svelte'
+  import Progress from '../../ui/Progress.svelte'
   import { goTo, signInPath } from '../auth/location'
   import { markAllRead } from '../channels'
   import { focusRow } from '../focus'
@@ -123,10 +124,14 @@
           />
         {/if}
       </Section>
-      {#if section.id === 'channels' && workspace.channels.length === 0 && workspace.status !== 'starting'}
-        <Empty title={t.noChannels}>
-          {#if guest}{t.guestNoChannels}{:else}<Button onclick={browse.onselect}>{t.browseChannels}</Button>{/if}
-        </Empty>
+      {#if section.id === 'channels' && workspace.channels.length === 0}
+        {#if workspace.channelsLoaded}
+          <Empty title={t.noChannels}>
+            {#if guest}{t.guestNoChannels}{:else}<Button onclick={browse.onselect}>{t.browseChannels}</Button>{/if}
+          </Empty>
+        {:else}
+          <Progress label={t.loading} />
+        {/if}
       {/if}
     {/each}
     {#if may(workspace, 'invite')}

@@ -34,10 +34,12 @@ export function channelMenu(nav: Navigation, workspace: Workspace, channel: Chan
   const { id, muted } = channel
   const current = sectionOf(workspace, id)
   const added = workspace.channelNotices?.added(id)
+  const starred = current?.id === 'starred'
+  const keepFocus = (moving: Promise<void>) => toastOnError(moving.then(() => refocus(`[data-channel="${id}"]`)))
   const move = (label: string, icon: MenuItem['icon'], sectionId?: string) => ({
     label,
     icon,
-    onselect: () => toastOnError(workspace.sections.move(id, sectionId).then(() => refocus(`[data-channel="${id}"]`))),
+    onselect: () => keepFocus(workspace.sections.move(id, sectionId)),
   })
   async function copyLink() {
     await navigator.clipboard.writeText(
@@ -53,7 +55,11 @@ export function channelMenu(nav: Navigation, workspace: Workspace, channel: Chan
       onselect: () =>
         toastOnError(Promise.all([workspace.markRead(id), added && workspace.channelNotices?.dismiss([added])])),
     },
-    current?.id === 'starred' ? move(t.unstar, StarOff) : move(t.star, Star, 'starred'),
+    {
+      label: starred ? t.unstar : t.star,
+      icon: starred ? StarOff : Star,
+      onselect: () => keepFocus(workspace.sections.star(id, !starred)),
+    },
     {
       label: muted ? t.unmute : t.mute,
       icon: muted ? Bell : BellOff,

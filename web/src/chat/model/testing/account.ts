@@ -1,3 +1,4 @@
+import type { ChannelNotice } from '../notice-types'
 import type {
   Event,
   WireDnd,
@@ -37,6 +38,7 @@ export class Account {
     vapid_public_key: '',
     hide_text: false,
   }
+  channelNotices: ChannelNotice[] = []
   urev = 1
 
   constructor(
@@ -122,6 +124,12 @@ export class Account {
         return this.inbox()
       case 'settings':
         return this.notifications
+      case 'channel_notices':
+        return { notices: this.channelNotices }
+      case 'dismiss':
+        this.channelNotices = this.channelNotices.filter((n) => !(body.ids as string[]).includes(n.id))
+        server.emit(this.id, { type: 'channel_notices_changed' })
+        return {}
       case 'mute':
         return this.#toggle(this.muted, channelId, method)
       case 'save':

@@ -1,5 +1,6 @@
 import type { Transport } from '../edges'
 import type { WireEdge } from '../edges'
+import { defaultRules } from '../permissions'
 import type { Change, Event, WireChannel, WireMessage, WirePage, WireReadState, WireSession, WireUser } from '../wire'
 import { Account } from './account'
 import { Amendments } from './amendments'
@@ -338,7 +339,7 @@ export class Server {
       return { channels: this.channelsOf(userId, q.get('closed') === 'true').map((r) => this.state(r.info.id, userId)) }
     if (what === 'users') return this.#listUsers(id, q)
     if (what === 'apps') return { apps: [] }
-    if (what === 'channel_notices') return { notices: [] }
+    if (what === 'permissions') return defaultRules
     if (what === 'search') return this.#search(userId, q.get('q') ?? '')
     if (what !== 'channels') return { kind: 'not_found', detail: u.pathname }
     if (!id) return this.#channels(method, userId, q, body)
