@@ -105,6 +105,16 @@ test('a photo posted in one region opens in the other, also after a move', async
   await decodedWidth(bob.messages.locator('.avatar')).toBeGreaterThan(0)
 })
 
+test('a truncated photo is shown as a file card', async () => {
+  ann = await enter('ann')
+  const whole = await photo(900)
+  await attach(ann, 'cut.jpg', whole.subarray(0, whole.length / 4))
+  await ann.post('a damaged photo')
+  const message = ann.messages.getByRole('article').filter({ hasText: 'a damaged photo' })
+  await message.getByRole('button', { name: 'Download cut.jpg' }).waitFor()
+  expect(await message.locator('img').count()).toBe(0)
+})
+
 test('an interrupted upload resumes, a later message follows it, and a refused one keeps the draft', async () => {
   const line = await new FaultProxy(cluster.edge('eu')).open()
   ann = await enter('ann', 'eu', line.url)

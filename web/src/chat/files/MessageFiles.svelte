@@ -15,7 +15,7 @@
   import { getNavigation } from '../navigation.svelte'
   import { t } from '../t'
   import FileCard from './FileCard.svelte'
-  import { isImage, previewOf } from './format'
+  import { previewOf, showsInline } from './format'
   import { mayBeAnimated, playsInline } from './motion'
   import Picture from './Picture.svelte'
 
@@ -29,8 +29,10 @@
       .match(/"slack_file":\{.*?\}/g)
       ?.join() ?? '',
   )
-  const images = $derived(compact ? [] : message.files.filter((file) => isImage(file) && !inBlocks.includes(file.id)))
-  const cards = $derived(message.files.filter((file) => compact || !isImage(file)))
+  const images = $derived(
+    compact ? [] : message.files.filter((file) => showsInline(file) && !inBlocks.includes(file.id)),
+  )
+  const cards = $derived(message.files.filter((file) => compact || !showsInline(file)))
   const previewed = $derived(compact ? [] : cards.filter(previewOf))
 
   $effect(() => {
@@ -55,7 +57,7 @@
   <div class="images">
     {#each images as file (file.id)}
       {const size = $derived(box(file))}
-      {const still = $derived(file.thumbnail && !playsInline(file))}
+      {const still = $derived(!playsInline(file))}
       <button
         class="bare"
         style:width="{size[0]}px"

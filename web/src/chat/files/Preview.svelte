@@ -1,7 +1,7 @@
 <script lang="ts">
   import Icon from '../../ui/Icon.svelte'
   import type { StoredFile } from '../model/file-types'
-  import { iconOf, isImage } from './format'
+  import { iconOf, showsInline } from './format'
   import Picture from './Picture.svelte'
 
   /** A small square with a file's thumbnail, or with an icon for its type. */
@@ -11,8 +11,8 @@
 {#snippet icon()}<Icon icon={iconOf(file?.type)} size={20} />{/snippet}
 
 <span>
-  {#if file && isImage(file)}
-    <Picture fileId={file.id} variant={file.thumbnail ? 'thumbnail' : 'content'} fallback={icon} />
+  {#if file && showsInline(file)}
+    <Picture fileId={file.id} fallback={icon} />
   {:else}
     {@render icon()}
   {/if}

@@ -4,7 +4,7 @@ import type { StoredFile } from '../model/file-types'
 import { imageTypes } from '../model/files'
 
 const units = ['byte', 'kilobyte', 'megabyte', 'gigabyte', 'terabyte']
-/** An image without a thumbnail is shown inline only up to this size. */
+/** An image without a thumbnail is displayed only up to this size. */
 const inlineBytesMax = 5_000_000
 
 export function formatSize(bytes: number): string {
@@ -21,9 +21,17 @@ export function describe({ name, size }: Pick<StoredFile, 'name' | 'size'>): str
   return [extension, formatSize(size)].filter(Boolean).join(' · ')
 }
 
-/** Reports whether the client displays a file as an image. */
+/** Reports whether the viewer opens a file as an image. */
 export function isImage({ type, width, height, thumbnail, size }: StoredFile): boolean {
   return !!width && !!height && (!!thumbnail || (imageTypes.includes(type) && size <= inlineBytesMax))
+}
+
+/**
+ * Reports whether a message shows a file as an image rather than as a card. A thumbnail proves that the image is
+ * intact. The browser cannot tell: it loads a truncated file without an error, and leaves the missing part empty.
+ */
+export function showsInline(file: StoredFile): boolean {
+  return isImage(file) && !!file.thumbnail
 }
 
 /** Returns what a message shows above the card of a file that is not displayed as an image. */
