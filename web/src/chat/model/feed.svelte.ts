@@ -64,6 +64,11 @@ export class FeedModel<E> implements Feed<E> {
     return !!this.fallback?.isDisconnected() && this.items.length > 0
   }
 
+  /** The loaded entries. Unlike `items`, reading them does not count as displaying the feed. */
+  get loaded(): readonly E[] {
+    return this.#state.entries
+  }
+
   get items() {
     return this.select(this.#displayed.entries)
   }

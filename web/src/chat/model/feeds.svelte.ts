@@ -28,6 +28,8 @@ interface WireList {
 const pinListsMax = 12
 const recentMentionsMax = 20
 const unreadShownMax = 10
+/** The server's maximum page size. Further unread threads are listed by their latest reply. */
+const unreadThreadsMax = 200
 /** No event reports when the server has indexed a reaction, so the list loads again after this time. */
 const indexDelayMs = 2_000
 
@@ -43,8 +45,8 @@ interface Deps extends Pick<Workspace, 'api' | 'me' | 'status'> {
 
 /** The lists of threads, mentions, saved messages, reactions, unread messages and pins. */
 export class Feeds {
-  readonly threads = new FeedModel<Item>(
-    (after) => this.#page('/api/v1/threads', after),
+  readonly threads: FeedModel<Item> = new FeedModel<Item>(
+    (after) => this.#threadsPage(after),
     (items) =>
       items.filter((e) => e.channel.isMember).map((e) => ({ ...e, latest: e.latest.filter((m) => !m.deleted) })),
     messageId,
@@ -68,6 +70,8 @@ export class Feeds {
       ),
     messageId,
   )
+  /** The IDs of the roots that the list of threads shows first. */
+  #leadingThreads = new Set<string>()
   #reactionTimer?: ReturnType<typeof setTimeout>
   readonly #unread = new Map<string, FeedModel<Item>>()
   readonly #pins = new Map<string, FeedModel<Item>>()
@@ -96,7 +100,8 @@ export class Feeds {
       new FeedModel<Item>(
         // The user's own messages and deleted ones take up part of the page.
         async () => ({
-          items: (await this.#page(`${channelPath(channelId)}/messages`, undefined, 3 * unreadShownMax)).items,
+          items: (await this.#page(`${channelPath(channelId)}/messages`, undefined, { limit: 3 * unreadShownMax }))
+            .items,
         }),
         (items) =>
           items
@@ -155,6 +160,24 @@ export class Feeds {
     return [...missing, ...items].sort((a, b) => b.message.time - a.message.time)
   }
 
+  /**
+   * Starts the first page with the unread threads. One that the user reads keeps its place while the list is displayed.
+   * The feed lists a repeated thread at its first position, with its last content.
+   */
+  async #threadsPage(after?: string): Promise<Page<Item>> {
+    const path = '/api/v1/threads'
+    const page = await this.#page(path, after)
+    if (after) return page
+    const unread = page.next
+      ? (await this.#page(path, undefined, { unread: true, limit: unreadThreadsMax })).items
+      : page.items.filter((e) => e.unread)
+    const kept = this.threads.loaded.filter((e) => this.#leadingThreads.has(e.message.id) && e.message.following)
+    const added = unread.filter((e) => !kept.some((k) => k.message.id === e.message.id))
+    const leading = [...added, ...kept, ...unread]
+    this.#leadingThreads = new Set(leading.map(messageId))
+    return { items: [...leading, ...page.items], next: page.next }
+  }
+
   async #mentionsPage(after?: string): Promise<Page<Item>> {
     const { cache, stream } = this.ws
     const page = await this.#page('/api/v1/mentions', after)
@@ -188,11 +211,11 @@ export class Feeds {
     return page
   }
 
-  async #page(path: string, after?: string, limit?: number): Promise<Page<Item>> {
+  async #page(path: string, after?: string, query: { limit?: number; unread?: true } = {}): Promise<Page<Item>> {
     const { api, messages, threads, channelList } = this.ws
     const { found, next } = await messages.load(
       undefined,
-      () => api.get<WireList>(path, { after, limit }),
+      () => api.get<WireList>(path, { after, ...query }),
       (page, model) => {
         for (const t of page.threads ?? []) if (!threads.get(t.thread_root)) threads.apply(stateOf(t))
         const entry = (m: WireMessage, unread = false, latest: WireMessage[] = []) => ({

@@ -42,6 +42,24 @@ describe('a thread', () => {
     expect(view.value).toEqual([0])
   })
 
+  it.each([3, 60])(
+    'is listed before %i newer ones while it is unread, and stays there when it is read',
+    async (count) => {
+      const root = server.post('C1', 'U1', 'old')
+      const reply = server.post('C1', 'U2', 'answer', root.message_id)
+      for (let n = 1; n <= count; n++) server.post('C1', 'U1', 'done', server.post('C1', 'U1', `new ${n}`).message_id)
+      const { ws } = await visit('C2')
+      const list = () => display(() => ws.threadList.items.slice(0, 2).map((e) => e.message.text))
+      const view = await settled(list())
+      expect(view.value).toEqual(['old', `new ${count}`])
+      const thread = await settled(ws.thread('C1', root.message_id))
+      await settled(thread.markRead(reply.message_id))
+      expect([ws.unreadThreads, view.value]).toEqual([0, ['old', `new ${count}`]])
+      await settled(view.remove())
+      expect((await settled(list())).value).toEqual([`new ${count}`, `new ${count - 1}`])
+    },
+  )
+
   it('can be marked unread right after it was read', async () => {
     const root = server.post('C1', 'U1', 'question')
     const reply = server.post('C1', 'U2', 'answer', root.message_id)

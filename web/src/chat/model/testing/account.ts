@@ -112,8 +112,20 @@ export class Account {
 
   readonly drafts = new DraftStore((draft) => this.server.emit(this.id, { type: 'draft', ...draft }))
 
+  #threadsPage(query: URLSearchParams): object {
+    const latest = (root: WireMessage) =>
+      this.server.room(root.channel_id).replies.get(root.message_id)?.at(-1)?.message_id ?? ''
+    const all = [...this.#threads.keys()]
+      .sort((a, b) => (latest(a) < latest(b) ? 1 : -1))
+      .map((root) => ({ ...this.#thread(root), root }))
+      .filter((t) => t.following && (t.unread_count > 0 || !query.has('unread')))
+    const from = Number(query.get('after'))
+    const to = from + Number(query.get('limit'))
+    return { threads: all.slice(from, to), next: to < all.length ? String(to) : undefined }
+  }
+
   /** Handles a request, or returns undefined if it is not about this state. */
-  handle(method: string, path: string[], body: Record<string, unknown>): object | undefined {
+  handle(method: string, path: string[], body: Record<string, unknown>, query = new URLSearchParams()): object | undefined {
     const { server } = this
     const [, channelId = '', , messageId = ''] = path
     const root = server.messages.get(messageId)
@@ -151,11 +163,7 @@ export class Account {
       case 'mark_unread':
         return target && this.#markUnread(target)
       case 'threads':
-        return {
-          threads: [...this.#threads.keys()]
-            .map((root) => ({ ...this.#thread(root), root }))
-            .filter((t) => t.following),
-        }
+        return this.#threadsPage(query)
       case 'mentions':
         return {
           mentions: [...server.messages.values()]

@@ -316,7 +316,7 @@ export class Server {
 
   #handle(method: string, u: URL, headers: Headers, body: Record<string, unknown>): object {
     const q = u.searchParams
-    if (/\/(messages|replies)$/.test(u.pathname))
+    if (/\/(messages|replies|threads)$/.test(u.pathname))
       q.set('limit', String(Math.min(Number(q.get('limit') ?? 50), this.pageMax)))
     const parts = u.pathname.split('/').slice(3).map(decodeURIComponent)
     const [what, id = '', part, messageId = '', replies] = parts
@@ -331,7 +331,7 @@ export class Server {
     if (what === 'sessions' && method === 'DELETE') return (this.signOut(id), {})
     if (what === 'sessions') return { key: `key-${id}`, expires_ts: new Date(this.now() + 3_600_000).toISOString() }
     if (what === 'tickets') return { ticket: session }
-    const personal = this.account(userId).handle(method, parts, body)
+    const personal = this.account(userId).handle(method, parts, body, q)
     if (personal) return personal
     if (what === 'admin' && id === 'lock') return Object.assign(this.lock, method === 'DELETE' && { locked: false })
     if (what === 'dms') return this.#directs(userId, body.user_ids as string[] | undefined)
