@@ -113,7 +113,10 @@ describe('a drain', () => {
     await to(page, 'Overview')
     await page.getByRole('row', { name: new RegExp(`^${cell} healthy cordoned \\D*0`) }).waitFor()
 
-    await page.getByRole('article', { name: `Cell ${cell}` }).getByRole('button', { name: 'Undo drain' }).click()
+    await page
+      .getByRole('article', { name: `Cell ${cell}` })
+      .getByRole('button', { name: 'Undo drain' })
+      .click()
     await dialog.getByText('Will move back: primaries 1, standbys 0.').waitFor()
     await dialog.getByRole('button', { name: 'Undo drain' }).click()
     await page.getByRole('row', { name: new RegExp(`^${cell} healthy active \\D*1`) }).waitFor()
@@ -156,6 +159,14 @@ describe('changes', () => {
     await dialog.getByText(/must consist of 1 to 40 lowercase letters/).waitFor()
     expect(await dialog.getByRole('button', { name: 'Create workspace' }).isDisabled()).toBe(true)
     await dialog.getByLabel('Slug').fill('initech')
+    for (const leave of [() => page.keyboard.press('Escape'), () => page.goBack()]) {
+      await leave()
+      await dialog.getByRole('button', { name: 'Keep editing' }).click()
+      expect([await dialog.getByLabel('Slug').inputValue(), new URL(page.url()).pathname]).toEqual([
+        'initech',
+        '/workspaces',
+      ])
+    }
     await dialog.getByText(/^Workspace initech will be created in cell /).waitFor()
     await dialog.getByRole('button', { name: 'Create workspace' }).click()
     await page.getByRole('heading', { name: 'initech' }).waitFor()

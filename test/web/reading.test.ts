@@ -51,6 +51,36 @@ test.each(['unfocused', 'disconnected'])(
   },
 )
 
+test('a reload keeps the place in a backlog and its unread count, and a link still leads to its message', async () => {
+  const channel = await Channel.create('reloaded')
+  const ids = await channel.post(lines('line', 150))
+  const ann = await enter('ann', channel.id)
+  await row(ann.messages, 'line 1').waitFor()
+  await scroll(ann, ann.messages, 2)
+  const jump = button(ann, /\d+ new messages/)
+  const lastVisible = await ann.messages.locator('[data-messages]').evaluate((list) => {
+    const { bottom } = list.getBoundingClientRect()
+    return [...list.querySelectorAll('article')].findLast((m) => m.getBoundingClientRect().bottom <= bottom + 4)!
+      .ariaLabel
+  })
+  const unread = 150 - Number(/line (\d+)/.exec(lastVisible!)![1])
+  const place = async () => [
+    await topOf(ann.messages),
+    await jump.innerText(),
+    (await channel.readState()).unread_count,
+  ]
+  const expected = [await topOf(ann.messages), `${unread} new messages`, unread]
+  await expect.poll(place).toEqual(expected)
+  for (let n = 0; n < 2; n++) {
+    await ann.page.reload()
+    await jump.waitFor()
+    await drawn(ann)
+    await expect.poll(place).toEqual(expected)
+  }
+  await ann.page.goto(`${cluster.edge('eu')}/w/acme/${channel.id}/${ids[120]}`)
+  await expect.poll(() => inView(row(ann.messages, 'line 121'))).toBe(true)
+})
+
 /** Scrolls down the search results until the one at a position is rendered and visible, and returns it. */
 async function scrollToResult(user: User, position: number) {
   const list = user.messages.locator('[data-messages]')

@@ -1,6 +1,7 @@
 import type { Browser, BrowserContextOptions, Locator, Page } from 'playwright-core'
 import { afterAll, afterEach, beforeAll, expect, test } from 'vitest'
 import type { App } from '../../web/src/chat/model/types'
+import { defects } from './axe'
 import { serveDemo, type Demo } from './screens.demo'
 import { draftOf, openBrowser } from './user'
 
@@ -101,7 +102,8 @@ test('the composer and shortcuts work with an IME and other keyboard layouts', a
   await open()
   await composer().fill('ship it now')
   await composer().dispatchEvent('keydown', { key: 'Enter', keyCode: 229 })
-  for (const key of ['Home', ...Array(5).fill('ArrowRight'), ...Array(3).fill('Shift+ArrowRight')]) await composer().press(key)
+  for (const key of ['Home', ...Array(5).fill('ArrowRight'), ...Array(3).fill('Shift+ArrowRight')])
+    await composer().press(key)
   await composer().dispatchEvent('keydown', { key: 'β', code: 'KeyB', ctrlKey: true })
   await press('End')
   await button('Mention someone').click()
@@ -125,6 +127,65 @@ test('history navigation closes dialogs and confirmations', async () => {
     await page.goBack()
     await gone(dialog())
   }
+})
+
+test.for([1280, 390])('a dialog asks before it discards input, at %i px', async (width) => {
+  await open()
+  await channel('general').click()
+  await button('Add a channel').click()
+  await choose('New channel')
+  await page.setViewportSize({ width, height: 800 })
+  const url = page.url()
+  const name = dialog().getByLabel('Name')
+  await name.fill('launch')
+  for (const leave of [
+    () => press('Escape'),
+    () => page.mouse.click(2, 2),
+    () => button('Close', dialog()).click(),
+    () => page.goBack(),
+  ]) {
+    await leave()
+    await focused(button('Keep editing'))
+    await press('Enter')
+    await button('Create').waitFor()
+    expect([await name.inputValue(), page.url()]).toEqual(['launch', url])
+  }
+  // A page cannot cancel a repeated Escape.
+  for (let n = 0; n < 3; n++) {
+    await press('Escape')
+    await focused(button('Keep editing'))
+    await press('Escape')
+    await button('Create').waitFor()
+  }
+  await press('Control+k')
+  expect(await name.inputValue()).toBe('launch')
+  expect(await page.evaluate(() => dispatchEvent(new Event('beforeunload', { cancelable: true })))).toBe(false)
+
+  await page.goBack()
+  await focused(button('Keep editing'))
+  expect(await defects(page, `discard-${width}`)).toEqual([])
+  await button('Discard changes').click()
+  await gone(dialog())
+  await page.waitForURL(/C0001/)
+})
+
+test('a chosen recipient is input, and the Back button saves notification keywords', async () => {
+  await open()
+  await press('Control+Shift+K')
+  await page.keyboard.type('bob')
+  await dialog().getByRole('option').first().click()
+  await press('Escape')
+  await button('Discard changes').click()
+  await gone(dialog())
+
+  await channel('general').click()
+  await button('Menu').click()
+  await choose('Notifications')
+  await dialog().getByLabel('Keywords').fill('outage')
+  await page.goBack()
+  await expect
+    .poll(() => page.evaluate(() => [...demo.workspaces[0]!.notifications.settings!.keywords]))
+    .toEqual(['outage'])
 })
 
 test('Arrow Up edits the last own message, and a conflict keeps the text', async () => {

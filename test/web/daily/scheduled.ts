@@ -23,7 +23,7 @@ export default {
       await button(dialog(ann), 'Schedule').click()
       await dialog(ann).getByText('in the past').waitFor()
       await shot(ann, 'schedule-time')
-      await ann.page.keyboard.press('Escape')
+      await button(dialog(ann), 'Cancel').click()
       expect(await draftOf(ann.composer)).toBe('Good morning, team')
       await button(ann.messages, 'Schedule message').click()
       await shot(ann, 'schedule-menu')

@@ -1,5 +1,6 @@
 import { createContext } from 'svelte'
 import { MediaQuery } from 'svelte/reactivity'
+import { editedDialog } from '../ui/edits'
 import {
   currentRoute,
   emptyRoute,
@@ -11,6 +12,7 @@ import {
   type View,
 } from './route'
 import type { Bookmark } from './channel/bookmarks'
+import { textInput } from './focus'
 import type { EditSession } from './messages/edit.svelte'
 import type { StoredFile } from './model/file-types'
 import type { RetentionPeriod } from './model/policy-types'
@@ -82,8 +84,10 @@ export class Navigation {
   missed = $state.raw<Workspace>()
   /** Incremented on each navigation, so that following the same link again scrolls to the message again. */
   visit = $state(0)
-  /** True if the user has returned to the route, through the history or another workspace. */
+  /** True if the user has returned to the route, through the history, a reload or another workspace. */
   returned = false
+  /** True if the user was moving through the page with the keyboard when the route changed. */
+  byKeyboard = false
   /** The screen that `previous` leads to. */
   from = $state<Entry['from']>()
   /** The number of forms with unsaved changes. Leaving them needs a confirmation. */
@@ -108,7 +112,9 @@ export class Navigation {
   }
 
   constructor(readonly app: App) {
-    this.#syncFromUrl()
+    // A link from outside the page leads to its message, even if this tab has a position in that channel.
+    const [load] = performance.getEntriesByType('navigation') as PerformanceNavigationTiming[]
+    this.#syncFromUrl(load?.type !== 'navigate')
   }
 
   readonly workspace: Workspace | undefined = $derived.by(() => {
@@ -146,24 +152,27 @@ export class Navigation {
     const follow = () => {
       const { workspace, route } = this
       this.#remember()
-      if (this.unsavedForms === 0 || !workspace) return this.#syncFromUrl()
+      const dialog = editedDialog()
+      if ((this.unsavedForms === 0 && !dialog) || !workspace) return this.#syncFromUrl()
       // The browser has already left the entry, so this adds it again.
       history.pushState({ workspaceId: workspace.id, from: 'other' } satisfies Entry, '', formatRoute(route))
-      this.#confirmLeaving(() => history.back())
+      if (dialog) dialog.confirmDiscard(() => history.back())
+      else this.#confirmLeaving(() => history.back())
     }
     addEventListener('popstate', follow)
     return () => removeEventListener('popstate', follow)
   }
 
-  #syncFromUrl() {
+  #syncFromUrl(returned = true) {
     const state = history.state as Entry | null
     this.#workspaceId = state?.workspaceId ?? linkedAccount() ?? localStorage.getItem(lastWorkspace) ?? ''
     this.dialog = this.overlay = undefined
-    this.#show(currentRoute(), state?.from, true)
+    this.#show(currentRoute(), state?.from, returned)
   }
 
   #show(route: Route, from: Entry['from'], returned: boolean) {
-    Object.assign(this, { route, from, returned })
+    const byKeyboard = !!document.activeElement?.matches(`:focus-visible:not(${textInput})`)
+    Object.assign(this, { route, from, returned, byKeyboard })
     this.visit++
   }
 

@@ -1,3 +1,4 @@
+import { editedDialog } from '../ui/edits'
 import { toastOnError } from '../ui/toasts.svelte'
 import { isUnread, markAllRead } from './channels'
 import { focusComposer, focusRegion, inConversation } from './focus'
@@ -8,7 +9,8 @@ import { listConversations } from './sidebar/sections'
 
 /** Handles global keyboard shortcuts. The message list and the composer handle their own. */
 export function shortcut(event: KeyboardEvent, nav: Navigation): void {
-  if (event.defaultPrevented || isComposing(event)) return
+  // Most shortcuts would replace the open dialog or the page behind it.
+  if (event.defaultPrevented || isComposing(event) || editedDialog()) return
   const command = event.ctrlKey || event.metaKey
   if (run(event, command, nav)) event.preventDefault()
   else if (isTyping(event) && !typing(event.target) && !hasOverlay()) focusComposer()

@@ -39,6 +39,7 @@
 
   const close = () => void interactions.close(view)
   const closeAll = () => void interactions.close(interactions.modals[0] ?? view)
+  const isEdited = () => interactions.modals.some((v) => interactions.form(v.app_id, { view_id: v.id }).edited)
 
   function focus(selector: string): boolean {
     const target = element?.querySelector<HTMLElement>(selector)
@@ -68,7 +69,7 @@
   }
 </script>
 
-<Dialog title={withEmoji(nav.app, content.title) || appName} dismissible={false} onclose={closeAll}>
+<Dialog title={withEmoji(nav.app, content.title) || appName} dismissible={false} {isEdited} onclose={closeAll}>
   <!-- svelte-ignore a11y_no_noninteractive_element_interactions -->
   <form {id} bind:this={element} novalidate onsubmit={submit} {onkeydown}>
     <p class="app"><Avatar user={bot} size={20} /><bdi>{content.submit ? s.from(appName) : s.shownBy(appName)}</bdi></p>

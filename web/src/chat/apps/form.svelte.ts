@@ -61,6 +61,12 @@ export class Form {
     return value.flatMap((chosen) => control.options.find((option) => option.value === chosen.value) ?? [])
   }
 
+  /** Reports whether the user has changed an input that only a submission would send. */
+  get edited(): boolean {
+    const entered = (control: Control) => JSON.stringify(this.value(control).map((option) => option.value))
+    return this.#controls.some((c) => c.input && this.#entered.has(c.key) && entered(c) !== initialOf(c))
+  }
+
   isWaiting(control: Control): boolean {
     return this.#waiting.has(control.key)
   }

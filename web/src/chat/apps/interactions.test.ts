@@ -221,3 +221,15 @@ describe('modals', () => {
     expect(post.mock.calls[1]).toEqual(post.mock.calls[0])
   })
 })
+
+it('counts a form as edited only while an input differs from its initial value', () => {
+  const { form } = open()
+  const blocks = [input('title', { initial_value: 'x' }), actions({ type: 'static_select', options: [option('y')] })]
+  const [title, select] = show(form, { blocks })
+  form.set(select, [bare('y')])
+  expect(form.edited).toBe(false)
+  form.set(title, [bare('changed')])
+  expect(form.edited).toBe(true)
+  form.set(title, [bare('x')])
+  expect(form.edited).toBe(false)
+})

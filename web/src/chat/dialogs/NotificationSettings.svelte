@@ -1,5 +1,6 @@
 <script lang="ts">
   import { BellRing } from 'lucide'
+  import { onDestroy } from 'svelte'
   import Button from '../../ui/Button.svelte'
   import Dialog from '../../ui/Dialog.svelte'
   import Field from '../../ui/Field.svelte'
@@ -75,12 +76,11 @@
     testing = false
   }
 
-  function close() {
-    // Escape closes the dialog without a change event.
+  // Escape and the Back button close the dialog without a change event.
+  onDestroy(() => {
     closed = true
     void saveKeywords()
-    onclose()
-  }
+  })
 
   const emailHint = $derived(
     !settings?.emailAvailable
@@ -91,7 +91,7 @@
   )
 </script>
 
-<Dialog title={t.notify} onclose={close}>
+<Dialog title={t.notify} {onclose}>
   {#if problem}
     <div {@attach (element) => void element.scrollIntoView({ block: 'nearest' })}>
       <Notice kind="bad">

@@ -33,6 +33,7 @@
 </script>
 
 <FormDialog title={t.setStatus} action={t.save} onsubmit={save} {onclose}>
+  <input type="hidden" value={form.emoji} />
   <div class="status">
     <Field label={t.status} autofocus maxlength={100} placeholder={t.statusHint} bind:value={form.text} />
     <Button

@@ -197,6 +197,7 @@ export class AppModel implements T.App {
     await w.stop()
     for (const drafts of [w.drafts, w.broadcasts, w.edits]) drafts.clear()
     w.draftSync.clear()
+    w.timelines.clear()
     w.uploads.clear()
     await Promise.all([this.env.deleteStore(nameOf(w.sessionInfo)), deleteShare()])
   }

@@ -9,6 +9,7 @@ let browser: Browser
 beforeEach(() => {
   vi.useFakeTimers({ now: new Date('2026-03-02T09:00:00Z') })
   localStorage.clear()
+  sessionStorage.clear()
   server = new Server()
   server.user('U1', 'ann', 'Ann')
   server.user('U2', 'bob', 'Bob')
@@ -70,6 +71,21 @@ describe('a channel', () => {
     expect(room.items.some((m) => m.id === room.firstUnread)).toBe(true)
     await advance(60_000)
     expect(server.state('C1', 'U1').unread_count).toBe(300)
+  })
+
+  it('opens at the scroll position from before a reload, and deletes it on sign-out', async () => {
+    const all = fill('C1', 400)
+    const position = { messageId: all[199]?.message_id ?? '', offset: -7 }
+    const before = await browser.open()
+    first(before).open('C1').position = position
+    dispatchEvent(new Event('pagehide'))
+    before.close()
+    const app = await browser.open()
+    const room = first(app).open('C1')
+    await advance(100)
+    expect([room.position, texts(room).includes('m200')]).toEqual([position, true])
+    await Promise.all([app.signOut(first(app).id), advance(1_000)])
+    expect(JSON.stringify({ ...sessionStorage })).not.toContain(position.messageId)
   })
 
   it('opens at the first message since the user joined if there is no read position', async () => {

@@ -24,7 +24,7 @@ const typingTimeoutMs = 5_000
 const typingIntervalMs = 3_000
 const statusTimeoutMs = 120_000
 
-interface Deps extends Pick<Workspace, 'me' | 'openDirect'> {
+interface Deps extends Pick<Workspace, 'id' | 'me' | 'openDirect'> {
   readonly api: Api
   readonly broadcasts: Pick<Drafts, 'get' | 'set'>
   readonly cache: Pick<MessageCache, 'find' | 'putPage' | 'putSingle' | 'tail' | 'touch'>
@@ -44,7 +44,7 @@ interface Deps extends Pick<Workspace, 'me' | 'openDirect'> {
 /** An LRU cache of open and recently opened timelines. */
 export class Timelines implements Source {
   #open = new Map<string, TimelineModel>()
-  /** The scroll positions of evicted timelines. */
+  /** The scroll positions of timelines that are not in memory, because they were evicted or the page has reloaded. */
   #positions = new Map<string, ScrollPosition>()
   #typing = $state.raw<ReadonlyMap<string, readonly UserModel[]>>(new Map())
   #typingTimers = new Map<string, ReturnType<typeof setTimeout>>()
@@ -52,6 +52,45 @@ export class Timelines implements Source {
   #statuses = $state.raw<readonly { channelId: string; rootId: string; user: UserModel; text: string }[]>([])
 
   constructor(readonly ws: Deps) {}
+
+  /** The positions are in sessionStorage, because each tab has its own. */
+  get #positionsKey(): string {
+    return `parley:positions:${this.ws.id}`
+  }
+
+  /** Restores the scroll positions from before a reload, and saves them whenever the page may be unloaded. */
+  start(): void {
+    try {
+      this.#positions = new Map(JSON.parse(sessionStorage.getItem(this.#positionsKey) ?? '[]'))
+    } catch {
+      // Storage is blocked, so timelines open at their first unread message.
+    }
+    globalThis.addEventListener?.('pagehide', this.#savePositions)
+    globalThis.document?.addEventListener('visibilitychange', this.#savePositions)
+  }
+
+  stop(): void {
+    globalThis.removeEventListener?.('pagehide', this.#savePositions)
+    globalThis.document?.removeEventListener('visibilitychange', this.#savePositions)
+  }
+
+  /** Deletes the scroll positions, including the saved ones. */
+  clear(): void {
+    this.#positions.clear()
+    for (const t of this.all) t.position = undefined
+    this.#savePositions()
+  }
+
+  #savePositions = (): void => {
+    const open = [...this.#open].flatMap(([id, { position }]) => (position ? [[id, position]] : []))
+    const all = [...this.#positions, ...open].slice(-positionsMax)
+    try {
+      if (all.length > 0) sessionStorage.setItem(this.#positionsKey, JSON.stringify(all))
+      else sessionStorage.removeItem(this.#positionsKey)
+    } catch {
+      // Storage is full or blocked, so the positions stay in memory only.
+    }
+  }
 
   get(channelId: string, rootId = ''): TimelineModel | undefined {
     return this.#open.get(tailId(channelId, rootId))

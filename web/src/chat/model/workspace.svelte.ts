@@ -180,6 +180,7 @@ export class WorkspaceModel implements T.Workspace {
 
   /** Loads cached data, then connects. If the local database fails, everything loads from the server. */
   async start(): Promise<void> {
+    this.timelines.start()
     const opening = [this.cache.open(), this.channelList.open(), this.inbox.open(), this.recovery.open()]
     await Promise.allSettled([...opening, this.outbox.load()])
     const cached = this.channelList.mine.length > 0
@@ -197,6 +198,7 @@ export class WorkspaceModel implements T.Workspace {
     this.channelNotices.stop()
     for (const drafts of [this.drafts, this.broadcasts, this.edits]) drafts.close()
     this.draftSync.stop()
+    this.timelines.stop()
     this.uploads.stop()
     this.outbox.stop()
     this.files.close()

@@ -81,6 +81,7 @@
 </script>
 
 <div class="picker">
+  <input type="hidden" value={selected.join()} />
   <Field
     {label}
     {hint}

@@ -1,3 +1,5 @@
+import { editedDialog } from '../../ui/edits'
+
 /** The current route: the URL's path segments and query parameters. */
 class Route {
   path = $state(location.pathname)
@@ -5,7 +7,15 @@ class Route {
   parts = $derived(this.path.split('/').filter(Boolean).map(decodeURIComponent))
 
   constructor() {
-    addEventListener('popstate', this.#read)
+    addEventListener('popstate', this.#follow)
+  }
+
+  #follow = () => {
+    const dialog = editedDialog()
+    if (!dialog) return this.#read()
+    // The browser has already left the entry, so this adds it again.
+    history.pushState(null, '', this.path + (this.query.size > 0 ? `?${this.query}` : ''))
+    dialog.confirmDiscard(() => history.back())
   }
 
   #read = () => {

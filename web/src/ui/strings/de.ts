@@ -6,6 +6,9 @@ import type * as en from './en'
 export const ui: typeof en.ui = {
   close: 'Schließen',
   cancel: 'Abbrechen',
+  confirmDiscard: 'Deine Änderungen verwerfen?',
+  keepEditing: 'Weiter bearbeiten',
+  discardChanges: 'Änderungen verwerfen',
   copy: 'Kopieren',
   copied: 'Kopiert',
   copyNamed: (name: string) => `${name} kopieren`,

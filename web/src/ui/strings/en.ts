@@ -7,6 +7,9 @@ import { formatNumber } from '../language.svelte'
 export const ui = {
   close: 'Close',
   cancel: 'Cancel',
+  confirmDiscard: 'Discard your changes?',
+  keepEditing: 'Keep editing',
+  discardChanges: 'Discard changes',
   copy: 'Copy',
   copied: 'Copied',
   copyNamed: (name: string) => `Copy ${name}`,

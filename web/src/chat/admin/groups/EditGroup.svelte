@@ -55,6 +55,7 @@
   <Field label={g.description} maxlength={250} bind:value={fields.description} />
   <UserPicker {workspace} label={g.addMembers} bind:selected={added} />
   {#if group?.member_count}
+    <input type="hidden" value={removed.join()} />
     <GroupMembers {workspace} groupId={group.id} hidden={removed} onremove={(id) => (removed = [...removed, id])} />
   {/if}
   <Field label={g.slackId} hint={g.slackIdHint} placeholder="S0123ABCD" bind:value={fields.slack_id} />
