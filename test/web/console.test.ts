@@ -113,10 +113,7 @@ describe('a drain', () => {
     await to(page, 'Overview')
     await page.getByRole('row', { name: new RegExp(`^${cell} healthy cordoned \\D*0`) }).waitFor()
 
-    await page
-      .getByRole('article', { name: `Cell ${cell}` })
-      .getByRole('button', { name: 'Undo drain' })
-      .click()
+    await page.getByRole('article', { name: `Cell ${cell}` }).getByRole('button', { name: 'Undo drain' }).click()
     await dialog.getByText('Will move back: primaries 1, standbys 0.').waitFor()
     await dialog.getByRole('button', { name: 'Undo drain' }).click()
     await page.getByRole('row', { name: new RegExp(`^${cell} healthy active \\D*1`) }).waitFor()

@@ -211,3 +211,85 @@ test.for(['sidebar', 'threads'])('a phone returns to the same row of the %s', as
   await rowAt(scope(), before.position).waitFor()
   expect(await middleRow(scope())).toEqual(before)
 })
+
+const press = (key: string) => page.keyboard.press(key)
+const focused = (locator: Locator) => locator.and(page.locator(':focus')).waitFor()
+
+test.for(['threads', 'unreads'])('the list of %s is one tab stop, with the arrow keys inside', async (name) => {
+  const { path, scope, steps } = lists[name]!
+  await open('laptop', path)
+  await steps?.()
+  const before = button('Mark all as read')
+  await rowAt(scope(), 2).waitFor()
+  await before.press('Tab')
+  await focused(rowAt(scope(), 1))
+  for (let n = 0; n < 20; n++) await press('ArrowDown')
+  const card = rowAt(scope(), 21)
+  await focused(card)
+  await check(`focused-${name}`)
+  await press('Shift+Tab')
+  await focused(before)
+  await press('Tab')
+  await focused(card)
+  await press('ArrowRight')
+  await focused(card.locator('a, button').first())
+  await press('Tab')
+  await focused(card.locator('a, button').nth(1))
+  await press('ArrowUp')
+  await focused(rowAt(scope(), 20))
+  await press('Home')
+  await focused(rowAt(scope(), 1))
+  await press('Tab')
+  expect(await scope().locator('li:focus-within').count()).toBe(0)
+})
+
+test('the next card gets the focus when the focused one is removed', async () => {
+  const { path, scope, steps } = lists.threads!
+  await open('laptop', path)
+  await steps?.()
+  const next = await rowAt(scope(), 3).getAttribute('data-key')
+  await rowAt(scope(), 2)
+    .getByRole('button', { name: /^Unfollow/ })
+    .press('Enter')
+  await focused(scope().locator(`li[data-key="${next}"]`))
+})
+
+test.for(devices)('the focus moves to an opened search result, and back to its card, %s', async (device) => {
+  await open(device, '/C0000?search=e&messages=50')
+  const main = page.getByRole('main')
+  await rowAt(main, 1).getByRole('link').first().focus()
+  for (let n = 1; n < 20; n++) await press('ArrowDown')
+  const link = await rowAt(main, 20).getByRole('link').first().getAttribute('href')
+  await press('Enter')
+  await page.locator(`article:focus a[href="${link}"]`).waitFor({ state: 'attached' })
+  await page.goBack()
+  await focused(rowAt(main, 20))
+})
+
+test('the focus stays in the members pane after a member is added or removed', async () => {
+  await open('laptop', '/C0001?about=&messages=1')
+  const pane = page.getByRole('complementary')
+  await pane.getByRole('button', { name: 'Remove Bob' }).first().press('Enter')
+  await page.getByRole('dialog').getByRole('button', { name: 'Remove' }).press('Enter')
+  await pane.locator('li:focus').waitFor()
+  const field = pane.getByRole('searchbox').first()
+  await field.fill('bob')
+  await button('Add').first().press('Enter')
+  await focused(field)
+})
+
+test.for(['/C0001?', '/C0001?pins=&', '?view=threads&', '?view=mentions&', '?view=saved&', '/C0001?search=plan&'])(
+  'the buttons and the links to threads of %s are 44 px high on a phone',
+  async (path) => {
+    await open('phone', `${path}messages=1`)
+    const targets = page.getByRole('main').locator('.button, .replies, .context a, article > div:first-child > button')
+    await page.getByRole('main').locator('.replies, .context a').first().waitFor()
+    const small = await targets.evaluateAll((all) =>
+      all
+        .filter((e) => e.checkVisibility() && e.getBoundingClientRect().height < 44)
+        .map((e) => e.ariaLabel ?? e.textContent),
+    )
+    expect(small).toEqual([])
+    await check(`touch${path.replace(/\W+/g, '-')}`)
+  },
+)

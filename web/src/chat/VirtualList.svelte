@@ -133,6 +133,7 @@
     {#if shown.gap >= 1}<li class="spacer" aria-hidden="true" style:height="{shown.gap}px"></li>{/if}
     <li
       data-index={shown.index}
+      data-key={shown.key}
       aria-posinset={shown.index + 1}
       aria-setsize={partial ? -1 : items.length}
       onfocusin={use}
@@ -154,6 +155,16 @@
   /* A row's height includes the margins of its content. */
   li {
     display: flow-root;
+  }
+
+  /* The outline follows the content, without its margins. */
+  li:focus-visible {
+    outline: none;
+  }
+
+  li:focus-visible > :global(*) {
+    outline: 2px solid var(--accent);
+    outline-offset: -1px;
   }
 
   .spacer {

@@ -1,6 +1,11 @@
 import { getContext, setContext } from 'svelte'
 
-interface Position {
+export interface ListFocus {
+  /** Identifies the row that the user was last on. */
+  rowKey?: string
+}
+
+interface Position extends ListFocus {
   top: number
   /** The measured rows of the element's virtual lists, by key. Without them, `top` would point at other rows. */
   readonly rowHeights: Map<string, number>
@@ -12,12 +17,21 @@ const positionsMax = 100
 /** How long a list may take to load the content that its position needs. */
 const restoreTimeoutMs = 5_000
 
+/** Returns the position that is kept under a key, and marks it as recently used. */
+export function positionOf(key: string): Position {
+  const position = positions.get(key) ?? { top: 0, rowHeights: new Map<string, number>() }
+  positions.delete(key)
+  positions.set(key, position)
+  if (positions.size > positionsMax) positions.delete(positions.keys().next().value ?? '')
+  return position
+}
+
 /**
  * Returns an attachment that gives an element the scroll position that the last one with the same key had. Call it
  * while the element's component initializes.
  */
 export function keepScroll(key: string) {
-  const position = positions.get(key) ?? { top: 0, rowHeights: new Map<string, number>() }
+  const position = positionOf(key)
   setContext(rowHeightsKey, position.rowHeights)
   return (element: HTMLElement) => {
     const wanted = position.top
@@ -35,11 +49,7 @@ export function keepScroll(key: string) {
       if (element.scrollTop >= wanted - 1) finish()
     }
     function remember() {
-      if (restoring) return
-      positions.delete(key)
-      position.top = element.scrollTop
-      positions.set(key, position)
-      if (positions.size > positionsMax) positions.delete(positions.keys().next().value ?? '')
+      if (!restoring) position.top = element.scrollTop
     }
     content.observe(element, { childList: true, subtree: true })
     size.observe(element)

@@ -103,7 +103,7 @@
   }
 
   .small {
-    min-height: calc(var(--control) - 0.5rem);
+    min-height: var(--control-small);
     padding: 0 var(--s2);
     font-size: var(--small);
   }
@@ -114,7 +114,7 @@
   }
 
   .square.small {
-    width: calc(var(--control) - 0.5rem);
+    width: var(--control-small);
   }
 
   .button:hover {

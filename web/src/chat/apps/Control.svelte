@@ -101,7 +101,7 @@
 
 <style>
   .control {
-    --height: calc(var(--control) - 0.5rem);
+    --height: var(--control-small);
     position: relative;
     display: grid;
     grid-template-columns: minmax(0, 1fr);

@@ -30,7 +30,7 @@
 
   let list = $state<MessageList>()
   let composer = $state<Composer>()
-  let target = $state.raw<{ messageId: string; visit: number }>()
+  let target = $state.raw<{ messageId: string; visit: number; focus: boolean }>()
   let visit = 0
   let seeking = $state(false)
 
@@ -41,13 +41,13 @@
   $effect(() => workspace.apps?.refresh())
 
   /** Loads the messages around a target and scrolls to it. */
-  async function jump(place: JumpTarget) {
+  async function jump(place: JumpTarget, focus = false) {
     const requestId = ++visit
     seeking = true
     const landing = await workspace.jump(channelId, place).finally(() => (seeking &&= requestId !== visit))
     if (requestId !== visit) return
     if (landing.thread) nav.openThread(channelId, landing.thread.rootId, landing.thread.replyId)
-    if (landing.messageId) target = { messageId: landing.messageId, visit }
+    if (landing.messageId) target = { messageId: landing.messageId, visit, focus: focus && !landing.thread }
   }
 
   // A user who returns to a linked message may have scrolled on from it.
@@ -55,7 +55,7 @@
   $effect(() => {
     void nav.visit
     const { messageId } = nav.route
-    if (room && messageId && !resumes) untrack(() => toastOnError(jump({ messageId })))
+    if (room && messageId && !resumes) untrack(() => toastOnError(jump({ messageId }, nav.byKeyboard)))
     resumes = false
   })
 

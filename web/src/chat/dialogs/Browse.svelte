@@ -8,6 +8,7 @@
   import Topic from '../channel/Topic.svelte'
   import ChannelIcon from '../ChannelIcon.svelte'
   import { mayCreateChannels } from '../model/permissions'
+  import { listNavigation } from '../list-navigation'
   import { getNavigation } from '../navigation.svelte'
   import type { ChannelInfo, Workspace } from '../model/types'
   import { t } from '../t'
@@ -57,7 +58,7 @@
 </script>
 
 <Dialog title={t.browseChannels} {onclose} wide>
-  <div class="content">
+  <div class="content" {@attach listNavigation()}>
     <Field label={t.findChannel} type="search" autofocus bind:value={query} />
     {#if problem}<p class="bad" role="alert">{problem}</p>{/if}
     <VirtualList items={channels} key={(channel) => channel.id} rowRem={3.4} partial={!!next} aria-busy={loading}>

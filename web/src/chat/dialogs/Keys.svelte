@@ -25,6 +25,7 @@
         ['Alt Shift ↑ ↓', t.keyUnread],
         ['F6', s.keyRegions],
         ['↑ ↓', s.keyRows],
+        ['← →', s.keyControls],
         ['Shift F10', s.keyMenu],
         [`${command} 1–9`, t.keyWorkspaces],
         ...(nav.workspace?.me.guest ? [] : [[`${command} Shift L`, t.browseChannels]]),

@@ -100,6 +100,11 @@
     color: var(--quiet);
   }
 
+  a {
+    align-content: center;
+    min-height: var(--touch-target);
+  }
+
   a:not(:hover) {
     text-decoration: none;
   }

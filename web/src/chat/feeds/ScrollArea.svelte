@@ -1,7 +1,8 @@
 <script lang="ts">
   import type { Snippet } from 'svelte'
+  import { listNavigation } from '../list-navigation'
   import { getNavigation } from '../navigation.svelte'
-  import { keepScroll } from '../scroll'
+  import { keepScroll, positionOf } from '../scroll'
 
   interface Props {
     busy?: boolean
@@ -10,15 +11,17 @@
     children: Snippet
   }
 
-  /** The scrolling area of a view. */
+  /** The scrolling area of a view, with keyboard navigation for the list of cards in it. */
   let { busy, name = '', children }: Props = $props()
-  const { workspace, route } = getNavigation()
+  const { workspace, route, returned } = getNavigation()
   // The parent recreates this component when the name changes.
   // svelte-ignore state_referenced_locally
-  const scroll = keepScroll(`${workspace?.id} ${route.view ?? route.channelId} ${name}`)
+  const key = `${workspace?.id} ${route.view ?? route.channelId} ${name}`
+  const scroll = keepScroll(key)
+  const navigation = listNavigation(positionOf(key), returned)
 </script>
 
-<div aria-busy={busy} data-messages {@attach scroll}>
+<div aria-busy={busy} data-messages {@attach scroll} {@attach navigation}>
   {@render children()}
 </div>
 

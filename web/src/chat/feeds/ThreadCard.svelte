@@ -111,6 +111,8 @@
   }
 
   a {
+    align-content: center;
+    min-height: var(--touch-target);
     margin-inline-end: auto;
     color: var(--quiet);
   }

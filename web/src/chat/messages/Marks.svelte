@@ -53,6 +53,7 @@
 
   button {
     min-width: 0;
+    min-height: var(--touch-target);
     color: var(--accent);
     white-space: nowrap;
   }

@@ -22,8 +22,8 @@
     label: string
     /** The ID of the message below the "New" divider. */
     firstUnread?: string
-    /** The message to scroll to. `visit` distinguishes repeated jumps to the same message. */
-    target?: { readonly messageId: string; readonly visit: number }
+    /** The message to scroll to, and optionally to focus. `visit` distinguishes repeated jumps to the same message. */
+    target?: { readonly messageId: string; readonly visit: number; readonly focus: boolean }
     /** True while a target is loading. The messages that appear until then stay unread. */
     seeking?: boolean
     inThread?: boolean
@@ -149,9 +149,11 @@
       visited = wanted?.visit
       pointed = ''
       const place = wanted ?? (earlier && indexOf(earlier.messageId) >= 0 ? earlier : { messageId: firstUnread })
-      void scrollToMessage(place.messageId, place === earlier ? earlier.offset : undefined).then(
-        () => (pointed = wanted?.messageId ?? ''),
-      )
+      void scrollToMessage(place.messageId, place === earlier ? earlier.offset : undefined).then(() => {
+        pointed = wanted?.messageId ?? ''
+        if (wanted?.focus)
+          list?.children[indexOf(pointed) - from]?.querySelector('article')?.focus({ preventScroll: true })
+      })
     })
   })
 

@@ -67,8 +67,10 @@
   button {
     display: flex;
     align-items: center;
+    justify-content: center;
     gap: var(--s1);
-    min-height: calc(var(--control) - 0.5rem);
+    min-width: var(--touch-target);
+    min-height: var(--control-small);
     padding: 0 var(--s2);
     border: 1px solid var(--line);
     border-radius: var(--control);

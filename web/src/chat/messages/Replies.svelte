@@ -32,7 +32,7 @@
     align-items: center;
     flex-wrap: wrap;
     gap: 0 var(--s2);
-    min-height: 1.75rem;
+    min-height: var(--control-small);
     margin: 2px 0 2px calc(-1 * var(--s2));
     padding: 0 var(--s2);
     border: 0;

@@ -23,7 +23,7 @@
     display: inline-flex;
     align-items: center;
     gap: var(--s1);
-    min-height: calc(var(--control) - 0.5rem);
+    min-height: var(--control-small);
     padding: 0 var(--s2);
     border: 1px solid var(--edge);
     border-radius: var(--round);

@@ -94,7 +94,6 @@
   @media (pointer: coarse) {
     .tools > :global(button.small) {
       min-width: var(--control);
-      min-height: var(--control);
     }
   }
 </style>

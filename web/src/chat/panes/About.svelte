@@ -10,6 +10,7 @@
   import RetentionNote from '../channel/RetentionNote.svelte'
   import Topic from '../channel/Topic.svelte'
   import { channelLabel } from '../channels'
+  import { listNavigation } from '../list-navigation'
   import { getNavigation } from '../navigation.svelte'
   import type { Channel, User, Workspace } from '../model/types'
   import RoleTag from '../people/RoleTag.svelte'
@@ -33,6 +34,7 @@
   let memberQuery = $state('')
   let requestId = 0
   let inviteQuery = $state('')
+  let inviteField = $state<HTMLInputElement>()
   let found = $state.raw<readonly User[]>([])
 
   async function load(cursor?: string) {
@@ -73,6 +75,7 @@
   async function invite(user: User) {
     await workspace.invite(channel.id, [user.id])
     inviteQuery = ''
+    inviteField?.focus()
     toast(t.invited([user.label]))
     await load()
   }
@@ -109,7 +112,7 @@
     {#if channel.isMember && !channel.archived}<ChannelNotifications {workspace} {channel} />{/if}
 
     {#if canManageMembers}
-      <Field label={t.invite} placeholder={t.name} type="search" bind:value={inviteQuery} />
+      <Field label={t.invite} placeholder={t.name} type="search" bind:element={inviteField} bind:value={inviteQuery} />
       {#if found.length > 0}
         <ul>
           {#each found as user (user.id)}
@@ -131,34 +134,36 @@
       {#if members.length === 0 && !loading && !problem}<p class="quiet">{t.nothingFound}</p>{/if}
     {/if}
     {#if problem}<p class="bad" role="alert">{problem}</p>{/if}
-    <VirtualList items={members} key={(user) => user.id} rowRem={2.5} partial={!!next}>
-      {#snippet row(user)}
-        <div class="user">
-          <Avatar {user} size={28} presence />
-          <button
-            class="name bare cut"
-            aria-haspopup="dialog"
-            onclick={(event) => nav.showUser(user, event.currentTarget)}
-          >
-            <bdi>{user.label}</bdi>
-            {#if user.status}<StatusEmoji status={user.status} />{/if}
-            <bdi class="quiet">{user.title}</bdi>
-          </button>
-          <RoleTag {user} />
-          {#if user.id === workspace.me.id}
-            <span class="quiet">{t.you}</span>
-          {:else if canManageMembers && (channel.private || workspace.me.admin)}
-            <Button
-              kind="plain"
-              small
-              icon={UserMinus}
-              label={t.removePerson(user.label)}
-              onclick={() => remove(user)}
-            />
-          {/if}
-        </div>
-      {/snippet}
-    </VirtualList>
+    <div {@attach listNavigation()}>
+      <VirtualList items={members} key={(user) => user.id} rowRem={2.5} partial={!!next}>
+        {#snippet row(user)}
+          <div class="user">
+            <Avatar {user} size={28} presence />
+            <button
+              class="name bare cut"
+              aria-haspopup="dialog"
+              onclick={(event) => nav.showUser(user, event.currentTarget)}
+            >
+              <bdi>{user.label}</bdi>
+              {#if user.status}<StatusEmoji status={user.status} />{/if}
+              <bdi class="quiet">{user.title}</bdi>
+            </button>
+            <RoleTag {user} />
+            {#if user.id === workspace.me.id}
+              <span class="quiet">{t.you}</span>
+            {:else if canManageMembers && (channel.private || workspace.me.admin)}
+              <Button
+                kind="plain"
+                small
+                icon={UserMinus}
+                label={t.removePerson(user.label)}
+                onclick={() => remove(user)}
+              />
+            {/if}
+          </div>
+        {/snippet}
+      </VirtualList>
+    </div>
     {#if loading}<Progress label={t.loading} />{:else if next}<Button onclick={() => load(next)}>{t.more}</Button>{/if}
   </div>
 </Pane>

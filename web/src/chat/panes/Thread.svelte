@@ -30,7 +30,7 @@
 
   let list = $state<MessageList>()
   let composer = $state<Composer>()
-  let target = $state.raw<{ messageId: string; visit: number }>()
+  let target = $state.raw<{ messageId: string; visit: number; focus: boolean }>()
   let visit = 0
   let seeking = $state(false)
 
@@ -38,7 +38,7 @@
   async function show(messageId: string) {
     seeking = true
     const landing = await workspace.jump(channelId, { messageId, threadRoot: rootId }).finally(() => (seeking = false))
-    target = { messageId: landing.thread?.replyId ?? messageId, visit: ++visit }
+    target = { messageId: landing.thread?.replyId ?? messageId, visit: ++visit, focus: nav.byKeyboard }
   }
 
   let resumes = nav.returned && !!thread.position

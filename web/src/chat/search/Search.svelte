@@ -183,7 +183,7 @@
   }
 
   select {
-    min-height: 1.75rem;
+    min-height: var(--control-small);
     border: 0;
     border-radius: var(--round);
     background: var(--page);

@@ -43,7 +43,8 @@ const en = {
   nowPlaying: 'Now playing',
   keyMarkRead: 'Mark this conversation as read',
   keyRegions: 'Next part of the page',
-  keyRows: 'Previous or next sidebar item',
+  keyRows: 'Previous or next item of the sidebar or a list',
+  keyControls: 'Previous or next control of a list item',
   keyMenu: 'Menu of a sidebar item',
 }
 
@@ -91,7 +92,8 @@ const de: typeof en = {
   nowPlaying: 'Wiedergabe',
   keyMarkRead: 'Diese Unterhaltung als gelesen markieren',
   keyRegions: 'Nächster Bereich der Seite',
-  keyRows: 'Voriger oder nächster Eintrag der Seitenleiste',
+  keyRows: 'Voriger oder nächster Eintrag der Seitenleiste oder einer Liste',
+  keyControls: 'Voriges oder nächstes Bedienelement eines Listeneintrags',
   keyMenu: 'Menü eines Eintrags der Seitenleiste',
 }
 
