@@ -254,6 +254,12 @@ test('the next card gets the focus when the focused one is removed', async () =>
   await focused(scope().locator(`li[data-key="${next}"]`))
 })
 
+test('a card gets the focus when its focused control is removed', async () => {
+  await open('laptop', '?view=threads&messages=1')
+  await button('Mark as read').press('Enter')
+  await focused(rowAt(page.getByRole('main'), 1))
+})
+
 test.for(devices)('the focus moves to an opened search result, and back to its card, %s', async (device) => {
   await open(device, '/C0000?search=e&messages=50')
   const main = page.getByRole('main')

@@ -32,7 +32,6 @@
 
   const open = () => (replies ? nav.openThread(message.channelId, message.id) : nav.openMessage(message))
 
-  let link = $state<HTMLElement>()
   const newest = $derived(replies ? replies.at(-1) : message)
 
   function markRead() {
@@ -52,21 +51,12 @@
 <!-- svelte-ignore a11y_click_events_have_key_events, a11y_no_static_element_interactions -->
 <div class={['card', { current, unread }]} onclick={onCardClick(open)}>
   <div class="context">
-    <a class="cut" bind:this={link} href={nav.linkTo(message)} onclick={inPage(open)}>
+    <a class="cut" href={nav.linkTo(message)} onclick={inPage(open)}>
       {message.threadRoot ? t.threadIn(place) : place}
     </a>
     {#if unread}<b>{replies ? t.newReplies(message.newReplies) : t.new}</b>{/if}
     {#if unread && newest}
-      <Button
-        kind="plain"
-        small
-        icon={Check}
-        label={s.markRead}
-        onclick={() => {
-          link?.focus() // this button is about to disappear
-          markRead()
-        }}
-      />
+      <Button kind="plain" small icon={Check} label={s.markRead} onclick={markRead} />
     {/if}
     {@render children?.()}
   </div>

@@ -125,7 +125,12 @@ export class Account {
   }
 
   /** Handles a request, or returns undefined if it is not about this state. */
-  handle(method: string, path: string[], body: Record<string, unknown>, query = new URLSearchParams()): object | undefined {
+  handle(
+    method: string,
+    path: string[],
+    body: Record<string, unknown>,
+    query = new URLSearchParams(),
+  ): object | undefined {
     const { server } = this
     const [, channelId = '', , messageId = ''] = path
     const root = server.messages.get(messageId)
