@@ -31,6 +31,13 @@ type accessPlan struct {
 
 	reductions []access.Reduction
 	reduced    map[topology.UserID]bool // the users whose role or status changes
+	leaving    map[topology.UserID]bool // those of them who are deactivated
+}
+
+// afterReductions returns m with the status that the other holder of its address has after the reductions.
+func (p *accessPlan) afterReductions(m userMatch) userMatch {
+	m.sameEmail.Inactive = m.sameEmail.Inactive || p.leaving[m.sameEmail.ID]
+	return m
 }
 
 // planAccess finds and reports the export's reductions of access. It returns Conflict if one cannot be applied.
@@ -82,7 +89,7 @@ func (im *Importer) loadUsers(ctx context.Context) error {
 	p := &im.access
 	*p = accessPlan{
 		accounts: map[string]topology.UserID{}, users: make(map[topology.UserID]chat.User, len(us)),
-		rosters: map[topology.ChannelID]*roster{}, reduced: map[topology.UserID]bool{},
+		rosters: map[topology.ChannelID]*roster{}, reduced: map[topology.UserID]bool{}, leaving: map[topology.UserID]bool{},
 	}
 	for _, u := range us {
 		p.users[u.ID] = u
@@ -237,7 +244,7 @@ func (im *Importer) anticipate(r access.Reduction) {
 		p.users[r.User], p.reduced[r.User] = u, true
 	case access.Deactivate:
 		im.list(warnDeactivated, "", 0, u.Name)
-		p.reduced[r.User] = true
+		p.reduced[r.User], p.leaving[r.User] = true, true
 	case access.MakePrivate:
 		im.list(warnMadePrivate, "", 0, ch.Name)
 		ch.Private = true

@@ -148,7 +148,9 @@ func (w *workspace) put(n chat.NewUser) (chat.User, string, error) {
 		join(u.ID)
 		return u, chat.UserJoined, nil
 	}
-	if same := w.emails[email]; email != "" && len(same) == 1 {
+	if same := w.emails[email]; email != "" && len(same) > 0 && n.Exported.Separate {
+		email = ""
+	} else if email != "" && len(same) == 1 {
 		other := false
 		for o, id := range w.origins {
 			other = other || (id == same[0] && strings.HasPrefix(o, team))

@@ -42,7 +42,7 @@ func (n *nameAllocator) choose(preferred string) string {
 }
 
 // chooseNames names the channels to create. Channels without a conflict go first, so that a renamed
-// "plans" cannot take the name of an exported "plans-2".
+// "plans" cannot take the name of an exported "plans-2", and archived channels go after the others.
 func (im *Importer) chooseNames(ctx context.Context, all []*channel, made map[string][]chat.AdminChannel) error {
 	if err := im.readNames(ctx); err != nil {
 		return err
@@ -60,8 +60,15 @@ func (im *Importer) chooseNames(ctx context.Context, all []*channel, made map[st
 	if err := im.planTakeOver(ctx, all); err != nil {
 		return err
 	}
-	var rest []*channel
+	var live, archived, rest []*channel
 	for _, c := range all {
+		if c.Archived {
+			archived = append(archived, c)
+		} else {
+			live = append(live, c)
+		}
+	}
+	for _, c := range append(live, archived...) {
 		switch preferred := im.Prefix + c.Name; {
 		case !c.needsStaging || c.staging != nil:
 		case im.names.taken[preferred]:

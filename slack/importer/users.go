@@ -8,6 +8,7 @@ import (
 	"unicode/utf8"
 
 	"parley/internal/collect"
+	"parley/internal/mailaddr"
 	"parley/internal/problem"
 	"parley/internal/topology"
 	"parley/internal/wire/chat"
@@ -37,12 +38,12 @@ func (im *Importer) userOrigin(u *archive.User) string {
 
 // matchUsers calls visit with the workspace's response for each exported user.
 func (im *Importer) matchUsers(ctx context.Context, dryRun bool, visit func(*archive.User, userMatch)) error {
-	emails := im.countEmails()
+	holders := im.emailHolders()
 	r := chat.PutUsersRequest{DryRun: dryRun, OtherTeams: im.otherSources()}
 	for batch := range slices.Chunk(im.export.Users, chat.BulkMax) {
 		r.Users = make([]chat.NewUser, len(batch))
 		for i := range batch {
-			r.Users[i] = im.newUser(&batch[i], emails)
+			r.Users[i] = im.newUser(&batch[i], holders[batch[i].Team])
 		}
 		done, err := im.api.PutPeople(ctx, r)
 		if err != nil {
@@ -87,6 +88,7 @@ func (im *Importer) putUsers(ctx context.Context, dryRun bool) error {
 	im.users, im.matches, im.userResults = map[string]topology.UserID{}, map[string]userMatch{}, make([]Person, 0, len(im.export.Users))
 	seenNames := map[string]bool{}
 	return im.matchUsers(ctx, dryRun, func(u *archive.User, m userMatch) {
+		m = im.access.afterReductions(m)
 		im.recordUser(u, m.user, m.outcome, seenNames)
 		im.warnUserChanges(u, &m)
 		if other, _ := m.candidate(u); other.Name != "" {
@@ -110,7 +112,7 @@ func describeSameEmail(u *archive.User, other *chat.User) string {
 func (im *Importer) checkUsersCertain() error {
 	var taken, reused []string
 	for i, m := range im.access.matches {
-		u := &im.export.Users[i]
+		u, m := &im.export.Users[i], im.access.afterReductions(m)
 		switch other, blocking := m.candidate(u); {
 		case !blocking:
 		case m.uncertain.Kind == chat.DoubtReusedName:
@@ -173,28 +175,26 @@ func displayNameOf(u *archive.User) string {
 	return cmp.Or(u.RealName, u.DisplayName)
 }
 
-// emailKey is a normalized email address within one Slack team.
-type emailKey struct{ team, address string }
+// isActive reports whether u still has an account at the source, possibly in another team.
+func isActive(u *archive.User) bool { return !u.Left || u.Outside }
 
-func emailKeyOf(u *archive.User) emailKey {
-	return emailKey{u.Team, markup.Fold(strings.TrimSpace(u.Email))}
-}
-
-// countEmails returns the number of users per email address. An address shared within a team must
-// not be used for matching: the first user with it would be merged into the existing account and
-// could read its messages.
-func (im *Importer) countEmails() map[emailKey]int {
-	out := map[emailKey]int{}
+// emailHolders returns the holders of the addresses in each Slack team. Bots have their creator's address, and do not count.
+func (im *Importer) emailHolders() map[string]mailaddr.Holders {
+	out := map[string]mailaddr.Holders{}
 	for i := range im.export.Users {
-		out[emailKeyOf(&im.export.Users[i])]++
+		u := &im.export.Users[i]
+		if out[u.Team] == nil {
+			out[u.Team] = mailaddr.Holders{}
+		}
+		out[u.Team].Add(u.Email, isActive(u) && !u.Bot)
 	}
 	return out
 }
 
-func (im *Importer) newUser(u *archive.User, emails map[emailKey]int) chat.NewUser {
+func (im *Importer) newUser(u *archive.User, holders mailaddr.Holders) chat.NewUser {
 	n := chat.NewUser{Name: u.Name, DisplayName: displayNameOf(u), Title: u.Title, Pronouns: u.Pronouns, Phone: u.Phone, TimeZone: u.TimeZone, Origin: im.userOrigin(u), Email: u.Email}
-	n.Bot, n.Guest, n.Inactive = u.Bot, u.Guest && !u.Bot, u.Left              // these apply only to a new user
-	if u.Bot || !strings.Contains(u.Email, "@") || emails[emailKeyOf(u)] > 1 { // bots have their creator's address; some users have "none"
+	n.Bot, n.Guest, n.Inactive = u.Bot, u.Guest && !u.Bot, u.Left                             // these apply only to a new user
+	if u.Bot || !strings.Contains(u.Email, "@") || !holders.BelongsTo(u.Email, isActive(u)) { // some users have "none"
 		n.Email = ""
 	}
 	if im.export.Product() != archive.Product { // its IDs are user names
@@ -204,10 +204,8 @@ func (im *Importer) newUser(u *archive.User, emails map[emailKey]int) chat.NewUs
 		}
 	}
 	switch is := im.Mapping[u.ID]; {
-	case is.New && n.Exported.ByName:
-		n.Exported.Separate = true
 	case is.New:
-		n.Email = "" // the address could match an existing user
+		n.Exported.Separate = true
 	case is.Person != "":
 		n.UserID = is.Person
 		if is.WithoutEmail {

@@ -114,7 +114,9 @@ func showCreatedInvitations(cmd *cobra.Command, c *client.Client, created chat.C
 	notes := cmd.ErrOrStderr()
 	for _, s := range created.Skipped {
 		cmdutil.Printf(notes, "%s was not invited: %s\n", s.Email, cmp.Or(map[string]string{
-			chat.SkipMember: "already a member", chat.SkipDeactivated: "the account is deactivated; restore it first", chat.SkipNeedsOwner: "only an owner can invite an admin",
+			chat.SkipMember: "already a member", chat.SkipNeedsOwner: "only an owner can invite an admin",
+			chat.SkipDeactivated: "a deactivated account has the address; restore it only for the same person, " +
+				"and otherwise first run `parley directory separate USER`",
 			chat.SkipInvited:  "another user has already invited the address",
 			chat.SkipNotGuest: "the address belongs to an account that is not a guest; first run `parley user role NAME guest`",
 		}[s.Reason], s.Reason))

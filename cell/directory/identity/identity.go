@@ -3,6 +3,7 @@
 //
 //  1. An ID in the company's directory identifies a person, whatever the status of the account.
 //  2. An address identifies a person only if both sides are active, and only if no ID contradicts it.
+//     Package mailaddr decides whose it is if several people of one source have it.
 //  3. Whatever remains uncertain is left to an admin.
 package identity
 

@@ -53,7 +53,7 @@ export const de: typeof en = {
   accountHint: (name) => `Dieses Konto erhält die Nachrichten von ${name}, auch die Direktnachrichten.`,
   otherMember: 'Ein anderes Mitglied',
   member: 'Mitglied',
-  newAccount: 'Ein neues Konto ohne E-Mail-Adresse',
+  newAccount: 'Ein neues Konto',
   apply: 'Übernehmen',
   channels: 'Kanäle',
   noChannels: 'Der Export enthält keine Kanäle',

@@ -60,7 +60,7 @@ export const en = {
   accountHint: (name: string) => `This account gets the messages of ${name}, including the direct messages.`,
   otherMember: 'Another member',
   member: 'Member',
-  newAccount: 'A new account without an email address',
+  newAccount: 'A new account',
   apply: 'Apply',
   channels: 'Channels',
   noChannels: 'The export has no channels',

@@ -153,7 +153,8 @@ export const de: typeof en = {
   skipped: {
     already_invited: (email) => `${email} hat bereits eine Einladung.`,
     already_member: (email) => `${email} ist bereits Mitglied.`,
-    deactivated: (email) => `${email} hat ein deaktiviertes Konto. Reaktiviere es unter „Mitglieder“.`,
+    deactivated: (email) =>
+      `${email} gehört zu einem deaktivierten Konto. Reaktiviere es nur für dieselbe Person, denn es enthält ihre Direktnachrichten. Lade andere Personen mit einer anderen Adresse ein.`,
     needs_owner: (email) => `${email} gehört einem Admin oder Inhaber. Bitte einen Inhaber um die Einladung.`,
     not_guest: (email) => `${email} hat ein Konto, das kein Gast ist. Ändere zuerst die Rolle unter Mitglieder.`,
   },

@@ -152,7 +152,8 @@ export const en = {
   skipped: {
     already_invited: (email: string) => `${email} already has an invitation.`,
     already_member: (email: string) => `${email} is already a member.`,
-    deactivated: (email: string) => `${email} has a deactivated account. Restore it under Members.`,
+    deactivated: (email: string) =>
+      `${email} belongs to a deactivated account. Restore it only for the same person, because it has their direct messages. Invite anyone else with another address.`,
     needs_owner: (email: string) => `${email} belongs to an admin or owner. Ask an owner to invite them.`,
     not_guest: (email: string) => `${email} has an account that is not a guest. Change its role under Members first.`,
   },
