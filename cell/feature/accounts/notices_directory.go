@@ -21,7 +21,7 @@ func (s *Service) AddressReplaced(ctx context.Context, p topology.Place, before 
 		return
 	}
 	s.reportAddressChange(ctx, p, before, email)
-	if now, err := s.Address(ctx, p, before[0].User); err == nil && before[0].Confirmed && !now.Confirmed {
+	if now, err := s.Address(ctx, p, before[0].User); err == nil && email != "" && before[0].Confirmed && !now.Confirmed {
 		s.offerConfirmation(ctx, p, before[0].User, email)
 	}
 }

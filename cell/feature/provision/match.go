@@ -54,6 +54,7 @@ func (p planner) match(ctx context.Context, u User, e directory.Evidence, only t
 
 func (p planner) candidates(ctx context.Context, e directory.Evidence) ([]identity.Candidate, map[topology.UserID]directory.Account, error) {
 	candidates, accounts, err := p.Candidates(ctx, e)
+	candidates = slices.DeleteFunc(candidates, func(c identity.Candidate) bool { return p.readdressed[c.ID] })
 	for i := 0; i < len(candidates) && err == nil; i++ {
 		c := &candidates[i]
 		var l link

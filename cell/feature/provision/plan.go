@@ -17,7 +17,8 @@ import (
 type planner struct {
 	reader
 
-	leaving map[topology.UserID]bool // users whom earlier changes of the same plan deactivate
+	leaving     map[topology.UserID]bool // users whom earlier changes of the same plan deactivate
+	readdressed map[topology.UserID]bool // users whose address they replace or remove
 }
 
 // userChange is the planned change of one user.
@@ -48,7 +49,7 @@ type addressChange int
 const (
 	keepAddress addressChange = iota
 	confirmAddress
-	replaceAddress
+	replaceAddress // or remove it, if the link has none
 )
 
 // action returns the most significant effect of c, or "" if it has none.
@@ -176,12 +177,16 @@ func (p planner) checkNotLastOwner(ctx context.Context, a directory.User) error 
 // planAddress decides what happens to the account's address if the entry's has changed.
 func (p planner) planAddress(ctx context.Context, c *userChange) error {
 	a, address := c.old.account, c.link.address
-	if address == "" || address == c.old.link.address {
+	if address == c.old.link.address {
 		return nil
 	}
 	current, err := p.Addresses(ctx, a.ID)
 	if err != nil {
 		return err
+	}
+	if address == "" {
+		c.planAddressRemoval(current)
+		return nil
 	}
 	if slices.ContainsFunc(current, func(a directory.Address) bool { return a.Email == address }) {
 		if p.source.authenticates() {
@@ -204,11 +209,27 @@ func (p planner) planAddress(ctx context.Context, c *userChange) error {
 	return nil
 }
 
+// planAddressRemoval removes the address that the entry has lost from the account, so that another person can have it.
+func (c *userChange) planAddressRemoval(current []directory.Address) {
+	a, lost := c.old.account, c.old.link.address
+	switch {
+	case c.old.link.user == "" || !slices.ContainsFunc(current, func(a directory.Address) bool { return a.Email == lost }):
+		return
+	case !c.active: // a deactivated account keeps no one from using its address
+	case a.Admin:
+		c.warning = problem.New(problem.Conflict, "a directory cannot remove the address of the admin %s; an owner can", a.Name)
+	default:
+		c.address = replaceAddress
+		return
+	}
+	c.link.address = lost // so that the next update tries again
+}
+
 // checkAddressFree returns Conflict if an active user other than u has the address.
 func (p planner) checkAddressFree(ctx context.Context, u topology.UserID, address string) error {
 	holders, err := p.AccountsByEmail(ctx, address)
 	for _, h := range holders {
-		if h.ID != u && !h.Inactive && !p.leaving[h.ID] {
+		if h.ID != u && !h.Inactive && !p.leaving[h.ID] && !p.readdressed[h.ID] {
 			return errTaken("email", "the user "+h.Name+" already has the address "+address+"; change or remove that user's address first")
 		}
 	}

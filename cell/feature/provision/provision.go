@@ -129,7 +129,9 @@ const (
 // Snapshot is everything that a source has returned for a synchronization.
 type Snapshot struct {
 	Users  []User
-	Groups []SnapshotGroup // if it is empty, the run changes no group
+	Groups []SnapshotGroup // if it is empty, the run deletes no group
+	// GroupsRead states that a search for groups succeeded. If it found none, the source's groups lose their members.
+	GroupsRead bool
 	// Complete states that every search succeeded and none was truncated. Otherwise, and if Users is empty, the run
 	// deactivates only the users who are listed as inactive, and removes no group or member.
 	Complete bool

@@ -11,6 +11,7 @@ import (
 	"strings"
 
 	"parley/cell/directory"
+	"parley/internal/mailaddr"
 	"parley/internal/problem"
 	"parley/internal/topology"
 	"parley/internal/wire/chat"
@@ -38,6 +39,8 @@ type syncRun struct {
 	leaving map[topology.UserID]bool   // the users whom the plan deactivates
 	missing []topology.UserID          // those of them whom the snapshot lacks
 	steps   []step
+
+	readdressed map[topology.UserID]bool // the users whose address the plan replaces or removes
 }
 
 // step is an entry that may need a change.
@@ -52,7 +55,8 @@ type step struct {
 func (s *Service) Sync(ctx context.Context, p topology.Place, snapshot Snapshot, o SyncOptions) (Report, error) {
 	run := &syncRun{
 		service: s, place: p, snapshot: snapshot, entries: map[string]int{}, users: map[string]topology.UserID{}, leaving: map[topology.UserID]bool{},
-		report: Report{Counts: map[Action]int{}, Partial: !snapshot.Complete || len(snapshot.Users) == 0},
+		readdressed: map[topology.UserID]bool{},
+		report:      Report{Counts: map[Action]int{}, Partial: !snapshot.Complete || len(snapshot.Users) == 0},
 	}
 	err := run.planUsers(ctx)
 	if err != nil {
@@ -149,14 +153,14 @@ func (run *syncRun) loadLinks(ctx context.Context) (map[string]*linked, error) {
 }
 
 // candidateSteps returns the usable and the missing entries. Deactivations come first, because they are urgent and release
-// addresses, and new entries come last.
+// addresses. Entries that take over an address follow those that may release it, and new entries come last.
 func (run *syncRun) candidateSteps(known map[string]*linked) []step {
-	entries, addresses, primaries := run.entries, map[string]int{}, map[string]int{}
+	entries, addresses, primaries := run.entries, mailaddr.Holders{}, mailaddr.Holders{}
 	for _, u := range run.snapshot.Users {
 		entries[u.ExternalID]++
 		for _, address := range u.addresses() {
-			addresses[address] += bit(u.Active)
-			primaries[address] += bit(u.Active && address == u.address())
+			addresses.Add(address, u.Active)
+			primaries.Add(address, u.Active && address == u.address())
 		}
 		// An entry without an ID may be that of any missing user.
 		run.report.Partial = run.report.Partial || checkID(u.ExternalID) != nil
@@ -168,7 +172,8 @@ func (run *syncRun) candidateSteps(known map[string]*linked) []step {
 	for _, u := range run.snapshot.Users {
 		old, invalid := known[u.ExternalID], cmp.Or(checkID(u.ExternalID), u.check())
 		if old == nil { // an address that another entry has too identifies nobody
-			u.OtherEmails = strings.Join(slices.DeleteFunc(u.addresses(), func(a string) bool { return addresses[a] > bit(u.Active) }), " ")
+			own := slices.DeleteFunc(u.addresses(), func(a string) bool { return !addresses.BelongsTo(a, u.Active) })
+			u.OtherEmails = strings.Join(own, " ")
 		}
 		switch {
 		case run.snapshot.Truncated && (old == nil || u.Active):
@@ -180,16 +185,32 @@ func (run *syncRun) candidateSteps(known map[string]*linked) []step {
 			run.record(ActionConflict, u.UserName, "several entries have the same ID; identify users by a unique attribute")
 		case old != nil && u.Active:
 			existing = append(existing, step{entry: u})
-		case old != nil, !u.Active && addresses[u.address()] == 0:
+		case old != nil, !u.Active && addresses.BelongsTo(u.address(), false):
 			inactive = append(inactive, step{entry: u})
 		case !u.Active: // its address now belongs to another entry
-		case primaries[u.address()] > 1:
+		case !primaries.BelongsTo(u.address(), true):
 			run.record(ActionConflict, u.UserName, "several entries have the address "+u.address()+"; give each its own, or exclude all but one")
 		default:
 			added = append(added, step{entry: u})
 		}
 	}
+	sortTakeoversLast(existing, known)
 	return slices.Concat(inactive, existing, added)
+}
+
+// sortTakeoversLast moves the steps of linked entries to the end if their new address is that of another link.
+func sortTakeoversLast(steps []step, known map[string]*linked) {
+	linkedAddresses := make(map[string]bool, len(known))
+	for _, l := range known {
+		linkedAddresses[l.link.address] = l.link.address != ""
+	}
+	takesOver := map[string]bool{}
+	for _, st := range steps {
+		if id, address := st.entry.ExternalID, st.entry.address(); linkedAddresses[address] && known[id].link.address != address {
+			takesOver[id] = true
+		}
+	}
+	slices.SortStableFunc(steps, func(a, b step) int { return bit(takesOver[a.entry.ExternalID]) - bit(takesOver[b.entry.ExternalID]) })
 }
 
 func missingSteps(known map[string]*linked, entries map[string]int) (out []step) {
@@ -205,7 +226,7 @@ func missingSteps(known map[string]*linked, entries map[string]int) (out []step)
 // planStep adds a step to the plan if it changes anything. An unchanged entry needs no query.
 func (run *syncRun) planStep(ctx context.Context, old *linked, st step) error {
 	c, err := read(ctx, run.service, run.place, func(ctx context.Context, r reader) (userChange, error) {
-		return run.decide(ctx, planner{r, run.leaving}, *cmp.Or(old, &linked{}), st)
+		return run.decide(ctx, planner{r, run.leaving, run.readdressed}, *cmp.Or(old, &linked{}), st)
 	})
 	if err != nil {
 		return err
@@ -224,6 +245,9 @@ func (run *syncRun) planStep(ctx context.Context, old *linked, st step) error {
 		if run.leaving[c.link.user] = true; st.missing {
 			run.missing = append(run.missing, c.link.user)
 		}
+	}
+	if c.address == replaceAddress {
+		run.readdressed[c.link.user] = true
 	}
 	run.active += bit(old == nil && st.action != ActionCreate && !c.old.account.Inactive)
 	run.steps = append(run.steps, st)

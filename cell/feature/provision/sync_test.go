@@ -2,12 +2,14 @@ package provision
 
 import (
 	"context"
+	"maps"
 	"slices"
 	"strconv"
 	"testing"
 	"time"
 
 	"parley/cell/directory"
+	"parley/internal/topology"
 )
 
 func TestSync_BatchesTheFirstRunAndThenWritesNothing(t *testing.T) {
@@ -41,6 +43,23 @@ func TestSync_FollowsChanges(t *testing.T) {
 	us[1].Active = true
 	f.sync(us, counts{ActionReactivate: 2})
 	must(f.Cache.PutStanding(f.ctx, place, ann, directory.Deactivate, time.Now()))
+	f.writesNothing(func() { f.sync(us, counts{ActionConflict: 1}) })
+}
+
+func TestSync_ARemovedAddressIsFreeInTheSameRun(t *testing.T) {
+	f, us := newFixture(t, LDAP), entries(10)
+	admin := f.imported("u4", directory.User{Admin: true}).ID
+	f.sync(us, counts{ActionCreate: 9, ActionLink: 1})
+	earlier, newcomer := f.find("u2").ID, entry("new")
+	us[0].Email, newcomer.Email = us[1].Email, us[2].Email
+	us[1].Email, us[2].Email, us[4].Email = "", "", ""
+	us = append(us, newcomer)
+	f.sync(us, counts{ActionUpdate: 4, ActionCreate: 1, ActionConflict: 1})
+	want := map[topology.UserID]string{f.find("u0").ID: "u1@example.com", f.find("new").ID: "u2@example.com", admin: "u4@example.com"}
+	got := must(f.Cache.EmailAddresses(f.ctx, place, append(slices.Collect(maps.Keys(want)), f.find("u1").ID, earlier)))
+	if !maps.Equal(got, want) {
+		t.Errorf("the addresses are %v, want %v", got, want)
+	}
 	f.writesNothing(func() { f.sync(us, counts{ActionConflict: 1}) })
 }
 

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 
+	"parley/internal/collect"
 	"parley/internal/problem"
 	"parley/internal/topology"
 	"parley/internal/wire/chat"
@@ -20,8 +21,9 @@ type groupSync struct {
 }
 
 func (run *syncRun) syncGroups(ctx context.Context) error {
-	if len(run.snapshot.Groups) == 0 {
-		return nil
+	groups, err := run.groupsToSync(ctx)
+	if err != nil || len(groups) == 0 {
+		return err
 	}
 	total, err := read(ctx, run.service, run.place, func(ctx context.Context, r reader) (int, error) { return r.count(ctx, ` FROM user_groups`+inWorkspace) })
 	if err != nil {
@@ -32,7 +34,7 @@ func (run *syncRun) syncGroups(ctx context.Context) error {
 		gs.managed[u] = true
 	}
 	entries, partial := map[string]int{}, run.report.Partial
-	for _, g := range run.snapshot.Groups {
+	for _, g := range groups {
 		entries[g.ExternalID]++
 		partial = partial || checkID(g.ExternalID) != nil
 	}
@@ -40,7 +42,7 @@ func (run *syncRun) syncGroups(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	for _, g := range run.snapshot.Groups {
+	for _, g := range groups {
 		err := cmp.Or(checkID(g.ExternalID), g.check())
 		if err == nil && entries[g.ExternalID] > 1 {
 			err = problem.New(problem.Conflict, "several groups have the same ID; identify groups by a unique attribute")
@@ -54,6 +56,16 @@ func (run *syncRun) syncGroups(ctx context.Context) error {
 		run.recordConflict(g.Name, err)
 	}
 	return nil
+}
+
+// groupsToSync returns the snapshot's groups. A search that finds none may lack the right to read them, so the source's
+// groups then only lose their members, which the next run can undo.
+func (run *syncRun) groupsToSync(ctx context.Context) ([]SnapshotGroup, error) {
+	if len(run.snapshot.Groups) > 0 || !run.snapshot.GroupsRead {
+		return run.snapshot.Groups, nil
+	}
+	known, err := run.service.readGroups(ctx, run.place, ` ORDER BY user_group`)
+	return collect.Map(known, func(g GroupRecord) SnapshotGroup { return SnapshotGroup{Group: g.Group} }), err
 }
 
 // deleteMissing deletes the groups that the source no longer has, and returns the others by external ID.

@@ -28,6 +28,34 @@ func TestSync_FollowsRenamesAndReusedNames(t *testing.T) {
 	f.syncUnchanged()
 }
 
+func TestSignIn_WithAnAddressThatAnotherEntryHasLost(t *testing.T) {
+	for _, synchronized := range []bool{false, true} {
+		f := newFixture(t, staff(user("kim"))...)
+		f.sync(chat.LDAPSucceeded, chat.LDAPChanges{UsersCreated: 11})
+		kim := f.session(f.signIn("kim", passwordOf("kim"))).User
+		newcomer := user("lee").set("mail", "kim@example.test")
+		if f.server.set(staff(user("kim").set("mail"), newcomer)...); synchronized {
+			f.sync(chat.LDAPSucceeded, chat.LDAPChanges{UsersCreated: 1, UsersUpdated: 1})
+		}
+		lee := f.session(f.signIn("kim@example.test", passwordOf("lee"))).User
+		f.want("the address opens the earlier account", lee == kim, false)
+		f.want("the earlier holder", f.session(f.signIn("kim", passwordOf("kim"))).User, kim)
+	}
+}
+
+func TestSync_EmptiesTheLastGroup(t *testing.T) {
+	sales := group("sales", userDN("ann"), userDN("bob"))
+	f := newFixture(t, staff(sales)...)
+	f.sync(chat.LDAPSucceeded, chat.LDAPChanges{UsersCreated: 10, GroupsCreated: 1})
+	f.server.set(staff()...)
+	f.sync(chat.LDAPSucceeded, chat.LDAPChanges{GroupsUpdated: 1})
+	f.want("members", f.members("sales"), "")
+	f.sync(chat.LDAPSucceeded, chat.LDAPChanges{})
+	f.server.set(staff(sales)...)
+	f.sync(chat.LDAPSucceeded, chat.LDAPChanges{GroupsUpdated: 1})
+	f.want("members after the group's return", f.members("sales"), "ann bob")
+}
+
 func TestSync_IncompleteResponseDeactivatesNobody(t *testing.T) {
 	sales := group("sales", userDN("ann"), userDN("bob"), userDN("kim"))
 	f := newFixture(t, staff(sales, user("kim"))...)

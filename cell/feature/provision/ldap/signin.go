@@ -53,10 +53,54 @@ func (s *Service) Authenticate(ctx context.Context, p topology.Place, login, pas
 		}
 	}
 	u, err := s.deps.Provision.PutUser(ctx, p, a.User)
+	if problem.Is(err, problem.Conflict) && s.updateEarlierHolder(ctx, p, a.User) {
+		u, err = s.deps.Provision.PutUser(ctx, p, a.User)
+	}
 	if err != nil {
 		return "", err
 	}
 	return u.ID, nil
+}
+
+// updateEarlierHolder updates the linked user who has the address of u, whose entry may have lost it since the last
+// synchronization. It reports whether it did.
+func (s *Service) updateEarlierHolder(ctx context.Context, p topology.Place, u provision.User) bool {
+	holders, err := s.deps.Provision.FindUsers(ctx, p, provision.ByEmail, u.Email)
+	i := slices.IndexFunc(holders, func(h provision.UserRecord) bool { return h.Linked && h.Active })
+	if err != nil || i < 0 {
+		return false
+	}
+	holder, err := s.findByID(ctx, p, holders[i].ExternalID)
+	if err == nil && holder.entry != nil {
+		_, err = s.deps.Provision.PutUser(ctx, p, holder.User)
+	}
+	if err != nil { // the sign-in reports its own conflict
+		s.deps.Log.Warn("failed to update the earlier holder of an address from an LDAP server", "workspace", p.Workspace, "err", err)
+	}
+	return err == nil && holder.entry != nil
+}
+
+// findByID returns the enabled entry with an external ID, if there is one.
+func (s *Service) findByID(ctx context.Context, p topology.Place, id string) (account, error) {
+	st, err := s.load(ctx, p)
+	if err != nil {
+		return account{}, err
+	}
+	ctx, done, err := s.beginRequest(ctx, p.Workspace)
+	if err != nil {
+		return account{}, err
+	}
+	defer done()
+	c, _, err := s.connect(ctx, st.config, st.password, maxSignInResponse)
+	if err != nil {
+		return account{}, err
+	}
+	defer c.close()
+	found, err := c.findEnabled(equals(c.config.IDAttribute, decodeID(id)))
+	if err != nil || len(found) != 1 || found[0].ExternalID != id {
+		return account{}, err
+	}
+	return found[0], nil
 }
 
 // dropSharedAddresses removes a user's further addresses if another entry has one of them.

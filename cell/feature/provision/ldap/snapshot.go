@@ -35,6 +35,7 @@ func (s *Service) readSnapshot(ctx context.Context, st state) (*snapshot, error)
 		if err = snap.readGroups(c); err != nil {
 			snap.Groups = nil
 		}
+		snap.GroupsRead = err == nil
 	}
 	snap.Complete = err == nil && snap.skipped == 0
 	return snap, err
