@@ -218,7 +218,8 @@ func signOutBot(ctx context.Context, tx *txn, p topology.Place, id topology.User
 		return err
 	}
 	// A bot's claims are issued at signed_out + 1, so the value must rise even if the clock does not.
-	return tx.exec(ctx, `UPDATE users SET entry = $4, inactive = $5, signed_out = CASE WHEN signed_out < $6 THEN $6 ELSE signed_out + 1 END
+	return tx.exec(ctx, `UPDATE users SET entry = $4, inactive = $5, signed_out = CASE WHEN signed_out < $6 THEN $6 ELSE signed_out + 1 END,
+		profile_version = CASE WHEN inactive = $5 THEN profile_version ELSE profile_version + 1 END
 		WHERE workspace = $1 AND generation = $2 AND id = $3`,
 		p.Workspace, p.Generation, id, ClampInt64(entry), BoolToInt(inactive), tx.now().UnixMicro())
 }

@@ -101,6 +101,9 @@ func finishDeletion(ctx context.Context, tx *txn, e Entry, now time.Time) error 
 	if err := failScheduledIn(ctx, tx, e.Place, e.Channel, now); err != nil {
 		return err
 	}
+	if err := deactivateWebhookUsersOf(ctx, tx, e.Place, e.Channel); err != nil {
+		return err
+	}
 	return enqueuePurge(ctx, tx, Purge{Place: e.Place, Channel: e.Channel, By: e.Author, Since: now})
 }
 

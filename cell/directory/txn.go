@@ -28,7 +28,7 @@ type txn struct {
 	firstChange  uint64      // the first change ID that the transaction took; 0 if none
 	countersOnly bool        // the transaction changes no workspace row, so replicationCache stays valid
 	listsChanged []userKey   // the users whose urev the transaction has incremented
-	botsChanged  []UserRef   // the bots that signOutRestrictedBots has signed out
+	botsChanged  []UserRef   // the bots that were signed out as a side effect of another change
 
 	rowsChanged []topology.WorkspaceID // the rows that updateWorkspaces has stored
 	repeating   bool                   // set by writeRestored

@@ -162,6 +162,7 @@ func (c *laterCopy) merge() {
 
 func (c *laterCopy) mergeUsers(complete bool) {
 	p := c.plan
+	webhookUsers := p.at.integrations.webhookUsers()
 	for id, u := range c.users {
 		if _, ok := p.at.users[id]; !ok {
 			continue
@@ -170,7 +171,9 @@ func (c *laterCopy) mergeUsers(complete bool) {
 		if complete || u.roleChanged > p.asOf {
 			latest.Role = u.Role
 		}
-		if complete || u.Inactive {
+		// A user that was deactivated only with the channel of its webhooks returns with them.
+		returns := p.Undelete && u.Inactive && webhookUsers[id] && !c.hasAction(string(id), "user.deactivate")
+		if (complete || u.Inactive) && !returns {
 			latest.Inactive, p.deactivatedBy[id] = u.Inactive, c.sources[id]
 		}
 		p.latest.Users[id] = latest

@@ -73,6 +73,17 @@ func (in integrations) addPage(page directory.TablePage) {
 	}
 }
 
+// webhookUsers returns the users that have webhooks and no tokens.
+func (in integrations) webhookUsers() map[topology.UserID]bool {
+	users := map[topology.UserID]bool{}
+	for _, w := range in.webhooks {
+		if _, hasTokens := in.bots[w.user]; !hasTokens {
+			users[w.user] = true
+		}
+	}
+	return users
+}
+
 // revocation is a change after the restore point that ended a credential. Either Webhook or Bot is set.
 type revocation struct {
 	Webhook string          `json:"webhook,omitempty"`

@@ -68,3 +68,22 @@ func TestPlan_RepeatsLaterRevocations(t *testing.T) {
 		t.Errorf("got %s, want %s", got, want)
 	}
 }
+
+func TestPlan_AWebhookUserReturnsWithItsChannel(t *testing.T) {
+	t.Parallel()
+	users := func(inactive int) records {
+		rows := [][]any{{"unused", inactive}, {"suspended", inactive}}
+		return records{{Table: &directory.TablePage{Table: "users", Columns: []string{"id", "inactive"}, Rows: rows}}}
+	}
+	audit := directory.TablePage{Table: "audit_log", Columns: []string{"id", "ts", "action", "target"}, Rows: [][]any{{1, 1, "user.deactivate", "suspended"}}}
+	chosen := append(pointOf([][]any{{"C1", "deleted"}}, nil, [][]any{{"H1", "unused", "C1"}, {"H2", "suspended", "C1"}}, nil), users(0)...)
+	for _, undelete := range []bool{false, true} {
+		plan, err := NewPlan(t.Context(), chosen, func(int64) {})
+		testutil.Must(t, err)
+		plan.Undelete = undelete
+		testutil.Must(t, plan.AddLater(t.Context(), append(users(1), records{{Table: &audit}}...), func(int64) {}))
+		if got := plan.latest.Users; got["unused"].Inactive == undelete || !got["suspended"].Inactive {
+			t.Errorf("with Undelete %t, the users are %+v", undelete, got)
+		}
+	}
+}

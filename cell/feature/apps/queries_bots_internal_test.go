@@ -4,6 +4,7 @@ import (
 	"testing"
 	"time"
 
+	"parley/cell/directory"
 	"parley/internal/problem"
 	"parley/internal/testkit/testutil"
 	"parley/internal/topology"
@@ -83,6 +84,45 @@ func TestQueries_Webhooks(t *testing.T) {
 	if all, err := ListWebhooks(t.Context(), d, place); err != nil || len(all) != 1 || all[0].ID != "H2" {
 		t.Errorf("Webhooks: %+v, %v", all, err)
 	}
+}
+
+func TestQueries_AWebhookUserIsDeactivatedWithItsLastWebhook(t *testing.T) {
+	t.Parallel()
+	w, ctx := newFixture(t), t.Context()
+	w.addUsers(t, "U1")
+	w.addChannel(t, "C1", "U1")
+	w.addChannel(t, "C2", "U1")
+	add := func(id, name string, ch topology.ChannelID) topology.UserID {
+		t.Helper()
+		user := succeeds(EnsureWebhookUser(ctx, w.Cache, place, name))(t)
+		succeeds(CreateWebhook(ctx, w.Cache, place, Webhook{ID: id, User: BotUser{ID: user}, Channel: ch}))(t)
+		return user
+	}
+	inactive := func(id topology.UserID) bool { return succeeds(w.Cache.User(ctx, place, id))(t).Inactive }
+
+	bot := w.addBot(t, "deploy")
+	add("H0", "deploy", "C1")
+	testutil.Must(t, revokeWebhook(ctx, w.Cache, place, "H0"))
+	want(t, "a bot with tokens is inactive", false, inactive(bot))
+
+	user := add("H1", "alerts", "C1")
+	succeeds(replaceWebhook(ctx, w.Cache, place, "H1", Webhook{ID: "H2"}))(t)
+	add("H3", "alerts", "C1")
+	testutil.Must(t, revokeWebhook(ctx, w.Cache, place, "H2"))
+	want(t, "inactive with another webhook", false, inactive(user))
+	testutil.Must(t, revokeWebhook(ctx, w.Cache, place, "H3"))
+	want(t, "inactive without webhooks", true, inactive(user))
+
+	want(t, "the user of a new webhook", user, add("H4", "alerts", "C2"))
+	want(t, "inactive with a new webhook", false, inactive(user))
+	deletion := succeeds(w.Cache.DeleteChannel(ctx, place, "C2", 0, "U1", start))(t)
+	testutil.Must(t, w.Cache.OutboxDone(ctx, deletion, 1, 0))
+	want(t, "inactive after the deletion of the channel", true, inactive(user))
+
+	add("H5", "alerts", "C1")
+	succeeds(w.Cache.PutStanding(ctx, place, user, directory.Deactivate, start))(t)
+	_, err := EnsureWebhookUser(ctx, w.Cache, place, "alerts")
+	wantKind(t, "the name of a suspended user", err, problem.Conflict)
 }
 
 func (w *fixture) addBot(t *testing.T, name string) topology.UserID {

@@ -48,11 +48,15 @@ func PutRestoredBotHolder(
 	})
 }
 
-// RevokeRestoredWebhook deletes a webhook of a generation that is being restored, if it exists.
+// RevokeRestoredWebhook is like revokeWebhook for a generation that is being restored. It ignores a missing webhook.
 func RevokeRestoredWebhook(ctx context.Context, d *directory.Cache, p topology.Place, id string) error {
 	return directory.UpdateRestored(ctx, d, p, func(tx *directory.Tx) error {
-		deleted, err := tx.Exists(ctx, `DELETE FROM webhooks WHERE workspace = $1 AND generation = $2 AND id = $3 RETURNING 1`, id)
-		if err != nil || !deleted {
+		users, err := directory.QueryTx(ctx, tx, directory.ScanValue[topology.UserID],
+			`DELETE FROM webhooks WHERE workspace = $1 AND generation = $2 AND id = $3 RETURNING bot`, id)
+		if err != nil || len(users) == 0 {
+			return err
+		}
+		if _, err := tx.SetUnusedWebhookUserStatus(ctx, users[0], true); err != nil {
 			return err
 		}
 		return tx.Audit(ctx, directory.AuditEntry{Action: "webhook.revoke", Target: id, Detail: directory.RepeatNote(ctx)})

@@ -51,7 +51,8 @@ func readWebhook(ctx context.Context, r *directory.Reader, id string) (Webhook, 
 }
 
 // EnsureWebhookUser returns the bot user with this name, in any letter case, and creates it if the
-// name is free. It returns Conflict for an imported, revoked or deactivated bot.
+// name is free. It reactivates a user whose webhooks have all been revoked, and returns Conflict for an imported,
+// revoked or otherwise deactivated bot.
 func EnsureWebhookUser(ctx context.Context, d *directory.Cache, p topology.Place, name string) (id topology.UserID, err error) {
 	if err := directory.ValidateKey("name", name); err != nil {
 		return "", err
@@ -64,13 +65,23 @@ func EnsureWebhookUser(ctx context.Context, d *directory.Cache, p topology.Place
 		case u.ID == "":
 			u, err = tx.CreateUser(ctx, directory.User{Name: u.Name, Bot: true}, false)
 		default:
-			tx.InvalidateUser(u.ID)
-			err = checkWebhookUser(ctx, tx, u.ID, u.Name, u.Inactive)
+			err = reuseWebhookUser(ctx, tx, u)
 		}
 		id = u.ID
 		return err
 	})
 	return id, err
+}
+
+func reuseWebhookUser(ctx context.Context, tx *directory.Tx, u directory.User) (err error) {
+	tx.InvalidateUser(u.ID)
+	var reactivated bool
+	if u.Inactive && !u.Erased() {
+		if reactivated, err = tx.SetUnusedWebhookUserStatus(ctx, u.ID, false); err != nil {
+			return err
+		}
+	}
+	return checkWebhookUser(ctx, tx, u.ID, u.Name, u.Inactive && !reactivated)
 }
 
 // findWebhookUser returns the bot user for a webhook, or a User with only a name if it must be
@@ -158,10 +169,13 @@ func replaceWebhook(ctx context.Context, d *directory.Cache, p topology.Place, o
 	return stored, err
 }
 
-// revokeWebhook deletes a webhook.
+// revokeWebhook deletes a webhook, and deactivates its user unless that has tokens or other webhooks.
 func revokeWebhook(ctx context.Context, d *directory.Cache, p topology.Place, id string) error {
 	return directory.Update(ctx, d, p, func(tx *directory.Tx) error {
-		_, err := deleteWebhook(ctx, tx, id)
+		w, err := deleteWebhook(ctx, tx, id)
+		if err == nil {
+			_, err = tx.SetUnusedWebhookUserStatus(ctx, w.User.ID, true)
+		}
 		return err
 	})
 }

@@ -68,7 +68,7 @@ func (s *Service) rotateWebhook(ctx context.Context, in *webhookIn) (*route.Body
 	return route.Respond(chat.NewWebhook{Webhook: describeWebhook(w), Path: chat.WebhookPath + token.Token()}), nil
 }
 
-// revokeWebhook deletes a webhook. Its user stays in the channel.
+// revokeWebhook deletes a webhook, and deactivates a user that nothing else needs.
 func (s *Service) revokeWebhook(ctx context.Context, in *webhookIn) (*struct{}, error) {
 	return nil, revokeWebhook(ctx, s.directory, route.CallerOf(ctx).Place, in.Webhook)
 }
