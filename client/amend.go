@@ -13,9 +13,14 @@ import (
 	"parley/internal/wire/chat"
 )
 
-// Edit replaces the text of one of the user's messages or replies.
+// Edit replaces the text of one of the user's messages or replies, and can attach or remove files.
 func (c *Client) Edit(ctx context.Context, ch topology.ChannelID, m topology.MessageID, e chat.EditRequest) (chat.Amended, error) {
 	return c.amend(ctx, http.MethodPatch, messagePath(ch, m), e)
+}
+
+// Broadcast sends one of the user's replies to the channel.
+func (c *Client) Broadcast(ctx context.Context, ch topology.ChannelID, reply topology.MessageID) (chat.Amended, error) {
+	return c.amend(ctx, http.MethodPut, messagePath(ch, reply)+"/broadcast", nil)
 }
 
 // DeleteMessage deletes a message or a reply.

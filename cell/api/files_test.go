@@ -78,6 +78,60 @@ func TestFiles_AccessFollowsTheMessage(t *testing.T) {
 	}
 }
 
+func TestFiles_AnEditAttachesToABroadcastReply(t *testing.T) {
+	t.Parallel()
+	c := newCell(t)
+	ch, _ := c.secretChannel(0)
+	base, root := "/api/v1/channels/"+string(ch.ID)+"/messages", c.post(ch.ID, "root").MessageID
+	var reply chat.Posted
+	c.as("Uann", "POST", base, chat.PostRequest{Text: "report", ThreadRoot: &root}).into(201, &reply)
+	c.post(ch.ID, "between")
+	path := base + "/" + string(reply.MessageID)
+	c.as("Uann", "PUT", path+"/broadcast", nil).into(200, &chat.Amended{})
+	edit := func(user, path string, attach chat.File, remove ...topology.FileID) answered {
+		body := chat.EditRequest{Text: "report", FileIDs: &[]topology.FileID{attach.ID}}
+		if remove != nil {
+			body.RemoveFileIDs = &remove
+		}
+		return c.as(user, "PATCH", path, body)
+	}
+
+	a, b, cids := c.upload("Uann", "alpha.txt", "a"), c.upload("Uann", "beta.txt", "b"), c.upload("Ucid", "cid.txt", "c")
+	edit("Uann", path, cids).fails(400, problem.Invalid, "file_ids")
+	edit("Ucid", path, cids).fails(403, problem.Denied, "")
+	edit("Ubob", path, a).fails(404, problem.NotFound, "")
+	c.download("Uann", cids.ID).fails(404, problem.NotFound, "")
+	c.as("Ucid", "DELETE", "/api/v1/files/"+string(cids.ID), nil).returns(204, "")
+	for i := range 2 {
+		var done chat.Amended
+		if edit("Uann", path, a).into(200, &done); done.Changed != (i == 0) {
+			t.Errorf("attempt %d returned %+v", i, done)
+		}
+	}
+	c.download("Ucid", a.ID).returns(200, "a")
+	c.download("Ubob", a.ID).fails(404, problem.NotFound, "")
+	edit("Uann", base+"/"+string(root), a).fails(409, problem.Conflict, "")
+
+	edit("Uann", path, b, a.ID).into(200, &chat.Amended{})
+	c.download("Ucid", a.ID).fails(404, problem.NotFound, "")
+	edit("Uann", path, a).fails(400, problem.Invalid, "file_ids")
+	var page chat.MessagePage
+	c.as("Ucid", "GET", base+"?limit=1", nil).into(200, &page)
+	shown, listed := page.Messages[0], c.listFiles(ch.ID, "").Files
+	if !shown.LateBroadcast || !slices.Equal(shown.Files, []chat.File{b}) || len(listed) != 1 || listed[0].MessageID != reply.MessageID {
+		t.Errorf("the copy is %+v, and the channel's files are %+v", shown, listed)
+	}
+	c.as("Uann", "PUT", base+"/"+string(shown.MessageID)+"/pin", nil).into(200, &chat.Amended{})
+	c.inEverySearchMode(func() {
+		c.expectSearches("Ucid", map[string][]string{"beta": {"report"}, "alpha": nil, "has:file": {"report"}, "has:pin": {"report"}})
+	})
+
+	c.deleteMessage(ch.ID, shown.MessageID).into(200, &chat.Amended{})
+	if c.sweepAfter(0); c.blobCount() != 0 || c.usedBytes() != 0 {
+		t.Errorf("%d blobs and %d bytes remain after the deletion", c.blobCount(), c.usedBytes())
+	}
+}
+
 func TestFiles_PostIsIdempotent(t *testing.T) {
 	t.Parallel()
 	c := newCell(t)

@@ -53,6 +53,7 @@ func guestRules() map[string]int {
 	rules["send-interaction"], rules["get-modals"], rules["get-app-home"] = 200, 200, 403
 	rules["create-scheduled"], rules["list-scheduled"], rules["update-scheduled"], rules["cancel-scheduled"] = 201, 200, 404, 404
 	rules["send-scheduled"] = 404
+	rules["broadcast-reply"] = 400 // the message is not a reply
 	rules["start-personal-export"], rules["download-personal-export"] = 201, edges
 	rules["get-personal-export"], rules["list-personal-export-section"] = 403, 403 // the guest has not started this export
 	return rules

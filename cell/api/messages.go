@@ -260,12 +260,18 @@ func (a *API) commitPost(ctx context.Context, p channel.Post, ids []topology.Fil
 	if len(ids) == 0 {
 		return a.channels.Post(ctx, p)
 	}
-	if a.files == nil {
-		return change.Change{}, files.ErrUnsupported()
-	}
-	// An error about the files must not reveal that a private channel exists.
-	if _, err := directory.Readable(ctx, a.directory, p.Channel.Place, p.Author, false, p.Channel.Channel); err != nil {
+	if err := a.checkMayAttach(ctx, p.Channel, p.Author); err != nil {
 		return change.Change{}, err
 	}
 	return a.files.Post(ctx, p, ids)
+}
+
+// checkMayAttach returns an error unless the cell stores files and u can read the channel. An error about the files
+// must not reveal that a private channel exists.
+func (a *API) checkMayAttach(ctx context.Context, ch topology.ChannelRef, u topology.UserID) error {
+	if a.files == nil {
+		return files.ErrUnsupported()
+	}
+	_, err := directory.Readable(ctx, a.directory, ch.Place, u, false, ch.Channel)
+	return err
 }

@@ -31,6 +31,11 @@ type editIn struct {
 	Body    chat.EditRequest
 }
 
+type broadcastIn struct {
+	Channel topology.ChannelID `path:"channel_id"`
+	Message topology.MessageID `path:"message_id"`
+}
+
 type reactionIn struct {
 	Channel topology.ChannelID `path:"channel_id"`
 	Message topology.MessageID `path:"message_id"`
@@ -46,6 +51,8 @@ func (a *API) registerAmendments(r *route.Router) {
 	route.Add(r, route.Guests, http.MethodDelete, base+"/reactions/{name}", "remove-reaction", "Remove the caller's reaction", http.StatusOK, 0, a.reactionHandler(change.Unreacted))
 	route.Add(r, route.Guests, http.MethodPut, base+"/pin", "pin-message", "Pin a message or a reply", http.StatusOK, 0, a.amendHandler(change.Pinned))
 	route.Add(r, route.Guests, http.MethodDelete, base+"/pin", "unpin-message", "Unpin a message or a reply", http.StatusOK, 0, a.amendHandler(change.Unpinned))
+	route.Add(r, route.Guests, http.MethodPut, base+"/broadcast", "broadcast-reply",
+		"Send an existing reply to the channel", http.StatusOK, 0, a.broadcastReply)
 	route.Add(r, route.Guests, http.MethodGet, "/api/v1/channels/{channel_id}/pins", "list-pins", "List a channel's pinned messages", http.StatusOK, 0, a.listPins)
 }
 
@@ -61,7 +68,14 @@ func (a *API) editMessage(ctx context.Context, in *editIn) (*route.Body[chat.Ame
 			*req.Remove = append(*req.Remove, string(id))
 		}
 	}
-	return a.amend(ctx, in.Channel, req)
+	if in.Body.FileIDs == nil {
+		return a.amend(ctx, in.Channel, req)
+	}
+	return a.amend(ctx, in.Channel, req, *in.Body.FileIDs...)
+}
+
+func (a *API) broadcastReply(ctx context.Context, in *broadcastIn) (*route.Body[chat.Amended], error) {
+	return a.amend(ctx, in.Channel, channel.Amendment{Kind: change.Message, Message: in.Message})
 }
 
 func (a *API) amendHandler(kind change.Kind) func(context.Context, *amendIn) (*route.Body[chat.Amended], error) {
@@ -81,9 +95,11 @@ func (a *API) reactionHandler(kind change.Kind) func(context.Context, *reactionI
 	}
 }
 
-// amend sends an amendment on behalf of the caller. The channel server checks membership and
-// authorship.
-func (a *API) amend(ctx context.Context, ch topology.ChannelID, req channel.Amendment) (*route.Body[chat.Amended], error) {
+// amend sends an amendment on behalf of the caller, with the uploads that an edit attaches. The channel server checks
+// membership and authorship.
+func (a *API) amend(
+	ctx context.Context, ch topology.ChannelID, req channel.Amendment, attach ...topology.FileID,
+) (*route.Body[chat.Amended], error) {
 	c := route.CallerOf(ctx)
 	req.Channel, req.User = topology.ChannelRef{Place: c.Place, Channel: ch}, c.User
 	if req.Admin = c.Admin && req.Kind == change.MessageDeleted; req.Admin {
@@ -94,7 +110,7 @@ func (a *API) amend(ctx context.Context, ch topology.ChannelID, req channel.Amen
 			return nil, err
 		}
 	}
-	done, err := a.commitAmendment(ctx, req)
+	done, err := a.commitWithFiles(ctx, req, attach)
 	if err != nil {
 		return nil, err
 	}
@@ -149,6 +165,16 @@ func (a *API) listPins(ctx context.Context, in *struct {
 // pinCursor returns a cursor that decreases along the list of pins, and stays valid if m is unpinned.
 func pinCursor(m *history.Message) string {
 	return fmt.Sprintf("%016x%016x", m.PinnedTS, uint64(m.Rev))
+}
+
+func (a *API) commitWithFiles(ctx context.Context, req channel.Amendment, ids []topology.FileID) (channel.Amended, error) {
+	if len(ids) == 0 {
+		return a.commitAmendment(ctx, req)
+	}
+	if err := a.checkMayAttach(ctx, req.Channel, req.User); err != nil {
+		return channel.Amended{}, err
+	}
+	return a.files.Edit(ctx, req, ids)
 }
 
 // commitAmendment commits an amendment. It also deletes the files that a deletion or an edit removes.

@@ -10,6 +10,7 @@ func messageRights() rights {
 
 		"PATCH /api/v1/channels/{channel_id}/messages/{message_id}":                   {`{"text":"edited"}`, [5]int{403, 404, 404, 403, 401}},
 		"DELETE /api/v1/channels/{channel_id}/messages/{message_id}":                  {nil, [5]int{403, 404, 403, 403, 401}},
+		"PUT /api/v1/channels/{channel_id}/messages/{message_id}/broadcast":           {nil, [5]int{403, 404, 404, 403, 401}},
 		"PUT /api/v1/channels/{channel_id}/messages/{message_id}/pin":                 {nil, [5]int{200, 404, 404, 403, 401}},
 		"DELETE /api/v1/channels/{channel_id}/messages/{message_id}/pin":              {nil, [5]int{200, 404, 404, 403, 401}},
 		"PUT /api/v1/channels/{channel_id}/messages/{message_id}/reactions/{name}":    {nil, [5]int{200, 404, 404, 403, 401}},

@@ -17,7 +17,7 @@ const (
 	// erased because the message was deleted or has expired.
 	Redacted Flags = 1 << iota
 	// Broadcast marks a Reply that was also sent to the channel, and the top-level Message at the
-	// next rev that shows it there. That message's Target is the reply.
+	// next rev that shows it there. That message's Target is the reply. See also IsLateBroadcast.
 	Broadcast
 	// WasPinned marks a MessageDeleted change that also removes the message's pin.
 	WasPinned
@@ -71,8 +71,8 @@ type Change struct {
 	// imported post, it records the import's progress; see followUpBits in package channel. For a later
 	// import's edit, it is the time of the edit in the source, or NotEdited.
 	Count uint64
-	// Files lists the attachments of a Message or Reply. For Edited, it lists only those that an import
-	// attached with this edit or an earlier one.
+	// Files lists the attachments of a Message or Reply. For Edited, it lists only those that this
+	// edit or an earlier one attached.
 	// For MessageDeleted, it lists the removed files, with only their IDs set.
 	Files []File
 	// Removed lists the IDs of what the author took out of a message. For Edited, they are the files
@@ -84,12 +84,20 @@ type Change struct {
 	// Expiry is set for Expired, and for an imported Reply to an expired root, where Threads holds
 	// the reply itself. It is shared between copies, so never modified.
 	Expiry *Expiry
+	// CopiedVersion is set for a late broadcast. It is the rev at which the reply's text was posted or last edited.
+	CopiedVersion topology.Rev
 
 	// Confirmed is the channel's confirmed head when this change was written. A reader that
 	// bypasses the shard owner may expose changes up to the highest Confirmed it sees.
 	Confirmed topology.Rev
 	// HeadSeq is the number of top-level messages up to and including this change.
 	HeadSeq topology.Seq
+}
+
+// IsLateBroadcast reports whether c is a Message that shows an existing reply in the channel. Only the Message
+// then has the Broadcast flag, and it can have any later rev.
+func (c Change) IsLateBroadcast() bool {
+	return c.Kind == Message && c.CopiedVersion != 0 && c.Target != nil
 }
 
 // TextOf returns the rev of the message whose text c carries, or 0 if c carries no message text.

@@ -50,6 +50,7 @@ func drawChange(t *rapid.T) change.Change {
 		ID: topology.MessageID(id("id")), Author: topology.UserID(id("author")), ClientMsgID: id("key"), Root: topology.MessageID(id("root")),
 		Text: rapid.String().Draw(t, "text"), Mentions: users("mentions"), Subjects: users("subjects"),
 		Confirmed: topology.Rev(rapid.Uint64().Draw(t, "confirmed")), HeadSeq: topology.Seq(rapid.Uint64().Draw(t, "headSeq")),
+		CopiedVersion: topology.Rev(rapid.Uint64().Draw(t, "copiedVersion")),
 	}
 }
 

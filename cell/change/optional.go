@@ -19,13 +19,15 @@ const (
 	tagExpiry  = 6
 	tagRich    = 7
 	tagRemoved = 8
+	tagCopied  = 9
 
-	lastTag = tagRemoved
+	lastTag = tagCopied
 )
 
 // version returns the lowest encoding version that can represent c.
 func (c Change) version() byte {
-	if c.Kind > Forgotten || c.Flags != 0 || c.Target != nil || c.Emoji != "" || c.Count != 0 || len(c.Files) > 0 || c.Expiry != nil || c.Rich != "" || len(c.Removed) > 0 {
+	if c.Kind > Forgotten || c.Flags != 0 || c.Target != nil || c.Emoji != "" || c.Count != 0 || len(c.Files) > 0 ||
+		c.Expiry != nil || c.Rich != "" || len(c.Removed) > 0 || c.CopiedVersion != 0 {
 		return versionTagged
 	}
 	return versionFixed
@@ -60,6 +62,9 @@ func (c Change) appendOptional(b []byte) []byte {
 	}
 	if len(c.Removed) > 0 {
 		b = appendRemoved(append(b, tagRemoved), c.Removed)
+	}
+	if c.CopiedVersion != 0 {
+		b = binary.AppendUvarint(append(b, tagCopied), uint64(c.CopiedVersion))
 	}
 	return b
 }
@@ -98,6 +103,8 @@ func (r *reader) optional(c *Change) error {
 			c.Rich = r.text(textMax)
 		case tagRemoved:
 			c.Removed = r.removed()
+		case tagCopied:
+			c.CopiedVersion = topology.Rev(r.uvarint())
 		}
 	}
 	return nil

@@ -7,6 +7,9 @@ import (
 	"parley/internal/problem"
 )
 
+// RemovedMax limits the length of Change.Removed.
+const RemovedMax = filesMax
+
 // WithoutFiles returns files without those whose IDs are in removed. It does not modify files.
 func WithoutFiles(files []File, removed []string) (kept []File) {
 	if len(removed) == 0 {
@@ -39,7 +42,7 @@ func (c Change) FilesAfter(files []File) []File {
 }
 
 func checkRemoved(ids []string) error {
-	if len(ids) > filesMax || slices.ContainsFunc(ids, func(id string) bool { return len(id) > idMax }) {
+	if len(ids) > RemovedMax || slices.ContainsFunc(ids, func(id string) bool { return len(id) > idMax }) {
 		return problem.New(problem.TooLarge, "the list of removed files or previews in the change exceeds the size limit")
 	}
 	return nil
@@ -54,7 +57,7 @@ func appendRemoved(b []byte, ids []string) []byte {
 }
 
 func (r *reader) removed() []string {
-	ids := make([]string, r.length(filesMax))
+	ids := make([]string, r.length(RemovedMax))
 	for i := range ids {
 		ids[i] = r.text(idMax)
 	}

@@ -135,34 +135,66 @@ func chatUpdate(ctx context.Context, r *request) (object, error) {
 	if isStreaming(m) {
 		return nil, fail("streaming_state_conflict", "the message is being streamed; call chat.stopStream first")
 	}
-	c, err := r.updatedContent(m)
+	var c content
+	var commit func() error
+	if r.args.flag("reply_broadcast") && (!m.Broadcast || !r.updatesContent()) {
+		commit, err = r.prepareBroadcast(ctx, &m)
+	} else if c, err = r.updatedContent(m); err == nil {
+		commit, err = r.prepareEdit(ctx, ch, &m, c)
+	}
 	if err != nil {
 		return nil, err
 	}
-	r.warnOfUnsharedImages(ctx, ch, c.rich)
-	if r.args.flag("reply_broadcast") && m.ThreadRoot != nil && !m.Broadcast {
-		r.warn("not_broadcast", "an existing reply cannot be sent to the channel; post a new reply with reply_broadcast")
-	}
-	edit := chat.EditRequest{Text: c.text, Rich: c.rich, RemoveFileIDs: r.filesToRemove(m)}
-	if edit.RemoveFileIDs != nil {
-		m.Files = slices.DeleteFunc(m.Files, func(f chat.File) bool { return slices.Contains(*edit.RemoveFileIDs, f.ID) })
-	}
-	m.Text, m.Rich = c.text, c.rich
-	messages, err := r.slackMessages(ctx, m) // before the edit, so that no failure follows it
+	messages, err := r.slackMessages(ctx, m) // before the commit, so that no failure follows it
 	if err != nil {
 		return nil, err
 	}
-	if _, err := r.client.Edit(ctx, ch.ID, m.MessageID, edit); err != nil {
-		return nil, rename(rename(contentError(err), problem.NotFound, "message_not_found"), problem.Conflict, "cant_update_message")
+	if err := commit(); err != nil {
+		return nil, rename(err, problem.NotFound, "message_not_found")
 	}
 	r.sent = c
 	return object{"channel": conversationID(ch), "ts": formatTS(m.TS), "text": messages[0]["text"], "message": messages[0]}, nil
 }
 
+// prepareBroadcast marks the reply m as sent to the channel, and returns the function that sends it.
+func (r *request) prepareBroadcast(ctx context.Context, m *chat.Message) (commit func() error, _ error) {
+	const refused = "cant_broadcast_message"
+	switch {
+	case m.ThreadRoot == nil:
+		return nil, fail(refused, "reply_broadcast applies only to a reply")
+	case r.updatesContent():
+		return nil, fail("no_dual_broadcast_content_update", "cannot broadcast a reply and update its content at once; make two calls")
+	}
+	m.Broadcast = true
+	return func() error {
+		_, err := r.client.Broadcast(ctx, m.ChannelID, m.MessageID)
+		return rename(rename(err, problem.Denied, refused), problem.Conflict, refused)
+	}, nil
+}
+
+// prepareEdit gives m the content c and the request's files, and returns the function that stores that.
+func (r *request) prepareEdit(ctx context.Context, ch chat.Channel, m *chat.Message, c content) (commit func() error, _ error) {
+	files, err := r.updatedFiles(ctx, ch, *m, c)
+	if err != nil {
+		return nil, err
+	}
+	edit := chat.EditRequest{Text: c.text, Rich: c.rich, FileIDs: idsNotIn(files, m.Files), RemoveFileIDs: idsNotIn(m.Files, files)}
+	m.Text, m.Rich, m.Files = c.text, c.rich, files
+	return func() error {
+		_, err := r.client.Edit(ctx, ch.ID, m.MessageID, edit)
+		return rename(contentError(err), problem.Conflict, "cant_update_message")
+	}, nil
+}
+
+// updatesContent reports whether a chat.update has an argument that changes the content.
+func (r *request) updatesContent() bool {
+	isGiven := func(name string) bool { return r.args[name] != "" }
+	return slices.ContainsFunc([]string{"text", "markdown_text", "blocks", "attachments", "metadata", "file_ids"}, isGiven)
+}
+
 // updatedContent applies the arguments of chat.update to the content of m.
 func (r *request) updatedContent(m chat.Message) (content, error) {
-	isGiven := func(name string) bool { return r.args[name] != "" }
-	if !slices.ContainsFunc([]string{"text", "markdown_text", "blocks", "attachments", "metadata", "file_ids", "reply_broadcast"}, isGiven) {
+	if !r.updatesContent() && r.args["reply_broadcast"] == "" {
 		return content{}, errNoText()
 	}
 	in := chat.Rich{Text: mrkdwn.ForBot(m.Text, nil)}
@@ -172,7 +204,7 @@ func (r *request) updatedContent(m chat.Message) (content, error) {
 	}
 	in.Metadata = r.metadata(in.Metadata)
 	c, err := r.withControlIDs(r.args.compose(in))
-	if hasName(err, "no_text") && len(m.Files) > 0 { // files need no text
+	if hasName(err, "no_text") && (len(m.Files) > 0 || r.args["file_ids"] != "") { // files need no text
 		return c, nil
 	}
 	return c, err

@@ -138,6 +138,9 @@ func (c *converter) channelOf(ctx context.Context, id topology.ChannelID, at cha
 }
 
 func (c *converter) posted(ctx context.Context, m chat.Message) (events []object, err error) {
+	if m.LateBroadcast && !m.Deleted { // Slack has one message for a reply and its broadcast, so that message has changed
+		return c.amended(ctx, chat.AmendmentEvent{Type: chat.TypeMessage, ChannelID: m.ChannelID, MessageRef: *m.BroadcastOf, TS: m.TS})
+	}
 	// A broadcast has the event of its reply. A replayed message has no content if it was deleted since.
 	if m.Imported || m.BroadcastOf != nil || m.Deleted || m.Text == "" && len(m.Files) == 0 && m.Rich == nil {
 		return nil, nil
@@ -173,6 +176,7 @@ func (c *converter) posted(ctx context.Context, m chat.Message) (events []object
 	return slices.Concat(started, []object{message}, events), nil
 }
 
+// amended converts an amendment, or the late broadcast of a reply, whose type is TypeMessage.
 func (c *converter) amended(ctx context.Context, a chat.AmendmentEvent) ([]object, error) {
 	ch, err := c.channelOf(ctx, a.ChannelID, a.TS)
 	if err != nil {
@@ -185,8 +189,8 @@ func (c *converter) amended(ctx context.Context, a chat.AmendmentEvent) ([]objec
 		return nil, nil
 	}
 	m, err := c.bot.client.Message(ctx, ch.ID, a.MessageID)
-	edited := a.Type == chat.TypeMessageEdited
-	if err != nil || m.BroadcastOf != nil || edited && m.Deleted {
+	deleted := a.Type == chat.TypeMessageDeleted
+	if err != nil || m.BroadcastOf != nil || !deleted && m.Deleted {
 		return nil, err
 	}
 	// Parley does not keep the previous text. The rest of previous_message tells bots whose it was.
@@ -197,11 +201,13 @@ func (c *converter) amended(ctx context.Context, a chat.AmendmentEvent) ([]objec
 	event := object{
 		"type": "message", "hidden": true, "channel": conversationID(ch), "channel_type": channelType(ch), "ts": formatTS(a.TS), "previous_message": previous,
 	}
-	if !edited {
+	if deleted {
 		event["subtype"], event["deleted_ts"] = "message_deleted", formatTS(m.TS)
 		return []object{event}, nil
 	}
-	m.Text, m.Rich, m.EditedTS = a.Text, a.Rich, &a.TS
+	if a.Type == chat.TypeMessageEdited {
+		m.Text, m.Rich, m.EditedTS = a.Text, a.Rich, &a.TS
+	}
 	event["subtype"] = "message_changed"
 	event["message"], err = c.message(ctx, m)
 	return []object{event}, err

@@ -56,12 +56,9 @@ func filesCompleteUpload(ctx context.Context, r *request) (object, error) {
 	text, titles := r.args["initial_comment"], map[topology.FileID]string{}
 	files, fileIDs := make([]object, len(shared)), make([]topology.FileID, len(shared))
 	for i, f := range shared {
-		info, err := r.file(ctx, string(f.ID))
+		info, err := r.ownFile(ctx, string(f.ID))
 		if err != nil {
 			return nil, err
-		}
-		if info.UserID != r.User {
-			return nil, fail("file_not_found", "the bot did not upload file %s", f.ID)
 		}
 		files[i], fileIDs[i] = r.slackFile(info.File, info.UserID, info.TS), f.ID
 		if f.Title != "" && f.Title != info.Name {

@@ -6,12 +6,13 @@ import (
 	"regexp"
 	"slices"
 
+	"parley/internal/collect"
 	"parley/internal/topology"
 	"parley/internal/wire/chat"
 	"parley/slack/mrkdwn"
 )
 
-// A file belongs to one message, and only a post can attach it. Members can read it through that message.
+// A file belongs to one message. Members can read it through that message.
 
 // fileURL matches a file's url_private, and captures its ID.
 var fileURL = regexp.MustCompile(regexp.QuoteMeta(downloadPath) + `(F[0-9A-Z]{26})/`)
@@ -33,7 +34,7 @@ func imageFiles(rich *chat.Rich) (ids []string) {
 	return ids
 }
 
-// withReferencedFiles adds to files the bot's unposted files that a new message shows or links to, as Slack
+// withReferencedFiles adds to files the bot's unposted files that a message shows or links to, as Slack
 // shares them. It warns of the images that members cannot see.
 func (r *request) withReferencedFiles(ctx context.Context, ch chat.Channel, c content, files []topology.FileID) ([]topology.FileID, error) {
 	ids := imageFiles(c.rich)
@@ -58,36 +59,81 @@ func (r *request) withReferencedFiles(ctx context.Context, ch chat.Channel, c co
 	return files, nil
 }
 
-// warnOfUnsharedImages warns of the images in an existing message that are not files of its channel.
+// warnOfUnsharedImages warns of the images in a streamed message that are not files of its channel.
 func (r *request) warnOfUnsharedImages(ctx context.Context, ch chat.Channel, rich *chat.Rich) {
 	for _, id := range imageFiles(rich) {
 		if f, err := r.file(ctx, id); hasName(err, "file_not_found") || err == nil && f.ChannelID != ch.ID {
-			r.warn("file_not_shared", "slack_file %.80q was not shared, because a file cannot be added to an existing message; post it in this channel first", id)
+			r.warn("file_not_shared", "slack_file %.80q was not shared, because a stream cannot add a file; "+
+				"post it in this channel first", id)
 		}
 	}
 }
 
-// filesToRemove returns the files of m that the argument file_ids omits, or nil. If file_ids has a new file,
-// it warns and keeps all files, because a removal deletes the file.
-func (r *request) filesToRemove(m chat.Message) *[]topology.FileID {
+// updatedFiles returns the files that m has after a chat.update to the content c: those that file_ids lists, or else
+// its current ones, and those that c refers to.
+func (r *request) updatedFiles(ctx context.Context, ch chat.Channel, m chat.Message, c content) ([]chat.File, error) {
+	files, err := r.listedFiles(ctx, m)
+	if err != nil {
+		return nil, err
+	}
+	ids, err := r.withReferencedFiles(ctx, ch, c, idsOfFiles(files))
+	if err != nil {
+		return nil, err
+	}
+	for _, id := range ids[len(files):] {
+		info, err := r.file(ctx, string(id))
+		if err != nil {
+			return nil, err
+		}
+		files = append(files, info.File)
+	}
+	return files, nil
+}
+
+// listedFiles returns the files that the argument file_ids selects for m, with those that m has first.
+func (r *request) listedFiles(ctx context.Context, m chat.Message) ([]chat.File, error) {
 	if r.args["file_ids"] == "" {
-		return nil
+		return slices.Clone(m.Files), nil
 	}
 	wanted := r.args.list("file_ids")
-	for _, id := range wanted {
-		if !slices.ContainsFunc(m.Files, func(f chat.File) bool { return string(f.ID) == id }) {
-			r.warn("file_not_shared", "file_ids was not applied, because file %.80q cannot be added to an existing message; post it in a new message", id)
-			return nil
-		}
+	if len(wanted) > chat.FilesPerMessageMax {
+		return nil, fail("max_file_sharing_exceeded", "a message can have at most %d files", chat.FilesPerMessageMax)
 	}
-	var removed []topology.FileID
-	for _, f := range m.Files {
-		if !slices.Contains(wanted, string(f.ID)) {
-			removed = append(removed, f.ID)
+	files := slices.DeleteFunc(slices.Clone(m.Files), func(f chat.File) bool { return !slices.Contains(wanted, string(f.ID)) })
+	for i, id := range wanted {
+		if slices.Contains(wanted[:i], id) || slices.Contains(idsOfFiles(m.Files), topology.FileID(id)) {
+			continue
 		}
+		info, err := r.ownFile(ctx, id)
+		if err == nil && info.ChannelID != "" { // it belongs to another message
+			info.ID, err = r.copyFile(ctx, info.ID)
+		}
+		if err != nil {
+			return nil, err
+		}
+		files = append(files, info.File)
 	}
-	if len(removed) == 0 {
+	return files, nil
+}
+
+// ownFile is like file, for a file that the bot has uploaded.
+func (b *bot) ownFile(ctx context.Context, id string) (chat.FileInfo, error) {
+	info, err := b.file(ctx, id)
+	if err == nil && info.UserID != b.User {
+		return chat.FileInfo{}, fail("file_not_found", "the bot did not upload file %s", id)
+	}
+	return info, err
+}
+
+func idsOfFiles(files []chat.File) []topology.FileID {
+	return collect.Map(files, func(f chat.File) topology.FileID { return f.ID })
+}
+
+// idsNotIn returns the IDs of the files that others lacks, or nil if there are none.
+func idsNotIn(files, others []chat.File) *[]topology.FileID {
+	ids := slices.DeleteFunc(idsOfFiles(files), func(id topology.FileID) bool { return slices.Contains(idsOfFiles(others), id) })
+	if len(ids) == 0 {
 		return nil
 	}
-	return &removed
+	return &ids
 }

@@ -17,6 +17,8 @@ type historyQuery struct {
 	limit   int
 	forward bool // pages go from older to newer messages
 	resumed bool // the request has a cursor
+
+	requestedOldest chat.Timestamp // Oldest before a cursor replaced it
 }
 
 func (r *request) historyQuery(ctx context.Context, defaultLimit int) (q historyQuery, err error) {
@@ -32,6 +34,7 @@ func (r *request) historyQuery(ctx context.Context, defaultLimit int) (q history
 	if q.TimeRange, err = r.args.timeRange(); err != nil {
 		return q, err
 	}
+	q.requestedOldest = q.Oldest
 	q.forward = q.Oldest != 0 && q.Latest == 0 // Slack then returns the messages closest to oldest
 	kind, position, err := r.args.cursor("latest", "oldest")
 	if err != nil || position == "" {
@@ -89,6 +92,8 @@ func conversationsHistory(ctx context.Context, r *request) (object, error) {
 	if err != nil {
 		return nil, rename(err, problem.NotFound, "channel_not_found")
 	}
+	// A late broadcast can have a ts before oldest, which would move a polling bot back in time.
+	found = slices.DeleteFunc(found, func(m chat.Message) bool { return m.TS < q.requestedOldest })
 	if q.forward {
 		slices.Reverse(found) // a page of history always starts with its newest message
 	}
@@ -106,11 +111,11 @@ func conversationsHistory(ctx context.Context, r *request) (object, error) {
 // broadcastDelay is the time from a reply to the message that shows it in the channel.
 const broadcastDelay chat.Timestamp = 1
 
-// atReplyTimes gives each broadcast the time of its reply, because Slack has one message for both. It returns
-// the messages that are then in r.
+// atReplyTimes gives each broadcast the time of its reply, because Slack has one message for both. A late broadcast
+// keeps its time, which orders the page. It returns the messages that are then in r.
 func atReplyTimes(messages []chat.Message, r client.TimeRange) []chat.Message {
 	for i := range messages {
-		if messages[i].BroadcastOf != nil {
+		if messages[i].BroadcastOf != nil && !messages[i].LateBroadcast {
 			messages[i].TS -= broadcastDelay
 		}
 	}

@@ -105,13 +105,39 @@ func TestMessages_BroadcastHasTheTimestampOfItsReply(t *testing.T) {
 		}
 	}
 
-	quiet := b.wantWarning("", "chat.postMessage", "thread_ts", slackTS(root.TS), "text", "quiet").field("ts")
-	b.wantWarning("not_broadcast", "chat.update", "ts", quiet, "text", "loud", "reply_broadcast", "true")
 	b.wantWarning("", "chat.update", "ts", ts, "text", "louder", "reply_broadcast", "true")
 	must(w.bob.Post(t.Context(), w.general, chat.PostRequest{Text: "me too", ThreadRoot: &root.MessageID}))
 	page := b.wantWarning("", "conversations.history", "latest", ts)
 	if want := fmt.Sprintf(`"reply_users":[%q,%q],"reply_users_count":2`, w.bobID, b.ID); !strings.Contains(page.body, want) {
 		t.Errorf("the root lacks %s: %s", want, page.body)
+	}
+}
+
+func TestMessages_UpdateBroadcastsAnExistingReply(t *testing.T) {
+	w := newWorkspace(t)
+	b, root := w.newBot("deploy"), slackTS(w.say(w.general, "root").TS)
+	ts := b.wantWarning("", "chat.postMessage", "thread_ts", root, "text", "quiet").field("ts")
+	own := b.wantWarning("", "chat.postMessage", "text", "between").field("ts")
+	general, in := string(w.general), b.inbox()
+	in.connect(0)
+	b.wantResult("no_dual_broadcast_content_update", "chat.update", "channel", general, "ts", ts, "text", "loud", "reply_broadcast", "true")
+	b.wantResult("cant_broadcast_message", "chat.update", "channel", general, "ts", own, "reply_broadcast", "true")
+	for range 2 {
+		if r := b.wantWarning("", "chat.update", "ts", ts, "reply_broadcast", "true"); !strings.Contains(r.body, `"subtype":"thread_broadcast"`) {
+			t.Errorf("the response is %s", r.body)
+		}
+	}
+	in.wantEvent("subtype", "message_changed", "message.subtype", "thread_broadcast", "message.ts", ts, "message.text", "quiet", "message.edited", "")
+	if got := b.history(slack.GetConversationHistoryParameters{}); len(got) != 3 || got[0].Timestamp != ts || got[0].ThreadTimestamp != root {
+		t.Errorf("the history is %+v", got)
+	}
+	if got := b.history(slack.GetConversationHistoryParameters{Oldest: own}); len(got) > 0 {
+		t.Errorf("the history after the reply has %+v", got)
+	}
+	b.wantWarning("", "chat.update", "ts", ts, "text", "loud")
+	in.wantEvent("subtype", "message_changed", "message.text", "loud")
+	if m := w.newest(w.general); m.Text != "loud" || m.BroadcastOf == nil {
+		t.Errorf("the channel shows %+v", m)
 	}
 }
 
@@ -149,7 +175,9 @@ func TestMessages_ShareTheFilesOfImageBlocks(t *testing.T) {
 		}
 	}
 	ts := b.wantWarning("", "chat.postMessage", "blocks", image("id", byID)).field("ts")
-	b.wantWarning("file_not_shared", "chat.update", "ts", ts, "blocks", image("id", b.uploadUnposted("d.png")))
+	later := b.uploadUnposted("d.png")
+	b.wantWarning("", "chat.update", "ts", ts, "blocks", image("id", later))
+	must(w.bob.Download(t.Context(), topology.FileID(later), io.Discard, client.Transfer{}))
 	anns := must(w.ann.UploadStream(t.Context(), "private.png", strings.NewReader("x"), 1))
 	b.wantWarning("file_not_shared", "chat.postMessage", "blocks", image("id", string(anns.ID)))
 	if files := w.newest(w.general).Files; len(files) > 0 {
@@ -167,12 +195,23 @@ func TestMessages_FileTitlesAndUpdates(t *testing.T) {
 	if len(m.Files) != 2 || m.Files[0].Title != "Report" || m.Files[1].Title != "b.txt" || !strings.HasSuffix(m.Files[0].Permalink, link) {
 		t.Fatalf("the files are %+v", m.Files)
 	}
-	b.wantWarning("file_not_shared", "chat.update", "ts", m.Timestamp, "file_ids", first+","+b.uploadUnposted("c.txt"))
+	third, anns := b.uploadUnposted("c.txt"), must(w.ann.UploadStream(t.Context(), "private.png", strings.NewReader("x"), 1))
+	b.wantResult("file_not_found", "chat.update", "channel", string(w.general), "ts", m.Timestamp, "file_ids", third+","+string(anns.ID))
 	if files := b.newestMessage().Files; len(files) != 2 {
 		t.Errorf("a refused list left %d files", len(files))
 	}
+	r := b.wantWarning("", "chat.update", "ts", m.Timestamp, "file_ids", first+","+third)
+	if files := b.newestMessage().Files; len(files) != 2 || files[1].ID != third || !strings.Contains(r.body, third) {
+		t.Errorf("after attaching a file, the files are %+v, and the response is %s", files, r.body)
+	}
+	must(w.bob.Download(t.Context(), topology.FileID(third), io.Discard, client.Transfer{}))
 	b.wantWarning("", "chat.update", "ts", m.Timestamp, "file_ids", `["`+first+`"]`)
 	if files := b.newestMessage().Files; len(files) != 1 || files[0].Title != "Report" {
 		t.Errorf("after the update, the files are %+v", files)
+	}
+	other := b.wantWarning("", "chat.postMessage", "text", "again").field("ts")
+	b.wantWarning("", "chat.update", "ts", other, "file_ids", first)
+	if m := b.newestMessage(); m.Text != "again" || len(m.Files) != 1 || m.Files[0].ID == first || m.Files[0].Name != "a.txt" {
+		t.Errorf("the message with a copy of a posted file is %+v", m.Msg)
 	}
 }

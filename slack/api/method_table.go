@@ -107,7 +107,8 @@ func messageMethods() map[string]method {
 		"chat.stopStream": botMethod(chatStopStream, "chat:write", "channel ts markdown_text chunks blocks metadata", "See [Streaming replies](#streaming-replies)"),
 
 		"chat.update": botMethod(chatUpdate, "chat:write", "channel ts metadata file_ids reply_broadcast "+contentArgs,
-			"Omitted content is kept, except that new `text` without `blocks` removes the blocks. `[]` removes blocks or attachments"),
+			"Omitted content is kept, except that new `text` without `blocks` removes the blocks. "+
+				"`[]` removes blocks or attachments. See [Updates](#updates)"),
 
 		"files.completeUploadExternal": botMethod(filesCompleteUpload, "files:write", "files channel_id channels thread_ts initial_comment blocks "+authorArgs,
 			"See [Files](#files)"),

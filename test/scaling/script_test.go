@@ -104,6 +104,7 @@ func changeSteps() []step {
 		route("add-reaction", "light").with("name", "tada"),
 		route("remove-reaction", "light").with("name", "tada"),
 		route("unpin-message", "busiest"),
+		route("broadcast-reply", "busiest").with("message_id", "{reply}").withDerived(),
 		route("unsave-message", "busiest"),
 		route("append-to-message", "robot").with("message_id", "{stream}").body(`{"parts":[{"markdown":"done"}],"stop":true}`),
 		route("set-thread-status", "robot").body(`{"thread_root":"{message_id}","status":"thinking"}`),

@@ -60,7 +60,14 @@ func cases() map[change.Kind]kindCase {
 		change.Message: {write: setUp},
 		change.Reply: {
 			write: func(f fixture) error {
-				return errOf(f.Servers.Post(f.t.Context(), channel.Post{Channel: f.ref, Author: "bob", Root: f.message.ID, Text: secret + " <@ann>"}))
+				ctx := f.t.Context()
+				reply, err := f.Servers.Post(ctx, channel.Post{Channel: f.ref, Author: "bob", Root: f.message.ID, Text: secret + " <@ann>"})
+				f.Must(err)
+				f.Must(errOf(f.Servers.Post(ctx, channel.Post{Channel: f.ref, Author: "bob", Text: secret + " before a late broadcast"})))
+				a := channel.Amendment{Channel: f.ref, Kind: change.Message, Message: reply.ID, User: "bob"}
+				f.Must(errOf(f.Servers.Amend(ctx, a)))
+				a.Kind, a.Text, a.Attach = change.Edited, reply.Text, &[]change.File{{ID: "F4", Name: secret + ".png"}}
+				return errOf(f.Servers.Amend(ctx, a))
 			},
 			effect: func(m history.Message) bool { return m.ReplyCount == 1 },
 		},
@@ -342,12 +349,12 @@ func (c *cell) verify(when string) workspace {
 	return out
 }
 
-// eraseAll deletes every message, and checks that no store retains its text.
+// eraseAll deletes every message, a copy only through its reply, and checks that no store retains its text.
 func (c *cell) eraseAll(w workspace) {
 	c.t.Helper()
 	for id, ch := range w {
 		for _, m := range slices.Backward(ch.Messages) {
-			if ref := (topology.ChannelRef{Place: c.place(), Channel: id}); !m.IsDeleted() {
+			if ref := (topology.ChannelRef{Place: c.place(), Channel: id}); !m.IsDeleted() && m.Target == nil {
 				c.Must(errOf(c.Servers.Amend(c.t.Context(), channel.Amendment{Channel: ref, Kind: change.MessageDeleted, Message: m.ID, User: "ann", Admin: true})))
 			}
 		}

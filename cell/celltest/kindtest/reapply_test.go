@@ -54,3 +54,29 @@ func TestRestore_RepeatsWhatHasRemovedContent(t *testing.T) {
 		return nil
 	})
 }
+
+func TestRestore_RepeatsEditsWithoutTheirLaterFiles(t *testing.T) {
+	t.Parallel()
+	c, ctx := newErasureCell(t), t.Context()
+	ref := topology.ChannelRef{Place: c.place(), Channel: "files"}
+	c.Must(errOf(c.Roster.Create(ctx, ref.Place, directory.Channel{ID: ref.Channel, Name: "files", CreatedBy: "bob"}, []topology.UserID{"bob"})))
+	edit := func(m change.Change, text string, attach topology.FileID, remove ...string) {
+		c.Must(errOf(c.Servers.Amend(ctx, channel.Amendment{
+			Channel: ref, Kind: change.Edited, Message: m.ID, User: "bob", Text: text, Attach: &[]change.File{{ID: attach}}, Remove: &remove,
+		})))
+	}
+	kept, err := c.Servers.Post(ctx, channel.Post{Channel: ref, Author: "bob", Text: secret})
+	c.Must(err)
+	replaced, err := c.Servers.Post(ctx, channel.Post{Channel: ref, Author: "bob", Files: []change.File{{ID: "F1"}}})
+	c.Must(err)
+	edit(kept, secret, "F2")
+	before := c.backUp()
+	edit(kept, "edited", "F3")
+	edit(kept, "edited", "F4", "F3")
+	edit(replaced, "", "F5", "F1")
+
+	got := c.restore(before, c.backUp()).read(ref.Channel).Messages
+	if got[0].Text != "edited" || fmt.Sprint(change.FileIDs(got[0].Files)) != "[F2]" || !got[1].IsDeleted() {
+		t.Errorf("the restored messages are %+v", got)
+	}
+}

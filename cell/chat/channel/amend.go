@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"parley/cell/change"
-	"parley/cell/store/history"
 	"parley/internal/problem"
 	"parley/internal/topology"
 	"parley/internal/wire/emoji"
@@ -16,7 +15,7 @@ import (
 // contain control characters.
 const amendKeyPrefix = "\x1e"
 
-// Amend commits an edit, deletion, reaction or pin if this server owns the shard.
+// Amend commits an edit, deletion, reaction, pin or late broadcast if this server owns the shard.
 func (s *Server) Amend(ctx context.Context, a Amendment) (Amended, error) {
 	out, err := withReadmission(func() (Amended, error) { return s.amend(ctx, a) })
 	s.countError(err)
@@ -43,6 +42,7 @@ type amendOp struct {
 	pinsAsOf topology.Rev
 	// copyDue is set if the log ended with the broadcast reply, so a retried post may still add its copy.
 	copyDue bool
+	copySeq topology.Seq // the message's copySeq when twin was loaded
 }
 
 func (s *Server) amend(ctx context.Context, a Amendment) (Amended, error) {
@@ -54,7 +54,12 @@ func (s *Server) amend(ctx context.Context, a Amendment) (Amended, error) {
 		return Amended{}, err
 	}
 	op := &amendOp{Amendment: a, removals: sh.members.removals.Load(), shutCount: s.admission.shutCount.Load()}
-	if op.info, err = s.admitAmendment(ctx, sh, a.Channel, a.User, a.writers()); err != nil {
+	if a.Kind == change.Message {
+		op.info, err = s.admit(ctx, sh, Post{Channel: a.Channel, Author: a.User, Broadcast: true})
+	} else {
+		op.info, err = s.admitAmendment(ctx, sh, a.Channel, a.User, a.writers())
+	}
+	if err != nil {
 		return Amended{}, err
 	}
 	if a.Erasure {
@@ -87,13 +92,18 @@ func (a *Amendment) normalize() error {
 	a.Text, a.Rich, a.Emoji, a.Remove, a.Admin = "", "", "", nil, a.Admin && (a.Kind == change.MessageDeleted || a.Kind == change.Edited && a.Erasure)
 	a.Erasure = a.Erasure && a.Admin
 	if !a.Erasure || a.Kind != change.Edited {
-		a.ImportedTS, a.Attach = 0, nil
+		a.ImportedTS = 0
+	}
+	if a.Kind != change.Edited {
+		a.Attach = nil
 	}
 	switch {
-	case !a.Kind.Amends():
+	case !a.Kind.Amends() && a.Kind != change.Message:
 		return problem.New(problem.Internal, "change kind %d is not an amendment", a.Kind)
 	case a.User == "" && !a.Admin:
 		return problem.New(problem.Denied, "cannot edit, react or pin with a service token; use a user's token")
+	case a.Kind == change.Message:
+		a.Key = "" // a broadcast cannot be undone, so a retry needs no key
 	case a.Kind == change.Edited:
 		a.Text, a.Rich, a.Remove = text, rich, remove
 		return cmp.Or(checkCaption("text", text), checkRich(rich), checkFilesToRemove(a.Removals())) // checkEdit rejects blank text for a message without files
@@ -134,17 +144,21 @@ func (op *amendOp) run(ctx context.Context, s *Server) (res result, err error) {
 	if op.message, err = op.load(ctx, op.Message); err != nil {
 		return res, err
 	}
-	switch op.Kind {
-	case change.Edited, change.MessageDeleted, change.PreviewRemoved:
+	switch {
+	case op.concernsContent():
 		err = op.prepareContentChange(ctx)
-	case change.Pinned:
+	case op.Kind == change.Pinned:
 		err = op.loadPins(ctx)
-	default:
 	}
 	if err != nil {
 		return res, op.channel.sh.notOwnerIfClosed(err)
 	}
 	return op.channel.sh.submit(ctx, newRequest(op.channel, op.shutCount, 1, op.bytes(), op.stage))
+}
+
+// concernsContent reports whether the request changes or copies the content, which both messages of a broadcast have.
+func (op *amendOp) concernsContent() bool {
+	return op.Kind.ChangesText() || op.Kind == change.PreviewRemoved
 }
 
 func (op *amendOp) bytes() int {
@@ -164,7 +178,7 @@ func (op *amendOp) consumeQuotas(s *Server) error {
 // checkDuplicate returns the original change for a retry, or Conflict if the requests differ.
 func (op *amendOp) checkDuplicate(c *change.Change) (result, error) {
 	if c.Kind != op.Kind || c.Target.ID != op.Message || c.Emoji != op.Emoji || !containsAll(c.Removed, op.Removals()) ||
-		c.IsCurrentEdit() && (c.Text != op.Text || c.Rich != op.Rich) {
+		c.IsCurrentEdit() && (c.Text != op.Text || c.Rich != op.Rich || op.attachesNew(c.Files)) {
 		return result{}, problem.New(problem.Conflict, "the Idempotency-Key was already used for a different request; use a new key for each request")
 	}
 	return result{change: *c}, nil
@@ -183,7 +197,7 @@ func (op *amendOp) load(ctx context.Context, id topology.MessageID) (*messageSta
 	}
 }
 
-// prepareContentChange authorizes an edit, a deletion or the removal of a preview, and loads the other
+// prepareContentChange authorizes an edit, a deletion, a broadcast or the removal of a preview, and loads the other
 // messages that it affects.
 func (op *amendOp) prepareContentChange(ctx context.Context) (err error) {
 	switch {
@@ -192,15 +206,19 @@ func (op *amendOp) prepareContentChange(ctx context.Context) (err error) {
 		return problem.New(problem.Denied, "only the author can edit a message")
 	case op.Kind == change.PreviewRemoved:
 		return problem.New(problem.Denied, "only the author can remove a preview")
+	case op.Kind == change.Message:
+		return problem.New(problem.Denied, "only the author can send a reply to the channel")
 	default:
 		return problem.New(problem.Denied, "only the author or an admin can delete a message")
 	}
-	twin, err := op.twinID(ctx)
-	if err == nil && twin != "" {
-		op.twin, err = op.load(ctx, twin)
+	if err := op.loadTwin(ctx); err != nil {
+		return err
 	}
-	switch root := cmp.Or(op.message.copyOf, op.message.target).Root; {
-	case err != nil:
+	root := op.message.target.Root
+	if op.twin != nil {
+		root = cmp.Or(root, op.twin.target.Root)
+	}
+	switch {
 	case op.Kind == change.Edited:
 		err = op.prepareEdit(ctx)
 	case op.Kind == change.MessageDeleted && root != "":
@@ -209,22 +227,33 @@ func (op *amendOp) prepareContentChange(ctx context.Context) (err error) {
 	return err
 }
 
+// loadTwin loads the other message of a broadcast, if there is one.
+func (op *amendOp) loadTwin(ctx context.Context) error {
+	id, err := op.twinID(ctx)
+	if err == nil && id != "" {
+		op.twin, err = op.load(ctx, id)
+	}
+	if problem.Is(err, problem.NotFound) { // see lacksBroadcastCopy and deleteLateCopies
+		return nil
+	}
+	return err
+}
+
 // twinID returns the ID of the other message of a broadcast, or "" if there is none.
 func (op *amendOp) twinID(ctx context.Context) (topology.MessageID, error) {
-	t := op.message.target
-	switch {
-	case op.message.copyOf != nil:
+	if op.message.copyOf != nil {
 		return op.message.copyOf.ID, nil
-	case t.Flags&change.Broadcast == 0:
+	}
+	op.channel.mu.Lock()
+	v, t := op.channel.tail.view(), op.message.target
+	op.copySeq = op.message.copySeq
+	op.channel.mu.Unlock()
+	op.copyDue = op.copySeq != 0 && v.head.Rev == t.Rev
+	if op.copySeq == 0 || op.copySeq > v.head.Seq {
 		return "", nil
 	}
-	v := op.channel.snapshot()
-	op.copyDue = v.head.Rev == t.Rev
-	m, err := v.createdAt(ctx, op.channel.sh.s.deps.History, op.Channel, t.Rev+1, history.Position{Seq: t.HeadSeq + 1})
-	switch {
-	case problem.Is(err, problem.NotFound): // see lacksBroadcastCopy
-		return "", nil
-	case err != nil || m.Target == nil || m.Target.ID != t.ID:
+	m, err := v.topLevel(ctx, op.channel.sh.s.deps.History, op.Channel, op.copySeq)
+	if err != nil || m.Target == nil || m.Target.ID != t.ID {
 		return "", err
 	}
 	return m.ID, nil

@@ -45,6 +45,11 @@ func (op *amendOp) checkEdit(m *messageState) error {
 	return cmp.Or(checkFiles("file_ids", files), checkMessageText(op.Text, files))
 }
 
+// attachesNew reports whether the request attaches a file that is not among files.
+func (op *amendOp) attachesNew(files []change.File) bool {
+	return len(change.WithFiles(files, op.Attachments())) > len(files)
+}
+
 func containsAll(ids, wanted []string) bool {
 	return !slices.ContainsFunc(wanted, func(id string) bool { return !slices.Contains(ids, id) })
 }

@@ -45,6 +45,12 @@ func (op *amendOp) stageChanges(ctx context.Context, d *draft) result {
 	if m.deleted && op.Kind != change.MessageDeleted {
 		return result{err: problem.New(problem.NotFound, "the message was deleted")}
 	}
+	if op.concernsContent() && m.copySeq != op.copySeq { // the reply was broadcast after the request looked for its copy
+		return result{err: errReadmit}
+	}
+	if op.Kind == change.Message {
+		return op.stageBroadcast(d, m)
+	}
 	if err := op.checkEdit(m); err != nil {
 		return result{err: err}
 	}
@@ -58,7 +64,7 @@ func (op *amendOp) stageChanges(ctx context.Context, d *draft) result {
 		}
 	}
 	// The change with the key comes last. If a crash cuts the commit short, a retry completes it.
-	if op.twin != nil {
+	if op.twin != nil && op.twin.target.Rev > d.head.Expired.Rev {
 		if twin := d.state(op.twin); op.changes(twin) {
 			op.add(d, twin, "")
 		}
@@ -73,11 +79,31 @@ func (op *amendOp) stageChanges(ctx context.Context, d *draft) result {
 	}
 }
 
+// stageBroadcast adds the top-level copy of the reply m, unless it has one or is itself such a copy.
+func (op *amendOp) stageBroadcast(d *draft, m *messageState) result {
+	switch {
+	case op.twin != nil || m.copyOf != nil:
+		return result{change: change.Change{Rev: d.head.Rev}}
+	case m.target.Root == "":
+		return result{err: problem.Field("message_id", "must be the ID of a reply; a top-level message is already in the channel")}
+	}
+	c := broadcastCopy(m.target, m.text, m.rich, m.currentFiles())
+	c.CopiedVersion = m.version
+	c = d.add(c, 0, op.info.Number, 0, 0)
+	m.apply(&c)
+	for _, id := range m.removedPreviews {
+		removal := change.Change{Kind: change.PreviewRemoved, Author: op.User, Target: c.AsTarget(), Removed: []string{id}}
+		d.add(removal, 0, op.info.Number, 0, 0)
+	}
+	return result{change: c}
+}
+
 // changes reports whether the request would change m.
 func (op *amendOp) changes(m *messageState) bool {
 	switch op.Kind {
 	case change.Edited:
-		return !m.deleted && (op.ImportedTS != 0 || m.text != op.Text || m.rich != op.Rich || !containsAll(m.removedFiles, op.Removals()))
+		return !m.deleted && (op.ImportedTS != 0 || m.text != op.Text || m.rich != op.Rich ||
+			!containsAll(m.removedFiles, op.Removals()) || op.attachesNew(m.files))
 	case change.PreviewRemoved:
 		return !m.deleted && !containsAll(m.removedPreviews, op.Removals())
 	case change.Reacted, change.Unreacted:
@@ -101,7 +127,10 @@ func (op *amendOp) checkConflicts(ctx context.Context, d *draft, m *messageState
 		}
 	case op.Kind == change.Edited && m.edits >= chat.EditsMax && !op.Erasure:
 		return problem.New(problem.Conflict, "the message has reached the limit of %d edits; post a new message", chat.EditsMax)
-	case len(op.Attachments()) > 0 && len(m.removedFiles) > 0:
+	case op.attachesNew(m.files) && m.totalFiles()+len(op.Attachments()) > change.RemovedMax:
+		return problem.New(problem.Conflict, "the message has reached the limit of %d files, including removed ones; post a new message",
+			change.RemovedMax)
+	case op.ImportedTS != 0 && len(op.Attachments()) > 0 && len(m.removedFiles) > 0:
 		return problem.New(problem.Conflict, "cannot attach a file to a message from which one was removed, because it may be the same")
 	case op.Kind == change.Reacted && m.counts[op.Emoji] == 0 && len(m.counts) >= chat.ReactionNamesMax:
 		return problem.New(problem.Conflict, "the message has reached the limit of %d different emoji; use one of them", chat.ReactionNamesMax)
@@ -146,7 +175,7 @@ func (op *amendOp) add(d *draft, m *messageState, key string) change.Change {
 		c.Files = change.WithoutFiles(change.WithFiles(m.addedFiles, op.Attachments()), c.Removed)
 		c.Count = uint64(max(op.ImportedTS, 0))
 	case change.MessageDeleted:
-		c.Subjects, c.Files = m.mentions, change.WithoutFiles(m.files, m.removedFiles)
+		c.Subjects, c.Files = m.mentions, change.OnlyIDs(m.currentFiles())
 		if m.pinned {
 			c.Flags = change.WasPinned
 		}

@@ -30,10 +30,10 @@ type Post struct {
 	Rich      string        // see change.Change.Rich; the caller has validated it
 }
 
-// Amendment is a request to edit, delete, react to or pin a message or reply.
+// Amendment is a request to edit, delete, react to or pin a message or reply, or to broadcast a reply.
 type Amendment struct {
 	Channel topology.ChannelRef
-	Kind    change.Kind // a kind for which Amends is true
+	Kind    change.Kind // a kind for which Amends is true, or Message to show a reply in the channel
 	Message topology.MessageID
 	User    topology.UserID // empty only for a deletion with a service token
 	// Admin allows deleting any message without being a member. The caller must have checked that
@@ -53,7 +53,7 @@ type Amendment struct {
 	Erasure bool
 	// ImportedTS is set for an import's edit, which needs Erasure. It is the time of the edit in the source, or change.NotEdited.
 	ImportedTS int64
-	// Attach lists the files that an import's edit adds. The caller must have authorized them.
+	// Attach lists the files that an edit adds. The caller must have authorized them.
 	Attach *[]change.File
 }
 

@@ -89,11 +89,26 @@ func (s *Server) expire(ctx context.Context, e Expiration) (Expired, error) {
 		return Expired{}, sh.notOwnerIfClosed(err)
 	}
 	if op.plan.Change.Target != nil && !e.DryRun {
+		if err := s.deleteLateCopies(ctx, e.Channel, op.plan.LateCopies); err != nil {
+			return Expired{}, err
+		}
 		if err := op.commit(ctx, sh, e.Channel, shutCount); err != nil {
 			return Expired{}, err
 		}
 	}
 	return Expired{Messages: int64(op.plan.Change.Count), More: op.plan.More, Bound: op.plan.Change.Bound(op.query.From)}, nil //nolint:gosec // about Limit at most
+}
+
+// deleteLateCopies deletes replies that are about to expire, because that also deletes their late broadcasts. A
+// broadcast that the history store does not have yet outlives its reply, and expires by its own age.
+func (s *Server) deleteLateCopies(ctx context.Context, ch topology.ChannelRef, replies []topology.MessageID) error {
+	for _, id := range replies {
+		_, err := s.amend(ctx, Amendment{Channel: ch, Kind: change.MessageDeleted, Message: id, Admin: true, Erasure: true})
+		if err != nil && !problem.Is(err, problem.NotFound) {
+			return err
+		}
+	}
+	return nil
 }
 
 // suspendTrim keeps the tail's current and future entries in memory until resume is called.

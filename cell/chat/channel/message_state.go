@@ -27,7 +27,7 @@ type reactionKey struct {
 type messageState struct {
 	target *change.Target
 	copyOf *change.Target // the reply, if this is the top-level copy of a broadcast
-	files  []change.File  // only their IDs; it can include removedFiles
+	files  []change.File  // it can include removedFiles
 
 	text, rich     string
 	mentions       []topology.UserID
@@ -36,10 +36,11 @@ type messageState struct {
 	deleted        bool
 	pinned         bool
 	deletedReplies uint64
+	copySeq        topology.Seq // see history.Message.CopySeq
 
 	removedFiles, removedPreviews []string // shared with drafts and changes, so never modified
 
-	addedFiles []change.File // the files that imports attached after the post; never modified
+	addedFiles []change.File // the files that edits attached; never modified
 
 	counts    map[string]uint64    // users per emoji
 	reactions map[reactionKey]bool // false for a removed reaction
@@ -49,7 +50,7 @@ type messageState struct {
 
 func newMessageState(m *history.Message) *messageState {
 	s := &messageState{
-		target: m.AsTarget(), copyOf: m.Target, files: change.OnlyIDs(m.Files),
+		target: m.AsTarget(), copyOf: m.Target, files: m.Files, addedFiles: m.AddedFiles(), copySeq: m.CopySeq(),
 		text: m.Text, rich: m.Rich, mentions: m.Mentions, version: m.Version(), edits: len(m.EditRevs()),
 		deleted: m.IsDeleted(), pinned: m.PinnedBy != "", deletedReplies: m.DeletedReplies,
 		removedFiles: m.RemovedFiles, removedPreviews: m.RemovedPreviews,
@@ -59,16 +60,20 @@ func newMessageState(m *history.Message) *messageState {
 		s.counts[r.Emoji] = uint64(len(r.Users))
 	}
 	for i := range m.Amendments {
-		switch a := &m.Amendments[i]; {
-		case a.Emoji != "":
+		if a := &m.Amendments[i]; a.Emoji != "" {
 			s.reactions[reactionKey{a.Emoji, a.Author}] = a.Kind == change.Reacted
-		case a.Kind == change.Edited && a.Rev == m.EditedRev && len(a.Files) > 0:
-			s.addedFiles = a.Files
 		}
 	}
 	s.pairs = len(s.reactions)
 	return s
 }
+
+func (s *messageState) currentFiles() []change.File {
+	return change.WithoutFiles(s.files, s.removedFiles)
+}
+
+// totalFiles returns the number of files that the message has or has had.
+func (s *messageState) totalFiles() int { return len(s.currentFiles()) + len(s.removedFiles) }
 
 // reaction reports whether the reaction is set, and whether it has ever been.
 func (s *messageState) reaction(k reactionKey) (set, known bool) {
@@ -78,7 +83,7 @@ func (s *messageState) reaction(k reactionKey) (set, known bool) {
 	return set, known
 }
 
-// apply updates the state for an amendment of the message, or for the deletion of one of its replies.
+// apply updates the state for an amendment or a late broadcast of the message, or for the deletion of one of its replies.
 func (s *messageState) apply(c *change.Change) {
 	if c.Target.ID != s.target.ID {
 		s.deletedReplies = c.Count
@@ -89,9 +94,11 @@ func (s *messageState) apply(c *change.Change) {
 		if c.Flags&change.Superseded == 0 {
 			s.text, s.rich, s.mentions, s.version = c.Text, c.Rich, c.Mentions, c.Rev
 			s.removedFiles, s.addedFiles = c.Removed, c.Files
-			s.files = change.WithFiles(s.files, change.OnlyIDs(c.Files))
+			s.files = change.WithFiles(s.files, c.Files)
 		}
 		s.edits++
+	case change.Message:
+		s.copySeq = c.Seq
 	case change.PreviewRemoved:
 		s.removedPreviews = union(s.removedPreviews, c.Removed)
 	case change.MessageDeleted:
@@ -141,7 +148,7 @@ func (s *cachedState) bytes() int {
 	if s.state == nil {
 		return 0
 	}
-	return entryBytes + len(s.state.text) + len(s.state.rich) + reactionBytes*s.state.pairs
+	return entryBytes + len(s.state.text) + len(s.state.rich) + change.FilesBytes(s.state.files) + reactionBytes*s.state.pairs
 }
 
 // updateStates applies a confirmed amendment to the cached states.
@@ -201,8 +208,9 @@ func (c *openChannel) loadState(s *cachedState, v *view) {
 		return
 	}
 	for i := range s.missed {
-		if s.missed[i].Rev > m.AmendedRev { // the store may have been ahead of the view
-			state.apply(&s.missed[i])
+		// The store may have been ahead of the view. AmendedRev does not cover a late broadcast.
+		if c := &s.missed[i]; c.Rev > m.AmendedRev || c.IsLateBroadcast() {
+			state.apply(c)
 		}
 	}
 	s.state, s.missed = state, nil

@@ -86,7 +86,7 @@ func (op *amendOp) prepareEdit(ctx context.Context) (err error) {
 // checkPermissions enforces the refusals on an edit of m. An edit may keep a mention of everyone. The edit
 // window does not apply to the removal of a file, or to a message that is being streamed.
 func (op *amendOp) checkPermissions(d *draft, m *messageState) error {
-	if op.refusals.window != nil && (m.text != op.Text || m.rich != op.Rich) {
+	if op.refusals.window != nil && (m.text != op.Text || m.rich != op.Rich || op.attachesNew(m.files)) {
 		if rich := history.RichToWire(m.rich); rich == nil || rich.Stream != chat.StreamOpen {
 			return op.refusals.window
 		}

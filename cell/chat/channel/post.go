@@ -284,16 +284,22 @@ func lacksBroadcastCopy(c *change.Change, head Head) bool {
 }
 
 // completeBroadcast adds the top-level copy of a broadcast reply if it is due, and reports whether
-// it did. The copy has a key because messages without one count as imported.
+// it did.
 func (d *draft) completeBroadcast(reply *change.Change, number uint64) bool {
 	if !lacksBroadcastCopy(reply, d.head) {
 		return false
 	}
-	d.add(change.Change{
-		Kind: change.Message, Flags: change.Broadcast, Author: reply.Author, ClientMsgID: "broadcast:" + string(reply.ID),
-		Text: reply.Text, Rich: reply.Rich, Files: reply.Files, Target: reply.AsTarget(),
-	}, 0, number, 0, 0)
+	d.add(broadcastCopy(reply.AsTarget(), reply.Text, reply.Rich, reply.Files), 0, number, 0, 0)
 	return true
+}
+
+// broadcastCopy returns the message that shows a reply in the channel. It has a key because messages without
+// one count as imported.
+func broadcastCopy(reply *change.Target, text, rich string, files []change.File) change.Change {
+	return change.Change{
+		Kind: change.Message, Flags: change.Broadcast, Author: reply.Author, ClientMsgID: "broadcast:" + string(reply.ID),
+		Text: text, Rich: rich, Files: files, Target: reply,
+	}
 }
 
 // findByKey returns the change with idempotency key k, if any. It searches the draft (in which case

@@ -98,7 +98,7 @@ func (t *tail) add(e entry) {
 	if history.DeletesTopLevel(&e.Change) {
 		t.head.Deleted++
 	}
-	if e.Kind.Amends() && e.Target != nil {
+	if history.AffectsTarget(&e.Change) {
 		t.updateStates(&t.entries[len(t.entries)-1].Change)
 	}
 	t.bytes += e.bytes()

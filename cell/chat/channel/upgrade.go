@@ -12,20 +12,25 @@ type Level uint32
 
 // Feature levels. Each includes the previous ones.
 const (
-	LevelOldest      Level = 9  // release 0.3.0; a process with a lower level cannot connect
-	LevelImportEdits Level = 10 // edits by an import, which can attach files
+	LevelOldest        Level = 9  // release 0.3.0; a process with a lower level cannot connect
+	LevelImportEdits   Level = 10 // edits by an import, which can attach files
+	LevelLateBroadcast Level = 11 // broadcasts of existing replies, and edits by users that attach files
 
-	LevelCurrent = LevelImportEdits
+	LevelCurrent = LevelLateBroadcast
 )
 
 // levelOf returns the lowest feature level that can read all of cs.
 func levelOf(cs []change.Change) Level {
+	level := LevelOldest
 	for i := range cs {
-		if cs[i].Kind == change.Edited && len(cs[i].Files) > 0 {
-			return LevelImportEdits
+		switch c := &cs[i]; {
+		case c.IsLateBroadcast():
+			return LevelLateBroadcast
+		case c.Kind == change.Edited && len(c.Files) > 0:
+			level = LevelImportEdits
 		}
 	}
-	return LevelOldest
+	return level
 }
 
 // TrackLevel records a connection to a process with the given feature level. The caller must call
@@ -68,8 +73,12 @@ func (s *Server) checkLevel(level Level) error {
 
 // level returns the feature level that the amendment needs. An outdated owner would ignore its new fields.
 func (a *Amendment) level() Level {
-	if a.ImportedTS != 0 {
+	switch {
+	case a.ImportedTS != 0:
 		return LevelImportEdits
+	case a.Kind == change.Message, len(a.Attachments()) > 0:
+		return LevelLateBroadcast
+	default:
+		return LevelOldest
 	}
-	return LevelOldest
 }

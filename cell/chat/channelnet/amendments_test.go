@@ -47,7 +47,7 @@ func TestAmendments_CrossProcessesIntact(t *testing.T) {
 	}
 }
 
-func TestImportEdits_WaitForTheLastUpgrade(t *testing.T) {
+func TestNewAmendments_WaitForTheLastUpgrade(t *testing.T) {
 	t.Parallel()
 	for name, servers := range map[string][]topology.ServerID{"old gateway": nil, "old channel server": {"cs-2"}} {
 		t.Run(name, func(t *testing.T) {
@@ -68,11 +68,25 @@ func TestImportEdits_WaitForTheLastUpgrade(t *testing.T) {
 			edit.Text, edit.ImportedTS, edit.Admin, edit.Erasure = "imported", m.TS+1, true, true
 			_, err = gateway.cluster.Amend(ctx, edit)
 			wantKind(t, err, problem.Unavailable)
+			reply, err := gateway.cluster.Post(ctx, channel.Post{Channel: post.Channel, Author: "U1", Root: m.ID, Text: "reply", Key: "r"})
+			testutil.Must(t, err)
+			broadcast := channel.Amendment{Channel: post.Channel, Kind: change.Message, Message: reply.ID, User: "U1"}
+			attach := broadcast
+			attach.Kind, attach.Attach = change.Edited, &[]change.File{{ID: "F1"}}
+			for _, a := range []channel.Amendment{broadcast, attach} {
+				_, err = gateway.cluster.Amend(ctx, a)
+				wantKind(t, err, problem.Unavailable)
+			}
 			old.stop()
-			testutil.Eventually(t, "the import's edit is accepted", func() bool {
-				_, err := gateway.cluster.Amend(ctx, edit)
-				return err == nil
-			})
+			for _, a := range []channel.Amendment{edit, broadcast, attach} {
+				testutil.Eventually(t, "the amendment is accepted", func() bool {
+					_, err := gateway.cluster.Amend(ctx, a)
+					return err == nil
+				})
+			}
+			if got, err := gateway.cluster.Get(ctx, post.Channel, reply.ID); err != nil || got.CopySeq() == 0 || len(got.Files) != 1 {
+				t.Errorf("the reply is %+v, %v", got, err)
+			}
 		})
 	}
 }

@@ -44,6 +44,9 @@ func (c *checker) checkChannel(ctx context.Context, ref topology.ChannelRef, m w
 	if err := c.compareAmendments(ctx, l, mark); err != nil {
 		return err
 	}
+	if err := c.compareLateCopies(ctx, l); err != nil {
+		return err
+	}
 	if err := c.compareExpiry(ctx, l, mark); err != nil {
 		return err
 	}
@@ -131,6 +134,8 @@ type logSummary struct {
 	amended  map[topology.MessageID]*amendedMessage
 	files    map[topology.MessageID][]change.File // as posted
 	expired  change.Bound                         // from the newest retained expiry
+
+	lateCopies []lateCopy
 }
 
 // readLog reads a channel's retained log and checks that revs and seqs have no gaps.
@@ -186,6 +191,9 @@ func (l *logSummary) add(rev topology.Rev, ch *change.Change) {
 		}
 		l.top = append(l.top, digestOf(ch))
 		l.mentions.add(ch, ch.Seq)
+		if ch.IsLateBroadcast() {
+			l.lateCopies = append(l.lateCopies, lateCopy{ch.Target, ch.Seq})
+		}
 	case change.Reply:
 		l.report.Replies++
 		root, err := change.ParseID(ch.Root)

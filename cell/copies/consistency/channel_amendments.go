@@ -31,6 +31,12 @@ type amendedMessage struct {
 	removedFiles, removedPreviews []string
 }
 
+// lateCopy is a late broadcast of a reply.
+type lateCopy struct {
+	reply *change.Target
+	seq   topology.Seq
+}
+
 func (l *logSummary) amend(ch *change.Change) {
 	if ch.Target == nil || ch.Target.Rev >= ch.Rev {
 		l.report.add(InLog, l.ref.Channel, "rev %d does not refer to an earlier message", ch.Rev)
@@ -118,6 +124,20 @@ func (c *checker) compareAmendments(ctx context.Context, l *logSummary, mark his
 	}
 	if !sameSet(storedDeleted, deleted, l.first <= 1) || mark.Applied == l.head && mark.Deleted != uint64(len(storedDeleted)) {
 		c.report.add(InHistory, l.ref.Channel, "the index or count of deleted messages differs from the log")
+	}
+	return nil
+}
+
+// compareLateCopies checks that each reply with a late broadcast refers to it. Otherwise its deletion would miss the copy.
+func (c *checker) compareLateCopies(ctx context.Context, l *logSummary) error {
+	for _, want := range l.lateCopies {
+		m, err := history.GetAt(ctx, c.History, l.ref, history.PositionOf(want.reply.Root, want.reply.Seq))
+		if err != nil && !problem.Is(err, problem.NotFound) {
+			return err
+		}
+		if m.LateCopySeq != want.seq {
+			c.report.add(InHistory, l.ref.Channel, "reply %s does not refer to its copy with seq %d", want.reply.ID, want.seq)
+		}
 	}
 	return nil
 }

@@ -10,6 +10,7 @@ import (
 	"parley/cell/store/history"
 	"parley/internal/problem"
 	"parley/internal/topology"
+	"parley/internal/wire/markup"
 )
 
 // A later change cannot be copied, because its rev and counters depend on the changes between the restore point and itself. The
@@ -32,7 +33,7 @@ func (r *Receiver) amend(ctx context.Context, p topology.Place, a amendment) (ch
 	case a.holdsIn(&m):
 		return m.AmendedRev > a.After || m.DeletedRev > a.After, nil
 	}
-	c, attached, err := r.changeFor(ctx, ch, a, &m)
+	c, attached, err := r.changeFor(ctx, ch, a.adaptedTo(&m), &m)
 	if err != nil {
 		return false, err
 	}
@@ -52,12 +53,24 @@ func (r *Receiver) amend(ctx context.Context, p topology.Place, a amendment) (ch
 
 // holdsIn reports whether m needs no further change.
 func (a amendment) holdsIn(m *history.Message) bool {
-	lacks := func(removed []string) bool {
-		return slices.ContainsFunc(a.Removed, func(id string) bool { return !slices.Contains(removed, id) })
-	}
+	shown := func(preview string) bool { return !slices.Contains(m.RemovedPreviews, preview) }
 	return m.IsDeleted() ||
-		a.Kind == change.PreviewRemoved && !lacks(m.RemovedPreviews) ||
-		a.Kind == change.Edited && m.Text == a.Text && m.Rich == a.Rich && !lacks(m.RemovedFiles)
+		a.Kind == change.PreviewRemoved && !slices.ContainsFunc(a.Removed, shown) ||
+		a.Kind == change.Edited && m.Text == a.Text && m.Rich == a.Rich && len(change.WithoutFiles(m.Files, a.Removed)) == len(m.Files)
+}
+
+// adaptedTo returns the form of a that applies to m, which lacks the files that were attached after the restore point.
+// An edit that would leave nothing of m becomes a deletion.
+func (a amendment) adaptedTo(m *history.Message) amendment {
+	if a.Kind != change.Edited {
+		return a
+	}
+	attached := change.FileIDs(m.Files)
+	a.Removed = slices.DeleteFunc(slices.Clone(a.Removed), func(id string) bool { return !slices.Contains(attached, topology.FileID(id)) })
+	if markup.IsBlank(a.Text) && len(a.Removed) == len(attached) {
+		a.Kind = change.MessageDeleted
+	}
+	return a
 }
 
 // changeFor returns the change that applies a to m, and the files that it may remove.
@@ -72,6 +85,7 @@ func (r *Receiver) changeFor(
 	if c.Subjects = m.Mentions; a.Kind == change.Edited {
 		c.Text, c.Rich, c.Mentions, c.Count = a.Text, a.Rich, a.Mentions, a.Count
 		c.Removed = slices.Compact(slices.Sorted(slices.Values(slices.Concat(m.RemovedFiles, a.Removed))))
+		c.Files = change.WithoutFiles(m.AddedFiles(), c.Removed) // history keeps only the latest edit
 		return c, change.FileIDs(m.Files), nil
 	}
 	if c.Files = change.OnlyIDs(m.Files); m.PinnedBy != "" {

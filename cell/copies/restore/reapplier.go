@@ -237,10 +237,10 @@ func (r *Reapplier) amendOne(ctx context.Context, ch topology.ChannelRef, a amen
 	if err != nil || a.holdsIn(&m) {
 		return err
 	}
+	a = a.adaptedTo(&m)
 	req := channel.Amendment{Channel: ch, Kind: a.Kind, Message: a.Message, User: a.By, Admin: true, Erasure: true}
 	if a.Kind == change.Edited {
 		req.Text, req.Rich, req.Version = a.Text, a.Rich, m.Version()
-		a.Removed = slices.DeleteFunc(slices.Clone(a.Removed), func(id string) bool { return slices.Contains(m.RemovedFiles, id) })
 	}
 	if len(a.Removed) > 0 {
 		req.Remove = &a.Removed

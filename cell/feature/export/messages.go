@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"slices"
 
-	"parley/cell/change"
 	"parley/cell/feature/authorindex"
 	"parley/cell/store/history"
 	"parley/internal/paging"
@@ -148,11 +147,11 @@ func (p *pager) addReplies(ctx context.Context, replies []history.Message) (ende
 // mergeCopy gives a reply that was also sent to the channel the reactions and pin of its copy there,
 // because an export has only the reply.
 func (p *pager) mergeCopy(ctx context.Context, reply *history.Message) error {
-	if reply.Flags&change.Broadcast == 0 {
+	if reply.CopySeq() == 0 {
 		return nil
 	}
 	p.reads++
-	next, err := p.s.Channels.Page(ctx, p.ref, history.PageQuery{Forward: true, After: reply.HeadSeq, Limit: 1})
+	next, err := p.s.Channels.Page(ctx, p.ref, history.PageQuery{Forward: true, After: reply.CopySeq() - 1, Limit: 1})
 	if err != nil || len(next) == 0 || next[0].Target == nil || next[0].Target.ID != reply.ID {
 		return err
 	}

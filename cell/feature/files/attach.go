@@ -5,6 +5,7 @@ import (
 	"context"
 	"crypto/rand"
 	"slices"
+	"strings"
 	"time"
 
 	"parley/cell/change"
@@ -17,6 +18,8 @@ import (
 const (
 	// importKey is the PostKey of imported files. A post's key cannot contain a control character.
 	importKey = "\x01import"
+	// editKeyPrefix and a message ID form the PostKey of the files that an edit attaches to that message.
+	editKeyPrefix = "\x01edit:"
 	// retryWindow is how long a post can be retried with its files. It ends before the channel server
 	// forgets the post's key, after which a retry would attach the files to a second message.
 	retryWindow = 24*time.Hour - time.Minute
@@ -29,7 +32,7 @@ func (s *Service) Post(ctx context.Context, p channel.Post, ids []topology.FileI
 	if len(ids) > chat.FilesPerMessageMax {
 		return change.Change{}, problem.Field("file_ids", "must have at most %d files", chat.FilesPerMessageMax)
 	}
-	if p.Key == importKey || len(p.Key) > chat.ClientMsgIDBytesMax {
+	if p.Key == importKey || strings.HasPrefix(p.Key, editKeyPrefix) || len(p.Key) > chat.ClientMsgIDBytesMax {
 		return change.Change{}, problem.Field("client_msg_id", "must have at most %d bytes and no control characters", chat.ClientMsgIDBytesMax)
 	}
 	p.Key = cmp.Or(p.Key, rand.Text())
@@ -75,6 +78,32 @@ func (s *Service) Import(ctx context.Context, im channel.Import, by topology.Use
 	n, err := s.channels.Import(ctx, im)
 	s.settleAfter(ctx, im.Channel, held, err)
 	return n, err
+}
+
+// Edit commits an edit that adds the author's unposted files. It ignores those that the message has, so it is idempotent.
+func (s *Service) Edit(ctx context.Context, a channel.Amendment, ids []topology.FileID) (channel.Amended, error) {
+	if len(ids) > chat.FilesPerMessageMax {
+		return channel.Amended{}, problem.Field("file_ids", "must have at most %d files", chat.FilesPerMessageMax)
+	}
+	m, err := s.channels.Get(ctx, a.Channel, a.Message)
+	if err != nil {
+		return channel.Amended{}, err
+	}
+	attached := change.FileIDs(m.Files)
+	ids = slices.DeleteFunc(slices.Clone(ids), func(id topology.FileID) bool { return slices.Contains(attached, id) })
+	for _, id := range ids {
+		if slices.Contains(m.RemovedFiles, string(id)) || slices.Contains(a.Removals(), string(id)) {
+			return channel.Amended{}, problem.Field("file_ids", "%.40q cannot be both attached and removed; upload it again", id)
+		}
+	}
+	held, err := s.claim(ctx, a.Channel, a.User, editKeyPrefix+string(m.ID), ids)
+	if err != nil {
+		return channel.Amended{}, err
+	}
+	a.Attach = new(attachments(held))
+	done, err := s.DeleteMessage(ctx, a) // the edit may also remove files
+	s.settleAfter(ctx, a.Channel, held, err)
+	return done, err
 }
 
 // Attach commits an import's edit that adds files, which the importer, by, has uploaded.
@@ -191,7 +220,7 @@ func (s *Service) head(ctx context.Context, ch topology.ChannelRef) (topology.Re
 	return heads[0].Rev, nil
 }
 
-// postsByFile maps files to the first post that has them. A broadcast reply precedes its copy.
+// postsByFile maps files to the first post that has them. The files of a broadcast belong to its reply.
 type postsByFile map[topology.FileID]*change.Change
 
 func (p postsByFile) add(c *change.Change) {
@@ -199,7 +228,7 @@ func (p postsByFile) add(c *change.Change) {
 		switch t := c.Target; {
 		case c.Kind.IsPost() && p[f.ID] == nil:
 			p[f.ID] = c
-		case c.Kind == change.Edited && t != nil && p[f.ID] == nil: // an import has attached the file later
+		case c.Kind == change.Edited && t != nil && (p[f.ID] == nil || t.Root != ""): // the copy's edit can precede the reply's
 			p[f.ID] = &change.Change{Author: t.Author, TS: t.TS, ID: t.ID, Root: t.Root}
 		}
 	}

@@ -51,7 +51,12 @@ type Amendment struct {
 	change.Change
 }
 
-// eachAmendment calls add for each part that an amending change produces.
+// AffectsTarget reports whether c changes the state of an existing message: it is an amendment or a late broadcast.
+func AffectsTarget(c *change.Change) bool {
+	return c.Target != nil && (c.Kind.Amends() || c.IsLateBroadcast())
+}
+
+// eachAmendment calls add for each part that c produces for its target.
 func eachAmendment(c *change.Change, add func(Position, Amendment)) {
 	at, stored := PositionOf(c.Target.Root, c.Target.Seq), *c
 	stored.Target, stored.ClientMsgID = nil, ""
@@ -76,6 +81,9 @@ func eachAmendment(c *change.Change, add func(Position, Amendment)) {
 		add(at, Amendment{partPreview + strings.Join(c.Removed, " "), stored})
 	case change.Expired:
 		add(at, Amendment{partExpiry, stored})
+	case change.Message:
+		marker.Seq = c.Seq
+		add(at, Amendment{partCopy, marker})
 	default:
 	}
 }
@@ -83,9 +91,9 @@ func eachAmendment(c *change.Change, add func(Position, Amendment)) {
 // Overlay collects amendments that a store may not have yet, by the message that they belong to.
 type Overlay map[Position][]Amendment
 
-// Add records c if it amends a message.
+// Add records c if it affects an existing message.
 func (o Overlay) Add(c *change.Change) {
-	if c.Kind.Amends() && c.Target != nil {
+	if AffectsTarget(c) {
 		eachAmendment(c, func(at Position, a Amendment) { o[at] = append(o[at], a) })
 	}
 }
@@ -136,6 +144,10 @@ func latest(old, more []Amendment) []Amendment {
 }
 
 func (m *Message) apply(a *Amendment) {
+	if a.Name == partCopy { // like a reply count, it never reverts and does not advance the message's rev
+		m.LateCopySeq = a.Seq
+		return
+	}
 	m.AmendedRev = a.Rev
 	switch {
 	case strings.HasPrefix(a.Name, partVersion):
@@ -164,6 +176,16 @@ func (m *Message) apply(a *Amendment) {
 
 // Version returns the rev at which the text was posted or last edited.
 func (m *Message) Version() topology.Rev { return max(m.Rev, m.EditedRev) }
+
+// AddedFiles returns the files that edits have attached to the message and not removed.
+func (m *Message) AddedFiles() []change.File {
+	for i := range m.Amendments {
+		if a := &m.Amendments[i]; a.Name == partText && a.Kind == change.Edited {
+			return a.Files
+		}
+	}
+	return nil
+}
 
 // EditRevs returns the revs of all edits of the message, in ascending order.
 func (m *Message) EditRevs() []topology.Rev {
@@ -199,7 +221,7 @@ func (m *Message) CurrentChanges() []change.Change {
 	var out []change.Change
 	target := m.AsTarget()
 	for _, a := range m.Amendments {
-		if !strings.HasPrefix(a.Name, partVersion) && !strings.HasPrefix(a.Name, partDeletedReply) {
+		if a.Name != partCopy && !strings.HasPrefix(a.Name, partVersion) && !strings.HasPrefix(a.Name, partDeletedReply) {
 			a.Target = target
 			out = append(out, a.Change)
 		}

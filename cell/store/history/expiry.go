@@ -75,6 +75,8 @@ type ExpiryPlan struct {
 	// Ended holds, by root, the reply count of each thread that expires completely, including those
 	// without replies. If one has gained a reply after UpTo, the caller must add it to the change.
 	Ended map[topology.Seq]topology.Seq
+	// LateCopies lists the selected replies whose late broadcast is neither deleted nor selected.
+	LateCopies []topology.MessageID
 }
 
 // PlanExpiry finds a channel's oldest posts that are due to expire. If there are none, it makes at
@@ -99,16 +101,28 @@ func PlanExpiry(ctx context.Context, s Store, ch topology.ChannelRef, q ExpiryQu
 			p.More = m.TS < q.Before
 			break
 		}
-		if !m.IsDeleted() && m.Target == nil {
-			p.Change.Count++
-		}
-		p.Change.Target, cost = m.AsTarget(), cost+1+len(m.EditRevs())
+		p.add(m)
+		cost += 1 + len(m.EditRevs())
 		if err := it.advance(ctx); err != nil {
 			return ExpiryPlan{}, err
 		}
 	}
 	p.Change.Expiry, p.Ended = &change.Expiry{From: q.From, Threads: it.threadStarts()}, it.ended
 	return p, nil
+}
+
+// add selects the post m.
+func (p *ExpiryPlan) add(m *Message) {
+	p.Change.Target = m.AsTarget()
+	switch {
+	case m.IsDeleted():
+	case m.Target != nil:
+		p.LateCopies = slices.DeleteFunc(p.LateCopies, func(id topology.MessageID) bool { return id == m.Target.ID })
+	default:
+		if p.Change.Count++; m.LateCopySeq != 0 {
+			p.LateCopies = append(p.LateCopies, m.ID)
+		}
+	}
 }
 
 // ExpiredBy returns the tombstones of the posts that the Expired change c removes, in rev order. All

@@ -40,6 +40,8 @@ type Message struct {
 	RemovedFiles    []string // IDs of the files that edits removed from Files
 	RemovedPreviews []string // IDs of the link previews that the author removed, oldest first
 
+	LateCopySeq topology.Seq // for a reply, the seq of its late broadcast; 0 if there is none
+
 	DeletedReplies uint64 // included in ReplyCount
 	ExpiredReplies uint64 // included in DeletedReplies; set by the channel server, not by a Store
 	// Amendments holds the stored parts from which the fields above were computed, in rev order.
@@ -48,6 +50,15 @@ type Message struct {
 
 // IsDeleted reports whether the message was deleted.
 func (m *Message) IsDeleted() bool { return m.DeletedRev != 0 || m.Flags&change.Redacted != 0 }
+
+// CopySeq returns the seq of the top-level message that shows the reply m in the channel, or 0 if m is not a
+// broadcast reply. A crash can leave a reply without its copy, so the caller must check that message's Target.
+func (m *Message) CopySeq() topology.Seq {
+	if m.LateCopySeq == 0 && m.Root != "" && m.Flags&change.Broadcast != 0 {
+		return m.HeadSeq + 1
+	}
+	return m.LateCopySeq
+}
 
 // Reaction lists the users who reacted to a message with one emoji, oldest first.
 type Reaction struct {

@@ -32,6 +32,7 @@ const (
 	partPreview      = "l" // plus a preview ID: the removal of that link preview
 	partReaction     = "r" // plus emoji and user: the user's latest change to that reaction
 	partDeletedReply = "x" // plus the seq of a deleted reply; belongs to the thread root
+	partCopy         = "b" // the seq of a reply's late broadcast
 	partExpiry       = "z" // the Expired change whose bound is this message, for a move from a trimmed log
 )
 
@@ -59,14 +60,13 @@ func (r *Reader) Read(c *change.Change) (Reading, error) {
 		if c.Target == nil {
 			return Reading{}, problem.New(problem.Internal, "rev %d amends a message but has no target", c.Rev)
 		}
-		eachAmendment(c, func(at Position, a Amendment) {
-			from := len(r.buf)
-			r.buf = a.Append(r.buf)
-			r.addPart(from, Part{Root: at.Root, Seq: at.Seq, Name: a.Name, Rev: c.Rev})
-		})
+		r.addAmendments(c)
 	case c.Kind == change.Message:
 		r.buf = c.Append(r.buf)
 		r.addPart(0, Part{Seq: c.Seq, Name: Body, Rev: c.Rev})
+		if c.IsLateBroadcast() {
+			r.addAmendments(c)
+		}
 	case c.Kind == change.Reply:
 		root, err := change.ParseID(c.Root)
 		if err != nil || root.Seq == 0 {
@@ -85,6 +85,14 @@ func (r *Reader) Read(c *change.Change) (Reading, error) {
 	from := len(r.buf)
 	r.buf = appendKey(r.buf, c)
 	return Reading{Parts: r.parts, Index: index, Key: r.buf[from:len(r.buf):len(r.buf)]}, nil
+}
+
+func (r *Reader) addAmendments(c *change.Change) {
+	eachAmendment(c, func(at Position, a Amendment) {
+		from := len(r.buf)
+		r.buf = a.Append(r.buf)
+		r.addPart(from, Part{Root: at.Root, Seq: at.Seq, Name: a.Name, Rev: c.Rev})
+	})
 }
 
 // addPart adds a part whose value is buf[from:]. The value remains valid if buf grows.

@@ -32,7 +32,7 @@ func ToWireFor(ch topology.ChannelID, m *Message, viewer topology.UserID) chat.M
 		MessageID: m.ID, ChannelID: ch, Seq: m.Seq, TS: chat.Timestamp(m.TS), UserID: m.Author, Text: m.Text,
 		ReplyCount: m.ReplyCount, ClientMsgID: m.ClientMsgID, Imported: m.ClientMsgID == "", // only imported messages lack a client_msg_id
 		Rev: m.AmendedRev, Version: m.Version(), Deleted: m.IsDeleted(), PinnedBy: m.PinnedBy, DeletedReplyCount: m.DeletedReplies,
-		Broadcast: m.Root != "" && m.Flags&change.Broadcast != 0, Files: FilesToWire(m.Files), Rich: RichToWire(m.Rich),
+		Broadcast: m.CopySeq() != 0, Files: FilesToWire(m.Files), Rich: RichToWire(m.Rich),
 		RemovedPreviews: m.RemovedPreviews,
 	}
 	if m.Root != "" {
@@ -48,6 +48,7 @@ func ToWireFor(ch topology.ChannelID, m *Message, viewer topology.UserID) chat.M
 	}
 	if t := m.Target; t != nil {
 		out.BroadcastOf = &chat.MessageRef{MessageID: t.ID, ThreadRoot: t.Root}
+		out.LateBroadcast = m.IsLateBroadcast()
 	}
 	for _, r := range m.Reactions {
 		n := min(len(r.Users), chat.ReactionUsersMax)

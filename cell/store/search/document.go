@@ -47,10 +47,10 @@ type Pager interface {
 // AddCopyTags adds the pin and the reactions of a broadcast reply's copy to d, which Build has returned for m. It does
 // nothing for another message. It reads the copy after the reply, so d has all changes to both up to its version.
 func (d *Doc) AddCopyTags(ctx context.Context, messages Pager, m *history.Message) error {
-	if d.Gone || m.Flags&change.Broadcast == 0 {
+	if d.Gone || m.CopySeq() == 0 {
 		return nil
 	}
-	next, err := messages.Page(ctx, d.Channel, history.PageQuery{Forward: true, After: m.HeadSeq, Limit: 1})
+	next, err := messages.Page(ctx, d.Channel, history.PageQuery{Forward: true, After: m.CopySeq() - 1, Limit: 1})
 	if err == nil && len(next) > 0 && next[0].Target != nil && next[0].Target.ID == m.ID {
 		d.Tags = slices.Compact(slices.Sorted(slices.Values(append(d.Tags, tagsOf(&next[0])...))))
 	}

@@ -44,5 +44,5 @@ func splitDigits(name string) string {
 }
 
 // IsFileTag reports whether tag describes a message's files. Unlike other tags, it is set when the
-// message is posted.
+// message is posted or edited.
 func IsFileTag(tag string) bool { return tag == TagFile || tag == TagImage }

@@ -36,6 +36,8 @@ type Message struct {
 	Broadcast   bool            `json:"broadcast,omitempty" doc:"true for a reply that was also sent to the channel"`
 	BroadcastOf *MessageRef     `json:"broadcast_of,omitempty" doc:"the reply that this top-level message shows in the channel"`
 
+	LateBroadcast bool `json:"late_broadcast,omitempty" doc:"true if the reply in broadcast_of was sent to the channel after it was posted"`
+
 	DeletedReplyCount uint64 `json:"deleted_reply_count,omitempty" doc:"number of deleted replies, which reply_count includes"`
 
 	RemovedPreviews []string `json:"removed_previews,omitempty" doc:"IDs of the link previews that the author removed"`
@@ -85,11 +87,12 @@ type EditRequest struct {
 	Version topology.Rev `json:"version,omitempty" doc:"expected version of the message; a mismatch returns a conflict"`
 	Rich    *Rich        `json:"rich,omitempty" doc:"the new rich content; only for bots; an edit without it removes the message's rich content"`
 
-	// The list is a pointer so that the struct is comparable.
+	// The lists are pointers so that the struct is comparable.
+	FileIDs       *[]topology.FileID `json:"file_ids,omitempty" doc:"completed uploads of the caller to attach"`
 	RemoveFileIDs *[]topology.FileID `json:"remove_file_ids,omitempty" doc:"files to remove from the message and delete"`
 }
 
-// Amended is the response to an edit, deletion, reaction or pin.
+// Amended is the response to an edit, deletion, reaction, pin or broadcast.
 type Amended struct {
 	Rev     topology.Rev `json:"rev" doc:"revision of the change, which is the new version after an edit; if nothing changed, a revision at which the message was already in this state"`
 	Changed bool         `json:"changed" doc:"false if the message was already in the requested state"`
@@ -114,7 +117,7 @@ type AmendmentEvent struct {
 
 	// The lists are pointers so that the struct is comparable.
 	RemovedFileIDs  *[]string `json:"removed_file_ids,omitempty" doc:"after an edit, the files that it or an earlier edit removed"`
-	AddedFiles      *[]File   `json:"added_files,omitempty" doc:"after an edit, the files that imports have attached since the post"`
+	AddedFiles      *[]File   `json:"added_files,omitempty" doc:"after an edit, the files that it or an earlier edit attached"`
 	RemovedPreviews *[]string `json:"removed_previews,omitempty" doc:"the IDs that preview_removed adds to the message's removed_previews"`
 }
 

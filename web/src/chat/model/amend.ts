@@ -9,12 +9,18 @@ export function targetOf(e: MessageChange): { id: string; root: string } {
   return { id: message_id, root: thread_root ?? '' }
 }
 
+/** Returns the reply that a change sends to the channel, if any. */
+export function broadcastOf(e: MessageChange): WireMessage['broadcast_of'] {
+  return e.type === 'message' ? e.message.broadcast_of : undefined
+}
+
 /**
  * Returns a message with a change applied, as seen by the user `me`. It ignores changes to other messages and changes
  * that the message already reflects, so callers can replay the stream over a copy of unknown age.
  */
 export function applyChange(m: WireMessage, e: MessageChange, me: string): WireMessage {
   if (e.channel_id !== m.channel_id) return m
+  if (broadcastOf(e)?.message_id === m.message_id) return asBroadcast(m, true)
   const { id, root } = targetOf(e)
   if (root === m.message_id) {
     if (e.type === 'message') return withReplies(m, { reply_count: e.message.seq, last_reply_ts: e.message.ts })
@@ -71,7 +77,13 @@ export function tombstone(m: WireMessage): WireMessage {
 /** Combines two copies of a message. A deletion is final; otherwise the higher rev wins, and `received` wins a tie. */
 export function mergeCopies(known: WireMessage, received: WireMessage): WireMessage {
   const keep = !received.deleted && (known.deleted || (known.rev ?? 0) > (received.rev ?? 0))
-  return keep ? withReplies(known, received) : withReplies(received, known)
+  const [newer, older] = keep ? [known, received] : [received, known]
+  return asBroadcast(withReplies(newer, older), older.broadcast)
+}
+
+/** Marks a reply as sent to the channel. That is final, and does not change the reply's rev. */
+function asBroadcast(m: WireMessage, broadcast: boolean | undefined): WireMessage {
+  return broadcast && !m.broadcast ? { ...m, broadcast } : m
 }
 
 /** Raises a message's reply counters. They never decrease, and a new reply does not change the message's rev. */

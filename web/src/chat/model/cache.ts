@@ -1,4 +1,4 @@
-import { applyChange, mergeCopies, targetOf, tombstone } from './amend'
+import { applyChange, broadcastOf, mergeCopies, targetOf, tombstone } from './amend'
 import type { Store, Row, Table, Writes } from './store'
 import type { MessageChange, WireMessage } from './wire'
 
@@ -228,7 +228,7 @@ class Batch {
         if (!change) return
         // Only a page starts a thread's tail.
         if (change.type === 'message' && (!op.root || this.#tails.has(id))) this.#merge(id, [change.message])
-        this.#map(op, (m) => applyChange(m, change, this.me))
+        this.#map({ ...op, root: broadcastOf(change)?.thread_root ?? op.root }, (m) => applyChange(m, change, this.me))
       }
     }
   }

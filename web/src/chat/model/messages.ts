@@ -1,4 +1,4 @@
-import { applyChange, mergeCopies, targetOf, tombstone } from './amend'
+import { applyChange, broadcastOf, mergeCopies, targetOf, tombstone } from './amend'
 import { Journal } from './journal'
 import { MessageModel, type MessageDeps } from './message.svelte'
 import type { Outbox } from './outbox.svelte'
@@ -77,11 +77,11 @@ export class Messages {
     return this.load(channelId, request, (m, model) => model(m))
   }
 
-  /** Applies a change from the stream to its message and to the root of its thread. */
+  /** Applies a change from the stream to its message, its thread's root and the reply that it broadcasts. */
   apply(e: MessageChange): void {
     this.#journal.record(e, e.channel_id)
     if (e.type === 'message') this.get(e.channel_id, e.message.thread_root ?? '')?.replied(e.message)
-    for (const id of Object.values(targetOf(e))) {
+    for (const id of [...Object.values(targetOf(e)), broadcastOf(e)?.message_id ?? '']) {
       const m = this.get(e.channel_id, id)
       if (m) m.wire = applyChange(m.wire, e, this.ws.me.id)
     }

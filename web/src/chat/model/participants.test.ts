@@ -1,4 +1,5 @@
 import { expect, it } from 'vitest'
+import { mergeCopies } from './amend'
 import { display } from './testing/display.svelte'
 import { message, network, server, settled, useWorkspace, visit } from './testing/fixture'
 
@@ -35,6 +36,20 @@ it('keeps a reply that arrives while the participants are loading', async () => 
   await settled(server.post('C1', 'U1', 'two', root))
   await settled()
   expect(view.value).toEqual(['U1', 'U2'])
+})
+
+it('marks a reply that is sent to the channel later', async () => {
+  const root = server.post('C1', 'U2', 'root').message_id
+  const reply = server.post('C1', 'U2', 'reply', root)
+  const { ws } = await visit()
+  const thread = await settled(ws.thread('C1', root))
+  expect(message(thread, 'reply').broadcast).toBe(false)
+  const copy = { ...reply, message_id: 'M-copy', seq: 2, thread_root: null, client_msg_id: 'broadcast' }
+  const broadcast_of = { message_id: reply.message_id, thread_root: root }
+  await settled(server.append('C1', { type: 'message', channel_id: 'C1', rev: 0, message: { ...copy, broadcast_of } }))
+  expect(message(thread, 'reply').broadcast).toBe(true)
+  expect(message(ws.open('C1'), 'reply').broadcastOf).toEqual({ rootId: root, replyId: reply.message_id })
+  expect(mergeCopies({ ...reply, broadcast: true }, reply).broadcast).toBe(true)
 })
 
 it('loads the root of a reply that was also sent to the channel, and follows its deletion', async () => {
