@@ -198,3 +198,57 @@ test.for([
     expect(output).not.toMatch(/error|Traceback/i);
   },
 );
+
+test("chat.update sends an existing reply to the channel, and attaches a file to it", async () => {
+  const scopes = ["chat:write", "chat:write.public", "files:write"];
+  const { token } = await cluster.admin<{ token: string }>("bots", {
+    name: "reporter",
+    scopes,
+  });
+  const call = async (method: string, args: Record<string, string>) => {
+    const response = await fetch(`${cluster.edge("eu")}/slack/api/${method}`, {
+      method: "POST",
+      body: new URLSearchParams({ token, ...args }),
+    });
+    const result = (await response.json()) as Record<
+      "channel" | "ts" | "upload_url" | "file_id",
+      string
+    >;
+    expect(result).toMatchObject({ ok: true });
+    expect(result).not.toHaveProperty("warning");
+    return result;
+  };
+  await ann.open("general");
+  const { channel, ts: root } = await call("chat.postMessage", {
+    channel: "general",
+    text: "nightly run",
+  });
+  const { ts } = await call("chat.postMessage", {
+    channel,
+    thread_ts: root,
+    text: "all checks passed",
+  });
+  await button(row(ann.messages, "nightly run"), /^1 reply/).click();
+  const reply = row(ann.pane, "all checks passed");
+  await reply.waitFor();
+
+  await call("chat.update", { channel, ts, reply_broadcast: "true" });
+  await reply.getByText("Also sent to the channel").waitFor();
+  const copy = row(ann.messages, "all checks passed");
+  await button(copy, /^Replied to a thread: nightly run/).waitFor();
+
+  const upload = await call("files.getUploadURLExternal", {
+    filename: "checks.txt",
+    length: "2",
+  });
+  expect(
+    (await fetch(upload.upload_url, { method: "POST", body: "ok" })).ok,
+  ).toBe(true);
+  await call("chat.update", { channel, ts, file_ids: upload.file_id });
+  for (const message of [reply, copy])
+    await message.getByText("checks.txt").waitFor();
+  await shot(ann, "late-broadcast");
+  await ann.page.reload();
+  await reply.getByText("Also sent to the channel").waitFor();
+  await copy.getByText("checks.txt").waitFor();
+});
