@@ -106,7 +106,7 @@ async function connectLdap() {
   await page.getByLabel('Bind DN').fill(ldap.bindDn)
   await page.getByLabel('Bind password').fill(ldap.bindPassword)
   await page.getByLabel('User base DN').fill(ldap.baseDn)
-  await page.getByLabel('Seconds between synchronizations').fill('5')
+  await page.getByLabel('Time between synchronizations').fill('5 s')
   await click(page, 'Test connection')
   await page.getByRole('alert').getByText('certificate is not trusted').waitFor()
   await inspect(owner, 'directory-form')

@@ -1,3 +1,5 @@
+import { language } from '../../ui/language.svelte'
+import { localizeDecimal } from '../../ui/values'
 /** Converts Slack's interactive elements to controls. It accepts any JSON and never throws. */
 import { lineText } from '../model/body'
 import { safeHref, unescape } from '../model/mrkdwn'
@@ -235,6 +237,8 @@ function option(o: Json): Option {
 function initialValue(e: Json): Option[] {
   // The server compares a button's value with its own, to detect a click on an outdated button.
   if (e.type === 'button' || e.type === 'icon_button') return string(e.value) ? [bare(string(e.value))] : []
+  if (e.type === 'number_input' && string(e.initial_value))
+    return [bare(localizeDecimal(string(e.initial_value), language.tag))]
   const chosen = e.initial_option ? [e.initial_option] : array(e.initial_options ?? e.selected_options)
   if (chosen.length > 0) return objects(chosen).map(option)
   const values = [

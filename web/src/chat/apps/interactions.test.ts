@@ -1,6 +1,7 @@
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { describe, expect, it, vi } from 'vitest'
+import { describe, expect, it, vi, onTestFinished } from 'vitest'
+import { language } from '../../ui/language.svelte'
 import { ApiError } from '../model/problem'
 import { parseRich } from '../model/rich'
 import type { HttpClient, Rich } from '../model/types'
@@ -120,6 +121,8 @@ describe('a form', () => {
     [{ max_length: 2 }, 'abc', s.tooLong(2)],
     [{ type: 'number_input' }, '1.5', s.notInteger],
     [{ type: 'number_input', is_decimal_allowed: true, max_value: '2' }, '1,5', undefined],
+    [{ type: 'number_input', is_decimal_allowed: true, max_value: '2' }, '1,250', s.tooLarge(2)],
+    [{ type: 'number_input', is_decimal_allowed: true }, '1,2,5', s.notNumber],
     [{ type: 'number_input', min_value: '0' }, '-1', s.tooSmall(0)],
     [{ type: 'email_text_input' }, 'ann', s.notEmail],
     [{ type: 'url_text_input' }, 'javascript:a', s.notUrl],
@@ -128,6 +131,21 @@ describe('a form', () => {
     const [control] = show(form, { blocks: [input('b', element), input('empty', {}, { optional: true })] })
     form.set(control, [bare(typed)])
     expect([await form.submit(), form.errors.get('b'), post.mock.calls.length]).toEqual([!error, error, error ? 0 : 1])
+  })
+
+  it.each([
+    ['en', '1,250', ['1250', '1.125']],
+    ['de', '1,250', ['1.250', '1.125']],
+    ['de', '1.250,5', ['1250.5', '1.125']],
+  ] as const)('in %s, sends %s and an initial value as canonical decimals', async (chosen, typed, expected) => {
+    await language.choose(chosen)
+    onTestFinished(() => language.choose('en'))
+    const { form, post } = open()
+    const element = { type: 'number_input', is_decimal_allowed: true }
+    const [control] = show(form, { blocks: [input('b', element), input('c', { ...element, initial_value: '1.125' })] })
+    form.set(control, [bare(typed)])
+    await form.submit()
+    expect(post.mock.calls[0]?.[1]).toMatchObject({ inputs: expected.map((value) => ({ values: [value] })) })
   })
 
   it('shows the errors of the app, also for a block that it does not have', async () => {

@@ -1,4 +1,7 @@
-import { bundledStrings } from '../../ui/language.svelte'
+import { bundledStrings, language } from '../../ui/language.svelte'
+import { formatDecimal } from '../../ui/values'
+
+const decimal = (n: number) => formatDecimal(n, language.tag)
 
 const en = {
   shortcuts: 'App shortcuts',
@@ -37,8 +40,8 @@ const en = {
   tooMany: (n: number) => `Select at most ${n}.`,
   tooShort: (n: number) => `Enter at least ${n} characters.`,
   tooLong: (n: number) => `Enter at most ${n} characters.`,
-  tooSmall: (n: number) => `Enter a number that is at least ${n}.`,
-  tooLarge: (n: number) => `Enter a number that is at most ${n}.`,
+  tooSmall: (n: number) => `Enter a number that is at least ${decimal(n)}.`,
+  tooLarge: (n: number) => `Enter a number that is at most ${decimal(n)}.`,
   notNumber: 'Enter a number.',
   notInteger: 'Enter a whole number.',
   notEmail: 'Enter an email address.',
@@ -81,8 +84,8 @@ const de: typeof en = {
   tooMany: (n) => `Wähle höchstens ${n} aus.`,
   tooShort: (n) => `Gib mindestens ${n} Zeichen ein.`,
   tooLong: (n) => `Gib höchstens ${n} Zeichen ein.`,
-  tooSmall: (n) => `Gib eine Zahl ab ${n} ein.`,
-  tooLarge: (n) => `Gib eine Zahl bis ${n} ein.`,
+  tooSmall: (n) => `Gib eine Zahl ab ${decimal(n)} ein.`,
+  tooLarge: (n) => `Gib eine Zahl bis ${decimal(n)} ein.`,
   notNumber: 'Gib eine Zahl ein.',
   notInteger: 'Gib eine ganze Zahl ein.',
   notEmail: 'Gib eine E-Mail-Adresse ein.',

@@ -3,9 +3,11 @@
   import Button from '../../ui/Button.svelte'
   import Dialog from '../../ui/Dialog.svelte'
   import Field from '../../ui/Field.svelte'
+  import { language } from '../../ui/language.svelte'
   import Notice from '../../ui/Notice.svelte'
   import Select from '../../ui/Select.svelte'
   import { toast } from '../../ui/toasts.svelte'
+  import { parseInteger } from '../../ui/values'
   import { channelLabel } from '../channels'
   import { formatSize } from '../files/format'
   import type { RetentionImpact, RetentionPeriod } from '../model/policy-types'
@@ -33,8 +35,9 @@
   let checked = $state.raw<{ days: number | null; impact: RetentionImpact }>()
 
   const modes = $derived(Object.entries(t.retentionModes).filter(([mode]) => channelId || mode !== 'inherit'))
-  const days = $derived(mode === 'inherit' ? null : mode === 'forever' ? 0 : Number(typed))
-  const valid = $derived(mode !== 'days' || (/^\s*\d+\s*$/.test(typed) && !!days && days <= daysMax))
+  const typedDays = $derived(parseInteger(typed, language.tag) ?? 0)
+  const days = $derived(mode === 'inherit' ? null : mode === 'forever' ? 0 : typedDays)
+  const valid = $derived(mode !== 'days' || (typedDays >= 1 && typedDays <= daysMax))
   /** The dry run of the current choice. Changing the choice requires a new one. */
   const impact = $derived(valid && checked?.days === days ? checked.impact : undefined)
 

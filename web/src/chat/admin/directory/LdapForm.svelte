@@ -2,10 +2,12 @@
   import { tick, untrack } from 'svelte'
   import Button from '../../../ui/Button.svelte'
   import Field from '../../../ui/Field.svelte'
+  import { language } from '../../../ui/language.svelte'
   import Notice from '../../../ui/Notice.svelte'
   import Select from '../../../ui/Select.svelte'
   import TextArea from '../../../ui/TextArea.svelte'
   import { toast } from '../../../ui/toasts.svelte'
+  import { formatDuration, msPer, parseDuration } from '../../../ui/values'
   import type { Problem, Workspace } from '../../model/types'
   import { serverMessage } from '../../server-text'
   import { t } from '../../t'
@@ -38,24 +40,30 @@
   const textsOf = (config: Config) =>
     Object.fromEntries(textFields.map((name) => [name, config[name]?.trim() ?? ''])) as Record<TextField, string>
 
+  const [minIntervalSeconds, maxIntervalSeconds] = [5, 86_400]
   const stored = untrack(() => settings.config)
   const texts = $state(textsOf(stored))
   let kind = $state(stored.kind ?? 'openldap')
-  let interval = $state(String(stored.interval_seconds ?? defaultIntervalSeconds))
+  let interval = $state(formatDuration((stored.interval_seconds ?? defaultIntervalSeconds) * msPer.s, language.tag))
   let password = $state('')
   let showSchema = $state(schemaFields.some((name) => stored[name]))
   let busy = $state<'test' | 'save'>()
   let problem = $state.raw<Problem>()
   let steps = $state.raw<Step[]>()
   let form = $state<HTMLFormElement>()
+  let intervalInput = $state<HTMLInputElement>()
 
+  const seconds = $derived((parseDuration(interval, language.tag, 's') ?? 0) / msPer.s)
+  const intervalValid = $derived(
+    Number.isInteger(seconds) && seconds >= minIntervalSeconds && seconds <= maxIntervalSeconds,
+  )
   const unchanged = (name: TextField) => texts[name].trim() === (stored[name]?.trim() ?? '')
   const keepsPassword = $derived(settings.configured && unchanged('url') && unchanged('ca') && unchanged('bind_dn'))
   const changed = $derived(
     password !== '' ||
       !textFields.every(unchanged) ||
       kind !== (stored.kind ?? 'openldap') ||
-      Number(interval) !== (stored.interval_seconds ?? defaultIntervalSeconds),
+      seconds !== (stored.interval_seconds ?? defaultIntervalSeconds),
   )
   const failed = $derived(steps?.find((step) => step.error))
   const fields: string[] = [...textFields, 'bind_password', 'interval_seconds']
@@ -64,9 +72,10 @@
   async function submit(action: 'test' | 'save', event: Event) {
     event.preventDefault()
     if (busy || !form?.reportValidity()) return
+    if (!intervalValid) return intervalInput?.focus()
     busy = action
     problem = steps = undefined
-    const config: Config = { ...stored, ...textsOf(texts), kind, interval_seconds: Number(interval) }
+    const config: Config = { ...stored, ...textsOf(texts), kind, interval_seconds: seconds }
     config.bind_password = password || undefined
     if (unchanged('ca')) config.ca = stored.ca // removing its final line break would count as a change
     try {
@@ -120,11 +129,9 @@
   {@render field('group_base_dn')}
   <Field
     label={d.interval}
-    type="number"
-    min={5}
-    max={86_400}
     required
-    error={errorOf('interval_seconds')}
+    error={intervalValid ? errorOf('interval_seconds') : d.intervalRange}
+    bind:element={intervalInput}
     bind:value={interval}
   />
   <details bind:open={showSchema}>
