@@ -5,6 +5,7 @@ import (
 	"io"
 	"net/http"
 	"net/http/cookiejar"
+	"net/url"
 	"slices"
 	"strings"
 	"testing"
@@ -14,10 +15,12 @@ import (
 
 	"parley/controlplane/api"
 	"parley/controlplane/controltest"
+	"parley/controlplane/state"
 	controlv1 "parley/internal/gen/parley/control/v1"
 	"parley/internal/gen/parley/control/v1/controlv1connect"
 	"parley/internal/operator"
 	"parley/internal/problem"
+	"parley/internal/testkit/testutil"
 	"parley/internal/topology"
 	"parley/regions"
 )
@@ -169,6 +172,106 @@ func TestConsole(t *testing.T) {
 	refused(t, boss.lists(next), problem.Unauthentic, "")
 }
 
+// copyCookies returns another browser with the cookies that b has now.
+func (b *browser) copyCookies(c *controltest.Cluster) *browser {
+	b.t.Helper()
+	u, err := url.Parse(c.Nodes[0].URL())
+	if err != nil {
+		b.t.Fatal(err)
+	}
+	other := newBrowser(b.t, c)
+	other.web.Jar.SetCookies(u, b.web.Jar.Cookies(u))
+	return other
+}
+
+func TestConsole_SignOutEndsTheSessionOnEveryNode(t *testing.T) {
+	t.Parallel()
+	c := controltest.Start(t)
+	signedIn := func() (b *browser, key string) {
+		b = newBrowser(t, c)
+		if _, err := b.signIn(c.Follower(), link(t, at(c.Leader(), t), 0)); err != nil {
+			t.Fatal(err)
+		}
+		made, err := b.console(c.Leader()).CreateKey(t.Context(), &controlv1.CreateKeyRequest{})
+		return b, must(t, made, err).GetKey()
+	}
+	signOut := func(n *controltest.Node, b *browser, key string) error {
+		ctx, call := connect.NewClientContext(t.Context())
+		if key != "" {
+			call.RequestHeader().Set("Authorization", "Bearer "+key)
+		}
+		_, err := b.console(n).SignOut(ctx, &controlv1.SignOutRequest{})
+		return err
+	}
+	hasEnded := func(b *browser, key string) {
+		t.Helper()
+		for _, n := range c.Nodes {
+			refused(t, b.lists(n), problem.Unauthentic, "")
+			_, err := n.Client(key).ListRegions(t.Context(), &controlv1.ListRegionsRequest{})
+			refused(t, err, problem.Unauthentic, "")
+			c.Await("the node refuses a read that it serves itself", func() bool {
+				_, err := b.control(n).GetStatus(t.Context(), &controlv1.GetStatusRequest{})
+				return operator.KindOf(err) == problem.Unauthentic
+			})
+		}
+	}
+	bystander, bystanderKey := signedIn()
+
+	// The old cookie is put back after a sign-out.
+	b, key := signedIn()
+	old := b.copyCookies(c)
+	testutil.Must(t, old.lists(c.Leader()))
+	testutil.Must(t, signOut(c.Follower(), b, ""))
+	hasEnded(old, key)
+	testutil.Must(t, signOut(c.Follower(), old, ""))
+
+	// After a failover, the page signs out with its key, and the browser keeps the cookie. A retry succeeds too.
+	b, key = signedIn()
+	for range 2 {
+		testutil.Must(t, signOut(c.Follower(), newBrowser(t, c), key))
+	}
+	hasEnded(b, key)
+
+	// A new sign-in ends the session that it replaces.
+	b, key = signedIn()
+	old = b.copyCookies(c)
+	if _, err := b.signIn(c.Leader(), link(t, at(c.Leader(), t), 0)); err != nil {
+		t.Fatal(err)
+	}
+	hasEnded(old, key)
+	testutil.Must(t, b.lists(c.Leader()))
+	records, err := at(c.Leader(), t).ListAudit(t.Context(), &controlv1.ListAuditRequest{Action: "console.sign_out", Actor: "bootstrap"})
+	if n := len(must(t, records, err).GetEntries()); n != 3 {
+		t.Errorf("got %d audit records of sign-outs, want 3", n)
+	}
+
+	// An expired key cannot end its session, and does not pretend to.
+	c.Advance(11 * time.Minute)
+	refused(t, signOut(c.Leader(), newBrowser(t, c), bystanderKey), problem.Unauthentic, "")
+
+	c.Leader().Stop()
+	next := c.Leader()
+	retried(t, "the new leader accepts another session", func(context.Context) error { return bystander.lists(next) })
+	refused(t, old.lists(next), problem.Unauthentic, "")
+}
+
+// A restore or a recovery may lose the record of a sign-out, so the reconciliation that follows ends all sessions.
+func TestConsole_ReconciliationEndsSessions(t *testing.T) {
+	t.Parallel()
+	c := controltest.PrepareNodes(t, 1)
+	c.Nodes[0].Start()
+	n, b := c.Leader(), newBrowser(t, c)
+	if _, err := b.signIn(n, link(t, at(n, t), 0)); err != nil {
+		t.Fatal(err)
+	}
+	testutil.Must(t, appendEntry(n, state.BeginReconcile, state.ReconcileBody{Reason: "a snapshot restore"}))
+	refused(t, b.lists(n), problem.Unauthentic, "")
+	if _, err := b.signIn(n, link(t, at(n, t), 0)); err != nil {
+		t.Fatal(err)
+	}
+	testutil.Must(t, b.lists(n))
+}
+
 // Without a leader, a node still identifies sessions. If its state may be incomplete, it returns
 // Unavailable instead of rejecting the session.
 func TestConsole_NoLeader(t *testing.T) {
@@ -197,6 +300,8 @@ func TestConsole_NoLeader(t *testing.T) {
 		t.Errorf("stale GetSession without a leader: %v", err)
 	}
 	_, err := newBrowser(t, c).signIn(last, unused)
+	refused(t, err, problem.Unavailable, "")
+	_, err = b.console(last).SignOut(t.Context(), &controlv1.SignOutRequest{})
 	refused(t, err, problem.Unavailable, "")
 	last.Stop()
 	last.Start() // the node does not apply its log until there is a leader
@@ -362,4 +467,48 @@ func TestListWorkspaces_Filters(t *testing.T) {
 	if n := len(must(t, r, err).GetEntries()); n != 0 {
 		t.Errorf("got %d audit entries for an unknown actor, want 0", n)
 	}
+}
+
+func TestListWorkspaces_Order(t *testing.T) {
+	t.Parallel()
+	c := controltest.PrepareNodes(t, 1)
+	c.Nodes[0].Start()
+	etcd := c.Etcd("eu")
+	cell := etcd.Cell("eu-1")
+	do := at(c.Leader(), t)
+	do.region("eu", etcd.Addr())
+	do.cell("eu-1", "eu")
+	load := regions.Load{Cell: "eu-1"}
+	for i, slug := range []string{"globex", "acme", "initech"} {
+		id := topology.WorkspaceID(do.workspace(slug, "eu").GetId())
+		load.Top = append(load.Top, regions.TopWorkspace{Workspace: id, Connections: []int{5, 1, 9}[i]})
+	}
+	list := func(order string) string {
+		var slugs []string
+		for page := (&controlv1.Page{Size: 2}); ; {
+			r, err := do.ListWorkspaces(t.Context(), &controlv1.ListWorkspacesRequest{OrderBy: order, Page: page})
+			for _, w := range must(t, r, err).GetWorkspaces() {
+				slugs = append(slugs, w.GetSlug())
+			}
+			if page.Token = r.GetNextPageToken(); page.GetToken() == "" {
+				return strings.Join(slugs, " ")
+			}
+		}
+	}
+	c.Await("the busiest workspace is first", func() bool {
+		load.At = time.Now()
+		testutil.Must(t, cell.ReportLoad(load))
+		return list("connections desc") == "initech globex acme"
+	})
+	for order, want := range map[string]string{
+		"name": "acme globex initech", "name desc": "initech globex acme", "created_us": "globex acme initech",
+	} {
+		if got := list(order); got != want {
+			t.Errorf("by %s: got %s, want %s", order, got, want)
+		}
+	}
+	_, err := do.ListWorkspaces(t.Context(), &controlv1.ListWorkspacesRequest{OrderBy: "size"})
+	refused(t, err, problem.Invalid, "order_by")
+	_, err = do.ListWorkspaces(t.Context(), &controlv1.ListWorkspacesRequest{OrderBy: "name", Page: &controlv1.Page{Token: "-1"}})
+	refused(t, err, problem.Invalid, "page.token")
 }

@@ -64,6 +64,8 @@ type Move struct {
 	Switched int64 `json:"switched,omitempty"`
 	Decided  int64 `json:"decided,omitempty"`
 	Ended    int64 `json:"ended,omitempty"`
+	// Resumed is the time of the transition to Moved, once the move is Finished. It is 0 if release 0.3.0 applied that entry.
+	Resumed int64 `json:"resumed,omitempty"`
 
 	Changes int64 `json:"changes,omitempty"` // number of channel changes copied
 	Bytes   int64 `json:"bytes,omitempty"`
@@ -105,7 +107,9 @@ func (m Move) Pause(now time.Time) (from, to time.Time, paused bool) {
 		to = earlier(now, decided.Add(maxPauseAfterCommit))
 	case Moved:
 		to = earlier(time.UnixMicro(m.Ended), decided.Add(maxPauseAfterCommit))
-	case Aborted, Stayed, Finished: // Ended refers to a later transition
+	case Finished:
+		to = earlier(time.UnixMicro(max(m.Resumed, m.Decided)), decided.Add(maxPauseAfterCommit))
+	case Aborted, Stayed: // Ended refers to a later transition
 		to = decided
 	default: // the pause is still in progress
 	}
@@ -167,6 +171,8 @@ func (m Move) After(a Advance, at int64) (Move, error) {
 		m.Switched, m.Paused, m.StandbyPassed = at, false, a.StandbyPassed
 	case Committed, Aborted:
 		m.Decided, m.Why = at, a.Why
+	case Finished:
+		m.Resumed, m.Ended = m.Ended, at
 	default:
 		m.Ended = at
 	}

@@ -37,6 +37,14 @@ func TestPause(t *testing.T) {
 	}
 }
 
+func TestPause_SurvivesFinalization(t *testing.T) {
+	m := migration.Move{Phase: migration.Moved, Switched: 1_000_000, Decided: 1_499_000, Ended: 1_608_000}
+	m, err := m.After(migration.Advance{To: migration.Finished}, 5_000_000)
+	if from, to, _ := m.Pause(time.Unix(500, 0)); err != nil || to.Sub(from) != 608*time.Millisecond {
+		t.Errorf("got a pause of %s, want 608ms: %v", to.Sub(from), err)
+	}
+}
+
 // TestSince checks that only moves that are allowed to proceed can be overdue.
 func TestSince(t *testing.T) {
 	now := time.Unix(100, 0)

@@ -3,6 +3,7 @@ package api
 import (
 	"cmp"
 	"context"
+	"maps"
 	"slices"
 	"sync"
 	"time"
@@ -191,6 +192,10 @@ func (a *Server) startDrainBatch(ctx context.Context, spec *controlv1.Convoy, dr
 	}
 	spec.Workspaces = count32(plan.Moves)
 	out := &controlv1.StartConvoyResponse{Convoy: spec, Migrations: plan.Moves[:min(len(plan.Moves), leader.MaxPlanMoves)]}
+	slugs := slices.Sorted(maps.Keys(plan.LostProtections))
+	for _, slug := range slugs[:min(len(slugs), leader.MaxPlanMoves)] {
+		out.ProtectionLosses = append(out.ProtectionLosses, &controlv1.ProtectionLoss{Slug: slug, Protections: plan.LostProtections[slug]})
+	}
 	if dryRun {
 		return out, nil
 	}

@@ -3,6 +3,7 @@ package api
 import (
 	"cmp"
 	"context"
+	"errors"
 	"net"
 	"net/http"
 	"net/url"
@@ -15,6 +16,7 @@ import (
 	"parley/controlplane/pass"
 	"parley/controlplane/state"
 	controlv1 "parley/internal/gen/parley/control/v1"
+	"parley/internal/ids"
 	"parley/internal/operator"
 	"parley/internal/problem"
 )
@@ -35,10 +37,12 @@ const (
 	cookieName    = "parley_console"
 )
 
-// Audit actions for sign-in links. Their records make each link single-use.
+// Audit actions of the console. Their records make each link single-use, and end its session. They are Note entries, which
+// every release applies alike.
 const (
 	actionLinkCreated = "console.link"
 	actionLinkUsed    = "console.sign_in"
+	actionSignedOut   = "console.sign_out"
 )
 
 // consoleAPI implements browser sign-in for the console.
@@ -114,28 +118,31 @@ func (a *Server) CreateConsoleLink(
 	}, nil
 }
 
-// linkUnused reports whether a sign-in link is still unused, according to the replicated audit log.
-// A link whose creation record has been trimmed counts as used.
-func (a *Server) linkUnused(link string) (ok bool) {
+// lastLinkAction returns the latest audit action of a sign-in link and its session. It returns "" if the log has no record of them
+// since the last reconciliation began, because a restore or a recovery may have lost a sign-out.
+func (a *Server) lastLinkAction(link string) (action string) {
 	a.n.FSM.Read(func(s *state.State) {
 		for _, e := range slices.Backward(s.Audits) {
-			if e.Action == actionLinkUsed && e.Object == link {
-				return
+			if e.ID != link && (e.Object != link || e.Action != actionLinkUsed && e.Action != actionSignedOut) {
+				continue
 			}
-			if e.ID == link {
-				ok = true
-				return
+			if s.Restore == nil || e.At >= s.Restore.Started {
+				action = e.Action
 			}
+			return
 		}
 	})
-	return ok
+	return action
 }
 
 func (c *consoleAPI) verifyLink(secret string) (p pass.Pass, t state.OperatorToken, err error) {
 	if err := c.n.Linearizable(); err != nil {
 		return p, t, err
 	}
-	if p, t, err = c.verifyPass(secret, pass.Link); err == nil && !c.linkUnused(p.ID) {
+	if p, t, err = c.verifyPass(secret, pass.Link); err != nil {
+		return p, t, err
+	}
+	if c.lastLinkAction(p.ID) != actionLinkCreated {
 		err = problem.New(problem.Unauthentic, "this link has already been used; run parley console to create a new one")
 	}
 	return p, t, err
@@ -166,7 +173,12 @@ func (c *consoleAPI) SignIn(ctx context.Context, r *controlv1.SignInRequest) (*c
 	if err != nil {
 		return nil, err
 	}
-	if _, _, err := c.n.Propose(state.Note, node.CallerInfo{Actor: t.Name, From: clientAddrOf(ctx), Request: requestID(ctx)}, state.NoteBody{Action: actionLinkUsed, Object: link.ID}); err != nil {
+	// The new cookie replaces any other, whose session the browser could then no longer end.
+	if err := c.endSession(ctx, ids.New(ids.Audit)); err != nil && !problem.Is(err, problem.Unauthentic) {
+		return nil, err
+	}
+	who := node.CallerInfo{Actor: t.Name, From: clientAddrOf(ctx), Request: requestID(ctx)}
+	if _, _, err := c.n.Propose(state.Note, who, state.NoteBody{Action: actionLinkUsed, Object: link.ID}); err != nil {
 		return nil, err
 	}
 	setResponseHeader(ctx, "Set-Cookie", cookie(secret, time.UnixMicro(p.Ends).Sub(c.n.Deps.Now())))
@@ -204,34 +216,71 @@ func (c *consoleAPI) CreateKey(ctx context.Context, _ *controlv1.CreateKeyReques
 	return &controlv1.CreateKeyResponse{Key: secret, ExpiresUs: p.Ends}, nil
 }
 
-// SignOut clears the session cookie.
+// SignOut ends the request's session on every node, and clears the session cookie.
 func (c *consoleAPI) SignOut(ctx context.Context, _ *controlv1.SignOutRequest) (*controlv1.SignOutResponse, error) {
-	if requestHeader(ctx).Get(HeaderConsole) == "" {
+	h := requestHeader(ctx)
+	if h.Get(HeaderConsole) == "" {
 		return nil, errMissingConsoleHeader()
+	}
+	// An invalid cookie has no session to end. A key is different, because it expires long before its session.
+	err := c.endSession(ctx, requestID(ctx))
+	if err != nil && (!problem.Is(err, problem.Unauthentic) || h.Get("Authorization") != "") {
+		return nil, err
 	}
 	setResponseHeader(ctx, "Set-Cookie", cookie("", 0))
 	return &controlv1.SignOutResponse{}, nil
 }
 
+// endSession records the sign-out of the request's session under the given audit ID, unless it is recorded already.
+func (c *consoleAPI) endSession(ctx context.Context, audit string) error {
+	p, t, err := c.sessionOf(requestHeader(ctx))
+	if errors.Is(err, errSignedOut) {
+		return nil
+	}
+	if err != nil {
+		return err
+	}
+	who := node.CallerInfo{Actor: t.Name, From: clientAddrOf(ctx), Request: audit}
+	_, _, err = c.n.Propose(state.Note, who, state.NoteBody{Action: actionSignedOut, Object: p.ID})
+	return err
+}
+
+var errSignedOut = errors.New("the operator has signed out")
+
 func errMissingConsoleHeader() error {
 	return problem.New(problem.Unauthentic, "the %s header is required with cookie authentication", HeaderConsole)
 }
 
-// sessionOf returns the session for the request's cookie or key. Any node can accept a credential,
-// but rejecting one requires a linearizable read: a node that has just started has no tokens until
-// a leader is elected.
+// sessionOf returns the session for the request's cookie or key. Any node can accept a credential, or reject it after a sign-out.
+// Any other rejection requires a linearizable read: a node that has just started has no tokens until a leader is elected.
 func (a *Server) sessionOf(h http.Header) (p pass.Pass, t state.OperatorToken, err error) {
 	secret, use, err := passFromHeader(h)
 	if err != nil {
 		return p, t, err
 	}
-	if p, t, err = a.verifyPass(secret, use); err == nil {
-		return p, t, nil
+	if p, t, err = a.verifySession(secret, use); err == nil || errors.Is(err, errSignedOut) {
+		return p, t, err
 	}
 	if err := a.n.Linearizable(); err != nil {
 		return p, t, err
 	}
-	return a.verifyPass(secret, use)
+	return a.verifySession(secret, use)
+}
+
+// verifySession verifies a session's cookie or key, and that the session has not ended.
+func (a *Server) verifySession(secret string, use pass.Use) (p pass.Pass, t state.OperatorToken, err error) {
+	if p, t, err = a.verifyPass(secret, use); err != nil {
+		return p, t, err
+	}
+	const ended = "this session has ended; run parley console to create a new link"
+	switch a.lastLinkAction(p.ID) {
+	case actionLinkUsed, actionLinkCreated: // a follower may not have applied the sign-in yet
+		return p, t, nil
+	case actionSignedOut:
+		return p, t, problem.Wrap(errSignedOut, problem.Unauthentic, ended)
+	default:
+		return p, t, problem.New(problem.Unauthentic, ended)
+	}
 }
 
 // passFromHeader extracts the console credential from the request headers.

@@ -56,9 +56,7 @@ func (a *Server) addReplication(w *controlv1.Workspace, r state.Replication, hea
 		s.Seeded, s.LagUs = true, link.LagUS
 		return
 	}
-	if progress.State.Version < r.Standby.ID { // the report is from an earlier standby
-		progress.State = cellapi.AssignmentState{}
-	}
+	progress.State = reportOf(r.Standby, progress.State)
 	s.Seeded, s.CompleteUntilUs, s.Error = progress.State.Seeded, completeUntil(r.Standby, progress.State), cmp.Or(progress.Error, progress.State.Error)
 	if c := progress.State.Copy; c != nil {
 		s.ChangesCopied, s.ChangesBehind, s.BytesCopied, s.Error = c.Changes, c.Behind, c.Bytes, cmp.Or(s.GetError(), c.Trouble)
@@ -66,6 +64,14 @@ func (a *Server) addReplication(w *controlv1.Workspace, r state.Replication, hea
 	if s.Error = cmp.Or(s.GetError(), r.Standby.Why); s.GetCompleteUntilUs() != 0 {
 		s.LagUs = max(0, a.n.Deps.Now().UnixMicro()-s.GetCompleteUntilUs())
 	}
+}
+
+// reportOf returns got, the latest response of a workspace's standby cell, unless it is from a standby before b.
+func reportOf(b state.Standby, got cellapi.AssignmentState) cellapi.AssignmentState {
+	if got.Version < b.ID {
+		return cellapi.AssignmentState{}
+	}
+	return got
 }
 
 // completeUntil returns the time (µs) before which a standby that is not ready has every acknowledged
@@ -157,6 +163,11 @@ func (a *Server) addProtection(out *controlv1.GetHealthResponse, regions []state
 	for _, list := range [][]*controlv1.UnprotectedWorkspace{notReady, none} {
 		slices.SortFunc(list, func(a, b *controlv1.UnprotectedWorkspace) int { return cmp.Compare(a.GetSlug(), b.GetSlug()) })
 		p.Unprotected = append(p.Unprotected, list[:min(len(list), unprotectedMax-len(p.GetUnprotected()))]...)
+	}
+	for _, w := range p.GetUnprotected() {
+		if w.GetStatus() == string(cellapi.StandbyDegraded) {
+			w.Seeding = !reportOf(a.replication(w.GetId()).Standby, a.lead.StandbyProgress(w.GetId()).State).Seeded
+		}
 	}
 	p.NotReady, p.WithoutStandby, out.Protection = count32(notReady), count32(none), p
 	if a.n.Config.Machine == nil { // for machines, the report on fault tolerance names the remedy

@@ -29,15 +29,19 @@ func (a *Server) ListWorkspaces(ctx context.Context, r *controlv1.ListWorkspaces
 	if err != nil {
 		return nil, err
 	}
-	var rows []state.Workspace
-	a.n.FSM.Read(func(s *state.State) { rows = state.Sorted(filterWorkspaces(s.Workspaces, r), after, size+1) })
-	rows, next := trimPage(rows, size, func(w state.Workspace) string { return w.ID })
-	out := &controlv1.ListWorkspacesResponse{NextPageToken: next}
 	busy := map[topology.WorkspaceID]placement.Load{}
 	for _, l := range a.lead.Loads() {
 		for _, t := range l.Top {
 			busy[t.Workspace] = busy[t.Workspace].Plus(leader.LoadOfWorkspace(t))
 		}
+	}
+	var rows []state.Workspace
+	out := &controlv1.ListWorkspacesResponse{}
+	if r.GetOrderBy() == "" {
+		a.n.FSM.Read(func(s *state.State) { rows = state.Sorted(filterWorkspaces(s.Workspaces, r), after, size+1) })
+		rows, out.NextPageToken = trimPage(rows, size, func(w state.Workspace) string { return w.ID })
+	} else if rows, out.NextPageToken, err = a.orderedWorkspaces(r, busy, after, size); err != nil {
+		return nil, err
 	}
 	health := a.lead.CellHealth()
 	for _, row := range rows {

@@ -1,7 +1,7 @@
 // Package pass signs and verifies the credentials that browsers use for the operator console. A
-// pass is a few claims and an HMAC under a key that only control nodes have, so sessions are
-// stateless and any node can verify them. The caller must check that the pass's operator token is
-// still valid.
+// pass is a few claims and an HMAC under a key that only control nodes have, so any node can
+// verify it. The caller must check that the pass's operator token is still valid, and that its
+// session has not ended.
 package pass
 
 import (

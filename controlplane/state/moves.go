@@ -24,6 +24,21 @@ func (s *State) ActiveMovesOf(workspace string) []migration.Move {
 	return collect.Map(s.activeMoves[workspace], func(n uint64) migration.Move { return s.Moves[n] })
 }
 
+// CanFinalize reports whether the source cell of m retains a copy that an operator may drop. A move back replaces that copy.
+func (s *State) CanFinalize(m migration.Move) bool {
+	latest, _ := s.MoveOf(m.Workspace)
+	returned := s.Workspaces[m.Workspace].Cell == m.From || latest.Undecided() && latest.To == m.From
+	return m.Phase == migration.Moved && !m.Drop && !m.Swap && !returned
+}
+
+// CanMoveBack reports whether the workspace is still where m has left it, and may return to the source cell.
+func (s *State) CanMoveBack(m migration.Move) bool {
+	w := s.Workspaces[m.Workspace]
+	latest, _ := s.MoveOf(m.Workspace)
+	unchanged := w.State == WorkspaceActive && w.Epoch == m.Epoch+1 && latest.Over()
+	return (m.Phase == migration.Moved || m.Phase == migration.Finished) && unchanged && w.Pin == "" && s.Cells[m.From].State == CellActive
+}
+
 // beginMove starts a move and reserves a slot in the target cell.
 func beginMove(s *State, index uint64, at int64, b MoveBody) (string, error) {
 	w, ok := s.Workspaces[b.ID]

@@ -106,3 +106,41 @@ func TestMoves(t *testing.T) {
 		t.Error("the source cell keeps its copy of a deleted workspace")
 	}
 }
+
+func TestMoves_PossibleActions(t *testing.T) {
+	t.Parallel()
+	s := begun(t)
+	do := func(typ state.Type, body any) uint64 {
+		t.Helper()
+		if err := s.Apply(s.Index+1, entry(t, typ, body)); err != nil {
+			t.Fatal(err)
+		}
+		return s.Index
+	}
+	complete := func(number uint64) {
+		t.Helper()
+		for _, p := range []migration.Phase{migration.Switching, migration.Committed, migration.Moved} {
+			do(state.AdvanceMove, migration.Advance{Workspace: w1, Number: number, To: p})
+		}
+	}
+	check := func(when string, number uint64, finalize, moveBack bool) {
+		t.Helper()
+		if m := s.Moves[number]; s.CanFinalize(m) != finalize || s.CanMoveBack(m) != moveBack {
+			t.Errorf("%s: got finalize %t and move back %t", when, s.CanFinalize(m), s.CanMoveBack(m))
+		}
+	}
+	do(state.Activate, state.ActivateBody{ID: w1, Epoch: 1})
+	away := do(state.BeginMove, state.MoveBody{ID: w1, To: "c"})
+	check("while copying", away, false, false)
+	complete(away)
+	check("after the move", away, true, true)
+	back := do(state.BeginMove, state.MoveBody{ID: w1, To: "a"})
+	check("during the move back", away, false, false)
+	complete(back)
+	check("after the move back", away, false, false)
+	check("the move back", back, true, true)
+	do(state.DropMove, migration.Advance{Workspace: w1, Number: back})
+	check("after finalizing", back, false, true)
+	do(state.SetCellState, state.CellStateBody{ID: "c", State: state.CellCordoned})
+	check("with a cordoned source", back, false, false)
+}

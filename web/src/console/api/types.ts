@@ -518,6 +518,10 @@ export interface Migration {
   readState?: Digits
   rowsBehind?: Digits
   readStateBehind?: Digits
+  waiting?: boolean
+  pauseUs?: Digits
+  canFinalize?: boolean
+  canMoveBack?: boolean
 }
 
 export interface MoveWorkspaceRequest {
@@ -619,6 +623,12 @@ export interface StartConvoyRequest {
 export interface StartConvoyResponse {
   convoy?: Convoy
   migrations?: Migration[]
+  protectionLosses?: ProtectionLoss[]
+}
+
+export interface ProtectionLoss {
+  slug?: string
+  protections?: string[]
 }
 
 export type ListConvoysRequest = Record<string, never>
@@ -874,6 +884,7 @@ export interface ListWorkspacesRequest {
   search?: string
   cell?: string
   homeRegion?: string
+  orderBy?: string
 }
 
 export interface ListWorkspacesResponse {
@@ -1803,6 +1814,7 @@ export interface UnprotectedWorkspace {
   status?: string
   standbyCell?: string
   sinceUs?: Digits
+  seeding?: boolean
 }
 
 export interface FailoverRequest {

@@ -1767,8 +1767,16 @@ type Migration struct {
 	// Estimates of what the first pass has yet to add to rows and to read_state.
 	RowsBehind      int64 `protobuf:"varint,26,opt,name=rows_behind,json=rowsBehind,proto3" json:"rows_behind,omitempty"`
 	ReadStateBehind int64 `protobuf:"varint,27,opt,name=read_state_behind,json=readStateBehind,proto3" json:"read_state_behind,omitempty"`
-	unknownFields   protoimpl.UnknownFields
-	sizeCache       protoimpl.SizeCache
+	// Set if trouble is not an error, but names what the cutover is waiting for.
+	Waiting bool `protobuf:"varint,28,opt,name=waiting,proto3" json:"waiting,omitempty"`
+	// Duration of the write pause; 0 until it has ended.
+	PauseUs int64 `protobuf:"varint,29,opt,name=pause_us,json=pauseUs,proto3" json:"pause_us,omitempty"`
+	// Set if the source cell retains a copy that FinalizeMigration would delete.
+	CanFinalize bool `protobuf:"varint,30,opt,name=can_finalize,json=canFinalize,proto3" json:"can_finalize,omitempty"`
+	// Set if the workspace is still where this move left it, and its source cell accepts workspaces.
+	CanMoveBack   bool `protobuf:"varint,31,opt,name=can_move_back,json=canMoveBack,proto3" json:"can_move_back,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Migration) Reset() {
@@ -1988,6 +1996,34 @@ func (x *Migration) GetReadStateBehind() int64 {
 		return x.ReadStateBehind
 	}
 	return 0
+}
+
+func (x *Migration) GetWaiting() bool {
+	if x != nil {
+		return x.Waiting
+	}
+	return false
+}
+
+func (x *Migration) GetPauseUs() int64 {
+	if x != nil {
+		return x.PauseUs
+	}
+	return 0
+}
+
+func (x *Migration) GetCanFinalize() bool {
+	if x != nil {
+		return x.CanFinalize
+	}
+	return false
+}
+
+func (x *Migration) GetCanMoveBack() bool {
+	if x != nil {
+		return x.CanMoveBack
+	}
+	return false
 }
 
 type MoveWorkspaceRequest struct {
@@ -2919,9 +2955,11 @@ type StartConvoyResponse struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
 	Convoy *Convoy                `protobuf:"bytes,1,opt,name=convoy,proto3" json:"convoy,omitempty"`
 	// The moves in execution order. Those that have not started have number 0.
-	Migrations    []*Migration `protobuf:"bytes,2,rep,name=migrations,proto3" json:"migrations,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Migrations []*Migration `protobuf:"bytes,2,rep,name=migrations,proto3" json:"migrations,omitempty"`
+	// What a drain loses, ordered by slug. Like migrations, it is truncated for a large drain.
+	ProtectionLosses []*ProtectionLoss `protobuf:"bytes,3,rep,name=protection_losses,json=protectionLosses,proto3" json:"protection_losses,omitempty"`
+	unknownFields    protoimpl.UnknownFields
+	sizeCache        protoimpl.SizeCache
 }
 
 func (x *StartConvoyResponse) Reset() {
@@ -2968,6 +3006,66 @@ func (x *StartConvoyResponse) GetMigrations() []*Migration {
 	return nil
 }
 
+func (x *StartConvoyResponse) GetProtectionLosses() []*ProtectionLoss {
+	if x != nil {
+		return x.ProtectionLosses
+	}
+	return nil
+}
+
+type ProtectionLoss struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Slug  string                 `protobuf:"bytes,1,opt,name=slug,proto3" json:"slug,omitempty"`
+	// See MoveWorkspaceResponse.lost_protections.
+	Protections   []string `protobuf:"bytes,2,rep,name=protections,proto3" json:"protections,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ProtectionLoss) Reset() {
+	*x = ProtectionLoss{}
+	mi := &file_parley_control_v1_control_proto_msgTypes[30]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ProtectionLoss) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ProtectionLoss) ProtoMessage() {}
+
+func (x *ProtectionLoss) ProtoReflect() protoreflect.Message {
+	mi := &file_parley_control_v1_control_proto_msgTypes[30]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ProtectionLoss.ProtoReflect.Descriptor instead.
+func (*ProtectionLoss) Descriptor() ([]byte, []int) {
+	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{30}
+}
+
+func (x *ProtectionLoss) GetSlug() string {
+	if x != nil {
+		return x.Slug
+	}
+	return ""
+}
+
+func (x *ProtectionLoss) GetProtections() []string {
+	if x != nil {
+		return x.Protections
+	}
+	return nil
+}
+
 type ListConvoysRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	unknownFields protoimpl.UnknownFields
@@ -2976,7 +3074,7 @@ type ListConvoysRequest struct {
 
 func (x *ListConvoysRequest) Reset() {
 	*x = ListConvoysRequest{}
-	mi := &file_parley_control_v1_control_proto_msgTypes[30]
+	mi := &file_parley_control_v1_control_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2988,7 +3086,7 @@ func (x *ListConvoysRequest) String() string {
 func (*ListConvoysRequest) ProtoMessage() {}
 
 func (x *ListConvoysRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_control_v1_control_proto_msgTypes[30]
+	mi := &file_parley_control_v1_control_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3001,7 +3099,7 @@ func (x *ListConvoysRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListConvoysRequest.ProtoReflect.Descriptor instead.
 func (*ListConvoysRequest) Descriptor() ([]byte, []int) {
-	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{30}
+	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{31}
 }
 
 type ListConvoysResponse struct {
@@ -3013,7 +3111,7 @@ type ListConvoysResponse struct {
 
 func (x *ListConvoysResponse) Reset() {
 	*x = ListConvoysResponse{}
-	mi := &file_parley_control_v1_control_proto_msgTypes[31]
+	mi := &file_parley_control_v1_control_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3025,7 +3123,7 @@ func (x *ListConvoysResponse) String() string {
 func (*ListConvoysResponse) ProtoMessage() {}
 
 func (x *ListConvoysResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_control_v1_control_proto_msgTypes[31]
+	mi := &file_parley_control_v1_control_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3038,7 +3136,7 @@ func (x *ListConvoysResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListConvoysResponse.ProtoReflect.Descriptor instead.
 func (*ListConvoysResponse) Descriptor() ([]byte, []int) {
-	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{31}
+	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *ListConvoysResponse) GetConvoys() []*Convoy {
@@ -3058,7 +3156,7 @@ type StopConvoyRequest struct {
 
 func (x *StopConvoyRequest) Reset() {
 	*x = StopConvoyRequest{}
-	mi := &file_parley_control_v1_control_proto_msgTypes[32]
+	mi := &file_parley_control_v1_control_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3070,7 +3168,7 @@ func (x *StopConvoyRequest) String() string {
 func (*StopConvoyRequest) ProtoMessage() {}
 
 func (x *StopConvoyRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_control_v1_control_proto_msgTypes[32]
+	mi := &file_parley_control_v1_control_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3083,7 +3181,7 @@ func (x *StopConvoyRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StopConvoyRequest.ProtoReflect.Descriptor instead.
 func (*StopConvoyRequest) Descriptor() ([]byte, []int) {
-	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{32}
+	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *StopConvoyRequest) GetId() string {
@@ -3109,7 +3207,7 @@ type StopConvoyResponse struct {
 
 func (x *StopConvoyResponse) Reset() {
 	*x = StopConvoyResponse{}
-	mi := &file_parley_control_v1_control_proto_msgTypes[33]
+	mi := &file_parley_control_v1_control_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3121,7 +3219,7 @@ func (x *StopConvoyResponse) String() string {
 func (*StopConvoyResponse) ProtoMessage() {}
 
 func (x *StopConvoyResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_control_v1_control_proto_msgTypes[33]
+	mi := &file_parley_control_v1_control_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3134,7 +3232,7 @@ func (x *StopConvoyResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StopConvoyResponse.ProtoReflect.Descriptor instead.
 func (*StopConvoyResponse) Descriptor() ([]byte, []int) {
-	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{33}
+	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *StopConvoyResponse) GetConvoy() *Convoy {
@@ -3161,7 +3259,7 @@ type UndrainRequest struct {
 
 func (x *UndrainRequest) Reset() {
 	*x = UndrainRequest{}
-	mi := &file_parley_control_v1_control_proto_msgTypes[34]
+	mi := &file_parley_control_v1_control_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3173,7 +3271,7 @@ func (x *UndrainRequest) String() string {
 func (*UndrainRequest) ProtoMessage() {}
 
 func (x *UndrainRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_control_v1_control_proto_msgTypes[34]
+	mi := &file_parley_control_v1_control_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3186,7 +3284,7 @@ func (x *UndrainRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UndrainRequest.ProtoReflect.Descriptor instead.
 func (*UndrainRequest) Descriptor() ([]byte, []int) {
-	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{34}
+	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *UndrainRequest) GetCell() string {
@@ -3251,7 +3349,7 @@ type UndrainResponse struct {
 
 func (x *UndrainResponse) Reset() {
 	*x = UndrainResponse{}
-	mi := &file_parley_control_v1_control_proto_msgTypes[35]
+	mi := &file_parley_control_v1_control_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3263,7 +3361,7 @@ func (x *UndrainResponse) String() string {
 func (*UndrainResponse) ProtoMessage() {}
 
 func (x *UndrainResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_control_v1_control_proto_msgTypes[35]
+	mi := &file_parley_control_v1_control_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3276,7 +3374,7 @@ func (x *UndrainResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UndrainResponse.ProtoReflect.Descriptor instead.
 func (*UndrainResponse) Descriptor() ([]byte, []int) {
-	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{35}
+	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *UndrainResponse) GetMigrations() []*Migration {
@@ -3310,7 +3408,7 @@ type Edge struct {
 
 func (x *Edge) Reset() {
 	*x = Edge{}
-	mi := &file_parley_control_v1_control_proto_msgTypes[36]
+	mi := &file_parley_control_v1_control_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3322,7 +3420,7 @@ func (x *Edge) String() string {
 func (*Edge) ProtoMessage() {}
 
 func (x *Edge) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_control_v1_control_proto_msgTypes[36]
+	mi := &file_parley_control_v1_control_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3335,7 +3433,7 @@ func (x *Edge) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Edge.ProtoReflect.Descriptor instead.
 func (*Edge) Descriptor() ([]byte, []int) {
-	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{36}
+	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *Edge) GetId() string {
@@ -3367,7 +3465,7 @@ type Sighting struct {
 
 func (x *Sighting) Reset() {
 	*x = Sighting{}
-	mi := &file_parley_control_v1_control_proto_msgTypes[37]
+	mi := &file_parley_control_v1_control_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3379,7 +3477,7 @@ func (x *Sighting) String() string {
 func (*Sighting) ProtoMessage() {}
 
 func (x *Sighting) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_control_v1_control_proto_msgTypes[37]
+	mi := &file_parley_control_v1_control_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3392,7 +3490,7 @@ func (x *Sighting) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Sighting.ProtoReflect.Descriptor instead.
 func (*Sighting) Descriptor() ([]byte, []int) {
-	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{37}
+	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *Sighting) GetRegion() string {
@@ -3431,7 +3529,7 @@ type ListSightingsRequest struct {
 
 func (x *ListSightingsRequest) Reset() {
 	*x = ListSightingsRequest{}
-	mi := &file_parley_control_v1_control_proto_msgTypes[38]
+	mi := &file_parley_control_v1_control_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3443,7 +3541,7 @@ func (x *ListSightingsRequest) String() string {
 func (*ListSightingsRequest) ProtoMessage() {}
 
 func (x *ListSightingsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_control_v1_control_proto_msgTypes[38]
+	mi := &file_parley_control_v1_control_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3456,7 +3554,7 @@ func (x *ListSightingsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListSightingsRequest.ProtoReflect.Descriptor instead.
 func (*ListSightingsRequest) Descriptor() ([]byte, []int) {
-	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{38}
+	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{39}
 }
 
 type ListSightingsResponse struct {
@@ -3468,7 +3566,7 @@ type ListSightingsResponse struct {
 
 func (x *ListSightingsResponse) Reset() {
 	*x = ListSightingsResponse{}
-	mi := &file_parley_control_v1_control_proto_msgTypes[39]
+	mi := &file_parley_control_v1_control_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3480,7 +3578,7 @@ func (x *ListSightingsResponse) String() string {
 func (*ListSightingsResponse) ProtoMessage() {}
 
 func (x *ListSightingsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_control_v1_control_proto_msgTypes[39]
+	mi := &file_parley_control_v1_control_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3493,7 +3591,7 @@ func (x *ListSightingsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListSightingsResponse.ProtoReflect.Descriptor instead.
 func (*ListSightingsResponse) Descriptor() ([]byte, []int) {
-	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{39}
+	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *ListSightingsResponse) GetSightings() []*Sighting {
@@ -3518,7 +3616,7 @@ type Trend struct {
 
 func (x *Trend) Reset() {
 	*x = Trend{}
-	mi := &file_parley_control_v1_control_proto_msgTypes[40]
+	mi := &file_parley_control_v1_control_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3530,7 +3628,7 @@ func (x *Trend) String() string {
 func (*Trend) ProtoMessage() {}
 
 func (x *Trend) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_control_v1_control_proto_msgTypes[40]
+	mi := &file_parley_control_v1_control_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3543,7 +3641,7 @@ func (x *Trend) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Trend.ProtoReflect.Descriptor instead.
 func (*Trend) Descriptor() ([]byte, []int) {
-	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{40}
+	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *Trend) GetCell() string {
@@ -3589,7 +3687,7 @@ type ListTrendsRequest struct {
 
 func (x *ListTrendsRequest) Reset() {
 	*x = ListTrendsRequest{}
-	mi := &file_parley_control_v1_control_proto_msgTypes[41]
+	mi := &file_parley_control_v1_control_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3601,7 +3699,7 @@ func (x *ListTrendsRequest) String() string {
 func (*ListTrendsRequest) ProtoMessage() {}
 
 func (x *ListTrendsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_control_v1_control_proto_msgTypes[41]
+	mi := &file_parley_control_v1_control_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3614,7 +3712,7 @@ func (x *ListTrendsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListTrendsRequest.ProtoReflect.Descriptor instead.
 func (*ListTrendsRequest) Descriptor() ([]byte, []int) {
-	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{41}
+	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{42}
 }
 
 type ListTrendsResponse struct {
@@ -3626,7 +3724,7 @@ type ListTrendsResponse struct {
 
 func (x *ListTrendsResponse) Reset() {
 	*x = ListTrendsResponse{}
-	mi := &file_parley_control_v1_control_proto_msgTypes[42]
+	mi := &file_parley_control_v1_control_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3638,7 +3736,7 @@ func (x *ListTrendsResponse) String() string {
 func (*ListTrendsResponse) ProtoMessage() {}
 
 func (x *ListTrendsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_control_v1_control_proto_msgTypes[42]
+	mi := &file_parley_control_v1_control_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3651,7 +3749,7 @@ func (x *ListTrendsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListTrendsResponse.ProtoReflect.Descriptor instead.
 func (*ListTrendsResponse) Descriptor() ([]byte, []int) {
-	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{42}
+	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *ListTrendsResponse) GetTrends() []*Trend {
@@ -3671,7 +3769,7 @@ type CreateConsoleLinkRequest struct {
 
 func (x *CreateConsoleLinkRequest) Reset() {
 	*x = CreateConsoleLinkRequest{}
-	mi := &file_parley_control_v1_control_proto_msgTypes[43]
+	mi := &file_parley_control_v1_control_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3683,7 +3781,7 @@ func (x *CreateConsoleLinkRequest) String() string {
 func (*CreateConsoleLinkRequest) ProtoMessage() {}
 
 func (x *CreateConsoleLinkRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_control_v1_control_proto_msgTypes[43]
+	mi := &file_parley_control_v1_control_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3696,7 +3794,7 @@ func (x *CreateConsoleLinkRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateConsoleLinkRequest.ProtoReflect.Descriptor instead.
 func (*CreateConsoleLinkRequest) Descriptor() ([]byte, []int) {
-	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{43}
+	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *CreateConsoleLinkRequest) GetTtlSeconds() int64 {
@@ -3717,7 +3815,7 @@ type CreateConsoleLinkResponse struct {
 
 func (x *CreateConsoleLinkResponse) Reset() {
 	*x = CreateConsoleLinkResponse{}
-	mi := &file_parley_control_v1_control_proto_msgTypes[44]
+	mi := &file_parley_control_v1_control_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3729,7 +3827,7 @@ func (x *CreateConsoleLinkResponse) String() string {
 func (*CreateConsoleLinkResponse) ProtoMessage() {}
 
 func (x *CreateConsoleLinkResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_control_v1_control_proto_msgTypes[44]
+	mi := &file_parley_control_v1_control_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3742,7 +3840,7 @@ func (x *CreateConsoleLinkResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateConsoleLinkResponse.ProtoReflect.Descriptor instead.
 func (*CreateConsoleLinkResponse) Descriptor() ([]byte, []int) {
-	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{44}
+	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *CreateConsoleLinkResponse) GetSecret() string {
@@ -3777,7 +3875,7 @@ type ListMigrationsRequest struct {
 
 func (x *ListMigrationsRequest) Reset() {
 	*x = ListMigrationsRequest{}
-	mi := &file_parley_control_v1_control_proto_msgTypes[45]
+	mi := &file_parley_control_v1_control_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3789,7 +3887,7 @@ func (x *ListMigrationsRequest) String() string {
 func (*ListMigrationsRequest) ProtoMessage() {}
 
 func (x *ListMigrationsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_control_v1_control_proto_msgTypes[45]
+	mi := &file_parley_control_v1_control_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3802,7 +3900,7 @@ func (x *ListMigrationsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListMigrationsRequest.ProtoReflect.Descriptor instead.
 func (*ListMigrationsRequest) Descriptor() ([]byte, []int) {
-	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{45}
+	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *ListMigrationsRequest) GetPage() *Page {
@@ -3829,7 +3927,7 @@ type ListMigrationsResponse struct {
 
 func (x *ListMigrationsResponse) Reset() {
 	*x = ListMigrationsResponse{}
-	mi := &file_parley_control_v1_control_proto_msgTypes[46]
+	mi := &file_parley_control_v1_control_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3841,7 +3939,7 @@ func (x *ListMigrationsResponse) String() string {
 func (*ListMigrationsResponse) ProtoMessage() {}
 
 func (x *ListMigrationsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_control_v1_control_proto_msgTypes[46]
+	mi := &file_parley_control_v1_control_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3854,7 +3952,7 @@ func (x *ListMigrationsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListMigrationsResponse.ProtoReflect.Descriptor instead.
 func (*ListMigrationsResponse) Descriptor() ([]byte, []int) {
-	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{46}
+	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *ListMigrationsResponse) GetMigrations() []*Migration {
@@ -3880,7 +3978,7 @@ type GetMigrationRequest struct {
 
 func (x *GetMigrationRequest) Reset() {
 	*x = GetMigrationRequest{}
-	mi := &file_parley_control_v1_control_proto_msgTypes[47]
+	mi := &file_parley_control_v1_control_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3892,7 +3990,7 @@ func (x *GetMigrationRequest) String() string {
 func (*GetMigrationRequest) ProtoMessage() {}
 
 func (x *GetMigrationRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_control_v1_control_proto_msgTypes[47]
+	mi := &file_parley_control_v1_control_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3905,7 +4003,7 @@ func (x *GetMigrationRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetMigrationRequest.ProtoReflect.Descriptor instead.
 func (*GetMigrationRequest) Descriptor() ([]byte, []int) {
-	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{47}
+	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *GetMigrationRequest) GetNumber() uint64 {
@@ -3924,7 +4022,7 @@ type GetMigrationResponse struct {
 
 func (x *GetMigrationResponse) Reset() {
 	*x = GetMigrationResponse{}
-	mi := &file_parley_control_v1_control_proto_msgTypes[48]
+	mi := &file_parley_control_v1_control_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3936,7 +4034,7 @@ func (x *GetMigrationResponse) String() string {
 func (*GetMigrationResponse) ProtoMessage() {}
 
 func (x *GetMigrationResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_control_v1_control_proto_msgTypes[48]
+	mi := &file_parley_control_v1_control_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3949,7 +4047,7 @@ func (x *GetMigrationResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetMigrationResponse.ProtoReflect.Descriptor instead.
 func (*GetMigrationResponse) Descriptor() ([]byte, []int) {
-	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{48}
+	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *GetMigrationResponse) GetMigration() *Migration {
@@ -3969,7 +4067,7 @@ type CancelMigrationRequest struct {
 
 func (x *CancelMigrationRequest) Reset() {
 	*x = CancelMigrationRequest{}
-	mi := &file_parley_control_v1_control_proto_msgTypes[49]
+	mi := &file_parley_control_v1_control_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3981,7 +4079,7 @@ func (x *CancelMigrationRequest) String() string {
 func (*CancelMigrationRequest) ProtoMessage() {}
 
 func (x *CancelMigrationRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_control_v1_control_proto_msgTypes[49]
+	mi := &file_parley_control_v1_control_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3994,7 +4092,7 @@ func (x *CancelMigrationRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CancelMigrationRequest.ProtoReflect.Descriptor instead.
 func (*CancelMigrationRequest) Descriptor() ([]byte, []int) {
-	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{49}
+	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *CancelMigrationRequest) GetNumber() uint64 {
@@ -4021,7 +4119,7 @@ type CancelMigrationResponse struct {
 
 func (x *CancelMigrationResponse) Reset() {
 	*x = CancelMigrationResponse{}
-	mi := &file_parley_control_v1_control_proto_msgTypes[50]
+	mi := &file_parley_control_v1_control_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4033,7 +4131,7 @@ func (x *CancelMigrationResponse) String() string {
 func (*CancelMigrationResponse) ProtoMessage() {}
 
 func (x *CancelMigrationResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_control_v1_control_proto_msgTypes[50]
+	mi := &file_parley_control_v1_control_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4046,7 +4144,7 @@ func (x *CancelMigrationResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CancelMigrationResponse.ProtoReflect.Descriptor instead.
 func (*CancelMigrationResponse) Descriptor() ([]byte, []int) {
-	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{50}
+	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *CancelMigrationResponse) GetMigration() *Migration {
@@ -4077,7 +4175,7 @@ type TuneMigrationRequest struct {
 
 func (x *TuneMigrationRequest) Reset() {
 	*x = TuneMigrationRequest{}
-	mi := &file_parley_control_v1_control_proto_msgTypes[51]
+	mi := &file_parley_control_v1_control_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4089,7 +4187,7 @@ func (x *TuneMigrationRequest) String() string {
 func (*TuneMigrationRequest) ProtoMessage() {}
 
 func (x *TuneMigrationRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_control_v1_control_proto_msgTypes[51]
+	mi := &file_parley_control_v1_control_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4102,7 +4200,7 @@ func (x *TuneMigrationRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TuneMigrationRequest.ProtoReflect.Descriptor instead.
 func (*TuneMigrationRequest) Descriptor() ([]byte, []int) {
-	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{51}
+	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *TuneMigrationRequest) GetNumber() uint64 {
@@ -4150,7 +4248,7 @@ type TuneMigrationResponse struct {
 
 func (x *TuneMigrationResponse) Reset() {
 	*x = TuneMigrationResponse{}
-	mi := &file_parley_control_v1_control_proto_msgTypes[52]
+	mi := &file_parley_control_v1_control_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4162,7 +4260,7 @@ func (x *TuneMigrationResponse) String() string {
 func (*TuneMigrationResponse) ProtoMessage() {}
 
 func (x *TuneMigrationResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_control_v1_control_proto_msgTypes[52]
+	mi := &file_parley_control_v1_control_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4175,7 +4273,7 @@ func (x *TuneMigrationResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TuneMigrationResponse.ProtoReflect.Descriptor instead.
 func (*TuneMigrationResponse) Descriptor() ([]byte, []int) {
-	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{52}
+	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *TuneMigrationResponse) GetMigration() *Migration {
@@ -4202,7 +4300,7 @@ type FinalizeMigrationRequest struct {
 
 func (x *FinalizeMigrationRequest) Reset() {
 	*x = FinalizeMigrationRequest{}
-	mi := &file_parley_control_v1_control_proto_msgTypes[53]
+	mi := &file_parley_control_v1_control_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4214,7 +4312,7 @@ func (x *FinalizeMigrationRequest) String() string {
 func (*FinalizeMigrationRequest) ProtoMessage() {}
 
 func (x *FinalizeMigrationRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_control_v1_control_proto_msgTypes[53]
+	mi := &file_parley_control_v1_control_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4227,7 +4325,7 @@ func (x *FinalizeMigrationRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FinalizeMigrationRequest.ProtoReflect.Descriptor instead.
 func (*FinalizeMigrationRequest) Descriptor() ([]byte, []int) {
-	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{53}
+	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *FinalizeMigrationRequest) GetNumber() uint64 {
@@ -4254,7 +4352,7 @@ type FinalizeMigrationResponse struct {
 
 func (x *FinalizeMigrationResponse) Reset() {
 	*x = FinalizeMigrationResponse{}
-	mi := &file_parley_control_v1_control_proto_msgTypes[54]
+	mi := &file_parley_control_v1_control_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4266,7 +4364,7 @@ func (x *FinalizeMigrationResponse) String() string {
 func (*FinalizeMigrationResponse) ProtoMessage() {}
 
 func (x *FinalizeMigrationResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_control_v1_control_proto_msgTypes[54]
+	mi := &file_parley_control_v1_control_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4279,7 +4377,7 @@ func (x *FinalizeMigrationResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FinalizeMigrationResponse.ProtoReflect.Descriptor instead.
 func (*FinalizeMigrationResponse) Descriptor() ([]byte, []int) {
-	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{54}
+	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{55}
 }
 
 func (x *FinalizeMigrationResponse) GetMigration() *Migration {
@@ -4304,7 +4402,7 @@ type GetStatusRequest struct {
 
 func (x *GetStatusRequest) Reset() {
 	*x = GetStatusRequest{}
-	mi := &file_parley_control_v1_control_proto_msgTypes[55]
+	mi := &file_parley_control_v1_control_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4316,7 +4414,7 @@ func (x *GetStatusRequest) String() string {
 func (*GetStatusRequest) ProtoMessage() {}
 
 func (x *GetStatusRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_control_v1_control_proto_msgTypes[55]
+	mi := &file_parley_control_v1_control_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4329,7 +4427,7 @@ func (x *GetStatusRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetStatusRequest.ProtoReflect.Descriptor instead.
 func (*GetStatusRequest) Descriptor() ([]byte, []int) {
-	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{55}
+	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{56}
 }
 
 type GetStatusResponse struct {
@@ -4349,7 +4447,7 @@ type GetStatusResponse struct {
 
 func (x *GetStatusResponse) Reset() {
 	*x = GetStatusResponse{}
-	mi := &file_parley_control_v1_control_proto_msgTypes[56]
+	mi := &file_parley_control_v1_control_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4361,7 +4459,7 @@ func (x *GetStatusResponse) String() string {
 func (*GetStatusResponse) ProtoMessage() {}
 
 func (x *GetStatusResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_control_v1_control_proto_msgTypes[56]
+	mi := &file_parley_control_v1_control_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4374,7 +4472,7 @@ func (x *GetStatusResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetStatusResponse.ProtoReflect.Descriptor instead.
 func (*GetStatusResponse) Descriptor() ([]byte, []int) {
-	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{56}
+	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{57}
 }
 
 func (x *GetStatusResponse) GetNode() string {
@@ -4428,7 +4526,7 @@ type ListRegionsRequest struct {
 
 func (x *ListRegionsRequest) Reset() {
 	*x = ListRegionsRequest{}
-	mi := &file_parley_control_v1_control_proto_msgTypes[57]
+	mi := &file_parley_control_v1_control_proto_msgTypes[58]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4440,7 +4538,7 @@ func (x *ListRegionsRequest) String() string {
 func (*ListRegionsRequest) ProtoMessage() {}
 
 func (x *ListRegionsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_control_v1_control_proto_msgTypes[57]
+	mi := &file_parley_control_v1_control_proto_msgTypes[58]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4453,7 +4551,7 @@ func (x *ListRegionsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListRegionsRequest.ProtoReflect.Descriptor instead.
 func (*ListRegionsRequest) Descriptor() ([]byte, []int) {
-	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{57}
+	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{58}
 }
 
 func (x *ListRegionsRequest) GetPage() *Page {
@@ -4473,7 +4571,7 @@ type ListRegionsResponse struct {
 
 func (x *ListRegionsResponse) Reset() {
 	*x = ListRegionsResponse{}
-	mi := &file_parley_control_v1_control_proto_msgTypes[58]
+	mi := &file_parley_control_v1_control_proto_msgTypes[59]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4485,7 +4583,7 @@ func (x *ListRegionsResponse) String() string {
 func (*ListRegionsResponse) ProtoMessage() {}
 
 func (x *ListRegionsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_control_v1_control_proto_msgTypes[58]
+	mi := &file_parley_control_v1_control_proto_msgTypes[59]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4498,7 +4596,7 @@ func (x *ListRegionsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListRegionsResponse.ProtoReflect.Descriptor instead.
 func (*ListRegionsResponse) Descriptor() ([]byte, []int) {
-	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{58}
+	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{59}
 }
 
 func (x *ListRegionsResponse) GetRegions() []*Region {
@@ -4524,7 +4622,7 @@ type GetRegionRequest struct {
 
 func (x *GetRegionRequest) Reset() {
 	*x = GetRegionRequest{}
-	mi := &file_parley_control_v1_control_proto_msgTypes[59]
+	mi := &file_parley_control_v1_control_proto_msgTypes[60]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4536,7 +4634,7 @@ func (x *GetRegionRequest) String() string {
 func (*GetRegionRequest) ProtoMessage() {}
 
 func (x *GetRegionRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_control_v1_control_proto_msgTypes[59]
+	mi := &file_parley_control_v1_control_proto_msgTypes[60]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4549,7 +4647,7 @@ func (x *GetRegionRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetRegionRequest.ProtoReflect.Descriptor instead.
 func (*GetRegionRequest) Descriptor() ([]byte, []int) {
-	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{59}
+	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{60}
 }
 
 func (x *GetRegionRequest) GetId() string {
@@ -4568,7 +4666,7 @@ type GetRegionResponse struct {
 
 func (x *GetRegionResponse) Reset() {
 	*x = GetRegionResponse{}
-	mi := &file_parley_control_v1_control_proto_msgTypes[60]
+	mi := &file_parley_control_v1_control_proto_msgTypes[61]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4580,7 +4678,7 @@ func (x *GetRegionResponse) String() string {
 func (*GetRegionResponse) ProtoMessage() {}
 
 func (x *GetRegionResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_control_v1_control_proto_msgTypes[60]
+	mi := &file_parley_control_v1_control_proto_msgTypes[61]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4593,7 +4691,7 @@ func (x *GetRegionResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetRegionResponse.ProtoReflect.Descriptor instead.
 func (*GetRegionResponse) Descriptor() ([]byte, []int) {
-	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{60}
+	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{61}
 }
 
 func (x *GetRegionResponse) GetRegion() *Region {
@@ -4613,7 +4711,7 @@ type CreateRegionRequest struct {
 
 func (x *CreateRegionRequest) Reset() {
 	*x = CreateRegionRequest{}
-	mi := &file_parley_control_v1_control_proto_msgTypes[61]
+	mi := &file_parley_control_v1_control_proto_msgTypes[62]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4625,7 +4723,7 @@ func (x *CreateRegionRequest) String() string {
 func (*CreateRegionRequest) ProtoMessage() {}
 
 func (x *CreateRegionRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_control_v1_control_proto_msgTypes[61]
+	mi := &file_parley_control_v1_control_proto_msgTypes[62]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4638,7 +4736,7 @@ func (x *CreateRegionRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateRegionRequest.ProtoReflect.Descriptor instead.
 func (*CreateRegionRequest) Descriptor() ([]byte, []int) {
-	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{61}
+	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{62}
 }
 
 func (x *CreateRegionRequest) GetRegion() *Region {
@@ -4665,7 +4763,7 @@ type CreateRegionResponse struct {
 
 func (x *CreateRegionResponse) Reset() {
 	*x = CreateRegionResponse{}
-	mi := &file_parley_control_v1_control_proto_msgTypes[62]
+	mi := &file_parley_control_v1_control_proto_msgTypes[63]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4677,7 +4775,7 @@ func (x *CreateRegionResponse) String() string {
 func (*CreateRegionResponse) ProtoMessage() {}
 
 func (x *CreateRegionResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_control_v1_control_proto_msgTypes[62]
+	mi := &file_parley_control_v1_control_proto_msgTypes[63]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4690,7 +4788,7 @@ func (x *CreateRegionResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateRegionResponse.ProtoReflect.Descriptor instead.
 func (*CreateRegionResponse) Descriptor() ([]byte, []int) {
-	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{62}
+	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{63}
 }
 
 func (x *CreateRegionResponse) GetRegion() *Region {
@@ -4719,7 +4817,7 @@ type UpdateRegionRequest struct {
 
 func (x *UpdateRegionRequest) Reset() {
 	*x = UpdateRegionRequest{}
-	mi := &file_parley_control_v1_control_proto_msgTypes[63]
+	mi := &file_parley_control_v1_control_proto_msgTypes[64]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4731,7 +4829,7 @@ func (x *UpdateRegionRequest) String() string {
 func (*UpdateRegionRequest) ProtoMessage() {}
 
 func (x *UpdateRegionRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_control_v1_control_proto_msgTypes[63]
+	mi := &file_parley_control_v1_control_proto_msgTypes[64]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4744,7 +4842,7 @@ func (x *UpdateRegionRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateRegionRequest.ProtoReflect.Descriptor instead.
 func (*UpdateRegionRequest) Descriptor() ([]byte, []int) {
-	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{63}
+	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{64}
 }
 
 func (x *UpdateRegionRequest) GetId() string {
@@ -4778,7 +4876,7 @@ type UpdateRegionResponse struct {
 
 func (x *UpdateRegionResponse) Reset() {
 	*x = UpdateRegionResponse{}
-	mi := &file_parley_control_v1_control_proto_msgTypes[64]
+	mi := &file_parley_control_v1_control_proto_msgTypes[65]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4790,7 +4888,7 @@ func (x *UpdateRegionResponse) String() string {
 func (*UpdateRegionResponse) ProtoMessage() {}
 
 func (x *UpdateRegionResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_control_v1_control_proto_msgTypes[64]
+	mi := &file_parley_control_v1_control_proto_msgTypes[65]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4803,7 +4901,7 @@ func (x *UpdateRegionResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateRegionResponse.ProtoReflect.Descriptor instead.
 func (*UpdateRegionResponse) Descriptor() ([]byte, []int) {
-	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{64}
+	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{65}
 }
 
 func (x *UpdateRegionResponse) GetRegion() *Region {
@@ -4830,7 +4928,7 @@ type DeleteRegionRequest struct {
 
 func (x *DeleteRegionRequest) Reset() {
 	*x = DeleteRegionRequest{}
-	mi := &file_parley_control_v1_control_proto_msgTypes[65]
+	mi := &file_parley_control_v1_control_proto_msgTypes[66]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4842,7 +4940,7 @@ func (x *DeleteRegionRequest) String() string {
 func (*DeleteRegionRequest) ProtoMessage() {}
 
 func (x *DeleteRegionRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_control_v1_control_proto_msgTypes[65]
+	mi := &file_parley_control_v1_control_proto_msgTypes[66]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4855,7 +4953,7 @@ func (x *DeleteRegionRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteRegionRequest.ProtoReflect.Descriptor instead.
 func (*DeleteRegionRequest) Descriptor() ([]byte, []int) {
-	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{65}
+	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{66}
 }
 
 func (x *DeleteRegionRequest) GetId() string {
@@ -4881,7 +4979,7 @@ type DeleteRegionResponse struct {
 
 func (x *DeleteRegionResponse) Reset() {
 	*x = DeleteRegionResponse{}
-	mi := &file_parley_control_v1_control_proto_msgTypes[66]
+	mi := &file_parley_control_v1_control_proto_msgTypes[67]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4893,7 +4991,7 @@ func (x *DeleteRegionResponse) String() string {
 func (*DeleteRegionResponse) ProtoMessage() {}
 
 func (x *DeleteRegionResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_control_v1_control_proto_msgTypes[66]
+	mi := &file_parley_control_v1_control_proto_msgTypes[67]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4906,7 +5004,7 @@ func (x *DeleteRegionResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteRegionResponse.ProtoReflect.Descriptor instead.
 func (*DeleteRegionResponse) Descriptor() ([]byte, []int) {
-	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{66}
+	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{67}
 }
 
 func (x *DeleteRegionResponse) GetDone() *Done {
@@ -4925,7 +5023,7 @@ type ListCellsRequest struct {
 
 func (x *ListCellsRequest) Reset() {
 	*x = ListCellsRequest{}
-	mi := &file_parley_control_v1_control_proto_msgTypes[67]
+	mi := &file_parley_control_v1_control_proto_msgTypes[68]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4937,7 +5035,7 @@ func (x *ListCellsRequest) String() string {
 func (*ListCellsRequest) ProtoMessage() {}
 
 func (x *ListCellsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_control_v1_control_proto_msgTypes[67]
+	mi := &file_parley_control_v1_control_proto_msgTypes[68]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4950,7 +5048,7 @@ func (x *ListCellsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListCellsRequest.ProtoReflect.Descriptor instead.
 func (*ListCellsRequest) Descriptor() ([]byte, []int) {
-	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{67}
+	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{68}
 }
 
 func (x *ListCellsRequest) GetPage() *Page {
@@ -4970,7 +5068,7 @@ type ListCellsResponse struct {
 
 func (x *ListCellsResponse) Reset() {
 	*x = ListCellsResponse{}
-	mi := &file_parley_control_v1_control_proto_msgTypes[68]
+	mi := &file_parley_control_v1_control_proto_msgTypes[69]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4982,7 +5080,7 @@ func (x *ListCellsResponse) String() string {
 func (*ListCellsResponse) ProtoMessage() {}
 
 func (x *ListCellsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_control_v1_control_proto_msgTypes[68]
+	mi := &file_parley_control_v1_control_proto_msgTypes[69]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4995,7 +5093,7 @@ func (x *ListCellsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListCellsResponse.ProtoReflect.Descriptor instead.
 func (*ListCellsResponse) Descriptor() ([]byte, []int) {
-	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{68}
+	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{69}
 }
 
 func (x *ListCellsResponse) GetCells() []*Cell {
@@ -5021,7 +5119,7 @@ type GetCellRequest struct {
 
 func (x *GetCellRequest) Reset() {
 	*x = GetCellRequest{}
-	mi := &file_parley_control_v1_control_proto_msgTypes[69]
+	mi := &file_parley_control_v1_control_proto_msgTypes[70]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5033,7 +5131,7 @@ func (x *GetCellRequest) String() string {
 func (*GetCellRequest) ProtoMessage() {}
 
 func (x *GetCellRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_control_v1_control_proto_msgTypes[69]
+	mi := &file_parley_control_v1_control_proto_msgTypes[70]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5046,7 +5144,7 @@ func (x *GetCellRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetCellRequest.ProtoReflect.Descriptor instead.
 func (*GetCellRequest) Descriptor() ([]byte, []int) {
-	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{69}
+	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{70}
 }
 
 func (x *GetCellRequest) GetId() string {
@@ -5065,7 +5163,7 @@ type GetCellResponse struct {
 
 func (x *GetCellResponse) Reset() {
 	*x = GetCellResponse{}
-	mi := &file_parley_control_v1_control_proto_msgTypes[70]
+	mi := &file_parley_control_v1_control_proto_msgTypes[71]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5077,7 +5175,7 @@ func (x *GetCellResponse) String() string {
 func (*GetCellResponse) ProtoMessage() {}
 
 func (x *GetCellResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_control_v1_control_proto_msgTypes[70]
+	mi := &file_parley_control_v1_control_proto_msgTypes[71]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5090,7 +5188,7 @@ func (x *GetCellResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetCellResponse.ProtoReflect.Descriptor instead.
 func (*GetCellResponse) Descriptor() ([]byte, []int) {
-	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{70}
+	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{71}
 }
 
 func (x *GetCellResponse) GetCell() *Cell {
@@ -5112,7 +5210,7 @@ type CreateCellRequest struct {
 
 func (x *CreateCellRequest) Reset() {
 	*x = CreateCellRequest{}
-	mi := &file_parley_control_v1_control_proto_msgTypes[71]
+	mi := &file_parley_control_v1_control_proto_msgTypes[72]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5124,7 +5222,7 @@ func (x *CreateCellRequest) String() string {
 func (*CreateCellRequest) ProtoMessage() {}
 
 func (x *CreateCellRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_control_v1_control_proto_msgTypes[71]
+	mi := &file_parley_control_v1_control_proto_msgTypes[72]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5137,7 +5235,7 @@ func (x *CreateCellRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateCellRequest.ProtoReflect.Descriptor instead.
 func (*CreateCellRequest) Descriptor() ([]byte, []int) {
-	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{71}
+	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{72}
 }
 
 func (x *CreateCellRequest) GetCell() *Cell {
@@ -5171,7 +5269,7 @@ type CreateCellResponse struct {
 
 func (x *CreateCellResponse) Reset() {
 	*x = CreateCellResponse{}
-	mi := &file_parley_control_v1_control_proto_msgTypes[72]
+	mi := &file_parley_control_v1_control_proto_msgTypes[73]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5183,7 +5281,7 @@ func (x *CreateCellResponse) String() string {
 func (*CreateCellResponse) ProtoMessage() {}
 
 func (x *CreateCellResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_control_v1_control_proto_msgTypes[72]
+	mi := &file_parley_control_v1_control_proto_msgTypes[73]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5196,7 +5294,7 @@ func (x *CreateCellResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateCellResponse.ProtoReflect.Descriptor instead.
 func (*CreateCellResponse) Descriptor() ([]byte, []int) {
-	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{72}
+	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{73}
 }
 
 func (x *CreateCellResponse) GetCell() *Cell {
@@ -5224,7 +5322,7 @@ type SetCellStateRequest struct {
 
 func (x *SetCellStateRequest) Reset() {
 	*x = SetCellStateRequest{}
-	mi := &file_parley_control_v1_control_proto_msgTypes[73]
+	mi := &file_parley_control_v1_control_proto_msgTypes[74]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5236,7 +5334,7 @@ func (x *SetCellStateRequest) String() string {
 func (*SetCellStateRequest) ProtoMessage() {}
 
 func (x *SetCellStateRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_control_v1_control_proto_msgTypes[73]
+	mi := &file_parley_control_v1_control_proto_msgTypes[74]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5249,7 +5347,7 @@ func (x *SetCellStateRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetCellStateRequest.ProtoReflect.Descriptor instead.
 func (*SetCellStateRequest) Descriptor() ([]byte, []int) {
-	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{73}
+	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{74}
 }
 
 func (x *SetCellStateRequest) GetId() string {
@@ -5283,7 +5381,7 @@ type SetCellStateResponse struct {
 
 func (x *SetCellStateResponse) Reset() {
 	*x = SetCellStateResponse{}
-	mi := &file_parley_control_v1_control_proto_msgTypes[74]
+	mi := &file_parley_control_v1_control_proto_msgTypes[75]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5295,7 +5393,7 @@ func (x *SetCellStateResponse) String() string {
 func (*SetCellStateResponse) ProtoMessage() {}
 
 func (x *SetCellStateResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_control_v1_control_proto_msgTypes[74]
+	mi := &file_parley_control_v1_control_proto_msgTypes[75]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5308,7 +5406,7 @@ func (x *SetCellStateResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetCellStateResponse.ProtoReflect.Descriptor instead.
 func (*SetCellStateResponse) Descriptor() ([]byte, []int) {
-	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{74}
+	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{75}
 }
 
 func (x *SetCellStateResponse) GetCell() *Cell {
@@ -5344,7 +5442,7 @@ type UpdateCellRequest struct {
 
 func (x *UpdateCellRequest) Reset() {
 	*x = UpdateCellRequest{}
-	mi := &file_parley_control_v1_control_proto_msgTypes[75]
+	mi := &file_parley_control_v1_control_proto_msgTypes[76]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5356,7 +5454,7 @@ func (x *UpdateCellRequest) String() string {
 func (*UpdateCellRequest) ProtoMessage() {}
 
 func (x *UpdateCellRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_control_v1_control_proto_msgTypes[75]
+	mi := &file_parley_control_v1_control_proto_msgTypes[76]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5369,7 +5467,7 @@ func (x *UpdateCellRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateCellRequest.ProtoReflect.Descriptor instead.
 func (*UpdateCellRequest) Descriptor() ([]byte, []int) {
-	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{75}
+	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{76}
 }
 
 func (x *UpdateCellRequest) GetId() string {
@@ -5434,7 +5532,7 @@ type UpdateCellResponse struct {
 
 func (x *UpdateCellResponse) Reset() {
 	*x = UpdateCellResponse{}
-	mi := &file_parley_control_v1_control_proto_msgTypes[76]
+	mi := &file_parley_control_v1_control_proto_msgTypes[77]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5446,7 +5544,7 @@ func (x *UpdateCellResponse) String() string {
 func (*UpdateCellResponse) ProtoMessage() {}
 
 func (x *UpdateCellResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_control_v1_control_proto_msgTypes[76]
+	mi := &file_parley_control_v1_control_proto_msgTypes[77]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5459,7 +5557,7 @@ func (x *UpdateCellResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateCellResponse.ProtoReflect.Descriptor instead.
 func (*UpdateCellResponse) Descriptor() ([]byte, []int) {
-	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{76}
+	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{77}
 }
 
 func (x *UpdateCellResponse) GetCell() *Cell {
@@ -5500,7 +5598,7 @@ type DeleteCellRequest struct {
 
 func (x *DeleteCellRequest) Reset() {
 	*x = DeleteCellRequest{}
-	mi := &file_parley_control_v1_control_proto_msgTypes[77]
+	mi := &file_parley_control_v1_control_proto_msgTypes[78]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5512,7 +5610,7 @@ func (x *DeleteCellRequest) String() string {
 func (*DeleteCellRequest) ProtoMessage() {}
 
 func (x *DeleteCellRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_control_v1_control_proto_msgTypes[77]
+	mi := &file_parley_control_v1_control_proto_msgTypes[78]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5525,7 +5623,7 @@ func (x *DeleteCellRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteCellRequest.ProtoReflect.Descriptor instead.
 func (*DeleteCellRequest) Descriptor() ([]byte, []int) {
-	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{77}
+	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{78}
 }
 
 func (x *DeleteCellRequest) GetId() string {
@@ -5553,7 +5651,7 @@ type DeleteCellResponse struct {
 
 func (x *DeleteCellResponse) Reset() {
 	*x = DeleteCellResponse{}
-	mi := &file_parley_control_v1_control_proto_msgTypes[78]
+	mi := &file_parley_control_v1_control_proto_msgTypes[79]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5565,7 +5663,7 @@ func (x *DeleteCellResponse) String() string {
 func (*DeleteCellResponse) ProtoMessage() {}
 
 func (x *DeleteCellResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_control_v1_control_proto_msgTypes[78]
+	mi := &file_parley_control_v1_control_proto_msgTypes[79]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5578,7 +5676,7 @@ func (x *DeleteCellResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteCellResponse.ProtoReflect.Descriptor instead.
 func (*DeleteCellResponse) Descriptor() ([]byte, []int) {
-	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{78}
+	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{79}
 }
 
 func (x *DeleteCellResponse) GetDone() *Done {
@@ -5601,15 +5699,18 @@ type ListWorkspacesRequest struct {
 	// Filter by a case-insensitive substring of the ID, slug or name.
 	Search string `protobuf:"bytes,2,opt,name=search,proto3" json:"search,omitempty"`
 	// Filter by cell or home region.
-	Cell          string `protobuf:"bytes,3,opt,name=cell,proto3" json:"cell,omitempty"`
-	HomeRegion    string `protobuf:"bytes,4,opt,name=home_region,json=homeRegion,proto3" json:"home_region,omitempty"`
+	Cell       string `protobuf:"bytes,3,opt,name=cell,proto3" json:"cell,omitempty"`
+	HomeRegion string `protobuf:"bytes,4,opt,name=home_region,json=homeRegion,proto3" json:"home_region,omitempty"`
+	// name, cell, connections, deliveries_per_s or created_us, optionally followed by " desc". The
+	// default is by ID. In another order, a workspace that changes between pages can repeat or be missed.
+	OrderBy       string `protobuf:"bytes,5,opt,name=order_by,json=orderBy,proto3" json:"order_by,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *ListWorkspacesRequest) Reset() {
 	*x = ListWorkspacesRequest{}
-	mi := &file_parley_control_v1_control_proto_msgTypes[79]
+	mi := &file_parley_control_v1_control_proto_msgTypes[80]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5621,7 +5722,7 @@ func (x *ListWorkspacesRequest) String() string {
 func (*ListWorkspacesRequest) ProtoMessage() {}
 
 func (x *ListWorkspacesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_control_v1_control_proto_msgTypes[79]
+	mi := &file_parley_control_v1_control_proto_msgTypes[80]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5634,7 +5735,7 @@ func (x *ListWorkspacesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListWorkspacesRequest.ProtoReflect.Descriptor instead.
 func (*ListWorkspacesRequest) Descriptor() ([]byte, []int) {
-	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{79}
+	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{80}
 }
 
 func (x *ListWorkspacesRequest) GetPage() *Page {
@@ -5665,6 +5766,13 @@ func (x *ListWorkspacesRequest) GetHomeRegion() string {
 	return ""
 }
 
+func (x *ListWorkspacesRequest) GetOrderBy() string {
+	if x != nil {
+		return x.OrderBy
+	}
+	return ""
+}
+
 type ListWorkspacesResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Workspaces    []*Workspace           `protobuf:"bytes,1,rep,name=workspaces,proto3" json:"workspaces,omitempty"`
@@ -5675,7 +5783,7 @@ type ListWorkspacesResponse struct {
 
 func (x *ListWorkspacesResponse) Reset() {
 	*x = ListWorkspacesResponse{}
-	mi := &file_parley_control_v1_control_proto_msgTypes[80]
+	mi := &file_parley_control_v1_control_proto_msgTypes[81]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5687,7 +5795,7 @@ func (x *ListWorkspacesResponse) String() string {
 func (*ListWorkspacesResponse) ProtoMessage() {}
 
 func (x *ListWorkspacesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_control_v1_control_proto_msgTypes[80]
+	mi := &file_parley_control_v1_control_proto_msgTypes[81]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5700,7 +5808,7 @@ func (x *ListWorkspacesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListWorkspacesResponse.ProtoReflect.Descriptor instead.
 func (*ListWorkspacesResponse) Descriptor() ([]byte, []int) {
-	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{80}
+	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{81}
 }
 
 func (x *ListWorkspacesResponse) GetWorkspaces() []*Workspace {
@@ -5727,7 +5835,7 @@ type GetWorkspaceRequest struct {
 
 func (x *GetWorkspaceRequest) Reset() {
 	*x = GetWorkspaceRequest{}
-	mi := &file_parley_control_v1_control_proto_msgTypes[81]
+	mi := &file_parley_control_v1_control_proto_msgTypes[82]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5739,7 +5847,7 @@ func (x *GetWorkspaceRequest) String() string {
 func (*GetWorkspaceRequest) ProtoMessage() {}
 
 func (x *GetWorkspaceRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_control_v1_control_proto_msgTypes[81]
+	mi := &file_parley_control_v1_control_proto_msgTypes[82]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5752,7 +5860,7 @@ func (x *GetWorkspaceRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetWorkspaceRequest.ProtoReflect.Descriptor instead.
 func (*GetWorkspaceRequest) Descriptor() ([]byte, []int) {
-	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{81}
+	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{82}
 }
 
 func (x *GetWorkspaceRequest) GetWorkspace() string {
@@ -5771,7 +5879,7 @@ type GetWorkspaceResponse struct {
 
 func (x *GetWorkspaceResponse) Reset() {
 	*x = GetWorkspaceResponse{}
-	mi := &file_parley_control_v1_control_proto_msgTypes[82]
+	mi := &file_parley_control_v1_control_proto_msgTypes[83]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5783,7 +5891,7 @@ func (x *GetWorkspaceResponse) String() string {
 func (*GetWorkspaceResponse) ProtoMessage() {}
 
 func (x *GetWorkspaceResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_control_v1_control_proto_msgTypes[82]
+	mi := &file_parley_control_v1_control_proto_msgTypes[83]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5796,7 +5904,7 @@ func (x *GetWorkspaceResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetWorkspaceResponse.ProtoReflect.Descriptor instead.
 func (*GetWorkspaceResponse) Descriptor() ([]byte, []int) {
-	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{82}
+	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{83}
 }
 
 func (x *GetWorkspaceResponse) GetWorkspace() *Workspace {
@@ -5816,7 +5924,7 @@ type CreateWorkspaceRequest struct {
 
 func (x *CreateWorkspaceRequest) Reset() {
 	*x = CreateWorkspaceRequest{}
-	mi := &file_parley_control_v1_control_proto_msgTypes[83]
+	mi := &file_parley_control_v1_control_proto_msgTypes[84]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5828,7 +5936,7 @@ func (x *CreateWorkspaceRequest) String() string {
 func (*CreateWorkspaceRequest) ProtoMessage() {}
 
 func (x *CreateWorkspaceRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_control_v1_control_proto_msgTypes[83]
+	mi := &file_parley_control_v1_control_proto_msgTypes[84]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5841,7 +5949,7 @@ func (x *CreateWorkspaceRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateWorkspaceRequest.ProtoReflect.Descriptor instead.
 func (*CreateWorkspaceRequest) Descriptor() ([]byte, []int) {
-	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{83}
+	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{84}
 }
 
 func (x *CreateWorkspaceRequest) GetWorkspace() *Workspace {
@@ -5871,7 +5979,7 @@ type CreateWorkspaceResponse struct {
 
 func (x *CreateWorkspaceResponse) Reset() {
 	*x = CreateWorkspaceResponse{}
-	mi := &file_parley_control_v1_control_proto_msgTypes[84]
+	mi := &file_parley_control_v1_control_proto_msgTypes[85]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5883,7 +5991,7 @@ func (x *CreateWorkspaceResponse) String() string {
 func (*CreateWorkspaceResponse) ProtoMessage() {}
 
 func (x *CreateWorkspaceResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_control_v1_control_proto_msgTypes[84]
+	mi := &file_parley_control_v1_control_proto_msgTypes[85]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5896,7 +6004,7 @@ func (x *CreateWorkspaceResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateWorkspaceResponse.ProtoReflect.Descriptor instead.
 func (*CreateWorkspaceResponse) Descriptor() ([]byte, []int) {
-	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{84}
+	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{85}
 }
 
 func (x *CreateWorkspaceResponse) GetWorkspace() *Workspace {
@@ -5951,7 +6059,7 @@ type UpdateWorkspaceRequest struct {
 
 func (x *UpdateWorkspaceRequest) Reset() {
 	*x = UpdateWorkspaceRequest{}
-	mi := &file_parley_control_v1_control_proto_msgTypes[85]
+	mi := &file_parley_control_v1_control_proto_msgTypes[86]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5963,7 +6071,7 @@ func (x *UpdateWorkspaceRequest) String() string {
 func (*UpdateWorkspaceRequest) ProtoMessage() {}
 
 func (x *UpdateWorkspaceRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_control_v1_control_proto_msgTypes[85]
+	mi := &file_parley_control_v1_control_proto_msgTypes[86]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5976,7 +6084,7 @@ func (x *UpdateWorkspaceRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateWorkspaceRequest.ProtoReflect.Descriptor instead.
 func (*UpdateWorkspaceRequest) Descriptor() ([]byte, []int) {
-	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{85}
+	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{86}
 }
 
 func (x *UpdateWorkspaceRequest) GetWorkspace() string {
@@ -6078,7 +6186,7 @@ type UpdateWorkspaceResponse struct {
 
 func (x *UpdateWorkspaceResponse) Reset() {
 	*x = UpdateWorkspaceResponse{}
-	mi := &file_parley_control_v1_control_proto_msgTypes[86]
+	mi := &file_parley_control_v1_control_proto_msgTypes[87]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6090,7 +6198,7 @@ func (x *UpdateWorkspaceResponse) String() string {
 func (*UpdateWorkspaceResponse) ProtoMessage() {}
 
 func (x *UpdateWorkspaceResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_control_v1_control_proto_msgTypes[86]
+	mi := &file_parley_control_v1_control_proto_msgTypes[87]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6103,7 +6211,7 @@ func (x *UpdateWorkspaceResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateWorkspaceResponse.ProtoReflect.Descriptor instead.
 func (*UpdateWorkspaceResponse) Descriptor() ([]byte, []int) {
-	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{86}
+	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{87}
 }
 
 func (x *UpdateWorkspaceResponse) GetWorkspace() *Workspace {
@@ -6149,7 +6257,7 @@ type DeleteWorkspaceRequest struct {
 
 func (x *DeleteWorkspaceRequest) Reset() {
 	*x = DeleteWorkspaceRequest{}
-	mi := &file_parley_control_v1_control_proto_msgTypes[87]
+	mi := &file_parley_control_v1_control_proto_msgTypes[88]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6161,7 +6269,7 @@ func (x *DeleteWorkspaceRequest) String() string {
 func (*DeleteWorkspaceRequest) ProtoMessage() {}
 
 func (x *DeleteWorkspaceRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_control_v1_control_proto_msgTypes[87]
+	mi := &file_parley_control_v1_control_proto_msgTypes[88]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6174,7 +6282,7 @@ func (x *DeleteWorkspaceRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteWorkspaceRequest.ProtoReflect.Descriptor instead.
 func (*DeleteWorkspaceRequest) Descriptor() ([]byte, []int) {
-	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{87}
+	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{88}
 }
 
 func (x *DeleteWorkspaceRequest) GetWorkspace() string {
@@ -6209,7 +6317,7 @@ type DeleteWorkspaceResponse struct {
 
 func (x *DeleteWorkspaceResponse) Reset() {
 	*x = DeleteWorkspaceResponse{}
-	mi := &file_parley_control_v1_control_proto_msgTypes[88]
+	mi := &file_parley_control_v1_control_proto_msgTypes[89]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6221,7 +6329,7 @@ func (x *DeleteWorkspaceResponse) String() string {
 func (*DeleteWorkspaceResponse) ProtoMessage() {}
 
 func (x *DeleteWorkspaceResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_control_v1_control_proto_msgTypes[88]
+	mi := &file_parley_control_v1_control_proto_msgTypes[89]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6234,7 +6342,7 @@ func (x *DeleteWorkspaceResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteWorkspaceResponse.ProtoReflect.Descriptor instead.
 func (*DeleteWorkspaceResponse) Descriptor() ([]byte, []int) {
-	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{88}
+	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{89}
 }
 
 func (x *DeleteWorkspaceResponse) GetWorkspace() *Workspace {
@@ -6259,7 +6367,7 @@ type GetPlacementPolicyRequest struct {
 
 func (x *GetPlacementPolicyRequest) Reset() {
 	*x = GetPlacementPolicyRequest{}
-	mi := &file_parley_control_v1_control_proto_msgTypes[89]
+	mi := &file_parley_control_v1_control_proto_msgTypes[90]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6271,7 +6379,7 @@ func (x *GetPlacementPolicyRequest) String() string {
 func (*GetPlacementPolicyRequest) ProtoMessage() {}
 
 func (x *GetPlacementPolicyRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_control_v1_control_proto_msgTypes[89]
+	mi := &file_parley_control_v1_control_proto_msgTypes[90]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6284,7 +6392,7 @@ func (x *GetPlacementPolicyRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetPlacementPolicyRequest.ProtoReflect.Descriptor instead.
 func (*GetPlacementPolicyRequest) Descriptor() ([]byte, []int) {
-	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{89}
+	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{90}
 }
 
 type GetPlacementPolicyResponse struct {
@@ -6296,7 +6404,7 @@ type GetPlacementPolicyResponse struct {
 
 func (x *GetPlacementPolicyResponse) Reset() {
 	*x = GetPlacementPolicyResponse{}
-	mi := &file_parley_control_v1_control_proto_msgTypes[90]
+	mi := &file_parley_control_v1_control_proto_msgTypes[91]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6308,7 +6416,7 @@ func (x *GetPlacementPolicyResponse) String() string {
 func (*GetPlacementPolicyResponse) ProtoMessage() {}
 
 func (x *GetPlacementPolicyResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_control_v1_control_proto_msgTypes[90]
+	mi := &file_parley_control_v1_control_proto_msgTypes[91]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6321,7 +6429,7 @@ func (x *GetPlacementPolicyResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetPlacementPolicyResponse.ProtoReflect.Descriptor instead.
 func (*GetPlacementPolicyResponse) Descriptor() ([]byte, []int) {
-	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{90}
+	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{91}
 }
 
 func (x *GetPlacementPolicyResponse) GetPolicy() *PlacementPolicy {
@@ -6341,7 +6449,7 @@ type SetPlacementPolicyRequest struct {
 
 func (x *SetPlacementPolicyRequest) Reset() {
 	*x = SetPlacementPolicyRequest{}
-	mi := &file_parley_control_v1_control_proto_msgTypes[91]
+	mi := &file_parley_control_v1_control_proto_msgTypes[92]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6353,7 +6461,7 @@ func (x *SetPlacementPolicyRequest) String() string {
 func (*SetPlacementPolicyRequest) ProtoMessage() {}
 
 func (x *SetPlacementPolicyRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_control_v1_control_proto_msgTypes[91]
+	mi := &file_parley_control_v1_control_proto_msgTypes[92]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6366,7 +6474,7 @@ func (x *SetPlacementPolicyRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetPlacementPolicyRequest.ProtoReflect.Descriptor instead.
 func (*SetPlacementPolicyRequest) Descriptor() ([]byte, []int) {
-	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{91}
+	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{92}
 }
 
 func (x *SetPlacementPolicyRequest) GetPolicy() *PlacementPolicy {
@@ -6393,7 +6501,7 @@ type SetPlacementPolicyResponse struct {
 
 func (x *SetPlacementPolicyResponse) Reset() {
 	*x = SetPlacementPolicyResponse{}
-	mi := &file_parley_control_v1_control_proto_msgTypes[92]
+	mi := &file_parley_control_v1_control_proto_msgTypes[93]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6405,7 +6513,7 @@ func (x *SetPlacementPolicyResponse) String() string {
 func (*SetPlacementPolicyResponse) ProtoMessage() {}
 
 func (x *SetPlacementPolicyResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_control_v1_control_proto_msgTypes[92]
+	mi := &file_parley_control_v1_control_proto_msgTypes[93]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6418,7 +6526,7 @@ func (x *SetPlacementPolicyResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetPlacementPolicyResponse.ProtoReflect.Descriptor instead.
 func (*SetPlacementPolicyResponse) Descriptor() ([]byte, []int) {
-	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{92}
+	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{93}
 }
 
 func (x *SetPlacementPolicyResponse) GetPolicy() *PlacementPolicy {
@@ -6445,7 +6553,7 @@ type ExplainPlacementRequest struct {
 
 func (x *ExplainPlacementRequest) Reset() {
 	*x = ExplainPlacementRequest{}
-	mi := &file_parley_control_v1_control_proto_msgTypes[93]
+	mi := &file_parley_control_v1_control_proto_msgTypes[94]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6457,7 +6565,7 @@ func (x *ExplainPlacementRequest) String() string {
 func (*ExplainPlacementRequest) ProtoMessage() {}
 
 func (x *ExplainPlacementRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_control_v1_control_proto_msgTypes[93]
+	mi := &file_parley_control_v1_control_proto_msgTypes[94]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6470,7 +6578,7 @@ func (x *ExplainPlacementRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExplainPlacementRequest.ProtoReflect.Descriptor instead.
 func (*ExplainPlacementRequest) Descriptor() ([]byte, []int) {
-	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{93}
+	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{94}
 }
 
 func (x *ExplainPlacementRequest) GetWorkspace() string {
@@ -6492,7 +6600,7 @@ type ExplainPlacementResponse struct {
 
 func (x *ExplainPlacementResponse) Reset() {
 	*x = ExplainPlacementResponse{}
-	mi := &file_parley_control_v1_control_proto_msgTypes[94]
+	mi := &file_parley_control_v1_control_proto_msgTypes[95]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6504,7 +6612,7 @@ func (x *ExplainPlacementResponse) String() string {
 func (*ExplainPlacementResponse) ProtoMessage() {}
 
 func (x *ExplainPlacementResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_control_v1_control_proto_msgTypes[94]
+	mi := &file_parley_control_v1_control_proto_msgTypes[95]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6517,7 +6625,7 @@ func (x *ExplainPlacementResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExplainPlacementResponse.ProtoReflect.Descriptor instead.
 func (*ExplainPlacementResponse) Descriptor() ([]byte, []int) {
-	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{94}
+	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{95}
 }
 
 func (x *ExplainPlacementResponse) GetWorkspace() *Workspace {
@@ -6559,7 +6667,7 @@ type IssueTokenRequest struct {
 
 func (x *IssueTokenRequest) Reset() {
 	*x = IssueTokenRequest{}
-	mi := &file_parley_control_v1_control_proto_msgTypes[95]
+	mi := &file_parley_control_v1_control_proto_msgTypes[96]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6571,7 +6679,7 @@ func (x *IssueTokenRequest) String() string {
 func (*IssueTokenRequest) ProtoMessage() {}
 
 func (x *IssueTokenRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_control_v1_control_proto_msgTypes[95]
+	mi := &file_parley_control_v1_control_proto_msgTypes[96]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6584,7 +6692,7 @@ func (x *IssueTokenRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use IssueTokenRequest.ProtoReflect.Descriptor instead.
 func (*IssueTokenRequest) Descriptor() ([]byte, []int) {
-	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{95}
+	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{96}
 }
 
 func (x *IssueTokenRequest) GetWorkspace() string {
@@ -6633,7 +6741,7 @@ type IssueTokenResponse struct {
 
 func (x *IssueTokenResponse) Reset() {
 	*x = IssueTokenResponse{}
-	mi := &file_parley_control_v1_control_proto_msgTypes[96]
+	mi := &file_parley_control_v1_control_proto_msgTypes[97]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6645,7 +6753,7 @@ func (x *IssueTokenResponse) String() string {
 func (*IssueTokenResponse) ProtoMessage() {}
 
 func (x *IssueTokenResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_control_v1_control_proto_msgTypes[96]
+	mi := &file_parley_control_v1_control_proto_msgTypes[97]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6658,7 +6766,7 @@ func (x *IssueTokenResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use IssueTokenResponse.ProtoReflect.Descriptor instead.
 func (*IssueTokenResponse) Descriptor() ([]byte, []int) {
-	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{96}
+	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{97}
 }
 
 func (x *IssueTokenResponse) GetToken() string {
@@ -6691,7 +6799,7 @@ type ListOperatorTokensRequest struct {
 
 func (x *ListOperatorTokensRequest) Reset() {
 	*x = ListOperatorTokensRequest{}
-	mi := &file_parley_control_v1_control_proto_msgTypes[97]
+	mi := &file_parley_control_v1_control_proto_msgTypes[98]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6703,7 +6811,7 @@ func (x *ListOperatorTokensRequest) String() string {
 func (*ListOperatorTokensRequest) ProtoMessage() {}
 
 func (x *ListOperatorTokensRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_control_v1_control_proto_msgTypes[97]
+	mi := &file_parley_control_v1_control_proto_msgTypes[98]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6716,7 +6824,7 @@ func (x *ListOperatorTokensRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListOperatorTokensRequest.ProtoReflect.Descriptor instead.
 func (*ListOperatorTokensRequest) Descriptor() ([]byte, []int) {
-	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{97}
+	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{98}
 }
 
 func (x *ListOperatorTokensRequest) GetPage() *Page {
@@ -6736,7 +6844,7 @@ type ListOperatorTokensResponse struct {
 
 func (x *ListOperatorTokensResponse) Reset() {
 	*x = ListOperatorTokensResponse{}
-	mi := &file_parley_control_v1_control_proto_msgTypes[98]
+	mi := &file_parley_control_v1_control_proto_msgTypes[99]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6748,7 +6856,7 @@ func (x *ListOperatorTokensResponse) String() string {
 func (*ListOperatorTokensResponse) ProtoMessage() {}
 
 func (x *ListOperatorTokensResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_control_v1_control_proto_msgTypes[98]
+	mi := &file_parley_control_v1_control_proto_msgTypes[99]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6761,7 +6869,7 @@ func (x *ListOperatorTokensResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListOperatorTokensResponse.ProtoReflect.Descriptor instead.
 func (*ListOperatorTokensResponse) Descriptor() ([]byte, []int) {
-	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{98}
+	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{99}
 }
 
 func (x *ListOperatorTokensResponse) GetTokens() []*OperatorToken {
@@ -6791,7 +6899,7 @@ type CreateOperatorTokenRequest struct {
 
 func (x *CreateOperatorTokenRequest) Reset() {
 	*x = CreateOperatorTokenRequest{}
-	mi := &file_parley_control_v1_control_proto_msgTypes[99]
+	mi := &file_parley_control_v1_control_proto_msgTypes[100]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6803,7 +6911,7 @@ func (x *CreateOperatorTokenRequest) String() string {
 func (*CreateOperatorTokenRequest) ProtoMessage() {}
 
 func (x *CreateOperatorTokenRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_control_v1_control_proto_msgTypes[99]
+	mi := &file_parley_control_v1_control_proto_msgTypes[100]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6816,7 +6924,7 @@ func (x *CreateOperatorTokenRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateOperatorTokenRequest.ProtoReflect.Descriptor instead.
 func (*CreateOperatorTokenRequest) Descriptor() ([]byte, []int) {
-	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{99}
+	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{100}
 }
 
 func (x *CreateOperatorTokenRequest) GetName() string {
@@ -6859,7 +6967,7 @@ type CreateOperatorTokenResponse struct {
 
 func (x *CreateOperatorTokenResponse) Reset() {
 	*x = CreateOperatorTokenResponse{}
-	mi := &file_parley_control_v1_control_proto_msgTypes[100]
+	mi := &file_parley_control_v1_control_proto_msgTypes[101]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6871,7 +6979,7 @@ func (x *CreateOperatorTokenResponse) String() string {
 func (*CreateOperatorTokenResponse) ProtoMessage() {}
 
 func (x *CreateOperatorTokenResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_control_v1_control_proto_msgTypes[100]
+	mi := &file_parley_control_v1_control_proto_msgTypes[101]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6884,7 +6992,7 @@ func (x *CreateOperatorTokenResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateOperatorTokenResponse.ProtoReflect.Descriptor instead.
 func (*CreateOperatorTokenResponse) Descriptor() ([]byte, []int) {
-	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{100}
+	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{101}
 }
 
 func (x *CreateOperatorTokenResponse) GetOperatorToken() *OperatorToken {
@@ -6920,7 +7028,7 @@ type RevokeOperatorTokenRequest struct {
 
 func (x *RevokeOperatorTokenRequest) Reset() {
 	*x = RevokeOperatorTokenRequest{}
-	mi := &file_parley_control_v1_control_proto_msgTypes[101]
+	mi := &file_parley_control_v1_control_proto_msgTypes[102]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6932,7 +7040,7 @@ func (x *RevokeOperatorTokenRequest) String() string {
 func (*RevokeOperatorTokenRequest) ProtoMessage() {}
 
 func (x *RevokeOperatorTokenRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_control_v1_control_proto_msgTypes[101]
+	mi := &file_parley_control_v1_control_proto_msgTypes[102]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6945,7 +7053,7 @@ func (x *RevokeOperatorTokenRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RevokeOperatorTokenRequest.ProtoReflect.Descriptor instead.
 func (*RevokeOperatorTokenRequest) Descriptor() ([]byte, []int) {
-	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{101}
+	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{102}
 }
 
 func (x *RevokeOperatorTokenRequest) GetId() string {
@@ -6978,7 +7086,7 @@ type RevokeOperatorTokenResponse struct {
 
 func (x *RevokeOperatorTokenResponse) Reset() {
 	*x = RevokeOperatorTokenResponse{}
-	mi := &file_parley_control_v1_control_proto_msgTypes[102]
+	mi := &file_parley_control_v1_control_proto_msgTypes[103]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6990,7 +7098,7 @@ func (x *RevokeOperatorTokenResponse) String() string {
 func (*RevokeOperatorTokenResponse) ProtoMessage() {}
 
 func (x *RevokeOperatorTokenResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_control_v1_control_proto_msgTypes[102]
+	mi := &file_parley_control_v1_control_proto_msgTypes[103]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7003,7 +7111,7 @@ func (x *RevokeOperatorTokenResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RevokeOperatorTokenResponse.ProtoReflect.Descriptor instead.
 func (*RevokeOperatorTokenResponse) Descriptor() ([]byte, []int) {
-	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{102}
+	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{103}
 }
 
 func (x *RevokeOperatorTokenResponse) GetDone() *Done {
@@ -7021,7 +7129,7 @@ type ListPeersRequest struct {
 
 func (x *ListPeersRequest) Reset() {
 	*x = ListPeersRequest{}
-	mi := &file_parley_control_v1_control_proto_msgTypes[103]
+	mi := &file_parley_control_v1_control_proto_msgTypes[104]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7033,7 +7141,7 @@ func (x *ListPeersRequest) String() string {
 func (*ListPeersRequest) ProtoMessage() {}
 
 func (x *ListPeersRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_control_v1_control_proto_msgTypes[103]
+	mi := &file_parley_control_v1_control_proto_msgTypes[104]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7046,7 +7154,7 @@ func (x *ListPeersRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListPeersRequest.ProtoReflect.Descriptor instead.
 func (*ListPeersRequest) Descriptor() ([]byte, []int) {
-	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{103}
+	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{104}
 }
 
 type ListPeersResponse struct {
@@ -7063,7 +7171,7 @@ type ListPeersResponse struct {
 
 func (x *ListPeersResponse) Reset() {
 	*x = ListPeersResponse{}
-	mi := &file_parley_control_v1_control_proto_msgTypes[104]
+	mi := &file_parley_control_v1_control_proto_msgTypes[105]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7075,7 +7183,7 @@ func (x *ListPeersResponse) String() string {
 func (*ListPeersResponse) ProtoMessage() {}
 
 func (x *ListPeersResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_control_v1_control_proto_msgTypes[104]
+	mi := &file_parley_control_v1_control_proto_msgTypes[105]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7088,7 +7196,7 @@ func (x *ListPeersResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListPeersResponse.ProtoReflect.Descriptor instead.
 func (*ListPeersResponse) Descriptor() ([]byte, []int) {
-	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{104}
+	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{105}
 }
 
 func (x *ListPeersResponse) GetPeers() []*Peer {
@@ -7133,7 +7241,7 @@ type AddPeerRequest struct {
 
 func (x *AddPeerRequest) Reset() {
 	*x = AddPeerRequest{}
-	mi := &file_parley_control_v1_control_proto_msgTypes[105]
+	mi := &file_parley_control_v1_control_proto_msgTypes[106]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7145,7 +7253,7 @@ func (x *AddPeerRequest) String() string {
 func (*AddPeerRequest) ProtoMessage() {}
 
 func (x *AddPeerRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_control_v1_control_proto_msgTypes[105]
+	mi := &file_parley_control_v1_control_proto_msgTypes[106]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7158,7 +7266,7 @@ func (x *AddPeerRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AddPeerRequest.ProtoReflect.Descriptor instead.
 func (*AddPeerRequest) Descriptor() ([]byte, []int) {
-	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{105}
+	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{106}
 }
 
 func (x *AddPeerRequest) GetId() string {
@@ -7202,7 +7310,7 @@ type AddPeerResponse struct {
 
 func (x *AddPeerResponse) Reset() {
 	*x = AddPeerResponse{}
-	mi := &file_parley_control_v1_control_proto_msgTypes[106]
+	mi := &file_parley_control_v1_control_proto_msgTypes[107]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7214,7 +7322,7 @@ func (x *AddPeerResponse) String() string {
 func (*AddPeerResponse) ProtoMessage() {}
 
 func (x *AddPeerResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_control_v1_control_proto_msgTypes[106]
+	mi := &file_parley_control_v1_control_proto_msgTypes[107]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7227,7 +7335,7 @@ func (x *AddPeerResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AddPeerResponse.ProtoReflect.Descriptor instead.
 func (*AddPeerResponse) Descriptor() ([]byte, []int) {
-	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{106}
+	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{107}
 }
 
 func (x *AddPeerResponse) GetDone() *Done {
@@ -7262,7 +7370,7 @@ type RemovePeerRequest struct {
 
 func (x *RemovePeerRequest) Reset() {
 	*x = RemovePeerRequest{}
-	mi := &file_parley_control_v1_control_proto_msgTypes[107]
+	mi := &file_parley_control_v1_control_proto_msgTypes[108]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7274,7 +7382,7 @@ func (x *RemovePeerRequest) String() string {
 func (*RemovePeerRequest) ProtoMessage() {}
 
 func (x *RemovePeerRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_control_v1_control_proto_msgTypes[107]
+	mi := &file_parley_control_v1_control_proto_msgTypes[108]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7287,7 +7395,7 @@ func (x *RemovePeerRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemovePeerRequest.ProtoReflect.Descriptor instead.
 func (*RemovePeerRequest) Descriptor() ([]byte, []int) {
-	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{107}
+	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{108}
 }
 
 func (x *RemovePeerRequest) GetId() string {
@@ -7317,7 +7425,7 @@ type RemovePeerResponse struct {
 
 func (x *RemovePeerResponse) Reset() {
 	*x = RemovePeerResponse{}
-	mi := &file_parley_control_v1_control_proto_msgTypes[108]
+	mi := &file_parley_control_v1_control_proto_msgTypes[109]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7329,7 +7437,7 @@ func (x *RemovePeerResponse) String() string {
 func (*RemovePeerResponse) ProtoMessage() {}
 
 func (x *RemovePeerResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_control_v1_control_proto_msgTypes[108]
+	mi := &file_parley_control_v1_control_proto_msgTypes[109]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7342,7 +7450,7 @@ func (x *RemovePeerResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemovePeerResponse.ProtoReflect.Descriptor instead.
 func (*RemovePeerResponse) Descriptor() ([]byte, []int) {
-	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{108}
+	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{109}
 }
 
 func (x *RemovePeerResponse) GetDone() *Done {
@@ -7379,7 +7487,7 @@ type RevokeCertificatesRequest struct {
 
 func (x *RevokeCertificatesRequest) Reset() {
 	*x = RevokeCertificatesRequest{}
-	mi := &file_parley_control_v1_control_proto_msgTypes[109]
+	mi := &file_parley_control_v1_control_proto_msgTypes[110]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7391,7 +7499,7 @@ func (x *RevokeCertificatesRequest) String() string {
 func (*RevokeCertificatesRequest) ProtoMessage() {}
 
 func (x *RevokeCertificatesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_control_v1_control_proto_msgTypes[109]
+	mi := &file_parley_control_v1_control_proto_msgTypes[110]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7404,7 +7512,7 @@ func (x *RevokeCertificatesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RevokeCertificatesRequest.ProtoReflect.Descriptor instead.
 func (*RevokeCertificatesRequest) Descriptor() ([]byte, []int) {
-	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{109}
+	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{110}
 }
 
 func (x *RevokeCertificatesRequest) GetName() string {
@@ -7439,7 +7547,7 @@ type RevokeCertificatesResponse struct {
 
 func (x *RevokeCertificatesResponse) Reset() {
 	*x = RevokeCertificatesResponse{}
-	mi := &file_parley_control_v1_control_proto_msgTypes[110]
+	mi := &file_parley_control_v1_control_proto_msgTypes[111]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7451,7 +7559,7 @@ func (x *RevokeCertificatesResponse) String() string {
 func (*RevokeCertificatesResponse) ProtoMessage() {}
 
 func (x *RevokeCertificatesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_control_v1_control_proto_msgTypes[110]
+	mi := &file_parley_control_v1_control_proto_msgTypes[111]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7464,7 +7572,7 @@ func (x *RevokeCertificatesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RevokeCertificatesResponse.ProtoReflect.Descriptor instead.
 func (*RevokeCertificatesResponse) Descriptor() ([]byte, []int) {
-	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{110}
+	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{111}
 }
 
 func (x *RevokeCertificatesResponse) GetDone() *Done {
@@ -7498,7 +7606,7 @@ type TransferLeaderRequest struct {
 
 func (x *TransferLeaderRequest) Reset() {
 	*x = TransferLeaderRequest{}
-	mi := &file_parley_control_v1_control_proto_msgTypes[111]
+	mi := &file_parley_control_v1_control_proto_msgTypes[112]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7510,7 +7618,7 @@ func (x *TransferLeaderRequest) String() string {
 func (*TransferLeaderRequest) ProtoMessage() {}
 
 func (x *TransferLeaderRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_control_v1_control_proto_msgTypes[111]
+	mi := &file_parley_control_v1_control_proto_msgTypes[112]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7523,7 +7631,7 @@ func (x *TransferLeaderRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TransferLeaderRequest.ProtoReflect.Descriptor instead.
 func (*TransferLeaderRequest) Descriptor() ([]byte, []int) {
-	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{111}
+	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{112}
 }
 
 func (x *TransferLeaderRequest) GetTo() string {
@@ -7542,7 +7650,7 @@ type TransferLeaderResponse struct {
 
 func (x *TransferLeaderResponse) Reset() {
 	*x = TransferLeaderResponse{}
-	mi := &file_parley_control_v1_control_proto_msgTypes[112]
+	mi := &file_parley_control_v1_control_proto_msgTypes[113]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7554,7 +7662,7 @@ func (x *TransferLeaderResponse) String() string {
 func (*TransferLeaderResponse) ProtoMessage() {}
 
 func (x *TransferLeaderResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_control_v1_control_proto_msgTypes[112]
+	mi := &file_parley_control_v1_control_proto_msgTypes[113]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7567,7 +7675,7 @@ func (x *TransferLeaderResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TransferLeaderResponse.ProtoReflect.Descriptor instead.
 func (*TransferLeaderResponse) Descriptor() ([]byte, []int) {
-	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{112}
+	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{113}
 }
 
 func (x *TransferLeaderResponse) GetLeader() string {
@@ -7585,7 +7693,7 @@ type SaveSnapshotRequest struct {
 
 func (x *SaveSnapshotRequest) Reset() {
 	*x = SaveSnapshotRequest{}
-	mi := &file_parley_control_v1_control_proto_msgTypes[113]
+	mi := &file_parley_control_v1_control_proto_msgTypes[114]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7597,7 +7705,7 @@ func (x *SaveSnapshotRequest) String() string {
 func (*SaveSnapshotRequest) ProtoMessage() {}
 
 func (x *SaveSnapshotRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_control_v1_control_proto_msgTypes[113]
+	mi := &file_parley_control_v1_control_proto_msgTypes[114]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7610,7 +7718,7 @@ func (x *SaveSnapshotRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SaveSnapshotRequest.ProtoReflect.Descriptor instead.
 func (*SaveSnapshotRequest) Descriptor() ([]byte, []int) {
-	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{113}
+	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{114}
 }
 
 type SaveSnapshotResponse struct {
@@ -7622,7 +7730,7 @@ type SaveSnapshotResponse struct {
 
 func (x *SaveSnapshotResponse) Reset() {
 	*x = SaveSnapshotResponse{}
-	mi := &file_parley_control_v1_control_proto_msgTypes[114]
+	mi := &file_parley_control_v1_control_proto_msgTypes[115]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7634,7 +7742,7 @@ func (x *SaveSnapshotResponse) String() string {
 func (*SaveSnapshotResponse) ProtoMessage() {}
 
 func (x *SaveSnapshotResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_control_v1_control_proto_msgTypes[114]
+	mi := &file_parley_control_v1_control_proto_msgTypes[115]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7647,7 +7755,7 @@ func (x *SaveSnapshotResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SaveSnapshotResponse.ProtoReflect.Descriptor instead.
 func (*SaveSnapshotResponse) Descriptor() ([]byte, []int) {
-	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{114}
+	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{115}
 }
 
 func (x *SaveSnapshotResponse) GetData() []byte {
@@ -7666,7 +7774,7 @@ type RestoreSnapshotRequest struct {
 
 func (x *RestoreSnapshotRequest) Reset() {
 	*x = RestoreSnapshotRequest{}
-	mi := &file_parley_control_v1_control_proto_msgTypes[115]
+	mi := &file_parley_control_v1_control_proto_msgTypes[116]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7678,7 +7786,7 @@ func (x *RestoreSnapshotRequest) String() string {
 func (*RestoreSnapshotRequest) ProtoMessage() {}
 
 func (x *RestoreSnapshotRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_control_v1_control_proto_msgTypes[115]
+	mi := &file_parley_control_v1_control_proto_msgTypes[116]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7691,7 +7799,7 @@ func (x *RestoreSnapshotRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RestoreSnapshotRequest.ProtoReflect.Descriptor instead.
 func (*RestoreSnapshotRequest) Descriptor() ([]byte, []int) {
-	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{115}
+	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{116}
 }
 
 func (x *RestoreSnapshotRequest) GetData() []byte {
@@ -7711,7 +7819,7 @@ type RestoreSnapshotResponse struct {
 
 func (x *RestoreSnapshotResponse) Reset() {
 	*x = RestoreSnapshotResponse{}
-	mi := &file_parley_control_v1_control_proto_msgTypes[116]
+	mi := &file_parley_control_v1_control_proto_msgTypes[117]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7723,7 +7831,7 @@ func (x *RestoreSnapshotResponse) String() string {
 func (*RestoreSnapshotResponse) ProtoMessage() {}
 
 func (x *RestoreSnapshotResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_control_v1_control_proto_msgTypes[116]
+	mi := &file_parley_control_v1_control_proto_msgTypes[117]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7736,7 +7844,7 @@ func (x *RestoreSnapshotResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RestoreSnapshotResponse.ProtoReflect.Descriptor instead.
 func (*RestoreSnapshotResponse) Descriptor() ([]byte, []int) {
-	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{116}
+	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{117}
 }
 
 func (x *RestoreSnapshotResponse) GetDone() *Done {
@@ -7762,7 +7870,7 @@ type CompareSnapshotRequest struct {
 
 func (x *CompareSnapshotRequest) Reset() {
 	*x = CompareSnapshotRequest{}
-	mi := &file_parley_control_v1_control_proto_msgTypes[117]
+	mi := &file_parley_control_v1_control_proto_msgTypes[118]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7774,7 +7882,7 @@ func (x *CompareSnapshotRequest) String() string {
 func (*CompareSnapshotRequest) ProtoMessage() {}
 
 func (x *CompareSnapshotRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_control_v1_control_proto_msgTypes[117]
+	mi := &file_parley_control_v1_control_proto_msgTypes[118]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7787,7 +7895,7 @@ func (x *CompareSnapshotRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CompareSnapshotRequest.ProtoReflect.Descriptor instead.
 func (*CompareSnapshotRequest) Descriptor() ([]byte, []int) {
-	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{117}
+	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{118}
 }
 
 func (x *CompareSnapshotRequest) GetData() []byte {
@@ -7811,7 +7919,7 @@ type CompareSnapshotResponse struct {
 
 func (x *CompareSnapshotResponse) Reset() {
 	*x = CompareSnapshotResponse{}
-	mi := &file_parley_control_v1_control_proto_msgTypes[118]
+	mi := &file_parley_control_v1_control_proto_msgTypes[119]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7823,7 +7931,7 @@ func (x *CompareSnapshotResponse) String() string {
 func (*CompareSnapshotResponse) ProtoMessage() {}
 
 func (x *CompareSnapshotResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_control_v1_control_proto_msgTypes[118]
+	mi := &file_parley_control_v1_control_proto_msgTypes[119]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7836,7 +7944,7 @@ func (x *CompareSnapshotResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CompareSnapshotResponse.ProtoReflect.Descriptor instead.
 func (*CompareSnapshotResponse) Descriptor() ([]byte, []int) {
-	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{118}
+	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{119}
 }
 
 func (x *CompareSnapshotResponse) GetIndex() uint64 {
@@ -7890,7 +7998,7 @@ type SnapshotDifference struct {
 
 func (x *SnapshotDifference) Reset() {
 	*x = SnapshotDifference{}
-	mi := &file_parley_control_v1_control_proto_msgTypes[119]
+	mi := &file_parley_control_v1_control_proto_msgTypes[120]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7902,7 +8010,7 @@ func (x *SnapshotDifference) String() string {
 func (*SnapshotDifference) ProtoMessage() {}
 
 func (x *SnapshotDifference) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_control_v1_control_proto_msgTypes[119]
+	mi := &file_parley_control_v1_control_proto_msgTypes[120]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7915,7 +8023,7 @@ func (x *SnapshotDifference) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotDifference.ProtoReflect.Descriptor instead.
 func (*SnapshotDifference) Descriptor() ([]byte, []int) {
-	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{119}
+	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{120}
 }
 
 func (x *SnapshotDifference) GetKind() string {
@@ -8002,7 +8110,7 @@ type ListAuditRequest struct {
 
 func (x *ListAuditRequest) Reset() {
 	*x = ListAuditRequest{}
-	mi := &file_parley_control_v1_control_proto_msgTypes[120]
+	mi := &file_parley_control_v1_control_proto_msgTypes[121]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8014,7 +8122,7 @@ func (x *ListAuditRequest) String() string {
 func (*ListAuditRequest) ProtoMessage() {}
 
 func (x *ListAuditRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_control_v1_control_proto_msgTypes[120]
+	mi := &file_parley_control_v1_control_proto_msgTypes[121]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8027,7 +8135,7 @@ func (x *ListAuditRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListAuditRequest.ProtoReflect.Descriptor instead.
 func (*ListAuditRequest) Descriptor() ([]byte, []int) {
-	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{120}
+	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{121}
 }
 
 func (x *ListAuditRequest) GetPage() *Page {
@@ -8089,7 +8197,7 @@ type ListAuditResponse struct {
 
 func (x *ListAuditResponse) Reset() {
 	*x = ListAuditResponse{}
-	mi := &file_parley_control_v1_control_proto_msgTypes[121]
+	mi := &file_parley_control_v1_control_proto_msgTypes[122]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8101,7 +8209,7 @@ func (x *ListAuditResponse) String() string {
 func (*ListAuditResponse) ProtoMessage() {}
 
 func (x *ListAuditResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_control_v1_control_proto_msgTypes[121]
+	mi := &file_parley_control_v1_control_proto_msgTypes[122]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8114,7 +8222,7 @@ func (x *ListAuditResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListAuditResponse.ProtoReflect.Descriptor instead.
 func (*ListAuditResponse) Descriptor() ([]byte, []int) {
-	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{121}
+	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{122}
 }
 
 func (x *ListAuditResponse) GetEntries() []*AuditEntry {
@@ -8140,7 +8248,7 @@ type WatchRequest struct {
 
 func (x *WatchRequest) Reset() {
 	*x = WatchRequest{}
-	mi := &file_parley_control_v1_control_proto_msgTypes[122]
+	mi := &file_parley_control_v1_control_proto_msgTypes[123]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8152,7 +8260,7 @@ func (x *WatchRequest) String() string {
 func (*WatchRequest) ProtoMessage() {}
 
 func (x *WatchRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_control_v1_control_proto_msgTypes[122]
+	mi := &file_parley_control_v1_control_proto_msgTypes[123]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8165,7 +8273,7 @@ func (x *WatchRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchRequest.ProtoReflect.Descriptor instead.
 func (*WatchRequest) Descriptor() ([]byte, []int) {
-	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{122}
+	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{123}
 }
 
 func (x *WatchRequest) GetAfterIndex() uint64 {
@@ -8188,7 +8296,7 @@ type WatchResponse struct {
 
 func (x *WatchResponse) Reset() {
 	*x = WatchResponse{}
-	mi := &file_parley_control_v1_control_proto_msgTypes[123]
+	mi := &file_parley_control_v1_control_proto_msgTypes[124]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8200,7 +8308,7 @@ func (x *WatchResponse) String() string {
 func (*WatchResponse) ProtoMessage() {}
 
 func (x *WatchResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_parley_control_v1_control_proto_msgTypes[123]
+	mi := &file_parley_control_v1_control_proto_msgTypes[124]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8213,7 +8321,7 @@ func (x *WatchResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchResponse.ProtoReflect.Descriptor instead.
 func (*WatchResponse) Descriptor() ([]byte, []int) {
-	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{123}
+	return file_parley_control_v1_control_proto_rawDescGZIP(), []int{124}
 }
 
 func (x *WatchResponse) GetIndex() uint64 {
@@ -8419,7 +8527,7 @@ const file_parley_control_v1_control_proto_rawDesc = "" +
 	"\x06action\x18\x05 \x01(\tR\x06action\x12\x16\n" +
 	"\x06object\x18\x06 \x01(\tR\x06object\x12\x14\n" +
 	"\x05index\x18\a \x01(\x04R\x05index\x12%\n" +
-	"\x0eworkspace_slug\x18\b \x01(\tR\rworkspaceSlug\"\xee\x05\n" +
+	"\x0eworkspace_slug\x18\b \x01(\tR\rworkspaceSlug\"\xea\x06\n" +
 	"\tMigration\x12\x16\n" +
 	"\x06number\x18\x01 \x01(\x04R\x06number\x12\x1c\n" +
 	"\tworkspace\x18\x02 \x01(\tR\tworkspace\x12\x12\n" +
@@ -8453,7 +8561,11 @@ const file_parley_control_v1_control_proto_rawDesc = "" +
 	"read_state\x18\x19 \x01(\x03R\treadState\x12\x1f\n" +
 	"\vrows_behind\x18\x1a \x01(\x03R\n" +
 	"rowsBehind\x12*\n" +
-	"\x11read_state_behind\x18\x1b \x01(\x03R\x0freadStateBehind\"\x86\x03\n" +
+	"\x11read_state_behind\x18\x1b \x01(\x03R\x0freadStateBehind\x12\x18\n" +
+	"\awaiting\x18\x1c \x01(\bR\awaiting\x12\x19\n" +
+	"\bpause_us\x18\x1d \x01(\x03R\apauseUs\x12!\n" +
+	"\fcan_finalize\x18\x1e \x01(\bR\vcanFinalize\x12\"\n" +
+	"\rcan_move_back\x18\x1f \x01(\bR\vcanMoveBack\"\x86\x03\n" +
 	"\x14MoveWorkspaceRequest\x12\x1c\n" +
 	"\tworkspace\x18\x01 \x01(\tR\tworkspace\x12\x17\n" +
 	"\ato_cell\x18\x02 \x01(\tR\x06toCell\x12\x1b\n" +
@@ -8537,12 +8649,16 @@ const file_parley_control_v1_control_proto_rawDesc = "" +
 	"\x15allow_protection_loss\x18\x0f \x01(\bR\x13allowProtectionLoss\"\x80\x01\n" +
 	"\x12StartConvoyRequest\x121\n" +
 	"\x06convoy\x18\x01 \x01(\v2\x19.parley.control.v1.ConvoyR\x06convoy\x127\n" +
-	"\bmutation\x18\x02 \x01(\v2\x1b.parley.control.v1.MutationR\bmutation\"\x86\x01\n" +
+	"\bmutation\x18\x02 \x01(\v2\x1b.parley.control.v1.MutationR\bmutation\"\xd6\x01\n" +
 	"\x13StartConvoyResponse\x121\n" +
 	"\x06convoy\x18\x01 \x01(\v2\x19.parley.control.v1.ConvoyR\x06convoy\x12<\n" +
 	"\n" +
 	"migrations\x18\x02 \x03(\v2\x1c.parley.control.v1.MigrationR\n" +
-	"migrations\"\x14\n" +
+	"migrations\x12N\n" +
+	"\x11protection_losses\x18\x03 \x03(\v2!.parley.control.v1.ProtectionLossR\x10protectionLosses\"F\n" +
+	"\x0eProtectionLoss\x12\x12\n" +
+	"\x04slug\x18\x01 \x01(\tR\x04slug\x12 \n" +
+	"\vprotections\x18\x02 \x03(\tR\vprotections\"\x14\n" +
 	"\x12ListConvoysRequest\"J\n" +
 	"\x13ListConvoysResponse\x123\n" +
 	"\aconvoys\x18\x01 \x03(\v2\x19.parley.control.v1.ConvoyR\aconvoys\"\\\n" +
@@ -8712,13 +8828,14 @@ const file_parley_control_v1_control_proto_rawDesc = "" +
 	"\bmutation\x18\x02 \x01(\v2\x1b.parley.control.v1.MutationR\bmutation\"^\n" +
 	"\x12DeleteCellResponse\x12+\n" +
 	"\x04done\x18\x01 \x01(\v2\x17.parley.control.v1.DoneR\x04done\x12\x1b\n" +
-	"\tnot_asked\x18\x02 \x01(\tR\bnotAsked\"\x91\x01\n" +
+	"\tnot_asked\x18\x02 \x01(\tR\bnotAsked\"\xac\x01\n" +
 	"\x15ListWorkspacesRequest\x12+\n" +
 	"\x04page\x18\x01 \x01(\v2\x17.parley.control.v1.PageR\x04page\x12\x16\n" +
 	"\x06search\x18\x02 \x01(\tR\x06search\x12\x12\n" +
 	"\x04cell\x18\x03 \x01(\tR\x04cell\x12\x1f\n" +
 	"\vhome_region\x18\x04 \x01(\tR\n" +
-	"homeRegion\"~\n" +
+	"homeRegion\x12\x19\n" +
+	"\border_by\x18\x05 \x01(\tR\aorderBy\"~\n" +
 	"\x16ListWorkspacesResponse\x12<\n" +
 	"\n" +
 	"workspaces\x18\x01 \x03(\v2\x1c.parley.control.v1.WorkspaceR\n" +
@@ -9019,7 +9136,7 @@ func file_parley_control_v1_control_proto_rawDescGZIP() []byte {
 	return file_parley_control_v1_control_proto_rawDescData
 }
 
-var file_parley_control_v1_control_proto_msgTypes = make([]protoimpl.MessageInfo, 129)
+var file_parley_control_v1_control_proto_msgTypes = make([]protoimpl.MessageInfo, 130)
 var file_parley_control_v1_control_proto_goTypes = []any{
 	(*Region)(nil),                      // 0: parley.control.v1.Region
 	(*Capacity)(nil),                    // 1: parley.control.v1.Capacity
@@ -9051,205 +9168,206 @@ var file_parley_control_v1_control_proto_goTypes = []any{
 	(*Convoy)(nil),                      // 27: parley.control.v1.Convoy
 	(*StartConvoyRequest)(nil),          // 28: parley.control.v1.StartConvoyRequest
 	(*StartConvoyResponse)(nil),         // 29: parley.control.v1.StartConvoyResponse
-	(*ListConvoysRequest)(nil),          // 30: parley.control.v1.ListConvoysRequest
-	(*ListConvoysResponse)(nil),         // 31: parley.control.v1.ListConvoysResponse
-	(*StopConvoyRequest)(nil),           // 32: parley.control.v1.StopConvoyRequest
-	(*StopConvoyResponse)(nil),          // 33: parley.control.v1.StopConvoyResponse
-	(*UndrainRequest)(nil),              // 34: parley.control.v1.UndrainRequest
-	(*UndrainResponse)(nil),             // 35: parley.control.v1.UndrainResponse
-	(*Edge)(nil),                        // 36: parley.control.v1.Edge
-	(*Sighting)(nil),                    // 37: parley.control.v1.Sighting
-	(*ListSightingsRequest)(nil),        // 38: parley.control.v1.ListSightingsRequest
-	(*ListSightingsResponse)(nil),       // 39: parley.control.v1.ListSightingsResponse
-	(*Trend)(nil),                       // 40: parley.control.v1.Trend
-	(*ListTrendsRequest)(nil),           // 41: parley.control.v1.ListTrendsRequest
-	(*ListTrendsResponse)(nil),          // 42: parley.control.v1.ListTrendsResponse
-	(*CreateConsoleLinkRequest)(nil),    // 43: parley.control.v1.CreateConsoleLinkRequest
-	(*CreateConsoleLinkResponse)(nil),   // 44: parley.control.v1.CreateConsoleLinkResponse
-	(*ListMigrationsRequest)(nil),       // 45: parley.control.v1.ListMigrationsRequest
-	(*ListMigrationsResponse)(nil),      // 46: parley.control.v1.ListMigrationsResponse
-	(*GetMigrationRequest)(nil),         // 47: parley.control.v1.GetMigrationRequest
-	(*GetMigrationResponse)(nil),        // 48: parley.control.v1.GetMigrationResponse
-	(*CancelMigrationRequest)(nil),      // 49: parley.control.v1.CancelMigrationRequest
-	(*CancelMigrationResponse)(nil),     // 50: parley.control.v1.CancelMigrationResponse
-	(*TuneMigrationRequest)(nil),        // 51: parley.control.v1.TuneMigrationRequest
-	(*TuneMigrationResponse)(nil),       // 52: parley.control.v1.TuneMigrationResponse
-	(*FinalizeMigrationRequest)(nil),    // 53: parley.control.v1.FinalizeMigrationRequest
-	(*FinalizeMigrationResponse)(nil),   // 54: parley.control.v1.FinalizeMigrationResponse
-	(*GetStatusRequest)(nil),            // 55: parley.control.v1.GetStatusRequest
-	(*GetStatusResponse)(nil),           // 56: parley.control.v1.GetStatusResponse
-	(*ListRegionsRequest)(nil),          // 57: parley.control.v1.ListRegionsRequest
-	(*ListRegionsResponse)(nil),         // 58: parley.control.v1.ListRegionsResponse
-	(*GetRegionRequest)(nil),            // 59: parley.control.v1.GetRegionRequest
-	(*GetRegionResponse)(nil),           // 60: parley.control.v1.GetRegionResponse
-	(*CreateRegionRequest)(nil),         // 61: parley.control.v1.CreateRegionRequest
-	(*CreateRegionResponse)(nil),        // 62: parley.control.v1.CreateRegionResponse
-	(*UpdateRegionRequest)(nil),         // 63: parley.control.v1.UpdateRegionRequest
-	(*UpdateRegionResponse)(nil),        // 64: parley.control.v1.UpdateRegionResponse
-	(*DeleteRegionRequest)(nil),         // 65: parley.control.v1.DeleteRegionRequest
-	(*DeleteRegionResponse)(nil),        // 66: parley.control.v1.DeleteRegionResponse
-	(*ListCellsRequest)(nil),            // 67: parley.control.v1.ListCellsRequest
-	(*ListCellsResponse)(nil),           // 68: parley.control.v1.ListCellsResponse
-	(*GetCellRequest)(nil),              // 69: parley.control.v1.GetCellRequest
-	(*GetCellResponse)(nil),             // 70: parley.control.v1.GetCellResponse
-	(*CreateCellRequest)(nil),           // 71: parley.control.v1.CreateCellRequest
-	(*CreateCellResponse)(nil),          // 72: parley.control.v1.CreateCellResponse
-	(*SetCellStateRequest)(nil),         // 73: parley.control.v1.SetCellStateRequest
-	(*SetCellStateResponse)(nil),        // 74: parley.control.v1.SetCellStateResponse
-	(*UpdateCellRequest)(nil),           // 75: parley.control.v1.UpdateCellRequest
-	(*UpdateCellResponse)(nil),          // 76: parley.control.v1.UpdateCellResponse
-	(*DeleteCellRequest)(nil),           // 77: parley.control.v1.DeleteCellRequest
-	(*DeleteCellResponse)(nil),          // 78: parley.control.v1.DeleteCellResponse
-	(*ListWorkspacesRequest)(nil),       // 79: parley.control.v1.ListWorkspacesRequest
-	(*ListWorkspacesResponse)(nil),      // 80: parley.control.v1.ListWorkspacesResponse
-	(*GetWorkspaceRequest)(nil),         // 81: parley.control.v1.GetWorkspaceRequest
-	(*GetWorkspaceResponse)(nil),        // 82: parley.control.v1.GetWorkspaceResponse
-	(*CreateWorkspaceRequest)(nil),      // 83: parley.control.v1.CreateWorkspaceRequest
-	(*CreateWorkspaceResponse)(nil),     // 84: parley.control.v1.CreateWorkspaceResponse
-	(*UpdateWorkspaceRequest)(nil),      // 85: parley.control.v1.UpdateWorkspaceRequest
-	(*UpdateWorkspaceResponse)(nil),     // 86: parley.control.v1.UpdateWorkspaceResponse
-	(*DeleteWorkspaceRequest)(nil),      // 87: parley.control.v1.DeleteWorkspaceRequest
-	(*DeleteWorkspaceResponse)(nil),     // 88: parley.control.v1.DeleteWorkspaceResponse
-	(*GetPlacementPolicyRequest)(nil),   // 89: parley.control.v1.GetPlacementPolicyRequest
-	(*GetPlacementPolicyResponse)(nil),  // 90: parley.control.v1.GetPlacementPolicyResponse
-	(*SetPlacementPolicyRequest)(nil),   // 91: parley.control.v1.SetPlacementPolicyRequest
-	(*SetPlacementPolicyResponse)(nil),  // 92: parley.control.v1.SetPlacementPolicyResponse
-	(*ExplainPlacementRequest)(nil),     // 93: parley.control.v1.ExplainPlacementRequest
-	(*ExplainPlacementResponse)(nil),    // 94: parley.control.v1.ExplainPlacementResponse
-	(*IssueTokenRequest)(nil),           // 95: parley.control.v1.IssueTokenRequest
-	(*IssueTokenResponse)(nil),          // 96: parley.control.v1.IssueTokenResponse
-	(*ListOperatorTokensRequest)(nil),   // 97: parley.control.v1.ListOperatorTokensRequest
-	(*ListOperatorTokensResponse)(nil),  // 98: parley.control.v1.ListOperatorTokensResponse
-	(*CreateOperatorTokenRequest)(nil),  // 99: parley.control.v1.CreateOperatorTokenRequest
-	(*CreateOperatorTokenResponse)(nil), // 100: parley.control.v1.CreateOperatorTokenResponse
-	(*RevokeOperatorTokenRequest)(nil),  // 101: parley.control.v1.RevokeOperatorTokenRequest
-	(*RevokeOperatorTokenResponse)(nil), // 102: parley.control.v1.RevokeOperatorTokenResponse
-	(*ListPeersRequest)(nil),            // 103: parley.control.v1.ListPeersRequest
-	(*ListPeersResponse)(nil),           // 104: parley.control.v1.ListPeersResponse
-	(*AddPeerRequest)(nil),              // 105: parley.control.v1.AddPeerRequest
-	(*AddPeerResponse)(nil),             // 106: parley.control.v1.AddPeerResponse
-	(*RemovePeerRequest)(nil),           // 107: parley.control.v1.RemovePeerRequest
-	(*RemovePeerResponse)(nil),          // 108: parley.control.v1.RemovePeerResponse
-	(*RevokeCertificatesRequest)(nil),   // 109: parley.control.v1.RevokeCertificatesRequest
-	(*RevokeCertificatesResponse)(nil),  // 110: parley.control.v1.RevokeCertificatesResponse
-	(*TransferLeaderRequest)(nil),       // 111: parley.control.v1.TransferLeaderRequest
-	(*TransferLeaderResponse)(nil),      // 112: parley.control.v1.TransferLeaderResponse
-	(*SaveSnapshotRequest)(nil),         // 113: parley.control.v1.SaveSnapshotRequest
-	(*SaveSnapshotResponse)(nil),        // 114: parley.control.v1.SaveSnapshotResponse
-	(*RestoreSnapshotRequest)(nil),      // 115: parley.control.v1.RestoreSnapshotRequest
-	(*RestoreSnapshotResponse)(nil),     // 116: parley.control.v1.RestoreSnapshotResponse
-	(*CompareSnapshotRequest)(nil),      // 117: parley.control.v1.CompareSnapshotRequest
-	(*CompareSnapshotResponse)(nil),     // 118: parley.control.v1.CompareSnapshotResponse
-	(*SnapshotDifference)(nil),          // 119: parley.control.v1.SnapshotDifference
-	(*ListAuditRequest)(nil),            // 120: parley.control.v1.ListAuditRequest
-	(*ListAuditResponse)(nil),           // 121: parley.control.v1.ListAuditResponse
-	(*WatchRequest)(nil),                // 122: parley.control.v1.WatchRequest
-	(*WatchResponse)(nil),               // 123: parley.control.v1.WatchResponse
-	nil,                                 // 124: parley.control.v1.Cell.LabelsEntry
-	nil,                                 // 125: parley.control.v1.CellStores.FilesEntry
-	nil,                                 // 126: parley.control.v1.Labels.AllEntry
-	nil,                                 // 127: parley.control.v1.GetStatusResponse.PublishedEntry
-	nil,                                 // 128: parley.control.v1.ListPeersResponse.PublishedEntry
-	(*Partner)(nil),                     // 129: parley.control.v1.Partner
-	(*Standby)(nil),                     // 130: parley.control.v1.Standby
-	(*RetainedCopy)(nil),                // 131: parley.control.v1.RetainedCopy
-	(*Mutation)(nil),                    // 132: parley.control.v1.Mutation
-	(*Done)(nil),                        // 133: parley.control.v1.Done
-	(*Drain)(nil),                       // 134: parley.control.v1.Drain
-	(*Page)(nil),                        // 135: parley.control.v1.Page
-	(*RestoreReport)(nil),               // 136: parley.control.v1.RestoreReport
-	(*GetHealthRequest)(nil),            // 137: parley.control.v1.GetHealthRequest
-	(*ListEventsRequest)(nil),           // 138: parley.control.v1.ListEventsRequest
-	(*SetEvacuationPauseRequest)(nil),   // 139: parley.control.v1.SetEvacuationPauseRequest
-	(*ListNodesRequest)(nil),            // 140: parley.control.v1.ListNodesRequest
-	(*GetNodeRequest)(nil),              // 141: parley.control.v1.GetNodeRequest
-	(*RemoveNodeRequest)(nil),           // 142: parley.control.v1.RemoveNodeRequest
-	(*CreateJoinTokenRequest)(nil),      // 143: parley.control.v1.CreateJoinTokenRequest
-	(*ListJoinTokensRequest)(nil),       // 144: parley.control.v1.ListJoinTokensRequest
-	(*RevokeJoinTokenRequest)(nil),      // 145: parley.control.v1.RevokeJoinTokenRequest
-	(*ListEtcdMembersRequest)(nil),      // 146: parley.control.v1.ListEtcdMembersRequest
-	(*AddEtcdMemberRequest)(nil),        // 147: parley.control.v1.AddEtcdMemberRequest
-	(*PromoteEtcdMemberRequest)(nil),    // 148: parley.control.v1.PromoteEtcdMemberRequest
-	(*RemoveEtcdMemberRequest)(nil),     // 149: parley.control.v1.RemoveEtcdMemberRequest
-	(*ClaimEtcdRequest)(nil),            // 150: parley.control.v1.ClaimEtcdRequest
-	(*RemoveLostCellRequest)(nil),       // 151: parley.control.v1.RemoveLostCellRequest
-	(*GetCellContentsRequest)(nil),      // 152: parley.control.v1.GetCellContentsRequest
-	(*GetCellUsageRequest)(nil),         // 153: parley.control.v1.GetCellUsageRequest
-	(*FailoverRequest)(nil),             // 154: parley.control.v1.FailoverRequest
-	(*ReplaceStandbyRequest)(nil),       // 155: parley.control.v1.ReplaceStandbyRequest
-	(*DiscardCopyRequest)(nil),          // 156: parley.control.v1.DiscardCopyRequest
-	(*ListCopiesRequest)(nil),           // 157: parley.control.v1.ListCopiesRequest
-	(*StartScrubRequest)(nil),           // 158: parley.control.v1.StartScrubRequest
-	(*GetScrubStatusRequest)(nil),       // 159: parley.control.v1.GetScrubStatusRequest
-	(*ExportLostChangesRequest)(nil),    // 160: parley.control.v1.ExportLostChangesRequest
-	(*StartUpgradeRequest)(nil),         // 161: parley.control.v1.StartUpgradeRequest
-	(*GetUpgradeRequest)(nil),           // 162: parley.control.v1.GetUpgradeRequest
-	(*CancelUpgradeRequest)(nil),        // 163: parley.control.v1.CancelUpgradeRequest
-	(*StartDrainRequest)(nil),           // 164: parley.control.v1.StartDrainRequest
-	(*ListDrainsRequest)(nil),           // 165: parley.control.v1.ListDrainsRequest
-	(*BeginBackupRequest)(nil),          // 166: parley.control.v1.BeginBackupRequest
-	(*ReadBackupRequest)(nil),           // 167: parley.control.v1.ReadBackupRequest
-	(*GetBackupStatusRequest)(nil),      // 168: parley.control.v1.GetBackupStatusRequest
-	(*TakeOverStoresRequest)(nil),       // 169: parley.control.v1.TakeOverStoresRequest
-	(*ReconcileRequest)(nil),            // 170: parley.control.v1.ReconcileRequest
-	(*RecordDrillEventRequest)(nil),     // 171: parley.control.v1.RecordDrillEventRequest
-	(*InjectFaultRequest)(nil),          // 172: parley.control.v1.InjectFaultRequest
-	(*EndFaultsRequest)(nil),            // 173: parley.control.v1.EndFaultsRequest
-	(*GetHealthResponse)(nil),           // 174: parley.control.v1.GetHealthResponse
-	(*ListEventsResponse)(nil),          // 175: parley.control.v1.ListEventsResponse
-	(*SetEvacuationPauseResponse)(nil),  // 176: parley.control.v1.SetEvacuationPauseResponse
-	(*ListNodesResponse)(nil),           // 177: parley.control.v1.ListNodesResponse
-	(*GetNodeResponse)(nil),             // 178: parley.control.v1.GetNodeResponse
-	(*RemoveNodeResponse)(nil),          // 179: parley.control.v1.RemoveNodeResponse
-	(*CreateJoinTokenResponse)(nil),     // 180: parley.control.v1.CreateJoinTokenResponse
-	(*ListJoinTokensResponse)(nil),      // 181: parley.control.v1.ListJoinTokensResponse
-	(*RevokeJoinTokenResponse)(nil),     // 182: parley.control.v1.RevokeJoinTokenResponse
-	(*ListEtcdMembersResponse)(nil),     // 183: parley.control.v1.ListEtcdMembersResponse
-	(*AddEtcdMemberResponse)(nil),       // 184: parley.control.v1.AddEtcdMemberResponse
-	(*PromoteEtcdMemberResponse)(nil),   // 185: parley.control.v1.PromoteEtcdMemberResponse
-	(*RemoveEtcdMemberResponse)(nil),    // 186: parley.control.v1.RemoveEtcdMemberResponse
-	(*ClaimEtcdResponse)(nil),           // 187: parley.control.v1.ClaimEtcdResponse
-	(*RemoveLostCellResponse)(nil),      // 188: parley.control.v1.RemoveLostCellResponse
-	(*GetCellContentsResponse)(nil),     // 189: parley.control.v1.GetCellContentsResponse
-	(*GetCellUsageResponse)(nil),        // 190: parley.control.v1.GetCellUsageResponse
-	(*FailoverResponse)(nil),            // 191: parley.control.v1.FailoverResponse
-	(*ReplaceStandbyResponse)(nil),      // 192: parley.control.v1.ReplaceStandbyResponse
-	(*DiscardCopyResponse)(nil),         // 193: parley.control.v1.DiscardCopyResponse
-	(*ListCopiesResponse)(nil),          // 194: parley.control.v1.ListCopiesResponse
-	(*StartScrubResponse)(nil),          // 195: parley.control.v1.StartScrubResponse
-	(*GetScrubStatusResponse)(nil),      // 196: parley.control.v1.GetScrubStatusResponse
-	(*ExportLostChangesResponse)(nil),   // 197: parley.control.v1.ExportLostChangesResponse
-	(*StartUpgradeResponse)(nil),        // 198: parley.control.v1.StartUpgradeResponse
-	(*GetUpgradeResponse)(nil),          // 199: parley.control.v1.GetUpgradeResponse
-	(*CancelUpgradeResponse)(nil),       // 200: parley.control.v1.CancelUpgradeResponse
-	(*StartDrainResponse)(nil),          // 201: parley.control.v1.StartDrainResponse
-	(*ListDrainsResponse)(nil),          // 202: parley.control.v1.ListDrainsResponse
-	(*BeginBackupResponse)(nil),         // 203: parley.control.v1.BeginBackupResponse
-	(*ReadBackupResponse)(nil),          // 204: parley.control.v1.ReadBackupResponse
-	(*GetBackupStatusResponse)(nil),     // 205: parley.control.v1.GetBackupStatusResponse
-	(*TakeOverStoresResponse)(nil),      // 206: parley.control.v1.TakeOverStoresResponse
-	(*ReconcileResponse)(nil),           // 207: parley.control.v1.ReconcileResponse
-	(*RecordDrillEventResponse)(nil),    // 208: parley.control.v1.RecordDrillEventResponse
-	(*InjectFaultResponse)(nil),         // 209: parley.control.v1.InjectFaultResponse
-	(*EndFaultsResponse)(nil),           // 210: parley.control.v1.EndFaultsResponse
+	(*ProtectionLoss)(nil),              // 30: parley.control.v1.ProtectionLoss
+	(*ListConvoysRequest)(nil),          // 31: parley.control.v1.ListConvoysRequest
+	(*ListConvoysResponse)(nil),         // 32: parley.control.v1.ListConvoysResponse
+	(*StopConvoyRequest)(nil),           // 33: parley.control.v1.StopConvoyRequest
+	(*StopConvoyResponse)(nil),          // 34: parley.control.v1.StopConvoyResponse
+	(*UndrainRequest)(nil),              // 35: parley.control.v1.UndrainRequest
+	(*UndrainResponse)(nil),             // 36: parley.control.v1.UndrainResponse
+	(*Edge)(nil),                        // 37: parley.control.v1.Edge
+	(*Sighting)(nil),                    // 38: parley.control.v1.Sighting
+	(*ListSightingsRequest)(nil),        // 39: parley.control.v1.ListSightingsRequest
+	(*ListSightingsResponse)(nil),       // 40: parley.control.v1.ListSightingsResponse
+	(*Trend)(nil),                       // 41: parley.control.v1.Trend
+	(*ListTrendsRequest)(nil),           // 42: parley.control.v1.ListTrendsRequest
+	(*ListTrendsResponse)(nil),          // 43: parley.control.v1.ListTrendsResponse
+	(*CreateConsoleLinkRequest)(nil),    // 44: parley.control.v1.CreateConsoleLinkRequest
+	(*CreateConsoleLinkResponse)(nil),   // 45: parley.control.v1.CreateConsoleLinkResponse
+	(*ListMigrationsRequest)(nil),       // 46: parley.control.v1.ListMigrationsRequest
+	(*ListMigrationsResponse)(nil),      // 47: parley.control.v1.ListMigrationsResponse
+	(*GetMigrationRequest)(nil),         // 48: parley.control.v1.GetMigrationRequest
+	(*GetMigrationResponse)(nil),        // 49: parley.control.v1.GetMigrationResponse
+	(*CancelMigrationRequest)(nil),      // 50: parley.control.v1.CancelMigrationRequest
+	(*CancelMigrationResponse)(nil),     // 51: parley.control.v1.CancelMigrationResponse
+	(*TuneMigrationRequest)(nil),        // 52: parley.control.v1.TuneMigrationRequest
+	(*TuneMigrationResponse)(nil),       // 53: parley.control.v1.TuneMigrationResponse
+	(*FinalizeMigrationRequest)(nil),    // 54: parley.control.v1.FinalizeMigrationRequest
+	(*FinalizeMigrationResponse)(nil),   // 55: parley.control.v1.FinalizeMigrationResponse
+	(*GetStatusRequest)(nil),            // 56: parley.control.v1.GetStatusRequest
+	(*GetStatusResponse)(nil),           // 57: parley.control.v1.GetStatusResponse
+	(*ListRegionsRequest)(nil),          // 58: parley.control.v1.ListRegionsRequest
+	(*ListRegionsResponse)(nil),         // 59: parley.control.v1.ListRegionsResponse
+	(*GetRegionRequest)(nil),            // 60: parley.control.v1.GetRegionRequest
+	(*GetRegionResponse)(nil),           // 61: parley.control.v1.GetRegionResponse
+	(*CreateRegionRequest)(nil),         // 62: parley.control.v1.CreateRegionRequest
+	(*CreateRegionResponse)(nil),        // 63: parley.control.v1.CreateRegionResponse
+	(*UpdateRegionRequest)(nil),         // 64: parley.control.v1.UpdateRegionRequest
+	(*UpdateRegionResponse)(nil),        // 65: parley.control.v1.UpdateRegionResponse
+	(*DeleteRegionRequest)(nil),         // 66: parley.control.v1.DeleteRegionRequest
+	(*DeleteRegionResponse)(nil),        // 67: parley.control.v1.DeleteRegionResponse
+	(*ListCellsRequest)(nil),            // 68: parley.control.v1.ListCellsRequest
+	(*ListCellsResponse)(nil),           // 69: parley.control.v1.ListCellsResponse
+	(*GetCellRequest)(nil),              // 70: parley.control.v1.GetCellRequest
+	(*GetCellResponse)(nil),             // 71: parley.control.v1.GetCellResponse
+	(*CreateCellRequest)(nil),           // 72: parley.control.v1.CreateCellRequest
+	(*CreateCellResponse)(nil),          // 73: parley.control.v1.CreateCellResponse
+	(*SetCellStateRequest)(nil),         // 74: parley.control.v1.SetCellStateRequest
+	(*SetCellStateResponse)(nil),        // 75: parley.control.v1.SetCellStateResponse
+	(*UpdateCellRequest)(nil),           // 76: parley.control.v1.UpdateCellRequest
+	(*UpdateCellResponse)(nil),          // 77: parley.control.v1.UpdateCellResponse
+	(*DeleteCellRequest)(nil),           // 78: parley.control.v1.DeleteCellRequest
+	(*DeleteCellResponse)(nil),          // 79: parley.control.v1.DeleteCellResponse
+	(*ListWorkspacesRequest)(nil),       // 80: parley.control.v1.ListWorkspacesRequest
+	(*ListWorkspacesResponse)(nil),      // 81: parley.control.v1.ListWorkspacesResponse
+	(*GetWorkspaceRequest)(nil),         // 82: parley.control.v1.GetWorkspaceRequest
+	(*GetWorkspaceResponse)(nil),        // 83: parley.control.v1.GetWorkspaceResponse
+	(*CreateWorkspaceRequest)(nil),      // 84: parley.control.v1.CreateWorkspaceRequest
+	(*CreateWorkspaceResponse)(nil),     // 85: parley.control.v1.CreateWorkspaceResponse
+	(*UpdateWorkspaceRequest)(nil),      // 86: parley.control.v1.UpdateWorkspaceRequest
+	(*UpdateWorkspaceResponse)(nil),     // 87: parley.control.v1.UpdateWorkspaceResponse
+	(*DeleteWorkspaceRequest)(nil),      // 88: parley.control.v1.DeleteWorkspaceRequest
+	(*DeleteWorkspaceResponse)(nil),     // 89: parley.control.v1.DeleteWorkspaceResponse
+	(*GetPlacementPolicyRequest)(nil),   // 90: parley.control.v1.GetPlacementPolicyRequest
+	(*GetPlacementPolicyResponse)(nil),  // 91: parley.control.v1.GetPlacementPolicyResponse
+	(*SetPlacementPolicyRequest)(nil),   // 92: parley.control.v1.SetPlacementPolicyRequest
+	(*SetPlacementPolicyResponse)(nil),  // 93: parley.control.v1.SetPlacementPolicyResponse
+	(*ExplainPlacementRequest)(nil),     // 94: parley.control.v1.ExplainPlacementRequest
+	(*ExplainPlacementResponse)(nil),    // 95: parley.control.v1.ExplainPlacementResponse
+	(*IssueTokenRequest)(nil),           // 96: parley.control.v1.IssueTokenRequest
+	(*IssueTokenResponse)(nil),          // 97: parley.control.v1.IssueTokenResponse
+	(*ListOperatorTokensRequest)(nil),   // 98: parley.control.v1.ListOperatorTokensRequest
+	(*ListOperatorTokensResponse)(nil),  // 99: parley.control.v1.ListOperatorTokensResponse
+	(*CreateOperatorTokenRequest)(nil),  // 100: parley.control.v1.CreateOperatorTokenRequest
+	(*CreateOperatorTokenResponse)(nil), // 101: parley.control.v1.CreateOperatorTokenResponse
+	(*RevokeOperatorTokenRequest)(nil),  // 102: parley.control.v1.RevokeOperatorTokenRequest
+	(*RevokeOperatorTokenResponse)(nil), // 103: parley.control.v1.RevokeOperatorTokenResponse
+	(*ListPeersRequest)(nil),            // 104: parley.control.v1.ListPeersRequest
+	(*ListPeersResponse)(nil),           // 105: parley.control.v1.ListPeersResponse
+	(*AddPeerRequest)(nil),              // 106: parley.control.v1.AddPeerRequest
+	(*AddPeerResponse)(nil),             // 107: parley.control.v1.AddPeerResponse
+	(*RemovePeerRequest)(nil),           // 108: parley.control.v1.RemovePeerRequest
+	(*RemovePeerResponse)(nil),          // 109: parley.control.v1.RemovePeerResponse
+	(*RevokeCertificatesRequest)(nil),   // 110: parley.control.v1.RevokeCertificatesRequest
+	(*RevokeCertificatesResponse)(nil),  // 111: parley.control.v1.RevokeCertificatesResponse
+	(*TransferLeaderRequest)(nil),       // 112: parley.control.v1.TransferLeaderRequest
+	(*TransferLeaderResponse)(nil),      // 113: parley.control.v1.TransferLeaderResponse
+	(*SaveSnapshotRequest)(nil),         // 114: parley.control.v1.SaveSnapshotRequest
+	(*SaveSnapshotResponse)(nil),        // 115: parley.control.v1.SaveSnapshotResponse
+	(*RestoreSnapshotRequest)(nil),      // 116: parley.control.v1.RestoreSnapshotRequest
+	(*RestoreSnapshotResponse)(nil),     // 117: parley.control.v1.RestoreSnapshotResponse
+	(*CompareSnapshotRequest)(nil),      // 118: parley.control.v1.CompareSnapshotRequest
+	(*CompareSnapshotResponse)(nil),     // 119: parley.control.v1.CompareSnapshotResponse
+	(*SnapshotDifference)(nil),          // 120: parley.control.v1.SnapshotDifference
+	(*ListAuditRequest)(nil),            // 121: parley.control.v1.ListAuditRequest
+	(*ListAuditResponse)(nil),           // 122: parley.control.v1.ListAuditResponse
+	(*WatchRequest)(nil),                // 123: parley.control.v1.WatchRequest
+	(*WatchResponse)(nil),               // 124: parley.control.v1.WatchResponse
+	nil,                                 // 125: parley.control.v1.Cell.LabelsEntry
+	nil,                                 // 126: parley.control.v1.CellStores.FilesEntry
+	nil,                                 // 127: parley.control.v1.Labels.AllEntry
+	nil,                                 // 128: parley.control.v1.GetStatusResponse.PublishedEntry
+	nil,                                 // 129: parley.control.v1.ListPeersResponse.PublishedEntry
+	(*Partner)(nil),                     // 130: parley.control.v1.Partner
+	(*Standby)(nil),                     // 131: parley.control.v1.Standby
+	(*RetainedCopy)(nil),                // 132: parley.control.v1.RetainedCopy
+	(*Mutation)(nil),                    // 133: parley.control.v1.Mutation
+	(*Done)(nil),                        // 134: parley.control.v1.Done
+	(*Drain)(nil),                       // 135: parley.control.v1.Drain
+	(*Page)(nil),                        // 136: parley.control.v1.Page
+	(*RestoreReport)(nil),               // 137: parley.control.v1.RestoreReport
+	(*GetHealthRequest)(nil),            // 138: parley.control.v1.GetHealthRequest
+	(*ListEventsRequest)(nil),           // 139: parley.control.v1.ListEventsRequest
+	(*SetEvacuationPauseRequest)(nil),   // 140: parley.control.v1.SetEvacuationPauseRequest
+	(*ListNodesRequest)(nil),            // 141: parley.control.v1.ListNodesRequest
+	(*GetNodeRequest)(nil),              // 142: parley.control.v1.GetNodeRequest
+	(*RemoveNodeRequest)(nil),           // 143: parley.control.v1.RemoveNodeRequest
+	(*CreateJoinTokenRequest)(nil),      // 144: parley.control.v1.CreateJoinTokenRequest
+	(*ListJoinTokensRequest)(nil),       // 145: parley.control.v1.ListJoinTokensRequest
+	(*RevokeJoinTokenRequest)(nil),      // 146: parley.control.v1.RevokeJoinTokenRequest
+	(*ListEtcdMembersRequest)(nil),      // 147: parley.control.v1.ListEtcdMembersRequest
+	(*AddEtcdMemberRequest)(nil),        // 148: parley.control.v1.AddEtcdMemberRequest
+	(*PromoteEtcdMemberRequest)(nil),    // 149: parley.control.v1.PromoteEtcdMemberRequest
+	(*RemoveEtcdMemberRequest)(nil),     // 150: parley.control.v1.RemoveEtcdMemberRequest
+	(*ClaimEtcdRequest)(nil),            // 151: parley.control.v1.ClaimEtcdRequest
+	(*RemoveLostCellRequest)(nil),       // 152: parley.control.v1.RemoveLostCellRequest
+	(*GetCellContentsRequest)(nil),      // 153: parley.control.v1.GetCellContentsRequest
+	(*GetCellUsageRequest)(nil),         // 154: parley.control.v1.GetCellUsageRequest
+	(*FailoverRequest)(nil),             // 155: parley.control.v1.FailoverRequest
+	(*ReplaceStandbyRequest)(nil),       // 156: parley.control.v1.ReplaceStandbyRequest
+	(*DiscardCopyRequest)(nil),          // 157: parley.control.v1.DiscardCopyRequest
+	(*ListCopiesRequest)(nil),           // 158: parley.control.v1.ListCopiesRequest
+	(*StartScrubRequest)(nil),           // 159: parley.control.v1.StartScrubRequest
+	(*GetScrubStatusRequest)(nil),       // 160: parley.control.v1.GetScrubStatusRequest
+	(*ExportLostChangesRequest)(nil),    // 161: parley.control.v1.ExportLostChangesRequest
+	(*StartUpgradeRequest)(nil),         // 162: parley.control.v1.StartUpgradeRequest
+	(*GetUpgradeRequest)(nil),           // 163: parley.control.v1.GetUpgradeRequest
+	(*CancelUpgradeRequest)(nil),        // 164: parley.control.v1.CancelUpgradeRequest
+	(*StartDrainRequest)(nil),           // 165: parley.control.v1.StartDrainRequest
+	(*ListDrainsRequest)(nil),           // 166: parley.control.v1.ListDrainsRequest
+	(*BeginBackupRequest)(nil),          // 167: parley.control.v1.BeginBackupRequest
+	(*ReadBackupRequest)(nil),           // 168: parley.control.v1.ReadBackupRequest
+	(*GetBackupStatusRequest)(nil),      // 169: parley.control.v1.GetBackupStatusRequest
+	(*TakeOverStoresRequest)(nil),       // 170: parley.control.v1.TakeOverStoresRequest
+	(*ReconcileRequest)(nil),            // 171: parley.control.v1.ReconcileRequest
+	(*RecordDrillEventRequest)(nil),     // 172: parley.control.v1.RecordDrillEventRequest
+	(*InjectFaultRequest)(nil),          // 173: parley.control.v1.InjectFaultRequest
+	(*EndFaultsRequest)(nil),            // 174: parley.control.v1.EndFaultsRequest
+	(*GetHealthResponse)(nil),           // 175: parley.control.v1.GetHealthResponse
+	(*ListEventsResponse)(nil),          // 176: parley.control.v1.ListEventsResponse
+	(*SetEvacuationPauseResponse)(nil),  // 177: parley.control.v1.SetEvacuationPauseResponse
+	(*ListNodesResponse)(nil),           // 178: parley.control.v1.ListNodesResponse
+	(*GetNodeResponse)(nil),             // 179: parley.control.v1.GetNodeResponse
+	(*RemoveNodeResponse)(nil),          // 180: parley.control.v1.RemoveNodeResponse
+	(*CreateJoinTokenResponse)(nil),     // 181: parley.control.v1.CreateJoinTokenResponse
+	(*ListJoinTokensResponse)(nil),      // 182: parley.control.v1.ListJoinTokensResponse
+	(*RevokeJoinTokenResponse)(nil),     // 183: parley.control.v1.RevokeJoinTokenResponse
+	(*ListEtcdMembersResponse)(nil),     // 184: parley.control.v1.ListEtcdMembersResponse
+	(*AddEtcdMemberResponse)(nil),       // 185: parley.control.v1.AddEtcdMemberResponse
+	(*PromoteEtcdMemberResponse)(nil),   // 186: parley.control.v1.PromoteEtcdMemberResponse
+	(*RemoveEtcdMemberResponse)(nil),    // 187: parley.control.v1.RemoveEtcdMemberResponse
+	(*ClaimEtcdResponse)(nil),           // 188: parley.control.v1.ClaimEtcdResponse
+	(*RemoveLostCellResponse)(nil),      // 189: parley.control.v1.RemoveLostCellResponse
+	(*GetCellContentsResponse)(nil),     // 190: parley.control.v1.GetCellContentsResponse
+	(*GetCellUsageResponse)(nil),        // 191: parley.control.v1.GetCellUsageResponse
+	(*FailoverResponse)(nil),            // 192: parley.control.v1.FailoverResponse
+	(*ReplaceStandbyResponse)(nil),      // 193: parley.control.v1.ReplaceStandbyResponse
+	(*DiscardCopyResponse)(nil),         // 194: parley.control.v1.DiscardCopyResponse
+	(*ListCopiesResponse)(nil),          // 195: parley.control.v1.ListCopiesResponse
+	(*StartScrubResponse)(nil),          // 196: parley.control.v1.StartScrubResponse
+	(*GetScrubStatusResponse)(nil),      // 197: parley.control.v1.GetScrubStatusResponse
+	(*ExportLostChangesResponse)(nil),   // 198: parley.control.v1.ExportLostChangesResponse
+	(*StartUpgradeResponse)(nil),        // 199: parley.control.v1.StartUpgradeResponse
+	(*GetUpgradeResponse)(nil),          // 200: parley.control.v1.GetUpgradeResponse
+	(*CancelUpgradeResponse)(nil),       // 201: parley.control.v1.CancelUpgradeResponse
+	(*StartDrainResponse)(nil),          // 202: parley.control.v1.StartDrainResponse
+	(*ListDrainsResponse)(nil),          // 203: parley.control.v1.ListDrainsResponse
+	(*BeginBackupResponse)(nil),         // 204: parley.control.v1.BeginBackupResponse
+	(*ReadBackupResponse)(nil),          // 205: parley.control.v1.ReadBackupResponse
+	(*GetBackupStatusResponse)(nil),     // 206: parley.control.v1.GetBackupStatusResponse
+	(*TakeOverStoresResponse)(nil),      // 207: parley.control.v1.TakeOverStoresResponse
+	(*ReconcileResponse)(nil),           // 208: parley.control.v1.ReconcileResponse
+	(*RecordDrillEventResponse)(nil),    // 209: parley.control.v1.RecordDrillEventResponse
+	(*InjectFaultResponse)(nil),         // 210: parley.control.v1.InjectFaultResponse
+	(*EndFaultsResponse)(nil),           // 211: parley.control.v1.EndFaultsResponse
 }
 var file_parley_control_v1_control_proto_depIdxs = []int32{
 	1,   // 0: parley.control.v1.Cell.capacity:type_name -> parley.control.v1.Capacity
 	2,   // 1: parley.control.v1.Cell.load:type_name -> parley.control.v1.Load
-	124, // 2: parley.control.v1.Cell.labels:type_name -> parley.control.v1.Cell.LabelsEntry
+	125, // 2: parley.control.v1.Cell.labels:type_name -> parley.control.v1.Cell.LabelsEntry
 	2,   // 3: parley.control.v1.Cell.usual:type_name -> parley.control.v1.Load
 	2,   // 4: parley.control.v1.Cell.peak:type_name -> parley.control.v1.Load
-	129, // 5: parley.control.v1.Cell.partners:type_name -> parley.control.v1.Partner
-	125, // 6: parley.control.v1.CellStores.files:type_name -> parley.control.v1.CellStores.FilesEntry
-	126, // 7: parley.control.v1.Labels.all:type_name -> parley.control.v1.Labels.AllEntry
-	130, // 8: parley.control.v1.Workspace.standby:type_name -> parley.control.v1.Standby
-	131, // 9: parley.control.v1.Workspace.retained_copies:type_name -> parley.control.v1.RetainedCopy
+	130, // 5: parley.control.v1.Cell.partners:type_name -> parley.control.v1.Partner
+	126, // 6: parley.control.v1.CellStores.files:type_name -> parley.control.v1.CellStores.FilesEntry
+	127, // 7: parley.control.v1.Labels.all:type_name -> parley.control.v1.Labels.AllEntry
+	131, // 8: parley.control.v1.Workspace.standby:type_name -> parley.control.v1.Standby
+	132, // 9: parley.control.v1.Workspace.retained_copies:type_name -> parley.control.v1.RetainedCopy
 	11,  // 10: parley.control.v1.ListSigningKeysResponse.keys:type_name -> parley.control.v1.SigningKey
-	132, // 11: parley.control.v1.DropSigningKeyRequest.mutation:type_name -> parley.control.v1.Mutation
-	133, // 12: parley.control.v1.DropSigningKeyResponse.done:type_name -> parley.control.v1.Done
-	132, // 13: parley.control.v1.MoveWorkspaceRequest.mutation:type_name -> parley.control.v1.Mutation
+	133, // 11: parley.control.v1.DropSigningKeyRequest.mutation:type_name -> parley.control.v1.Mutation
+	134, // 12: parley.control.v1.DropSigningKeyResponse.done:type_name -> parley.control.v1.Done
+	133, // 13: parley.control.v1.MoveWorkspaceRequest.mutation:type_name -> parley.control.v1.Mutation
 	18,  // 14: parley.control.v1.MoveWorkspaceResponse.migration:type_name -> parley.control.v1.Migration
-	133, // 15: parley.control.v1.MoveWorkspaceResponse.done:type_name -> parley.control.v1.Done
+	134, // 15: parley.control.v1.MoveWorkspaceResponse.done:type_name -> parley.control.v1.Done
 	9,   // 16: parley.control.v1.MoveWorkspaceResponse.verdicts:type_name -> parley.control.v1.Verdict
 	21,  // 17: parley.control.v1.MoveWorkspaceResponse.forecast:type_name -> parley.control.v1.MoveForecast
 	25,  // 18: parley.control.v1.PlanRebalanceResponse.moves:type_name -> parley.control.v1.PlannedMove
@@ -9258,289 +9376,290 @@ var file_parley_control_v1_control_proto_depIdxs = []int32{
 	25,  // 21: parley.control.v1.PlanRebalanceResponse.standby_moves:type_name -> parley.control.v1.PlannedMove
 	21,  // 22: parley.control.v1.PlannedMove.forecast:type_name -> parley.control.v1.MoveForecast
 	27,  // 23: parley.control.v1.StartConvoyRequest.convoy:type_name -> parley.control.v1.Convoy
-	132, // 24: parley.control.v1.StartConvoyRequest.mutation:type_name -> parley.control.v1.Mutation
+	133, // 24: parley.control.v1.StartConvoyRequest.mutation:type_name -> parley.control.v1.Mutation
 	27,  // 25: parley.control.v1.StartConvoyResponse.convoy:type_name -> parley.control.v1.Convoy
 	18,  // 26: parley.control.v1.StartConvoyResponse.migrations:type_name -> parley.control.v1.Migration
-	27,  // 27: parley.control.v1.ListConvoysResponse.convoys:type_name -> parley.control.v1.Convoy
-	132, // 28: parley.control.v1.StopConvoyRequest.mutation:type_name -> parley.control.v1.Mutation
-	27,  // 29: parley.control.v1.StopConvoyResponse.convoy:type_name -> parley.control.v1.Convoy
-	132, // 30: parley.control.v1.UndrainRequest.mutation:type_name -> parley.control.v1.Mutation
-	18,  // 31: parley.control.v1.UndrainResponse.migrations:type_name -> parley.control.v1.Migration
-	133, // 32: parley.control.v1.UndrainResponse.done:type_name -> parley.control.v1.Done
-	134, // 33: parley.control.v1.UndrainResponse.drain:type_name -> parley.control.v1.Drain
-	36,  // 34: parley.control.v1.Sighting.edges:type_name -> parley.control.v1.Edge
-	37,  // 35: parley.control.v1.ListSightingsResponse.sightings:type_name -> parley.control.v1.Sighting
-	40,  // 36: parley.control.v1.ListTrendsResponse.trends:type_name -> parley.control.v1.Trend
-	133, // 37: parley.control.v1.CreateConsoleLinkResponse.done:type_name -> parley.control.v1.Done
-	135, // 38: parley.control.v1.ListMigrationsRequest.page:type_name -> parley.control.v1.Page
-	18,  // 39: parley.control.v1.ListMigrationsResponse.migrations:type_name -> parley.control.v1.Migration
-	18,  // 40: parley.control.v1.GetMigrationResponse.migration:type_name -> parley.control.v1.Migration
-	132, // 41: parley.control.v1.CancelMigrationRequest.mutation:type_name -> parley.control.v1.Mutation
-	18,  // 42: parley.control.v1.CancelMigrationResponse.migration:type_name -> parley.control.v1.Migration
-	133, // 43: parley.control.v1.CancelMigrationResponse.done:type_name -> parley.control.v1.Done
-	132, // 44: parley.control.v1.TuneMigrationRequest.mutation:type_name -> parley.control.v1.Mutation
-	18,  // 45: parley.control.v1.TuneMigrationResponse.migration:type_name -> parley.control.v1.Migration
-	133, // 46: parley.control.v1.TuneMigrationResponse.done:type_name -> parley.control.v1.Done
-	132, // 47: parley.control.v1.FinalizeMigrationRequest.mutation:type_name -> parley.control.v1.Mutation
-	18,  // 48: parley.control.v1.FinalizeMigrationResponse.migration:type_name -> parley.control.v1.Migration
-	133, // 49: parley.control.v1.FinalizeMigrationResponse.done:type_name -> parley.control.v1.Done
-	127, // 50: parley.control.v1.GetStatusResponse.published:type_name -> parley.control.v1.GetStatusResponse.PublishedEntry
-	135, // 51: parley.control.v1.ListRegionsRequest.page:type_name -> parley.control.v1.Page
-	0,   // 52: parley.control.v1.ListRegionsResponse.regions:type_name -> parley.control.v1.Region
-	0,   // 53: parley.control.v1.GetRegionResponse.region:type_name -> parley.control.v1.Region
-	0,   // 54: parley.control.v1.CreateRegionRequest.region:type_name -> parley.control.v1.Region
-	132, // 55: parley.control.v1.CreateRegionRequest.mutation:type_name -> parley.control.v1.Mutation
-	0,   // 56: parley.control.v1.CreateRegionResponse.region:type_name -> parley.control.v1.Region
-	133, // 57: parley.control.v1.CreateRegionResponse.done:type_name -> parley.control.v1.Done
-	132, // 58: parley.control.v1.UpdateRegionRequest.mutation:type_name -> parley.control.v1.Mutation
-	0,   // 59: parley.control.v1.UpdateRegionResponse.region:type_name -> parley.control.v1.Region
-	133, // 60: parley.control.v1.UpdateRegionResponse.done:type_name -> parley.control.v1.Done
-	132, // 61: parley.control.v1.DeleteRegionRequest.mutation:type_name -> parley.control.v1.Mutation
-	133, // 62: parley.control.v1.DeleteRegionResponse.done:type_name -> parley.control.v1.Done
-	135, // 63: parley.control.v1.ListCellsRequest.page:type_name -> parley.control.v1.Page
-	3,   // 64: parley.control.v1.ListCellsResponse.cells:type_name -> parley.control.v1.Cell
-	3,   // 65: parley.control.v1.GetCellResponse.cell:type_name -> parley.control.v1.Cell
-	3,   // 66: parley.control.v1.CreateCellRequest.cell:type_name -> parley.control.v1.Cell
-	132, // 67: parley.control.v1.CreateCellRequest.mutation:type_name -> parley.control.v1.Mutation
-	4,   // 68: parley.control.v1.CreateCellRequest.stores:type_name -> parley.control.v1.CellStores
-	3,   // 69: parley.control.v1.CreateCellResponse.cell:type_name -> parley.control.v1.Cell
-	133, // 70: parley.control.v1.CreateCellResponse.done:type_name -> parley.control.v1.Done
-	132, // 71: parley.control.v1.SetCellStateRequest.mutation:type_name -> parley.control.v1.Mutation
-	3,   // 72: parley.control.v1.SetCellStateResponse.cell:type_name -> parley.control.v1.Cell
-	133, // 73: parley.control.v1.SetCellStateResponse.done:type_name -> parley.control.v1.Done
-	1,   // 74: parley.control.v1.UpdateCellRequest.capacity:type_name -> parley.control.v1.Capacity
-	5,   // 75: parley.control.v1.UpdateCellRequest.labels:type_name -> parley.control.v1.Labels
-	132, // 76: parley.control.v1.UpdateCellRequest.mutation:type_name -> parley.control.v1.Mutation
-	4,   // 77: parley.control.v1.UpdateCellRequest.stores:type_name -> parley.control.v1.CellStores
-	3,   // 78: parley.control.v1.UpdateCellResponse.cell:type_name -> parley.control.v1.Cell
-	133, // 79: parley.control.v1.UpdateCellResponse.done:type_name -> parley.control.v1.Done
-	132, // 80: parley.control.v1.DeleteCellRequest.mutation:type_name -> parley.control.v1.Mutation
-	133, // 81: parley.control.v1.DeleteCellResponse.done:type_name -> parley.control.v1.Done
-	135, // 82: parley.control.v1.ListWorkspacesRequest.page:type_name -> parley.control.v1.Page
-	7,   // 83: parley.control.v1.ListWorkspacesResponse.workspaces:type_name -> parley.control.v1.Workspace
-	7,   // 84: parley.control.v1.GetWorkspaceResponse.workspace:type_name -> parley.control.v1.Workspace
-	7,   // 85: parley.control.v1.CreateWorkspaceRequest.workspace:type_name -> parley.control.v1.Workspace
-	132, // 86: parley.control.v1.CreateWorkspaceRequest.mutation:type_name -> parley.control.v1.Mutation
-	7,   // 87: parley.control.v1.CreateWorkspaceResponse.workspace:type_name -> parley.control.v1.Workspace
-	133, // 88: parley.control.v1.CreateWorkspaceResponse.done:type_name -> parley.control.v1.Done
-	9,   // 89: parley.control.v1.CreateWorkspaceResponse.verdicts:type_name -> parley.control.v1.Verdict
-	6,   // 90: parley.control.v1.UpdateWorkspaceRequest.residency:type_name -> parley.control.v1.Regions
-	132, // 91: parley.control.v1.UpdateWorkspaceRequest.mutation:type_name -> parley.control.v1.Mutation
-	7,   // 92: parley.control.v1.UpdateWorkspaceResponse.workspace:type_name -> parley.control.v1.Workspace
-	133, // 93: parley.control.v1.UpdateWorkspaceResponse.done:type_name -> parley.control.v1.Done
-	9,   // 94: parley.control.v1.UpdateWorkspaceResponse.standby_verdicts:type_name -> parley.control.v1.Verdict
-	132, // 95: parley.control.v1.DeleteWorkspaceRequest.mutation:type_name -> parley.control.v1.Mutation
-	7,   // 96: parley.control.v1.DeleteWorkspaceResponse.workspace:type_name -> parley.control.v1.Workspace
-	133, // 97: parley.control.v1.DeleteWorkspaceResponse.done:type_name -> parley.control.v1.Done
-	8,   // 98: parley.control.v1.GetPlacementPolicyResponse.policy:type_name -> parley.control.v1.PlacementPolicy
-	8,   // 99: parley.control.v1.SetPlacementPolicyRequest.policy:type_name -> parley.control.v1.PlacementPolicy
-	132, // 100: parley.control.v1.SetPlacementPolicyRequest.mutation:type_name -> parley.control.v1.Mutation
-	8,   // 101: parley.control.v1.SetPlacementPolicyResponse.policy:type_name -> parley.control.v1.PlacementPolicy
-	133, // 102: parley.control.v1.SetPlacementPolicyResponse.done:type_name -> parley.control.v1.Done
-	7,   // 103: parley.control.v1.ExplainPlacementResponse.workspace:type_name -> parley.control.v1.Workspace
-	9,   // 104: parley.control.v1.ExplainPlacementResponse.verdicts:type_name -> parley.control.v1.Verdict
-	9,   // 105: parley.control.v1.ExplainPlacementResponse.standby_verdicts:type_name -> parley.control.v1.Verdict
-	133, // 106: parley.control.v1.IssueTokenResponse.done:type_name -> parley.control.v1.Done
-	135, // 107: parley.control.v1.ListOperatorTokensRequest.page:type_name -> parley.control.v1.Page
-	10,  // 108: parley.control.v1.ListOperatorTokensResponse.tokens:type_name -> parley.control.v1.OperatorToken
-	132, // 109: parley.control.v1.CreateOperatorTokenRequest.mutation:type_name -> parley.control.v1.Mutation
-	10,  // 110: parley.control.v1.CreateOperatorTokenResponse.operator_token:type_name -> parley.control.v1.OperatorToken
-	133, // 111: parley.control.v1.CreateOperatorTokenResponse.done:type_name -> parley.control.v1.Done
-	132, // 112: parley.control.v1.RevokeOperatorTokenRequest.mutation:type_name -> parley.control.v1.Mutation
-	133, // 113: parley.control.v1.RevokeOperatorTokenResponse.done:type_name -> parley.control.v1.Done
-	16,  // 114: parley.control.v1.ListPeersResponse.peers:type_name -> parley.control.v1.Peer
-	128, // 115: parley.control.v1.ListPeersResponse.published:type_name -> parley.control.v1.ListPeersResponse.PublishedEntry
-	132, // 116: parley.control.v1.AddPeerRequest.mutation:type_name -> parley.control.v1.Mutation
-	133, // 117: parley.control.v1.AddPeerResponse.done:type_name -> parley.control.v1.Done
-	132, // 118: parley.control.v1.RemovePeerRequest.mutation:type_name -> parley.control.v1.Mutation
-	133, // 119: parley.control.v1.RemovePeerResponse.done:type_name -> parley.control.v1.Done
-	132, // 120: parley.control.v1.RevokeCertificatesRequest.mutation:type_name -> parley.control.v1.Mutation
-	133, // 121: parley.control.v1.RevokeCertificatesResponse.done:type_name -> parley.control.v1.Done
-	133, // 122: parley.control.v1.RestoreSnapshotResponse.done:type_name -> parley.control.v1.Done
-	136, // 123: parley.control.v1.RestoreSnapshotResponse.report:type_name -> parley.control.v1.RestoreReport
-	119, // 124: parley.control.v1.CompareSnapshotResponse.differences:type_name -> parley.control.v1.SnapshotDifference
-	136, // 125: parley.control.v1.CompareSnapshotResponse.report:type_name -> parley.control.v1.RestoreReport
-	135, // 126: parley.control.v1.ListAuditRequest.page:type_name -> parley.control.v1.Page
-	17,  // 127: parley.control.v1.ListAuditResponse.entries:type_name -> parley.control.v1.AuditEntry
-	55,  // 128: parley.control.v1.ControlService.GetStatus:input_type -> parley.control.v1.GetStatusRequest
-	137, // 129: parley.control.v1.ControlService.GetHealth:input_type -> parley.control.v1.GetHealthRequest
-	138, // 130: parley.control.v1.ControlService.ListEvents:input_type -> parley.control.v1.ListEventsRequest
-	139, // 131: parley.control.v1.ControlService.SetEvacuationPause:input_type -> parley.control.v1.SetEvacuationPauseRequest
-	140, // 132: parley.control.v1.ControlService.ListNodes:input_type -> parley.control.v1.ListNodesRequest
-	141, // 133: parley.control.v1.ControlService.GetNode:input_type -> parley.control.v1.GetNodeRequest
-	142, // 134: parley.control.v1.ControlService.RemoveNode:input_type -> parley.control.v1.RemoveNodeRequest
-	143, // 135: parley.control.v1.ControlService.CreateJoinToken:input_type -> parley.control.v1.CreateJoinTokenRequest
-	144, // 136: parley.control.v1.ControlService.ListJoinTokens:input_type -> parley.control.v1.ListJoinTokensRequest
-	145, // 137: parley.control.v1.ControlService.RevokeJoinToken:input_type -> parley.control.v1.RevokeJoinTokenRequest
-	57,  // 138: parley.control.v1.ControlService.ListRegions:input_type -> parley.control.v1.ListRegionsRequest
-	59,  // 139: parley.control.v1.ControlService.GetRegion:input_type -> parley.control.v1.GetRegionRequest
-	61,  // 140: parley.control.v1.ControlService.CreateRegion:input_type -> parley.control.v1.CreateRegionRequest
-	63,  // 141: parley.control.v1.ControlService.UpdateRegion:input_type -> parley.control.v1.UpdateRegionRequest
-	65,  // 142: parley.control.v1.ControlService.DeleteRegion:input_type -> parley.control.v1.DeleteRegionRequest
-	146, // 143: parley.control.v1.ControlService.ListEtcdMembers:input_type -> parley.control.v1.ListEtcdMembersRequest
-	147, // 144: parley.control.v1.ControlService.AddEtcdMember:input_type -> parley.control.v1.AddEtcdMemberRequest
-	148, // 145: parley.control.v1.ControlService.PromoteEtcdMember:input_type -> parley.control.v1.PromoteEtcdMemberRequest
-	149, // 146: parley.control.v1.ControlService.RemoveEtcdMember:input_type -> parley.control.v1.RemoveEtcdMemberRequest
-	150, // 147: parley.control.v1.ControlService.ClaimEtcd:input_type -> parley.control.v1.ClaimEtcdRequest
-	67,  // 148: parley.control.v1.ControlService.ListCells:input_type -> parley.control.v1.ListCellsRequest
-	69,  // 149: parley.control.v1.ControlService.GetCell:input_type -> parley.control.v1.GetCellRequest
-	71,  // 150: parley.control.v1.ControlService.CreateCell:input_type -> parley.control.v1.CreateCellRequest
-	73,  // 151: parley.control.v1.ControlService.SetCellState:input_type -> parley.control.v1.SetCellStateRequest
-	75,  // 152: parley.control.v1.ControlService.UpdateCell:input_type -> parley.control.v1.UpdateCellRequest
-	77,  // 153: parley.control.v1.ControlService.DeleteCell:input_type -> parley.control.v1.DeleteCellRequest
-	151, // 154: parley.control.v1.ControlService.RemoveLostCell:input_type -> parley.control.v1.RemoveLostCellRequest
-	152, // 155: parley.control.v1.ControlService.GetCellContents:input_type -> parley.control.v1.GetCellContentsRequest
-	153, // 156: parley.control.v1.ControlService.GetCellUsage:input_type -> parley.control.v1.GetCellUsageRequest
-	79,  // 157: parley.control.v1.ControlService.ListWorkspaces:input_type -> parley.control.v1.ListWorkspacesRequest
-	81,  // 158: parley.control.v1.ControlService.GetWorkspace:input_type -> parley.control.v1.GetWorkspaceRequest
-	83,  // 159: parley.control.v1.ControlService.CreateWorkspace:input_type -> parley.control.v1.CreateWorkspaceRequest
-	85,  // 160: parley.control.v1.ControlService.UpdateWorkspace:input_type -> parley.control.v1.UpdateWorkspaceRequest
-	87,  // 161: parley.control.v1.ControlService.DeleteWorkspace:input_type -> parley.control.v1.DeleteWorkspaceRequest
-	19,  // 162: parley.control.v1.ControlService.MoveWorkspace:input_type -> parley.control.v1.MoveWorkspaceRequest
-	154, // 163: parley.control.v1.ControlService.Failover:input_type -> parley.control.v1.FailoverRequest
-	155, // 164: parley.control.v1.ControlService.ReplaceStandby:input_type -> parley.control.v1.ReplaceStandbyRequest
-	156, // 165: parley.control.v1.ControlService.DiscardCopy:input_type -> parley.control.v1.DiscardCopyRequest
-	157, // 166: parley.control.v1.ControlService.ListCopies:input_type -> parley.control.v1.ListCopiesRequest
-	158, // 167: parley.control.v1.ControlService.StartScrub:input_type -> parley.control.v1.StartScrubRequest
-	159, // 168: parley.control.v1.ControlService.GetScrubStatus:input_type -> parley.control.v1.GetScrubStatusRequest
-	160, // 169: parley.control.v1.ControlService.ExportLostChanges:input_type -> parley.control.v1.ExportLostChangesRequest
-	22,  // 170: parley.control.v1.ControlService.PlanRebalance:input_type -> parley.control.v1.PlanRebalanceRequest
-	89,  // 171: parley.control.v1.ControlService.GetPlacementPolicy:input_type -> parley.control.v1.GetPlacementPolicyRequest
-	91,  // 172: parley.control.v1.ControlService.SetPlacementPolicy:input_type -> parley.control.v1.SetPlacementPolicyRequest
-	93,  // 173: parley.control.v1.ControlService.ExplainPlacement:input_type -> parley.control.v1.ExplainPlacementRequest
-	95,  // 174: parley.control.v1.ControlService.IssueToken:input_type -> parley.control.v1.IssueTokenRequest
-	45,  // 175: parley.control.v1.ControlService.ListMigrations:input_type -> parley.control.v1.ListMigrationsRequest
-	47,  // 176: parley.control.v1.ControlService.GetMigration:input_type -> parley.control.v1.GetMigrationRequest
-	49,  // 177: parley.control.v1.ControlService.CancelMigration:input_type -> parley.control.v1.CancelMigrationRequest
-	51,  // 178: parley.control.v1.ControlService.TuneMigration:input_type -> parley.control.v1.TuneMigrationRequest
-	53,  // 179: parley.control.v1.ControlService.FinalizeMigration:input_type -> parley.control.v1.FinalizeMigrationRequest
-	161, // 180: parley.control.v1.ControlService.StartUpgrade:input_type -> parley.control.v1.StartUpgradeRequest
-	162, // 181: parley.control.v1.ControlService.GetUpgrade:input_type -> parley.control.v1.GetUpgradeRequest
-	163, // 182: parley.control.v1.ControlService.CancelUpgrade:input_type -> parley.control.v1.CancelUpgradeRequest
-	164, // 183: parley.control.v1.ControlService.StartDrain:input_type -> parley.control.v1.StartDrainRequest
-	165, // 184: parley.control.v1.ControlService.ListDrains:input_type -> parley.control.v1.ListDrainsRequest
-	28,  // 185: parley.control.v1.ControlService.StartConvoy:input_type -> parley.control.v1.StartConvoyRequest
-	30,  // 186: parley.control.v1.ControlService.ListConvoys:input_type -> parley.control.v1.ListConvoysRequest
-	32,  // 187: parley.control.v1.ControlService.StopConvoy:input_type -> parley.control.v1.StopConvoyRequest
-	34,  // 188: parley.control.v1.ControlService.Undrain:input_type -> parley.control.v1.UndrainRequest
-	38,  // 189: parley.control.v1.ControlService.ListSightings:input_type -> parley.control.v1.ListSightingsRequest
-	41,  // 190: parley.control.v1.ControlService.ListTrends:input_type -> parley.control.v1.ListTrendsRequest
-	43,  // 191: parley.control.v1.ControlService.CreateConsoleLink:input_type -> parley.control.v1.CreateConsoleLinkRequest
-	97,  // 192: parley.control.v1.ControlService.ListOperatorTokens:input_type -> parley.control.v1.ListOperatorTokensRequest
-	99,  // 193: parley.control.v1.ControlService.CreateOperatorToken:input_type -> parley.control.v1.CreateOperatorTokenRequest
-	101, // 194: parley.control.v1.ControlService.RevokeOperatorToken:input_type -> parley.control.v1.RevokeOperatorTokenRequest
-	12,  // 195: parley.control.v1.ControlService.ListSigningKeys:input_type -> parley.control.v1.ListSigningKeysRequest
-	14,  // 196: parley.control.v1.ControlService.DropSigningKey:input_type -> parley.control.v1.DropSigningKeyRequest
-	103, // 197: parley.control.v1.ControlService.ListPeers:input_type -> parley.control.v1.ListPeersRequest
-	105, // 198: parley.control.v1.ControlService.AddPeer:input_type -> parley.control.v1.AddPeerRequest
-	107, // 199: parley.control.v1.ControlService.RemovePeer:input_type -> parley.control.v1.RemovePeerRequest
-	109, // 200: parley.control.v1.ControlService.RevokeCertificates:input_type -> parley.control.v1.RevokeCertificatesRequest
-	111, // 201: parley.control.v1.ControlService.TransferLeader:input_type -> parley.control.v1.TransferLeaderRequest
-	166, // 202: parley.control.v1.ControlService.BeginBackup:input_type -> parley.control.v1.BeginBackupRequest
-	167, // 203: parley.control.v1.ControlService.ReadBackup:input_type -> parley.control.v1.ReadBackupRequest
-	168, // 204: parley.control.v1.ControlService.GetBackupStatus:input_type -> parley.control.v1.GetBackupStatusRequest
-	169, // 205: parley.control.v1.ControlService.TakeOverStores:input_type -> parley.control.v1.TakeOverStoresRequest
-	113, // 206: parley.control.v1.ControlService.SaveSnapshot:input_type -> parley.control.v1.SaveSnapshotRequest
-	115, // 207: parley.control.v1.ControlService.RestoreSnapshot:input_type -> parley.control.v1.RestoreSnapshotRequest
-	117, // 208: parley.control.v1.ControlService.CompareSnapshot:input_type -> parley.control.v1.CompareSnapshotRequest
-	170, // 209: parley.control.v1.ControlService.Reconcile:input_type -> parley.control.v1.ReconcileRequest
-	171, // 210: parley.control.v1.ControlService.RecordDrillEvent:input_type -> parley.control.v1.RecordDrillEventRequest
-	172, // 211: parley.control.v1.ControlService.InjectFault:input_type -> parley.control.v1.InjectFaultRequest
-	173, // 212: parley.control.v1.ControlService.EndFaults:input_type -> parley.control.v1.EndFaultsRequest
-	120, // 213: parley.control.v1.ControlService.ListAudit:input_type -> parley.control.v1.ListAuditRequest
-	122, // 214: parley.control.v1.ControlService.Watch:input_type -> parley.control.v1.WatchRequest
-	56,  // 215: parley.control.v1.ControlService.GetStatus:output_type -> parley.control.v1.GetStatusResponse
-	174, // 216: parley.control.v1.ControlService.GetHealth:output_type -> parley.control.v1.GetHealthResponse
-	175, // 217: parley.control.v1.ControlService.ListEvents:output_type -> parley.control.v1.ListEventsResponse
-	176, // 218: parley.control.v1.ControlService.SetEvacuationPause:output_type -> parley.control.v1.SetEvacuationPauseResponse
-	177, // 219: parley.control.v1.ControlService.ListNodes:output_type -> parley.control.v1.ListNodesResponse
-	178, // 220: parley.control.v1.ControlService.GetNode:output_type -> parley.control.v1.GetNodeResponse
-	179, // 221: parley.control.v1.ControlService.RemoveNode:output_type -> parley.control.v1.RemoveNodeResponse
-	180, // 222: parley.control.v1.ControlService.CreateJoinToken:output_type -> parley.control.v1.CreateJoinTokenResponse
-	181, // 223: parley.control.v1.ControlService.ListJoinTokens:output_type -> parley.control.v1.ListJoinTokensResponse
-	182, // 224: parley.control.v1.ControlService.RevokeJoinToken:output_type -> parley.control.v1.RevokeJoinTokenResponse
-	58,  // 225: parley.control.v1.ControlService.ListRegions:output_type -> parley.control.v1.ListRegionsResponse
-	60,  // 226: parley.control.v1.ControlService.GetRegion:output_type -> parley.control.v1.GetRegionResponse
-	62,  // 227: parley.control.v1.ControlService.CreateRegion:output_type -> parley.control.v1.CreateRegionResponse
-	64,  // 228: parley.control.v1.ControlService.UpdateRegion:output_type -> parley.control.v1.UpdateRegionResponse
-	66,  // 229: parley.control.v1.ControlService.DeleteRegion:output_type -> parley.control.v1.DeleteRegionResponse
-	183, // 230: parley.control.v1.ControlService.ListEtcdMembers:output_type -> parley.control.v1.ListEtcdMembersResponse
-	184, // 231: parley.control.v1.ControlService.AddEtcdMember:output_type -> parley.control.v1.AddEtcdMemberResponse
-	185, // 232: parley.control.v1.ControlService.PromoteEtcdMember:output_type -> parley.control.v1.PromoteEtcdMemberResponse
-	186, // 233: parley.control.v1.ControlService.RemoveEtcdMember:output_type -> parley.control.v1.RemoveEtcdMemberResponse
-	187, // 234: parley.control.v1.ControlService.ClaimEtcd:output_type -> parley.control.v1.ClaimEtcdResponse
-	68,  // 235: parley.control.v1.ControlService.ListCells:output_type -> parley.control.v1.ListCellsResponse
-	70,  // 236: parley.control.v1.ControlService.GetCell:output_type -> parley.control.v1.GetCellResponse
-	72,  // 237: parley.control.v1.ControlService.CreateCell:output_type -> parley.control.v1.CreateCellResponse
-	74,  // 238: parley.control.v1.ControlService.SetCellState:output_type -> parley.control.v1.SetCellStateResponse
-	76,  // 239: parley.control.v1.ControlService.UpdateCell:output_type -> parley.control.v1.UpdateCellResponse
-	78,  // 240: parley.control.v1.ControlService.DeleteCell:output_type -> parley.control.v1.DeleteCellResponse
-	188, // 241: parley.control.v1.ControlService.RemoveLostCell:output_type -> parley.control.v1.RemoveLostCellResponse
-	189, // 242: parley.control.v1.ControlService.GetCellContents:output_type -> parley.control.v1.GetCellContentsResponse
-	190, // 243: parley.control.v1.ControlService.GetCellUsage:output_type -> parley.control.v1.GetCellUsageResponse
-	80,  // 244: parley.control.v1.ControlService.ListWorkspaces:output_type -> parley.control.v1.ListWorkspacesResponse
-	82,  // 245: parley.control.v1.ControlService.GetWorkspace:output_type -> parley.control.v1.GetWorkspaceResponse
-	84,  // 246: parley.control.v1.ControlService.CreateWorkspace:output_type -> parley.control.v1.CreateWorkspaceResponse
-	86,  // 247: parley.control.v1.ControlService.UpdateWorkspace:output_type -> parley.control.v1.UpdateWorkspaceResponse
-	88,  // 248: parley.control.v1.ControlService.DeleteWorkspace:output_type -> parley.control.v1.DeleteWorkspaceResponse
-	20,  // 249: parley.control.v1.ControlService.MoveWorkspace:output_type -> parley.control.v1.MoveWorkspaceResponse
-	191, // 250: parley.control.v1.ControlService.Failover:output_type -> parley.control.v1.FailoverResponse
-	192, // 251: parley.control.v1.ControlService.ReplaceStandby:output_type -> parley.control.v1.ReplaceStandbyResponse
-	193, // 252: parley.control.v1.ControlService.DiscardCopy:output_type -> parley.control.v1.DiscardCopyResponse
-	194, // 253: parley.control.v1.ControlService.ListCopies:output_type -> parley.control.v1.ListCopiesResponse
-	195, // 254: parley.control.v1.ControlService.StartScrub:output_type -> parley.control.v1.StartScrubResponse
-	196, // 255: parley.control.v1.ControlService.GetScrubStatus:output_type -> parley.control.v1.GetScrubStatusResponse
-	197, // 256: parley.control.v1.ControlService.ExportLostChanges:output_type -> parley.control.v1.ExportLostChangesResponse
-	23,  // 257: parley.control.v1.ControlService.PlanRebalance:output_type -> parley.control.v1.PlanRebalanceResponse
-	90,  // 258: parley.control.v1.ControlService.GetPlacementPolicy:output_type -> parley.control.v1.GetPlacementPolicyResponse
-	92,  // 259: parley.control.v1.ControlService.SetPlacementPolicy:output_type -> parley.control.v1.SetPlacementPolicyResponse
-	94,  // 260: parley.control.v1.ControlService.ExplainPlacement:output_type -> parley.control.v1.ExplainPlacementResponse
-	96,  // 261: parley.control.v1.ControlService.IssueToken:output_type -> parley.control.v1.IssueTokenResponse
-	46,  // 262: parley.control.v1.ControlService.ListMigrations:output_type -> parley.control.v1.ListMigrationsResponse
-	48,  // 263: parley.control.v1.ControlService.GetMigration:output_type -> parley.control.v1.GetMigrationResponse
-	50,  // 264: parley.control.v1.ControlService.CancelMigration:output_type -> parley.control.v1.CancelMigrationResponse
-	52,  // 265: parley.control.v1.ControlService.TuneMigration:output_type -> parley.control.v1.TuneMigrationResponse
-	54,  // 266: parley.control.v1.ControlService.FinalizeMigration:output_type -> parley.control.v1.FinalizeMigrationResponse
-	198, // 267: parley.control.v1.ControlService.StartUpgrade:output_type -> parley.control.v1.StartUpgradeResponse
-	199, // 268: parley.control.v1.ControlService.GetUpgrade:output_type -> parley.control.v1.GetUpgradeResponse
-	200, // 269: parley.control.v1.ControlService.CancelUpgrade:output_type -> parley.control.v1.CancelUpgradeResponse
-	201, // 270: parley.control.v1.ControlService.StartDrain:output_type -> parley.control.v1.StartDrainResponse
-	202, // 271: parley.control.v1.ControlService.ListDrains:output_type -> parley.control.v1.ListDrainsResponse
-	29,  // 272: parley.control.v1.ControlService.StartConvoy:output_type -> parley.control.v1.StartConvoyResponse
-	31,  // 273: parley.control.v1.ControlService.ListConvoys:output_type -> parley.control.v1.ListConvoysResponse
-	33,  // 274: parley.control.v1.ControlService.StopConvoy:output_type -> parley.control.v1.StopConvoyResponse
-	35,  // 275: parley.control.v1.ControlService.Undrain:output_type -> parley.control.v1.UndrainResponse
-	39,  // 276: parley.control.v1.ControlService.ListSightings:output_type -> parley.control.v1.ListSightingsResponse
-	42,  // 277: parley.control.v1.ControlService.ListTrends:output_type -> parley.control.v1.ListTrendsResponse
-	44,  // 278: parley.control.v1.ControlService.CreateConsoleLink:output_type -> parley.control.v1.CreateConsoleLinkResponse
-	98,  // 279: parley.control.v1.ControlService.ListOperatorTokens:output_type -> parley.control.v1.ListOperatorTokensResponse
-	100, // 280: parley.control.v1.ControlService.CreateOperatorToken:output_type -> parley.control.v1.CreateOperatorTokenResponse
-	102, // 281: parley.control.v1.ControlService.RevokeOperatorToken:output_type -> parley.control.v1.RevokeOperatorTokenResponse
-	13,  // 282: parley.control.v1.ControlService.ListSigningKeys:output_type -> parley.control.v1.ListSigningKeysResponse
-	15,  // 283: parley.control.v1.ControlService.DropSigningKey:output_type -> parley.control.v1.DropSigningKeyResponse
-	104, // 284: parley.control.v1.ControlService.ListPeers:output_type -> parley.control.v1.ListPeersResponse
-	106, // 285: parley.control.v1.ControlService.AddPeer:output_type -> parley.control.v1.AddPeerResponse
-	108, // 286: parley.control.v1.ControlService.RemovePeer:output_type -> parley.control.v1.RemovePeerResponse
-	110, // 287: parley.control.v1.ControlService.RevokeCertificates:output_type -> parley.control.v1.RevokeCertificatesResponse
-	112, // 288: parley.control.v1.ControlService.TransferLeader:output_type -> parley.control.v1.TransferLeaderResponse
-	203, // 289: parley.control.v1.ControlService.BeginBackup:output_type -> parley.control.v1.BeginBackupResponse
-	204, // 290: parley.control.v1.ControlService.ReadBackup:output_type -> parley.control.v1.ReadBackupResponse
-	205, // 291: parley.control.v1.ControlService.GetBackupStatus:output_type -> parley.control.v1.GetBackupStatusResponse
-	206, // 292: parley.control.v1.ControlService.TakeOverStores:output_type -> parley.control.v1.TakeOverStoresResponse
-	114, // 293: parley.control.v1.ControlService.SaveSnapshot:output_type -> parley.control.v1.SaveSnapshotResponse
-	116, // 294: parley.control.v1.ControlService.RestoreSnapshot:output_type -> parley.control.v1.RestoreSnapshotResponse
-	118, // 295: parley.control.v1.ControlService.CompareSnapshot:output_type -> parley.control.v1.CompareSnapshotResponse
-	207, // 296: parley.control.v1.ControlService.Reconcile:output_type -> parley.control.v1.ReconcileResponse
-	208, // 297: parley.control.v1.ControlService.RecordDrillEvent:output_type -> parley.control.v1.RecordDrillEventResponse
-	209, // 298: parley.control.v1.ControlService.InjectFault:output_type -> parley.control.v1.InjectFaultResponse
-	210, // 299: parley.control.v1.ControlService.EndFaults:output_type -> parley.control.v1.EndFaultsResponse
-	121, // 300: parley.control.v1.ControlService.ListAudit:output_type -> parley.control.v1.ListAuditResponse
-	123, // 301: parley.control.v1.ControlService.Watch:output_type -> parley.control.v1.WatchResponse
-	215, // [215:302] is the sub-list for method output_type
-	128, // [128:215] is the sub-list for method input_type
-	128, // [128:128] is the sub-list for extension type_name
-	128, // [128:128] is the sub-list for extension extendee
-	0,   // [0:128] is the sub-list for field type_name
+	30,  // 27: parley.control.v1.StartConvoyResponse.protection_losses:type_name -> parley.control.v1.ProtectionLoss
+	27,  // 28: parley.control.v1.ListConvoysResponse.convoys:type_name -> parley.control.v1.Convoy
+	133, // 29: parley.control.v1.StopConvoyRequest.mutation:type_name -> parley.control.v1.Mutation
+	27,  // 30: parley.control.v1.StopConvoyResponse.convoy:type_name -> parley.control.v1.Convoy
+	133, // 31: parley.control.v1.UndrainRequest.mutation:type_name -> parley.control.v1.Mutation
+	18,  // 32: parley.control.v1.UndrainResponse.migrations:type_name -> parley.control.v1.Migration
+	134, // 33: parley.control.v1.UndrainResponse.done:type_name -> parley.control.v1.Done
+	135, // 34: parley.control.v1.UndrainResponse.drain:type_name -> parley.control.v1.Drain
+	37,  // 35: parley.control.v1.Sighting.edges:type_name -> parley.control.v1.Edge
+	38,  // 36: parley.control.v1.ListSightingsResponse.sightings:type_name -> parley.control.v1.Sighting
+	41,  // 37: parley.control.v1.ListTrendsResponse.trends:type_name -> parley.control.v1.Trend
+	134, // 38: parley.control.v1.CreateConsoleLinkResponse.done:type_name -> parley.control.v1.Done
+	136, // 39: parley.control.v1.ListMigrationsRequest.page:type_name -> parley.control.v1.Page
+	18,  // 40: parley.control.v1.ListMigrationsResponse.migrations:type_name -> parley.control.v1.Migration
+	18,  // 41: parley.control.v1.GetMigrationResponse.migration:type_name -> parley.control.v1.Migration
+	133, // 42: parley.control.v1.CancelMigrationRequest.mutation:type_name -> parley.control.v1.Mutation
+	18,  // 43: parley.control.v1.CancelMigrationResponse.migration:type_name -> parley.control.v1.Migration
+	134, // 44: parley.control.v1.CancelMigrationResponse.done:type_name -> parley.control.v1.Done
+	133, // 45: parley.control.v1.TuneMigrationRequest.mutation:type_name -> parley.control.v1.Mutation
+	18,  // 46: parley.control.v1.TuneMigrationResponse.migration:type_name -> parley.control.v1.Migration
+	134, // 47: parley.control.v1.TuneMigrationResponse.done:type_name -> parley.control.v1.Done
+	133, // 48: parley.control.v1.FinalizeMigrationRequest.mutation:type_name -> parley.control.v1.Mutation
+	18,  // 49: parley.control.v1.FinalizeMigrationResponse.migration:type_name -> parley.control.v1.Migration
+	134, // 50: parley.control.v1.FinalizeMigrationResponse.done:type_name -> parley.control.v1.Done
+	128, // 51: parley.control.v1.GetStatusResponse.published:type_name -> parley.control.v1.GetStatusResponse.PublishedEntry
+	136, // 52: parley.control.v1.ListRegionsRequest.page:type_name -> parley.control.v1.Page
+	0,   // 53: parley.control.v1.ListRegionsResponse.regions:type_name -> parley.control.v1.Region
+	0,   // 54: parley.control.v1.GetRegionResponse.region:type_name -> parley.control.v1.Region
+	0,   // 55: parley.control.v1.CreateRegionRequest.region:type_name -> parley.control.v1.Region
+	133, // 56: parley.control.v1.CreateRegionRequest.mutation:type_name -> parley.control.v1.Mutation
+	0,   // 57: parley.control.v1.CreateRegionResponse.region:type_name -> parley.control.v1.Region
+	134, // 58: parley.control.v1.CreateRegionResponse.done:type_name -> parley.control.v1.Done
+	133, // 59: parley.control.v1.UpdateRegionRequest.mutation:type_name -> parley.control.v1.Mutation
+	0,   // 60: parley.control.v1.UpdateRegionResponse.region:type_name -> parley.control.v1.Region
+	134, // 61: parley.control.v1.UpdateRegionResponse.done:type_name -> parley.control.v1.Done
+	133, // 62: parley.control.v1.DeleteRegionRequest.mutation:type_name -> parley.control.v1.Mutation
+	134, // 63: parley.control.v1.DeleteRegionResponse.done:type_name -> parley.control.v1.Done
+	136, // 64: parley.control.v1.ListCellsRequest.page:type_name -> parley.control.v1.Page
+	3,   // 65: parley.control.v1.ListCellsResponse.cells:type_name -> parley.control.v1.Cell
+	3,   // 66: parley.control.v1.GetCellResponse.cell:type_name -> parley.control.v1.Cell
+	3,   // 67: parley.control.v1.CreateCellRequest.cell:type_name -> parley.control.v1.Cell
+	133, // 68: parley.control.v1.CreateCellRequest.mutation:type_name -> parley.control.v1.Mutation
+	4,   // 69: parley.control.v1.CreateCellRequest.stores:type_name -> parley.control.v1.CellStores
+	3,   // 70: parley.control.v1.CreateCellResponse.cell:type_name -> parley.control.v1.Cell
+	134, // 71: parley.control.v1.CreateCellResponse.done:type_name -> parley.control.v1.Done
+	133, // 72: parley.control.v1.SetCellStateRequest.mutation:type_name -> parley.control.v1.Mutation
+	3,   // 73: parley.control.v1.SetCellStateResponse.cell:type_name -> parley.control.v1.Cell
+	134, // 74: parley.control.v1.SetCellStateResponse.done:type_name -> parley.control.v1.Done
+	1,   // 75: parley.control.v1.UpdateCellRequest.capacity:type_name -> parley.control.v1.Capacity
+	5,   // 76: parley.control.v1.UpdateCellRequest.labels:type_name -> parley.control.v1.Labels
+	133, // 77: parley.control.v1.UpdateCellRequest.mutation:type_name -> parley.control.v1.Mutation
+	4,   // 78: parley.control.v1.UpdateCellRequest.stores:type_name -> parley.control.v1.CellStores
+	3,   // 79: parley.control.v1.UpdateCellResponse.cell:type_name -> parley.control.v1.Cell
+	134, // 80: parley.control.v1.UpdateCellResponse.done:type_name -> parley.control.v1.Done
+	133, // 81: parley.control.v1.DeleteCellRequest.mutation:type_name -> parley.control.v1.Mutation
+	134, // 82: parley.control.v1.DeleteCellResponse.done:type_name -> parley.control.v1.Done
+	136, // 83: parley.control.v1.ListWorkspacesRequest.page:type_name -> parley.control.v1.Page
+	7,   // 84: parley.control.v1.ListWorkspacesResponse.workspaces:type_name -> parley.control.v1.Workspace
+	7,   // 85: parley.control.v1.GetWorkspaceResponse.workspace:type_name -> parley.control.v1.Workspace
+	7,   // 86: parley.control.v1.CreateWorkspaceRequest.workspace:type_name -> parley.control.v1.Workspace
+	133, // 87: parley.control.v1.CreateWorkspaceRequest.mutation:type_name -> parley.control.v1.Mutation
+	7,   // 88: parley.control.v1.CreateWorkspaceResponse.workspace:type_name -> parley.control.v1.Workspace
+	134, // 89: parley.control.v1.CreateWorkspaceResponse.done:type_name -> parley.control.v1.Done
+	9,   // 90: parley.control.v1.CreateWorkspaceResponse.verdicts:type_name -> parley.control.v1.Verdict
+	6,   // 91: parley.control.v1.UpdateWorkspaceRequest.residency:type_name -> parley.control.v1.Regions
+	133, // 92: parley.control.v1.UpdateWorkspaceRequest.mutation:type_name -> parley.control.v1.Mutation
+	7,   // 93: parley.control.v1.UpdateWorkspaceResponse.workspace:type_name -> parley.control.v1.Workspace
+	134, // 94: parley.control.v1.UpdateWorkspaceResponse.done:type_name -> parley.control.v1.Done
+	9,   // 95: parley.control.v1.UpdateWorkspaceResponse.standby_verdicts:type_name -> parley.control.v1.Verdict
+	133, // 96: parley.control.v1.DeleteWorkspaceRequest.mutation:type_name -> parley.control.v1.Mutation
+	7,   // 97: parley.control.v1.DeleteWorkspaceResponse.workspace:type_name -> parley.control.v1.Workspace
+	134, // 98: parley.control.v1.DeleteWorkspaceResponse.done:type_name -> parley.control.v1.Done
+	8,   // 99: parley.control.v1.GetPlacementPolicyResponse.policy:type_name -> parley.control.v1.PlacementPolicy
+	8,   // 100: parley.control.v1.SetPlacementPolicyRequest.policy:type_name -> parley.control.v1.PlacementPolicy
+	133, // 101: parley.control.v1.SetPlacementPolicyRequest.mutation:type_name -> parley.control.v1.Mutation
+	8,   // 102: parley.control.v1.SetPlacementPolicyResponse.policy:type_name -> parley.control.v1.PlacementPolicy
+	134, // 103: parley.control.v1.SetPlacementPolicyResponse.done:type_name -> parley.control.v1.Done
+	7,   // 104: parley.control.v1.ExplainPlacementResponse.workspace:type_name -> parley.control.v1.Workspace
+	9,   // 105: parley.control.v1.ExplainPlacementResponse.verdicts:type_name -> parley.control.v1.Verdict
+	9,   // 106: parley.control.v1.ExplainPlacementResponse.standby_verdicts:type_name -> parley.control.v1.Verdict
+	134, // 107: parley.control.v1.IssueTokenResponse.done:type_name -> parley.control.v1.Done
+	136, // 108: parley.control.v1.ListOperatorTokensRequest.page:type_name -> parley.control.v1.Page
+	10,  // 109: parley.control.v1.ListOperatorTokensResponse.tokens:type_name -> parley.control.v1.OperatorToken
+	133, // 110: parley.control.v1.CreateOperatorTokenRequest.mutation:type_name -> parley.control.v1.Mutation
+	10,  // 111: parley.control.v1.CreateOperatorTokenResponse.operator_token:type_name -> parley.control.v1.OperatorToken
+	134, // 112: parley.control.v1.CreateOperatorTokenResponse.done:type_name -> parley.control.v1.Done
+	133, // 113: parley.control.v1.RevokeOperatorTokenRequest.mutation:type_name -> parley.control.v1.Mutation
+	134, // 114: parley.control.v1.RevokeOperatorTokenResponse.done:type_name -> parley.control.v1.Done
+	16,  // 115: parley.control.v1.ListPeersResponse.peers:type_name -> parley.control.v1.Peer
+	129, // 116: parley.control.v1.ListPeersResponse.published:type_name -> parley.control.v1.ListPeersResponse.PublishedEntry
+	133, // 117: parley.control.v1.AddPeerRequest.mutation:type_name -> parley.control.v1.Mutation
+	134, // 118: parley.control.v1.AddPeerResponse.done:type_name -> parley.control.v1.Done
+	133, // 119: parley.control.v1.RemovePeerRequest.mutation:type_name -> parley.control.v1.Mutation
+	134, // 120: parley.control.v1.RemovePeerResponse.done:type_name -> parley.control.v1.Done
+	133, // 121: parley.control.v1.RevokeCertificatesRequest.mutation:type_name -> parley.control.v1.Mutation
+	134, // 122: parley.control.v1.RevokeCertificatesResponse.done:type_name -> parley.control.v1.Done
+	134, // 123: parley.control.v1.RestoreSnapshotResponse.done:type_name -> parley.control.v1.Done
+	137, // 124: parley.control.v1.RestoreSnapshotResponse.report:type_name -> parley.control.v1.RestoreReport
+	120, // 125: parley.control.v1.CompareSnapshotResponse.differences:type_name -> parley.control.v1.SnapshotDifference
+	137, // 126: parley.control.v1.CompareSnapshotResponse.report:type_name -> parley.control.v1.RestoreReport
+	136, // 127: parley.control.v1.ListAuditRequest.page:type_name -> parley.control.v1.Page
+	17,  // 128: parley.control.v1.ListAuditResponse.entries:type_name -> parley.control.v1.AuditEntry
+	56,  // 129: parley.control.v1.ControlService.GetStatus:input_type -> parley.control.v1.GetStatusRequest
+	138, // 130: parley.control.v1.ControlService.GetHealth:input_type -> parley.control.v1.GetHealthRequest
+	139, // 131: parley.control.v1.ControlService.ListEvents:input_type -> parley.control.v1.ListEventsRequest
+	140, // 132: parley.control.v1.ControlService.SetEvacuationPause:input_type -> parley.control.v1.SetEvacuationPauseRequest
+	141, // 133: parley.control.v1.ControlService.ListNodes:input_type -> parley.control.v1.ListNodesRequest
+	142, // 134: parley.control.v1.ControlService.GetNode:input_type -> parley.control.v1.GetNodeRequest
+	143, // 135: parley.control.v1.ControlService.RemoveNode:input_type -> parley.control.v1.RemoveNodeRequest
+	144, // 136: parley.control.v1.ControlService.CreateJoinToken:input_type -> parley.control.v1.CreateJoinTokenRequest
+	145, // 137: parley.control.v1.ControlService.ListJoinTokens:input_type -> parley.control.v1.ListJoinTokensRequest
+	146, // 138: parley.control.v1.ControlService.RevokeJoinToken:input_type -> parley.control.v1.RevokeJoinTokenRequest
+	58,  // 139: parley.control.v1.ControlService.ListRegions:input_type -> parley.control.v1.ListRegionsRequest
+	60,  // 140: parley.control.v1.ControlService.GetRegion:input_type -> parley.control.v1.GetRegionRequest
+	62,  // 141: parley.control.v1.ControlService.CreateRegion:input_type -> parley.control.v1.CreateRegionRequest
+	64,  // 142: parley.control.v1.ControlService.UpdateRegion:input_type -> parley.control.v1.UpdateRegionRequest
+	66,  // 143: parley.control.v1.ControlService.DeleteRegion:input_type -> parley.control.v1.DeleteRegionRequest
+	147, // 144: parley.control.v1.ControlService.ListEtcdMembers:input_type -> parley.control.v1.ListEtcdMembersRequest
+	148, // 145: parley.control.v1.ControlService.AddEtcdMember:input_type -> parley.control.v1.AddEtcdMemberRequest
+	149, // 146: parley.control.v1.ControlService.PromoteEtcdMember:input_type -> parley.control.v1.PromoteEtcdMemberRequest
+	150, // 147: parley.control.v1.ControlService.RemoveEtcdMember:input_type -> parley.control.v1.RemoveEtcdMemberRequest
+	151, // 148: parley.control.v1.ControlService.ClaimEtcd:input_type -> parley.control.v1.ClaimEtcdRequest
+	68,  // 149: parley.control.v1.ControlService.ListCells:input_type -> parley.control.v1.ListCellsRequest
+	70,  // 150: parley.control.v1.ControlService.GetCell:input_type -> parley.control.v1.GetCellRequest
+	72,  // 151: parley.control.v1.ControlService.CreateCell:input_type -> parley.control.v1.CreateCellRequest
+	74,  // 152: parley.control.v1.ControlService.SetCellState:input_type -> parley.control.v1.SetCellStateRequest
+	76,  // 153: parley.control.v1.ControlService.UpdateCell:input_type -> parley.control.v1.UpdateCellRequest
+	78,  // 154: parley.control.v1.ControlService.DeleteCell:input_type -> parley.control.v1.DeleteCellRequest
+	152, // 155: parley.control.v1.ControlService.RemoveLostCell:input_type -> parley.control.v1.RemoveLostCellRequest
+	153, // 156: parley.control.v1.ControlService.GetCellContents:input_type -> parley.control.v1.GetCellContentsRequest
+	154, // 157: parley.control.v1.ControlService.GetCellUsage:input_type -> parley.control.v1.GetCellUsageRequest
+	80,  // 158: parley.control.v1.ControlService.ListWorkspaces:input_type -> parley.control.v1.ListWorkspacesRequest
+	82,  // 159: parley.control.v1.ControlService.GetWorkspace:input_type -> parley.control.v1.GetWorkspaceRequest
+	84,  // 160: parley.control.v1.ControlService.CreateWorkspace:input_type -> parley.control.v1.CreateWorkspaceRequest
+	86,  // 161: parley.control.v1.ControlService.UpdateWorkspace:input_type -> parley.control.v1.UpdateWorkspaceRequest
+	88,  // 162: parley.control.v1.ControlService.DeleteWorkspace:input_type -> parley.control.v1.DeleteWorkspaceRequest
+	19,  // 163: parley.control.v1.ControlService.MoveWorkspace:input_type -> parley.control.v1.MoveWorkspaceRequest
+	155, // 164: parley.control.v1.ControlService.Failover:input_type -> parley.control.v1.FailoverRequest
+	156, // 165: parley.control.v1.ControlService.ReplaceStandby:input_type -> parley.control.v1.ReplaceStandbyRequest
+	157, // 166: parley.control.v1.ControlService.DiscardCopy:input_type -> parley.control.v1.DiscardCopyRequest
+	158, // 167: parley.control.v1.ControlService.ListCopies:input_type -> parley.control.v1.ListCopiesRequest
+	159, // 168: parley.control.v1.ControlService.StartScrub:input_type -> parley.control.v1.StartScrubRequest
+	160, // 169: parley.control.v1.ControlService.GetScrubStatus:input_type -> parley.control.v1.GetScrubStatusRequest
+	161, // 170: parley.control.v1.ControlService.ExportLostChanges:input_type -> parley.control.v1.ExportLostChangesRequest
+	22,  // 171: parley.control.v1.ControlService.PlanRebalance:input_type -> parley.control.v1.PlanRebalanceRequest
+	90,  // 172: parley.control.v1.ControlService.GetPlacementPolicy:input_type -> parley.control.v1.GetPlacementPolicyRequest
+	92,  // 173: parley.control.v1.ControlService.SetPlacementPolicy:input_type -> parley.control.v1.SetPlacementPolicyRequest
+	94,  // 174: parley.control.v1.ControlService.ExplainPlacement:input_type -> parley.control.v1.ExplainPlacementRequest
+	96,  // 175: parley.control.v1.ControlService.IssueToken:input_type -> parley.control.v1.IssueTokenRequest
+	46,  // 176: parley.control.v1.ControlService.ListMigrations:input_type -> parley.control.v1.ListMigrationsRequest
+	48,  // 177: parley.control.v1.ControlService.GetMigration:input_type -> parley.control.v1.GetMigrationRequest
+	50,  // 178: parley.control.v1.ControlService.CancelMigration:input_type -> parley.control.v1.CancelMigrationRequest
+	52,  // 179: parley.control.v1.ControlService.TuneMigration:input_type -> parley.control.v1.TuneMigrationRequest
+	54,  // 180: parley.control.v1.ControlService.FinalizeMigration:input_type -> parley.control.v1.FinalizeMigrationRequest
+	162, // 181: parley.control.v1.ControlService.StartUpgrade:input_type -> parley.control.v1.StartUpgradeRequest
+	163, // 182: parley.control.v1.ControlService.GetUpgrade:input_type -> parley.control.v1.GetUpgradeRequest
+	164, // 183: parley.control.v1.ControlService.CancelUpgrade:input_type -> parley.control.v1.CancelUpgradeRequest
+	165, // 184: parley.control.v1.ControlService.StartDrain:input_type -> parley.control.v1.StartDrainRequest
+	166, // 185: parley.control.v1.ControlService.ListDrains:input_type -> parley.control.v1.ListDrainsRequest
+	28,  // 186: parley.control.v1.ControlService.StartConvoy:input_type -> parley.control.v1.StartConvoyRequest
+	31,  // 187: parley.control.v1.ControlService.ListConvoys:input_type -> parley.control.v1.ListConvoysRequest
+	33,  // 188: parley.control.v1.ControlService.StopConvoy:input_type -> parley.control.v1.StopConvoyRequest
+	35,  // 189: parley.control.v1.ControlService.Undrain:input_type -> parley.control.v1.UndrainRequest
+	39,  // 190: parley.control.v1.ControlService.ListSightings:input_type -> parley.control.v1.ListSightingsRequest
+	42,  // 191: parley.control.v1.ControlService.ListTrends:input_type -> parley.control.v1.ListTrendsRequest
+	44,  // 192: parley.control.v1.ControlService.CreateConsoleLink:input_type -> parley.control.v1.CreateConsoleLinkRequest
+	98,  // 193: parley.control.v1.ControlService.ListOperatorTokens:input_type -> parley.control.v1.ListOperatorTokensRequest
+	100, // 194: parley.control.v1.ControlService.CreateOperatorToken:input_type -> parley.control.v1.CreateOperatorTokenRequest
+	102, // 195: parley.control.v1.ControlService.RevokeOperatorToken:input_type -> parley.control.v1.RevokeOperatorTokenRequest
+	12,  // 196: parley.control.v1.ControlService.ListSigningKeys:input_type -> parley.control.v1.ListSigningKeysRequest
+	14,  // 197: parley.control.v1.ControlService.DropSigningKey:input_type -> parley.control.v1.DropSigningKeyRequest
+	104, // 198: parley.control.v1.ControlService.ListPeers:input_type -> parley.control.v1.ListPeersRequest
+	106, // 199: parley.control.v1.ControlService.AddPeer:input_type -> parley.control.v1.AddPeerRequest
+	108, // 200: parley.control.v1.ControlService.RemovePeer:input_type -> parley.control.v1.RemovePeerRequest
+	110, // 201: parley.control.v1.ControlService.RevokeCertificates:input_type -> parley.control.v1.RevokeCertificatesRequest
+	112, // 202: parley.control.v1.ControlService.TransferLeader:input_type -> parley.control.v1.TransferLeaderRequest
+	167, // 203: parley.control.v1.ControlService.BeginBackup:input_type -> parley.control.v1.BeginBackupRequest
+	168, // 204: parley.control.v1.ControlService.ReadBackup:input_type -> parley.control.v1.ReadBackupRequest
+	169, // 205: parley.control.v1.ControlService.GetBackupStatus:input_type -> parley.control.v1.GetBackupStatusRequest
+	170, // 206: parley.control.v1.ControlService.TakeOverStores:input_type -> parley.control.v1.TakeOverStoresRequest
+	114, // 207: parley.control.v1.ControlService.SaveSnapshot:input_type -> parley.control.v1.SaveSnapshotRequest
+	116, // 208: parley.control.v1.ControlService.RestoreSnapshot:input_type -> parley.control.v1.RestoreSnapshotRequest
+	118, // 209: parley.control.v1.ControlService.CompareSnapshot:input_type -> parley.control.v1.CompareSnapshotRequest
+	171, // 210: parley.control.v1.ControlService.Reconcile:input_type -> parley.control.v1.ReconcileRequest
+	172, // 211: parley.control.v1.ControlService.RecordDrillEvent:input_type -> parley.control.v1.RecordDrillEventRequest
+	173, // 212: parley.control.v1.ControlService.InjectFault:input_type -> parley.control.v1.InjectFaultRequest
+	174, // 213: parley.control.v1.ControlService.EndFaults:input_type -> parley.control.v1.EndFaultsRequest
+	121, // 214: parley.control.v1.ControlService.ListAudit:input_type -> parley.control.v1.ListAuditRequest
+	123, // 215: parley.control.v1.ControlService.Watch:input_type -> parley.control.v1.WatchRequest
+	57,  // 216: parley.control.v1.ControlService.GetStatus:output_type -> parley.control.v1.GetStatusResponse
+	175, // 217: parley.control.v1.ControlService.GetHealth:output_type -> parley.control.v1.GetHealthResponse
+	176, // 218: parley.control.v1.ControlService.ListEvents:output_type -> parley.control.v1.ListEventsResponse
+	177, // 219: parley.control.v1.ControlService.SetEvacuationPause:output_type -> parley.control.v1.SetEvacuationPauseResponse
+	178, // 220: parley.control.v1.ControlService.ListNodes:output_type -> parley.control.v1.ListNodesResponse
+	179, // 221: parley.control.v1.ControlService.GetNode:output_type -> parley.control.v1.GetNodeResponse
+	180, // 222: parley.control.v1.ControlService.RemoveNode:output_type -> parley.control.v1.RemoveNodeResponse
+	181, // 223: parley.control.v1.ControlService.CreateJoinToken:output_type -> parley.control.v1.CreateJoinTokenResponse
+	182, // 224: parley.control.v1.ControlService.ListJoinTokens:output_type -> parley.control.v1.ListJoinTokensResponse
+	183, // 225: parley.control.v1.ControlService.RevokeJoinToken:output_type -> parley.control.v1.RevokeJoinTokenResponse
+	59,  // 226: parley.control.v1.ControlService.ListRegions:output_type -> parley.control.v1.ListRegionsResponse
+	61,  // 227: parley.control.v1.ControlService.GetRegion:output_type -> parley.control.v1.GetRegionResponse
+	63,  // 228: parley.control.v1.ControlService.CreateRegion:output_type -> parley.control.v1.CreateRegionResponse
+	65,  // 229: parley.control.v1.ControlService.UpdateRegion:output_type -> parley.control.v1.UpdateRegionResponse
+	67,  // 230: parley.control.v1.ControlService.DeleteRegion:output_type -> parley.control.v1.DeleteRegionResponse
+	184, // 231: parley.control.v1.ControlService.ListEtcdMembers:output_type -> parley.control.v1.ListEtcdMembersResponse
+	185, // 232: parley.control.v1.ControlService.AddEtcdMember:output_type -> parley.control.v1.AddEtcdMemberResponse
+	186, // 233: parley.control.v1.ControlService.PromoteEtcdMember:output_type -> parley.control.v1.PromoteEtcdMemberResponse
+	187, // 234: parley.control.v1.ControlService.RemoveEtcdMember:output_type -> parley.control.v1.RemoveEtcdMemberResponse
+	188, // 235: parley.control.v1.ControlService.ClaimEtcd:output_type -> parley.control.v1.ClaimEtcdResponse
+	69,  // 236: parley.control.v1.ControlService.ListCells:output_type -> parley.control.v1.ListCellsResponse
+	71,  // 237: parley.control.v1.ControlService.GetCell:output_type -> parley.control.v1.GetCellResponse
+	73,  // 238: parley.control.v1.ControlService.CreateCell:output_type -> parley.control.v1.CreateCellResponse
+	75,  // 239: parley.control.v1.ControlService.SetCellState:output_type -> parley.control.v1.SetCellStateResponse
+	77,  // 240: parley.control.v1.ControlService.UpdateCell:output_type -> parley.control.v1.UpdateCellResponse
+	79,  // 241: parley.control.v1.ControlService.DeleteCell:output_type -> parley.control.v1.DeleteCellResponse
+	189, // 242: parley.control.v1.ControlService.RemoveLostCell:output_type -> parley.control.v1.RemoveLostCellResponse
+	190, // 243: parley.control.v1.ControlService.GetCellContents:output_type -> parley.control.v1.GetCellContentsResponse
+	191, // 244: parley.control.v1.ControlService.GetCellUsage:output_type -> parley.control.v1.GetCellUsageResponse
+	81,  // 245: parley.control.v1.ControlService.ListWorkspaces:output_type -> parley.control.v1.ListWorkspacesResponse
+	83,  // 246: parley.control.v1.ControlService.GetWorkspace:output_type -> parley.control.v1.GetWorkspaceResponse
+	85,  // 247: parley.control.v1.ControlService.CreateWorkspace:output_type -> parley.control.v1.CreateWorkspaceResponse
+	87,  // 248: parley.control.v1.ControlService.UpdateWorkspace:output_type -> parley.control.v1.UpdateWorkspaceResponse
+	89,  // 249: parley.control.v1.ControlService.DeleteWorkspace:output_type -> parley.control.v1.DeleteWorkspaceResponse
+	20,  // 250: parley.control.v1.ControlService.MoveWorkspace:output_type -> parley.control.v1.MoveWorkspaceResponse
+	192, // 251: parley.control.v1.ControlService.Failover:output_type -> parley.control.v1.FailoverResponse
+	193, // 252: parley.control.v1.ControlService.ReplaceStandby:output_type -> parley.control.v1.ReplaceStandbyResponse
+	194, // 253: parley.control.v1.ControlService.DiscardCopy:output_type -> parley.control.v1.DiscardCopyResponse
+	195, // 254: parley.control.v1.ControlService.ListCopies:output_type -> parley.control.v1.ListCopiesResponse
+	196, // 255: parley.control.v1.ControlService.StartScrub:output_type -> parley.control.v1.StartScrubResponse
+	197, // 256: parley.control.v1.ControlService.GetScrubStatus:output_type -> parley.control.v1.GetScrubStatusResponse
+	198, // 257: parley.control.v1.ControlService.ExportLostChanges:output_type -> parley.control.v1.ExportLostChangesResponse
+	23,  // 258: parley.control.v1.ControlService.PlanRebalance:output_type -> parley.control.v1.PlanRebalanceResponse
+	91,  // 259: parley.control.v1.ControlService.GetPlacementPolicy:output_type -> parley.control.v1.GetPlacementPolicyResponse
+	93,  // 260: parley.control.v1.ControlService.SetPlacementPolicy:output_type -> parley.control.v1.SetPlacementPolicyResponse
+	95,  // 261: parley.control.v1.ControlService.ExplainPlacement:output_type -> parley.control.v1.ExplainPlacementResponse
+	97,  // 262: parley.control.v1.ControlService.IssueToken:output_type -> parley.control.v1.IssueTokenResponse
+	47,  // 263: parley.control.v1.ControlService.ListMigrations:output_type -> parley.control.v1.ListMigrationsResponse
+	49,  // 264: parley.control.v1.ControlService.GetMigration:output_type -> parley.control.v1.GetMigrationResponse
+	51,  // 265: parley.control.v1.ControlService.CancelMigration:output_type -> parley.control.v1.CancelMigrationResponse
+	53,  // 266: parley.control.v1.ControlService.TuneMigration:output_type -> parley.control.v1.TuneMigrationResponse
+	55,  // 267: parley.control.v1.ControlService.FinalizeMigration:output_type -> parley.control.v1.FinalizeMigrationResponse
+	199, // 268: parley.control.v1.ControlService.StartUpgrade:output_type -> parley.control.v1.StartUpgradeResponse
+	200, // 269: parley.control.v1.ControlService.GetUpgrade:output_type -> parley.control.v1.GetUpgradeResponse
+	201, // 270: parley.control.v1.ControlService.CancelUpgrade:output_type -> parley.control.v1.CancelUpgradeResponse
+	202, // 271: parley.control.v1.ControlService.StartDrain:output_type -> parley.control.v1.StartDrainResponse
+	203, // 272: parley.control.v1.ControlService.ListDrains:output_type -> parley.control.v1.ListDrainsResponse
+	29,  // 273: parley.control.v1.ControlService.StartConvoy:output_type -> parley.control.v1.StartConvoyResponse
+	32,  // 274: parley.control.v1.ControlService.ListConvoys:output_type -> parley.control.v1.ListConvoysResponse
+	34,  // 275: parley.control.v1.ControlService.StopConvoy:output_type -> parley.control.v1.StopConvoyResponse
+	36,  // 276: parley.control.v1.ControlService.Undrain:output_type -> parley.control.v1.UndrainResponse
+	40,  // 277: parley.control.v1.ControlService.ListSightings:output_type -> parley.control.v1.ListSightingsResponse
+	43,  // 278: parley.control.v1.ControlService.ListTrends:output_type -> parley.control.v1.ListTrendsResponse
+	45,  // 279: parley.control.v1.ControlService.CreateConsoleLink:output_type -> parley.control.v1.CreateConsoleLinkResponse
+	99,  // 280: parley.control.v1.ControlService.ListOperatorTokens:output_type -> parley.control.v1.ListOperatorTokensResponse
+	101, // 281: parley.control.v1.ControlService.CreateOperatorToken:output_type -> parley.control.v1.CreateOperatorTokenResponse
+	103, // 282: parley.control.v1.ControlService.RevokeOperatorToken:output_type -> parley.control.v1.RevokeOperatorTokenResponse
+	13,  // 283: parley.control.v1.ControlService.ListSigningKeys:output_type -> parley.control.v1.ListSigningKeysResponse
+	15,  // 284: parley.control.v1.ControlService.DropSigningKey:output_type -> parley.control.v1.DropSigningKeyResponse
+	105, // 285: parley.control.v1.ControlService.ListPeers:output_type -> parley.control.v1.ListPeersResponse
+	107, // 286: parley.control.v1.ControlService.AddPeer:output_type -> parley.control.v1.AddPeerResponse
+	109, // 287: parley.control.v1.ControlService.RemovePeer:output_type -> parley.control.v1.RemovePeerResponse
+	111, // 288: parley.control.v1.ControlService.RevokeCertificates:output_type -> parley.control.v1.RevokeCertificatesResponse
+	113, // 289: parley.control.v1.ControlService.TransferLeader:output_type -> parley.control.v1.TransferLeaderResponse
+	204, // 290: parley.control.v1.ControlService.BeginBackup:output_type -> parley.control.v1.BeginBackupResponse
+	205, // 291: parley.control.v1.ControlService.ReadBackup:output_type -> parley.control.v1.ReadBackupResponse
+	206, // 292: parley.control.v1.ControlService.GetBackupStatus:output_type -> parley.control.v1.GetBackupStatusResponse
+	207, // 293: parley.control.v1.ControlService.TakeOverStores:output_type -> parley.control.v1.TakeOverStoresResponse
+	115, // 294: parley.control.v1.ControlService.SaveSnapshot:output_type -> parley.control.v1.SaveSnapshotResponse
+	117, // 295: parley.control.v1.ControlService.RestoreSnapshot:output_type -> parley.control.v1.RestoreSnapshotResponse
+	119, // 296: parley.control.v1.ControlService.CompareSnapshot:output_type -> parley.control.v1.CompareSnapshotResponse
+	208, // 297: parley.control.v1.ControlService.Reconcile:output_type -> parley.control.v1.ReconcileResponse
+	209, // 298: parley.control.v1.ControlService.RecordDrillEvent:output_type -> parley.control.v1.RecordDrillEventResponse
+	210, // 299: parley.control.v1.ControlService.InjectFault:output_type -> parley.control.v1.InjectFaultResponse
+	211, // 300: parley.control.v1.ControlService.EndFaults:output_type -> parley.control.v1.EndFaultsResponse
+	122, // 301: parley.control.v1.ControlService.ListAudit:output_type -> parley.control.v1.ListAuditResponse
+	124, // 302: parley.control.v1.ControlService.Watch:output_type -> parley.control.v1.WatchResponse
+	216, // [216:303] is the sub-list for method output_type
+	129, // [129:216] is the sub-list for method input_type
+	129, // [129:129] is the sub-list for extension type_name
+	129, // [129:129] is the sub-list for extension extendee
+	0,   // [0:129] is the sub-list for field type_name
 }
 
 func init() { file_parley_control_v1_control_proto_init() }
@@ -9565,16 +9684,16 @@ func file_parley_control_v1_control_proto_init() {
 	file_parley_control_v1_upgrade_proto_init()
 	file_parley_control_v1_usage_proto_init()
 	file_parley_control_v1_control_proto_msgTypes[8].OneofWrappers = []any{}
-	file_parley_control_v1_control_proto_msgTypes[51].OneofWrappers = []any{}
-	file_parley_control_v1_control_proto_msgTypes[75].OneofWrappers = []any{}
-	file_parley_control_v1_control_proto_msgTypes[85].OneofWrappers = []any{}
+	file_parley_control_v1_control_proto_msgTypes[52].OneofWrappers = []any{}
+	file_parley_control_v1_control_proto_msgTypes[76].OneofWrappers = []any{}
+	file_parley_control_v1_control_proto_msgTypes[86].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_parley_control_v1_control_proto_rawDesc), len(file_parley_control_v1_control_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   129,
+			NumMessages:   130,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

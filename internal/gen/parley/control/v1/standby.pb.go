@@ -399,7 +399,9 @@ type UnprotectedWorkspace struct {
 	Status      string `protobuf:"bytes,4,opt,name=status,proto3" json:"status,omitempty"`
 	StandbyCell string `protobuf:"bytes,5,opt,name=standby_cell,json=standbyCell,proto3" json:"standby_cell,omitempty"`
 	// When the workspace became unprotected; 0 for status none.
-	SinceUs       int64 `protobuf:"varint,6,opt,name=since_us,json=sinceUs,proto3" json:"since_us,omitempty"`
+	SinceUs int64 `protobuf:"varint,6,opt,name=since_us,json=sinceUs,proto3" json:"since_us,omitempty"`
+	// Set if the status is degraded because the standby has no complete copy yet.
+	Seeding       bool `protobuf:"varint,7,opt,name=seeding,proto3" json:"seeding,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -474,6 +476,13 @@ func (x *UnprotectedWorkspace) GetSinceUs() int64 {
 		return x.SinceUs
 	}
 	return 0
+}
+
+func (x *UnprotectedWorkspace) GetSeeding() bool {
+	if x != nil {
+		return x.Seeding
+	}
+	return false
 }
 
 type FailoverRequest struct {
@@ -1099,14 +1108,15 @@ const file_parley_control_v1_standby_proto_rawDesc = "" +
 	"\tnot_ready\x18\x02 \x01(\x05R\bnotReady\x12'\n" +
 	"\x0fwithout_standby\x18\x03 \x01(\x05R\x0ewithoutStandby\x12I\n" +
 	"\vunprotected\x18\x04 \x03(\v2'.parley.control.v1.UnprotectedWorkspaceR\vunprotected\x12'\n" +
-	"\x0fretained_copies\x18\x05 \x01(\x05R\x0eretainedCopies\"\xa4\x01\n" +
+	"\x0fretained_copies\x18\x05 \x01(\x05R\x0eretainedCopies\"\xbe\x01\n" +
 	"\x14UnprotectedWorkspace\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x12\n" +
 	"\x04slug\x18\x02 \x01(\tR\x04slug\x12\x12\n" +
 	"\x04cell\x18\x03 \x01(\tR\x04cell\x12\x16\n" +
 	"\x06status\x18\x04 \x01(\tR\x06status\x12!\n" +
 	"\fstandby_cell\x18\x05 \x01(\tR\vstandbyCell\x12\x19\n" +
-	"\bsince_us\x18\x06 \x01(\x03R\asinceUs\"\xd3\x01\n" +
+	"\bsince_us\x18\x06 \x01(\x03R\asinceUs\x12\x18\n" +
+	"\aseeding\x18\a \x01(\bR\aseeding\"\xd3\x01\n" +
 	"\x0fFailoverRequest\x12\x1c\n" +
 	"\tworkspace\x18\x01 \x01(\tR\tworkspace\x12\x12\n" +
 	"\x04cell\x18\x02 \x01(\tR\x04cell\x12\x16\n" +

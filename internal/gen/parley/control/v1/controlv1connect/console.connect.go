@@ -63,7 +63,7 @@ type ConsoleServiceClient interface {
 	// CreateKey issues a key for Authorization: Bearer that every node accepts for a few minutes. The
 	// console uses it to fail over when its own node is unavailable.
 	CreateKey(context.Context, *v1.CreateKeyRequest) (*v1.CreateKeyResponse, error)
-	// SignOut clears the session cookie.
+	// SignOut ends the session of the cookie or key on every node, and clears the cookie. It needs a leader.
 	SignOut(context.Context, *v1.SignOutRequest) (*v1.SignOutResponse, error)
 }
 
@@ -176,7 +176,7 @@ type ConsoleServiceHandler interface {
 	// CreateKey issues a key for Authorization: Bearer that every node accepts for a few minutes. The
 	// console uses it to fail over when its own node is unavailable.
 	CreateKey(context.Context, *v1.CreateKeyRequest) (*v1.CreateKeyResponse, error)
-	// SignOut clears the session cookie.
+	// SignOut ends the session of the cookie or key on every node, and clears the cookie. It needs a leader.
 	SignOut(context.Context, *v1.SignOutRequest) (*v1.SignOutResponse, error)
 }
 
