@@ -167,7 +167,7 @@ test('crashes appear on every page without a reload', async () => {
   await row(page, `^${nameOf(first)} healthy active`).waitFor()
 
   await first.stop('SIGKILL')
-  const failedOver = page.getByText(/Failed over to /)
+  const failedOver = page.getByText(/Failed over to main-/)
   await failedOver.waitFor()
   await healthCard(page)
     .getByText(`parley node remove ${nameOf(first)}`)

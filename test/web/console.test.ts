@@ -76,7 +76,24 @@ describe('sign-in', () => {
     await page.reload()
     await page.getByRole('heading', { name: 'Overview' }).waitFor()
     const late = await visit(url)
-    await late.getByText('This sign-in link is not valid').waitFor()
+    await late.getByText('This sign-in link has already been used.').waitFor()
+
+    // A new link differs only in its fragment, so the browser does not load the page again.
+    await late.goto(new URL(new URL(await link()).hash, late.url()).href)
+    await late.getByRole('button', { name: 'Sign in' }).click()
+    await late.getByRole('heading', { name: 'Overview' }).waitFor()
+  })
+
+  it('ends with a sign-out, also if the cookie is put back', async () => {
+    const page = await enter(await link())
+    const cookies = await page.context().cookies()
+    expect(cookies).toHaveLength(1)
+    await page.getByRole('button', { name: /^Signed in with token/ }).click()
+    await page.getByRole('button', { name: 'Sign out' }).click()
+    await page.getByText('You are not signed in').waitFor()
+    await page.context().addCookies(cookies)
+    await page.reload()
+    await page.getByText('You are not signed in').waitFor()
   })
 
   it('ends when its token is revoked', async () => {
@@ -153,7 +170,7 @@ describe('changes', () => {
     await page.getByRole('button', { name: 'Create workspace' }).click()
     const dialog = page.getByRole('dialog')
     await dialog.getByLabel('Slug').fill('No Good')
-    await dialog.getByText(/must consist of 1 to 40 lowercase letters/).waitFor()
+    await dialog.getByText(/^Enter up to 40 lowercase letters/).waitFor()
     expect(await dialog.getByRole('button', { name: 'Create workspace' }).isDisabled()).toBe(true)
     await dialog.getByLabel('Slug').fill('initech')
     for (const leave of [() => page.keyboard.press('Escape'), () => page.goBack()]) {
@@ -185,6 +202,21 @@ describe('changes', () => {
   })
 })
 
+describe('the workspace list', () => {
+  it('is sorted from the keyboard, and keeps the focus', async () => {
+    await command('workspace', 'create', '--slug', 'aardvark', '--region', 'us')
+    const page = await enter(await link())
+    await to(page, 'Workspaces')
+    const first = page.getByRole('rowheader').first()
+    await page.getByRole('button', { name: 'Name' }).press('Enter')
+    await first.getByText('aardvark').waitFor()
+    await page.keyboard.press('Enter')
+    await first.getByText('aardvark').waitFor({ state: 'hidden' })
+    expect(await page.getByRole('columnheader', { name: 'Name' }).getAttribute('aria-sort')).toBe('descending')
+    await command('workspace', 'delete', 'aardvark', '--yes')
+  })
+})
+
 describe('a move', () => {
   it('is previewed with a warning if it changes the region', async () => {
     const page = await enter(await link())
@@ -192,6 +224,43 @@ describe('a move', () => {
     await page.getByRole('button', { name: /^Move/ }).first().click()
     await page.getByRole('dialog').getByRole('combobox').selectOption('us/us-1')
     await page.getByText('The data leaves region eu, and the home region becomes us.').waitFor()
+  })
+
+  it('waits after a precopy of 2h without an error, and offers no actions once it is undone', async () => {
+    await command('workspace', 'create', '--slug', 'globex', '--region', 'eu', '--standby', 'none')
+    const source = await cellOf('globex')
+    const page = await enter(await link())
+    await page.goto(new URL('/workspaces/globex', page.url()).href)
+    const dialog = page.getByRole('dialog')
+    const confirm = async (name: string) => {
+      await dialog.getByRole('button', { name }).click()
+      await dialog.waitFor({ state: 'hidden' })
+    }
+    await page.getByRole('button', { name: 'Move workspace' }).click()
+    await dialog.getByLabel(/^Precopy/).fill('soon')
+    await dialog.getByRole('alert').getByText(/^Enter a duration such as 2h/).waitFor()
+    await dialog.getByLabel(/^Precopy/).fill('2h')
+    await dialog.getByLabel(/^Max write pause/).fill('7,5')
+    await dialog.getByText('Understood as 7.5 s').waitFor()
+    await dialog.getByText(/^The move will wait for “Cut over now”/).waitFor()
+
+    // An incomplete date has an empty value, which would start the move now.
+    await dialog.getByLabel('Start time').press('1')
+    await dialog.getByRole('button', { name: 'Move workspace' }).click()
+    await dialog.locator('input:focus:invalid').press('Backspace')
+    await confirm('Move workspace')
+
+    const away = page.getByRole('article', { name: `globex: ${source} →` })
+    await away.getByText('ready for cutover', { exact: true }).waitFor()
+    expect(await page.locator('main').innerText()).not.toMatch(/reporting errors|parley migration/)
+    expect(await cellOf('globex')).toBe(source)
+    await away.getByRole('button', { name: 'Cut over now' }).click()
+    await confirm('Cut over now')
+    await away.getByRole('button', { name: 'Move back' }).click()
+    await confirm('Move back')
+    const back = page.getByRole('article', { name: new RegExp(`^globex: .* → ${source}$`) })
+    await back.getByRole('button', { name: 'Move back' }).waitFor()
+    expect(await away.getByRole('button').count()).toBe(0)
   })
 
   it('is audited with the name of the workspace and a time zone', async () => {

@@ -150,6 +150,16 @@ export const consoleScreens: readonly Screen[] = [
     control: {},
     steps: change(/^Show more: /, 'Edit weight and limits', /applies the limits/),
   },
+  {
+    name: 'console-move-loss',
+    path: acme,
+    control: {},
+    steps: async (p) => {
+      await preview('Move workspace')(p)
+      await p.getByText(/^team-1: The target cell makes no continuous backups/).waitFor()
+      await p.getByLabel('Accept the loss of these protections').check()
+    },
+  },
   { name: 'console-standby-seeding', path: seeding, control: {} },
   { name: 'console-standby-degraded-german', path: degraded, control: {}, german: true },
   { name: 'console-set-standby', path: degraded, control: {}, steps: preview('Set standby') },

@@ -183,7 +183,7 @@ function fixtures(scenario: Control) {
     move(2, { phase: 'switching', behind: '3', switchedUs: ago(0) }),
     move(0, { trouble: 'cell eu-1: less than 5% of disk space is free; copying is paused until space is freed' }),
     move(4, { paused: true, maxBytesPerS: '5000000' }),
-    move(5, { phase: 'moved', switchedUs: ago(22), endedUs: us(now - 22 * minute + 180), decidedUs: ago(22) }),
+    move(5, { phase: 'moved', pauseUs: '180000', canFinalize: true, canMoveBack: true }),
     move(6, { phase: 'stayed', why: 'the estimated write pause of 4 s exceeds the limit of 2 s', endedUs: ago(50) }),
   ]
   const convoys: Convoy[] = [
@@ -415,6 +415,11 @@ function respond(scenario: Control, nodes: readonly string[], call: string, body
             why: 'throttled for 28 of the last 30 s; it is pinned to eu-3',
           },
         ],
+      }
+    case 'MoveWorkspace':
+      return {
+        migration: { slug: 'team-1', from: 'eu-1', to: 'eu-2' },
+        lostProtections: ['backups: cell eu-2 makes no continuous backups', 'mail: cell eu-2 sends no digests'],
       }
     case 'StartConvoy':
       return {

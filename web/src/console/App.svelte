@@ -62,6 +62,7 @@
 </script>
 
 <svelte:head><title>{nav.find((n) => n.of.includes(page))?.name ?? t.nav.overview} · {t.product}</title></svelte:head>
+<svelte:window onhashchange={session.openLink} />
 <svelte:document onclick={route.onLinkClick} />
 
 {#if session.state === 'loading'}

@@ -1,5 +1,6 @@
 import { call } from '../api/client'
 import type { OperatorToken, Peer, SigningKey } from '../api/types'
+import { nodeName } from '../model/fleet.svelte'
 import { i18n } from '../strings/i18n.svelte'
 import { text, type Action } from './action'
 
@@ -15,7 +16,9 @@ export const transferLeader = (peers: Peer[]): Action => {
         kind: 'select',
         options: [
           ['', t.fields.any],
-          ...peers.filter((p) => !p.leader && p.voter).map((p): [string, string] => [p.id ?? '', p.id ?? '']),
+          ...peers
+            .filter((p) => !p.leader && p.voter)
+            .map((p): [string, string] => [p.id ?? '', nodeName(peers, p.id)]),
         ],
       },
     ],
@@ -24,7 +27,7 @@ export const transferLeader = (peers: Peer[]): Action => {
       const to = text(v, 'to')
       // TransferLeader has no dry run, because it changes only which node leads.
       if (!mutation.dryRun) await call('TransferLeader', { to })
-      return { lines: [to ? t.results.leads(to) : t.results.anotherLeads] }
+      return { lines: [to ? t.results.leads(nodeName(peers, to)) : t.results.anotherLeads] }
     },
   }
 }

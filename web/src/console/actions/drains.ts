@@ -2,6 +2,7 @@ import { call } from '../api/client'
 import type { Drain, UndrainRequest } from '../api/types'
 import { i18n } from '../strings/i18n.svelte'
 import { isSet, text, type Action } from './action'
+import { reasonField } from './fields'
 
 export const drainZone = (region: string, zones: string[]): Action => {
   const { t, f } = i18n
@@ -10,11 +11,18 @@ export const drainZone = (region: string, zones: string[]): Action => {
     scope: 'move',
     fields: [
       { key: 'zone', label: t.drain.kinds.zone, kind: 'select', options: zones.map((z) => [z, z]), api: 'zone' },
-      { key: 'reason', label: t.fields.reason, hint: t.fields.reasonHint, api: 'reason' },
+      reasonField(),
+      { key: 'allowLoss', label: t.fields.allowProtectionLoss, kind: 'check' },
     ],
     values: { zone: zones[0] ?? '' },
     async run(v, mutation) {
-      const drain = { kind: 'zone', target: text(v, 'zone'), region, reason: text(v, 'reason') }
+      const drain = {
+        kind: 'zone',
+        target: text(v, 'zone'),
+        region,
+        reason: text(v, 'reason'),
+        allowProtectionLoss: isSet(v, 'allowLoss'),
+      }
       const d = (await call('StartDrain', { drain, mutation })).drain ?? {}
       return {
         lines: [t.results.zoneDrains((d.members ?? []).join(', ')), remainderOf(d, f.count)],

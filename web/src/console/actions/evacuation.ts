@@ -1,13 +1,14 @@
 import { call } from '../api/client'
 import { i18n } from '../strings/i18n.svelte'
 import { text, type Action } from './action'
+import { reasonField } from './fields'
 
 export const pauseEvacuation = (): Action => {
   const { t } = i18n
   return {
     title: t.actions.pauseEvacuation,
     scope: 'move',
-    fields: [{ key: 'reason', label: t.fields.reason, hint: t.fields.reasonHint, api: 'reason' }],
+    fields: [reasonField()],
     async run(v, mutation) {
       const { returned } = await call('SetEvacuationPause', { paused: true, reason: text(v, 'reason'), mutation })
       return {

@@ -1,23 +1,36 @@
-import { ApiError } from '../api/client'
-import { parseBytes } from '../model/format'
+import { msPer } from '../../ui/values'
 import { i18n } from '../strings/i18n.svelte'
-import { text, type Field, type Values } from './action'
+import { amount, digits, micros, type Field, type Values } from './action'
+import { byteRate, duration, integer, limit } from './fields'
 
-/** Returns the form fields for a move's maximum write pause and copy rate limit. */
-export const limitFields = (): Field[] => [
-  { key: 'pauseMax', label: i18n.t.fields.pauseMax, kind: 'number', api: 'pause_max' },
-  { key: 'throttle', label: i18n.t.fields.throttle, hint: i18n.t.fields.throttleHint, api: 'max_bytes_per_s' },
+export const pauseField = (): Field => ({
+  key: 'pauseMax',
+  label: i18n.t.fields.pauseMax,
+  ...duration('s', 50, 8 * msPer.s),
+  required: true,
+  api: 'pause_max_us',
+})
+
+export const throttleField = (): Field => ({
+  key: 'throttle',
+  label: i18n.t.fields.throttle,
+  hint: i18n.t.fields.throttleHint,
+  ...limit(byteRate(10_000, 1e12)),
+  api: 'max_bytes_per_s',
+})
+
+/** Returns the form fields for the pace of a drain or a rebalance. */
+export const batchFields = (): Field[] => [
+  { key: 'atOnce', label: i18n.t.fields.concurrency, ...integer(1, 20), required: true, api: 'at_once' },
+  pauseField(),
+  throttleField(),
 ]
 
-export function rate(v: Values): string | undefined {
-  const input = text(v, 'throttle')
-  if (!input) return undefined
-  const bytes = parseBytes(input)
-  if (!bytes) throw new ApiError(i18n.t.fields.throttleHint, 'invalid', 'max_bytes_per_s')
-  return String(bytes)
-}
+export const batchDefaults = { atOnce: 2, pauseMax: 2 * msPer.s }
 
 export const moveLimits = (v: Values) => ({
-  pauseMaxUs: text(v, 'pauseMax') ? String(Math.round(Number(text(v, 'pauseMax')) * 1e6)) : undefined,
-  maxBytesPerS: rate(v),
+  pauseMaxUs: micros(amount(v, 'pauseMax')),
+  maxBytesPerS: digits(amount(v, 'throttle')),
 })
+
+export const batchLimits = (v: Values) => ({ atOnce: amount(v, 'atOnce'), ...moveLimits(v) })

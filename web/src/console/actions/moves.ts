@@ -1,16 +1,62 @@
+import { msPer } from '../../ui/values'
 import { call } from '../api/client'
-import type { Convoy, Migration, PlacementPolicy, PlanRebalanceResponse } from '../api/types'
+import type {
+  Convoy,
+  Migration,
+  MoveForecast,
+  MoveWorkspaceRequest,
+  Mutation,
+  PlacementPolicy,
+  PlanRebalanceResponse,
+} from '../api/types'
 import { fleet } from '../model/fleet.svelte'
 import { phaseOf } from '../model/moves'
 import { parseList } from '../model/format'
 import { i18n } from '../strings/i18n.svelte'
-import { isSet, text, type Action } from './action'
-import { moveLimits, limitFields, rate } from './limits'
+import { amount, isSet, micros, text, type Action, type Preview } from './action'
+import { integer, percent } from './fields'
+import { batchDefaults, batchFields, batchLimits, pauseField, throttleField } from './limits'
 
 /** Returns a warning if a move takes the workspace to another region. */
-export function regionWarning(m: Migration): string | undefined {
+function regionWarning(m: Migration): string | undefined {
   const [from, to] = [m.from, m.to].map((id) => fleet.value?.cells.find((c) => c.id === id)?.region)
   return from && to && from !== to ? i18n.t.results.changesRegion(from, to) : undefined
+}
+
+function forecastLines(c: MoveForecast | undefined): string[] {
+  if (!c) return []
+  const { t, f } = i18n
+  const lines = [t.results.forecast(f.count(c.changes), f.bytes(c.bytes))]
+  if (Number(c.pauseUs ?? 0))
+    lines.push(t.results.takes(f.time(Number(c.copyUs ?? 0) / 1000), f.time(Number(c.pauseUs) / 1000)))
+  return lines
+}
+
+/** Previews or starts a move. An accepted loss applies only to the previewed cell, so the move then goes there. */
+export async function startMove(
+  request: MoveWorkspaceRequest,
+  mutation: Mutation,
+  confirmed?: Preview,
+): Promise<Preview> {
+  const { t, f } = i18n
+  const consent = confirmed?.losses?.length
+    ? { toCell: confirmed.targetCell, toRegion: undefined, allowProtectionLoss: true }
+    : {}
+  const r = await call('MoveWorkspace', { ...request, ...consent, forecast: mutation.dryRun, mutation })
+  const m = r.migration ?? {}
+  return {
+    lines: [
+      t.results.moves(m.slug ?? '', m.from ?? '', m.to ?? ''),
+      ...(request.notBeforeUs ? [t.results.startsAt(f.exact(request.notBeforeUs))] : []),
+      request.aheadUntilUs ? t.results.awaitsCutover(f.exact(request.aheadUntilUs)) : t.results.cutsOver,
+      ...forecastLines(r.forecast),
+    ],
+    warning: regionWarning(m),
+    losses: r.lostProtections?.length ? [{ slug: m.slug, protections: r.lostProtections }] : [],
+    verdicts: r.verdicts,
+    currentCell: m.from,
+    targetCell: m.to,
+  }
 }
 
 const pause = (m: Migration, paused: boolean): Action => ({
@@ -25,14 +71,12 @@ const pause = (m: Migration, paused: boolean): Action => ({
 const throttle = (m: Migration): Action => ({
   title: i18n.t.actions.throttle,
   scope: 'move',
-  fields: [
-    { key: 'throttle', label: i18n.t.fields.throttle, hint: i18n.t.fields.throttleHint, api: 'max_bytes_per_s' },
-  ],
-  values: { throttle: Number(m.maxBytesPerS ?? 0) ? `${Number(m.maxBytesPerS) / 1e6}MB` : '' },
+  fields: [throttleField()],
+  values: { throttle: Number(m.maxBytesPerS ?? 0) || undefined },
   async run(v, mutation) {
-    const limit = rate(v)
-    await call('TuneMigration', { number: m.number, maxBytesPerS: limit ?? '0', mutation })
-    return { lines: [limit ? i18n.t.results.bounded(i18n.f.bytes(limit)) : i18n.t.results.unbounded] }
+    const limit = amount(v, 'throttle') ?? 0
+    await call('TuneMigration', { number: m.number, maxBytesPerS: String(limit), mutation })
+    return { lines: [limit ? i18n.t.results.bounded(i18n.f.setting.byteRate(limit)) : i18n.t.results.unbounded] }
   },
 })
 
@@ -57,16 +101,7 @@ const cancel = (m: Migration): Action => ({
 const reverse = (m: Migration): Action => ({
   title: i18n.t.actions.reverse,
   scope: 'move',
-  async run(_, mutation) {
-    const r = await call('MoveWorkspace', { workspace: m.workspace, toCell: m.from, mutation })
-    const migration = r.migration ?? {}
-    return {
-      lines: [i18n.t.results.moves(migration.slug ?? '', migration.from ?? '', migration.to ?? '')],
-      warning: regionWarning(migration),
-      verdicts: r.verdicts,
-      currentCell: m.to,
-    }
-  },
+  run: (_, mutation, confirmed) => startMove({ workspace: m.workspace, toCell: m.from }, mutation, confirmed),
 })
 
 const finalize = (m: Migration): Action => ({
@@ -90,12 +125,8 @@ export function actionsOf(m: Migration): Action[] {
       return [cutOverNow(m), cancel(m)]
     case 'switching':
       return [cancel(m)]
-    case 'moved':
-      return [reverse(m), finalize(m)]
-    case 'finished':
-      return [reverse(m)]
     default:
-      return []
+      return [...(m.canMoveBack ? [reverse(m)] : []), ...(m.canFinalize ? [finalize(m)] : [])]
   }
 }
 
@@ -115,12 +146,12 @@ export const rebalance = (): Action => {
   return {
     title: t.actions.rebalance,
     scope: 'move',
-    fields: [{ key: 'atOnce', label: t.fields.concurrency, kind: 'number', api: 'at_once' }, ...limitFields()],
-    values: { atOnce: '2', pauseMax: '2' },
+    fields: batchFields(),
+    values: batchDefaults,
     async run(v, mutation) {
       if (mutation.dryRun) plan = await call('PlanRebalance', {})
       if (!plan?.id) return { lines: [t.results.balanced], noop: true }
-      const convoy = { plan: plan.id, atOnce: Number(text(v, 'atOnce')), ...moveLimits(v) }
+      const convoy = { plan: plan.id, ...batchLimits(v) }
       const r = await call('StartConvoy', { convoy, mutation })
       const count = r.migrations?.length ?? 0
       const why = plan.moves?.map((m) => `${m.slug}: ${m.why}`) ?? []
@@ -140,26 +171,32 @@ export const setPolicy = (p: PlacementPolicy): Action => {
     scope: 'move',
     fields: [
       { key: 'automatic', label: t.fields.automatic, kind: 'check' },
-      { key: 'perHour', label: t.fields.perHour, kind: 'number', api: 'policy.moves_per_hour' },
-      { key: 'headroom', label: t.fields.headroom, kind: 'number', api: 'policy.headroom' },
-      { key: 'windows', label: t.fields.windows, hint: t.fields.windowsHint, api: 'policy.windows' },
-      { key: 'pauseMax', label: t.fields.pauseMax, kind: 'number', api: 'policy.pause_max_us' },
+      { key: 'perHour', label: t.fields.perHour, ...integer(1, 10_000), required: true, api: 'moves_per_hour' },
+      { key: 'headroom', label: t.fields.headroom, ...percent(0, 0.9), required: true, api: 'headroom' },
+      {
+        key: 'windows',
+        label: t.fields.windows,
+        hint: t.fields.windowsHint,
+        expected: t.expected.windows,
+        api: 'windows',
+      },
+      pauseField(),
     ],
     values: {
       automatic: p.automatic ?? false,
-      perHour: String(p.movesPerHour ?? 20),
-      headroom: String(Math.round((p.headroom ?? 0.2) * 100)),
+      perHour: p.movesPerHour ?? 20,
+      headroom: p.headroom ?? 0.2,
       windows: (p.windows ?? []).join('; '),
-      pauseMax: String(Number(p.pauseMaxUs ?? 2e6) / 1e6),
+      pauseMax: Number(p.pauseMaxUs ?? 0) / 1000 || 2 * msPer.s,
     },
     async run(v, mutation) {
       const policy = {
         automatic: isSet(v, 'automatic'),
-        movesPerHour: Number(text(v, 'perHour')),
-        headroom: Number(text(v, 'headroom')) / 100,
+        movesPerHour: amount(v, 'perHour'),
+        headroom: amount(v, 'headroom'),
         // Split on semicolons, because a window separates its days with commas.
         windows: parseList(text(v, 'windows'), /[;\n]/),
-        pauseMaxUs: String(Math.round(Number(text(v, 'pauseMax')) * 1e6)),
+        pauseMaxUs: micros(amount(v, 'pauseMax')),
       }
       await call('SetPlacementPolicy', { policy, mutation: { ...mutation, expectedVersion: p.version } })
       return { lines: [policy.automatic ? t.results.automatic : t.results.manual] }

@@ -2,24 +2,23 @@ import { call } from '../api/client'
 import type { Cell, Region } from '../api/types'
 import { parseLabels, parseList, formatLabels } from '../model/format'
 import { i18n } from '../strings/i18n.svelte'
-import { digits, isSet, text, type Action, type Field, type Values } from './action'
-import { moveLimits, limitFields } from './limits'
+import { amount, digits, isSet, text, type Action, type Field, type Values } from './action'
+import { decimal, idField, integer, limit } from './fields'
+import { batchDefaults, batchFields, batchLimits } from './limits'
 
 const etcdField = (): Field => ({
   key: 'etcd',
   label: i18n.t.fields.etcd,
   hint: i18n.t.fields.etcdHint,
   required: true,
-  api: 'region.etcd_endpoints',
+  expected: i18n.t.expected.etcd,
+  api: 'etcd_endpoints',
 })
 
 export const createRegion = (): Action => ({
   title: i18n.t.actions.createRegion,
   scope: 'place',
-  fields: [
-    { key: 'id', label: i18n.t.fields.id, hint: i18n.t.fields.idHint, required: true, api: 'region.id' },
-    etcdField(),
-  ],
+  fields: [idField('id', i18n.t.fields.id), etcdField()],
   async run(v, mutation) {
     const id = text(v, 'id')
     await call('CreateRegion', { region: { id, etcdEndpoints: parseList(text(v, 'etcd')) }, mutation })
@@ -30,7 +29,7 @@ export const createRegion = (): Action => ({
 export const updateRegion = (r: Region): Action => ({
   title: i18n.t.actions.updateRegion,
   scope: 'place',
-  fields: [{ ...etcdField(), api: 'etcd_endpoints' }],
+  fields: [etcdField()],
   values: { etcd: (r.etcdEndpoints ?? []).join(', ') },
   async run(v, mutation) {
     const etcdEndpoints = parseList(text(v, 'etcd'))
@@ -67,34 +66,49 @@ function drain(target: { cell?: string; region?: string }, title: string, region
         options: [['', target.cell ? t.fields.homes : t.fields.most], ...regions.map((r): [string, string] => [r, r])],
         api: 'to_region',
       },
-      { key: 'atOnce', label: t.fields.concurrency, kind: 'number', api: 'at_once' },
-      ...limitFields(),
+      ...batchFields(),
     ],
-    values: { to: '', atOnce: '2', pauseMax: '2' },
-    async run(v, mutation) {
-      const convoy = { ...target, toRegion: text(v, 'to'), atOnce: Number(text(v, 'atOnce')), ...moveLimits(v) }
+    values: { to: '', ...batchDefaults },
+    async run(v, mutation, confirmed) {
+      // The dry run lists the losses instead of refusing them.
+      const allowProtectionLoss = mutation.dryRun || !!confirmed?.losses?.length
+      const convoy = { ...target, toRegion: text(v, 'to'), allowProtectionLoss, ...batchLimits(v) }
       const r = await call('StartConvoy', { convoy, mutation })
       const count = r.convoy?.workspaces ?? 0
-      return { lines: [count ? t.results.leave(f.count(count)) : t.results.leaveNone], moves: r.migrations, count }
+      return {
+        lines: [count ? t.results.leave(f.count(count)) : t.results.leaveNone],
+        moves: r.migrations,
+        count,
+        losses: r.protectionLosses,
+      }
     },
     redirect: () => '/moves',
   }
 }
 
-const capacityFields = (prefix: string): Field[] => {
-  const { fields: t } = i18n.t
+const maxCapacity = 1e9
+
+const capacityFields = (): Field[] => {
+  const { fields: t, expected } = i18n.t
   return [
-    { key: 'workspaces', label: t.maxWorkspaces, hint: t.zero, kind: 'number', api: `${prefix}.workspaces` },
-    { key: 'connections', label: t.maxConnections, hint: t.zero, kind: 'number', api: `${prefix}.connections` },
-    { key: 'posts', label: t.maxPosts, hint: t.zero, kind: 'number', api: `${prefix}.posts_per_s` },
-    { key: 'labels', label: t.labels, hint: t.labelsHint, api: prefix.replace('capacity', 'labels') },
+    { key: 'workspaces', label: t.maxWorkspaces, hint: t.zero, ...limit(integer(1, maxCapacity)), api: 'workspaces' },
+    { key: 'connections', label: t.maxConnections, hint: t.zero, ...limit(integer(1, maxCapacity)) },
+    { key: 'posts', label: t.maxPosts, hint: t.zero, ...limit(decimal(0, maxCapacity)) },
+    {
+      key: 'labels',
+      label: t.labels,
+      hint: t.labelsHint,
+      accepts: (text) => Object.keys(parseLabels(text)).length === parseList(text).length,
+      expected: expected.labels,
+      api: 'labels',
+    },
   ]
 }
 
 const capacity = (v: Values) => ({
-  workspaces: digits(v, 'workspaces'),
-  connections: digits(v, 'connections'),
-  postsPerS: Number(text(v, 'posts')) || undefined,
+  workspaces: digits(amount(v, 'workspaces')),
+  connections: digits(amount(v, 'connections')),
+  postsPerS: amount(v, 'posts'),
 })
 
 export const createCell = (regions: string[], region = regions[0] ?? ''): Action => {
@@ -103,15 +117,15 @@ export const createCell = (regions: string[], region = regions[0] ?? ''): Action
     title: t.actions.createCell,
     scope: 'place',
     fields: [
-      { key: 'id', label: t.fields.id, hint: t.fields.idHint, required: true, api: 'cell.id' },
+      idField('id', t.fields.id),
       {
         key: 'region',
         label: t.fields.region,
         kind: 'select',
         options: regions.map((r) => [r, r]),
-        api: 'cell.region',
+        api: 'region',
       },
-      ...capacityFields('cell.capacity'),
+      ...capacityFields(),
       { key: 'protected', label: t.fields.protected, kind: 'check' },
     ],
     values: { region },
@@ -133,11 +147,11 @@ export const createCell = (regions: string[], region = regions[0] ?? ''): Action
 export const updateCell = (c: Cell): Action => ({
   title: i18n.t.actions.updateCell,
   scope: 'place',
-  fields: capacityFields('capacity'),
+  fields: capacityFields(),
   values: {
-    workspaces: c.capacity?.workspaces ?? '',
-    connections: c.capacity?.connections ?? '',
-    posts: String(c.capacity?.postsPerS ?? ''),
+    workspaces: Number(c.capacity?.workspaces ?? 0) || undefined,
+    connections: Number(c.capacity?.connections ?? 0) || undefined,
+    posts: c.capacity?.postsPerS,
     labels: formatLabels(c.labels),
   },
   async run(v, mutation) {

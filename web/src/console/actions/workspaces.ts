@@ -1,17 +1,19 @@
-import { ApiError, call } from '../api/client'
-import type { MoveForecast, Workspace } from '../api/types'
+import { msPer } from '../../ui/values'
+import { call } from '../api/client'
+import type { Workspace } from '../api/types'
 import { parseList } from '../model/format'
 import { i18n } from '../strings/i18n.svelte'
-import { isSet, timestampUs, text, type Action, type Field } from './action'
-import { moveLimits, limitFields } from './limits'
-import { regionWarning } from './moves'
+import { amount, isSet, micros, text, type Action, type Field } from './action'
+import { decimal, duration, futureTime, idField, integer, limit, shortTextField } from './fields'
+import { moveLimits, pauseField, throttleField } from './limits'
+import { startMove } from './moves'
 
-const placementFields = (prefix: string): Field[] => {
+const placementFields = (): Field[] => {
   const { fields: t } = i18n.t
   return [
-    { key: 'residency', label: t.residency, hint: t.residencyHint, api: `${prefix}residency` },
-    { key: 'pin', label: t.pin, api: `${prefix}pin` },
-    { key: 'group', label: t.group, api: `${prefix}anti_affinity` },
+    { key: 'residency', label: t.residency, hint: t.residencyHint, api: 'residency' },
+    { key: 'pin', label: t.pin, api: 'pin' },
+    shortTextField('group', t.group, 'anti_affinity'),
   ]
 }
 
@@ -21,16 +23,16 @@ export const createWorkspace = (regions: string[]): Action => {
     title: t.actions.createWorkspace,
     scope: 'place',
     fields: [
-      { key: 'slug', label: t.fields.slug, hint: t.fields.idHint, required: true, api: 'workspace.slug' },
-      { key: 'name', label: t.fields.name, api: 'workspace.name' },
+      idField('slug', t.fields.slug),
+      shortTextField('name', t.fields.name),
       {
         key: 'home',
         label: t.fields.home,
         kind: 'select',
         options: regions.map((r) => [r, r]),
-        api: 'workspace.home_region',
+        api: 'home_region',
       },
-      ...placementFields('workspace.'),
+      ...placementFields(),
       { key: 'protected', label: t.fields.protected, kind: 'check' },
     ],
     values: { home: regions[0] ?? '' },
@@ -59,7 +61,7 @@ const workspaceLabel = (w: Workspace) => `${i18n.t.workspace.title} ${w.slug}`
 export const updateWorkspace = (w: Workspace): Action => ({
   title: i18n.t.actions.updateWorkspace,
   scope: 'place',
-  fields: [{ key: 'name', label: i18n.t.fields.name, api: 'name' }, ...placementFields('')],
+  fields: [{ ...shortTextField('name', i18n.t.fields.name), required: true }, ...placementFields()],
   values: {
     name: w.name ?? '',
     residency: (w.residency ?? []).join(', '),
@@ -81,33 +83,29 @@ export const updateWorkspace = (w: Workspace): Action => ({
 
 export const limitWorkspace = (w: Workspace): Action => {
   const { t } = i18n
+  const rate = { hint: t.fields.zero, ...limit(decimal(0.1, 1e6)) }
   return {
     title: t.actions.limitWorkspace,
     scope: 'place',
     fields: [
-      { key: 'weight', label: t.workspace.weight, hint: t.fields.weightHint, kind: 'number', api: 'weight' },
-      { key: 'posts', label: t.fields.maxPosts, hint: t.fields.zero, kind: 'number', api: 'max_posts_per_s' },
-      { key: 'requests', label: t.fields.maxRequests, hint: t.fields.zero, kind: 'number', api: 'max_requests_per_s' },
+      {
+        key: 'weight',
+        label: t.workspace.weight,
+        hint: t.fields.weightHint,
+        ...integer(1, 100),
+        required: true,
+        api: 'weight',
+      },
+      { key: 'posts', label: t.fields.maxPosts, ...rate, api: 'max_posts_per_s' },
+      { key: 'requests', label: t.fields.maxRequests, ...rate, api: 'max_requests_per_s' },
     ],
-    values: {
-      weight: String(w.weight ?? 1),
-      posts: String(w.maxPostsPerS ?? ''),
-      requests: String(w.maxRequestsPerS ?? ''),
-    },
+    values: { weight: w.weight ?? 1, posts: w.maxPostsPerS, requests: w.maxRequestsPerS },
     async run(v, mutation) {
-      const weight = text(v, 'weight') || '1'
-      if (!/^\d{1,3}$/.test(weight)) throw new ApiError(t.fields.weightHint, 'invalid', 'weight')
-      // JSON would turn NaN into null, which leaves the limit unchanged. A comma may be a thousands separator.
-      const perSecond = (key: string, api: string) => {
-        const n = Number(text(v, key))
-        if (!Number.isFinite(n)) throw new ApiError(t.fields.notANumber, 'invalid', api)
-        return n
-      }
       await call('UpdateWorkspace', {
         workspace: w.id,
-        weight: Number(weight),
-        maxPostsPerS: perSecond('posts', 'max_posts_per_s'),
-        maxRequestsPerS: perSecond('requests', 'max_requests_per_s'),
+        weight: amount(v, 'weight'),
+        maxPostsPerS: amount(v, 'posts') ?? 0,
+        maxRequestsPerS: amount(v, 'requests') ?? 0,
         mutation: { ...mutation, expectedVersion: w.version },
       })
       return { lines: [t.results.changed(workspaceLabel(w)), t.results.limitsPerProcess] }
@@ -137,14 +135,8 @@ export const deleteWorkspace = (w: Workspace): Action => ({
   redirect: () => '/workspaces',
 })
 
-function forecastLines(c: MoveForecast | undefined): string[] {
-  if (!c) return []
-  const { t, f } = i18n
-  const lines = [t.results.forecast(f.count(c.changes), f.bytes(c.bytes))]
-  if (Number(c.pauseUs ?? 0))
-    lines.push(t.results.takes(f.time(Number(c.copyUs ?? 0) / 1000), f.time(Number(c.pauseUs) / 1000)))
-  return lines
-}
+/** The control plane's limit for the start and the deadline of a move. */
+const maxScheduleDays = 31
 
 /** Returns the move action. Target options are encoded as `region/cell`, or `region/` for any cell in a region. */
 export const moveWorkspace = (w: Workspace, cells: { region: string; cell: string }[]): Action => {
@@ -164,32 +156,31 @@ export const moveWorkspace = (w: Workspace, cells: { region: string; cell: strin
             .filter((p) => p.region === r && p.cell !== w.cell)
             .map((p): [string, string] => [`${r}/${p.cell}`, `${r}: ${p.cell}`]),
         ]),
-        api: 'to_',
       },
-      { key: 'at', label: t.fields.at, kind: 'time', api: 'not_before' },
-      { key: 'ahead', label: t.fields.ahead, kind: 'number', api: 'ahead' },
-      ...limitFields(),
+      { key: 'at', label: t.fields.at, hint: t.fields.atHint, ...futureTime(maxScheduleDays), api: 'not_before_us' },
+      {
+        key: 'ahead',
+        label: t.fields.ahead,
+        hint: t.fields.aheadHint,
+        ...duration('h', msPer.min, maxScheduleDays * msPer.d),
+        expected: t.expected.precopy(maxScheduleDays),
+        api: 'ahead_until_us',
+      },
+      pauseField(),
+      throttleField(),
     ],
-    values: { to: `${w.homeRegion}/`, pauseMax: '5' },
-    async run(v, mutation) {
+    values: { to: `${w.homeRegion}/`, pauseMax: 5 * msPer.s },
+    run(v, mutation, confirmed) {
       const [toRegion, toCell] = text(v, 'to').split('/')
-      const hours = Number(text(v, 'ahead'))
-      const r = await call('MoveWorkspace', {
+      const [start, wait] = [amount(v, 'at'), amount(v, 'ahead')]
+      const request = {
         workspace: w.id,
         ...(toCell ? { toCell } : { toRegion }),
         ...moveLimits(v),
-        notBeforeUs: timestampUs(v, 'at'),
-        aheadUntilUs: hours ? String(Math.round((Date.now() + hours * 3_600_000) * 1000)) : undefined,
-        forecast: mutation.dryRun,
-        mutation,
-      })
-      const m = r.migration ?? {}
-      return {
-        lines: [t.results.moves(m.slug ?? '', m.from ?? '', m.to ?? ''), ...forecastLines(r.forecast)],
-        warning: regionWarning(m),
-        verdicts: r.verdicts,
-        currentCell: w.cell,
+        notBeforeUs: micros(start),
+        aheadUntilUs: micros(wait && Math.max(start ?? 0, Date.now()) + wait),
       }
+      return startMove(request, mutation, confirmed)
     },
     redirect: () => '/moves',
   }

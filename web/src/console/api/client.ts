@@ -116,6 +116,13 @@ export class Client {
     )
   }
 
+  /** Discards the key of a session that ends, and returns to the node that served the page. */
+  dropKey() {
+    this.#key = ''
+    this.#keyIssuedAt = 0
+    this.#nodeIndex = 0
+  }
+
   /** Fetches or renews the session key needed for failover to another node. */
   async renewKey() {
     if (Date.now() - this.#keyIssuedAt < keyRenewMs) return

@@ -1,5 +1,6 @@
 import { ApiError } from '../api/client'
-import type { Action, Preview, Values } from '../actions/action'
+import type { Action, Field, Preview } from '../actions/action'
+import { formatValues, parseInput, type Input } from './form'
 
 /** The delay between the last keystroke and the dry run. */
 const debounceMs = 350
@@ -12,7 +13,10 @@ const retryTimeoutMs = 30_000
  */
 class Change {
   action = $state.raw<Action>()
-  values = $state<Values>({})
+  input = $state<Input>({})
+  /** The fields that refuse their input. They change with the preview, so that a half-typed value shows no error. */
+  invalid = $state.raw<Field[]>([])
+  lossAccepted = $state(false)
   confirmText = $state('')
   preview = $state.raw<Preview>()
   error = $state.raw<ApiError>()
@@ -22,19 +26,22 @@ class Change {
   #timer: ReturnType<typeof setTimeout> | undefined
   #done: (() => void) | undefined
 
-  /** True while a required field is empty, in which case no dry run is sent. */
-  incomplete = $derived((this.action?.fields ?? []).some((f) => f.required && !String(this.values[f.key] ?? '').trim()))
+  #form = $derived(parseInput(this.action?.fields ?? [], this.input))
+  values = $derived(this.#form.values)
+  /** True while a field is invalid or a required one is empty, in which case no dry run is sent. */
+  incomplete = $derived(!this.#form.complete)
   ready = $derived(
     this.state === 'shown' &&
       !this.error &&
       !this.preview?.noop &&
       !this.incomplete &&
+      (!this.preview?.losses?.length || this.lossAccepted) &&
       (!this.action?.confirmName || this.confirmText.trim() === this.action.confirmName),
   )
 
   open = (action: Action, done?: () => void) => {
     this.action = action
-    this.values = { ...action.values }
+    this.input = formatValues(action.fields ?? [], action.values ?? {})
     this.confirmText = ''
     this.preview = undefined
     this.error = undefined
@@ -49,7 +56,7 @@ class Change {
   }
 
   set = (key: string, value: string | boolean) => {
-    this.values[key] = value
+    this.input[key] = value
     this.state = 'previewing'
     this.#requestId++
     clearTimeout(this.#timer)
@@ -59,6 +66,7 @@ class Change {
   async #dryRun() {
     const requestId = ++this.#requestId
     this.state = 'previewing'
+    this.invalid = this.#form.invalid
     if (!this.action || this.incomplete) {
       this.preview = undefined
       this.error = undefined
@@ -68,6 +76,7 @@ class Change {
       const preview = await this.action.run(this.values, { dryRun: true })
       if (requestId !== this.#requestId) return
       this.preview = preview
+      this.lossAccepted = false
       this.error = undefined
     } catch (e) {
       if (requestId !== this.#requestId) return
@@ -85,11 +94,11 @@ class Change {
     const action = this.action
     if (!this.ready || !action) return false
     this.state = 'applying'
-    const requestId = this.#requestId
+    const [requestId, values, preview] = [this.#requestId, this.values, this.preview]
     const deadline = Date.now() + retryTimeoutMs
     for (;;) {
       try {
-        await action.run(this.values, {})
+        await action.run(values, {}, preview)
         this.#done?.()
         return true
       } catch (e) {

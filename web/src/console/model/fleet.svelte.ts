@@ -1,7 +1,7 @@
 import { listAll, client } from '../api/client'
 import type { Cell, Convoy, Migration, Peer, PlacementPolicy, Region, Sighting, Trend } from '../api/types'
 import { Poller } from './poller.svelte'
-import { hasEnded } from './moves'
+import { errorOf, hasEnded } from './moves'
 
 const pollIntervalMs = 3000
 const trendIntervalMs = 30_000
@@ -14,12 +14,15 @@ export interface Fleet {
   batches: Convoy[]
   policy: PlacementPolicy
   peers: Peer[]
-  /** The node that responded, and the current leader. */
+  /** The name of the node that responded, and the ID of the current leader. */
   node: string
   leader: string
   /** The node that served the page is not the one that answered. */
   failedOver: boolean
 }
+
+/** Returns the name of a control node: that of its machine, which all other pages show, or else its ID. */
+export const nodeName = (peers: Peer[], id = '') => peers.find((p) => p.id === id)?.machine || id
 
 /** The ID of the node that served the page. */
 let ownNode: string | undefined
@@ -56,7 +59,7 @@ export const fleet = new Poller<Fleet>(async (rpc) => {
     batches: batches.convoys ?? [],
     policy: policy.policy ?? {},
     peers: peers.peers ?? [],
-    node: status.node ?? '',
+    node: nodeName(peers.peers ?? [], status.node),
     leader: status.leader ?? '',
     failedOver: client.failoverNode !== '',
   }
@@ -75,7 +78,7 @@ export const isReachable = (s: Sighting | undefined, now = Date.now()) =>
 
 /** A condition that the health report does not cover, with a link to the relevant page. */
 export interface Alert {
-  kind: 'unseen' | 'trouble' | 'drained'
+  kind: 'unseen' | 'trouble'
   subject: string
   count: number
   to: string
@@ -85,13 +88,8 @@ export function alertsOf(f: Fleet, now = Date.now()): Alert[] {
   const out: Alert[] = []
   const unreachable = f.regionStatuses.filter((s) => !isReachable(s, now)).map((s) => s.region ?? '')
   for (const region of unreachable) out.push({ kind: 'unseen', subject: region, count: 1, to: '' })
-  const stuck = f.moves.filter((m) => !hasEnded(m) && m.trouble && !m.paused)
+  const stuck = f.moves.filter((m) => !hasEnded(m) && errorOf(m) && !m.paused)
   if (stuck.length) out.push({ kind: 'trouble', subject: '', count: stuck.length, to: '/moves' })
-  for (const c of f.cells) {
-    const left = Number(c.workspaces ?? 0)
-    if (c.state === 'cordoned' && left > 0 && !c.drain)
-      out.push({ kind: 'drained', subject: c.id ?? '', count: left, to: `/cells/${c.id}` })
-  }
   return out
 }
 

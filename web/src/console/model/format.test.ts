@@ -1,13 +1,10 @@
 import { expect, test } from 'vitest'
-import { formats, parseBytes, parseLabels, parseList, formatLabels } from './format'
+import { formats, parseLabels, parseList, formatLabels } from './format'
 
-test('human-readable sizes are parsed', () => {
-  expect(parseBytes('5MB')).toBe(5_000_000)
-  expect(parseBytes(' 1,5 mb ')).toBe(1_500_000)
-  expect(parseBytes('250000')).toBe(250_000)
-  expect(parseBytes('500K')).toBe(500_000)
-  expect(parseBytes('1MiB/s')).toBe(1 << 20)
-  for (const none of ['', 'fast', '5 apples', '-1MB']) expect(parseBytes(none)).toBeUndefined()
+test('settings are not rounded', () => {
+  const { setting } = formats('en')
+  const texts = [setting.decimal(0.25), setting.percent(0.125), setting.duration(1500), setting.byteRate('1250000')]
+  expect(texts).toEqual(['0.25', '12.5%', '1.5 s', '1.25 MB/s'])
 })
 
 test('lists and labels round-trip', () => {

@@ -1,3 +1,4 @@
+import { formatByteRate, formatDecimal, formatDuration, formatPercent } from '../../ui/values'
 import type { Digits } from '../api/types'
 
 /** Returns number and time formatters for a locale. */
@@ -20,6 +21,13 @@ export function formats(language: string) {
     count: (n: number | Digits | undefined) => whole.format(Number(n ?? 0)),
     rate: (n: number | undefined) => one.format(n ?? 0),
     percent: (share: number) => percent.format(share),
+    /** Formats a setting, which unlike a measurement must not be rounded. */
+    setting: {
+      decimal: (n: number) => formatDecimal(n, language),
+      percent: (share: number) => formatPercent(share, language),
+      duration: (ms: number) => formatDuration(ms, language),
+      byteRate: (n: number | Digits) => formatByteRate(Number(n), language),
+    },
     /** Formats a timestamp, omitting the date if it is today. */
     when: (us: Digits | number | undefined, none = '–') => {
       const ms = Number(us ?? 0) / 1000
@@ -43,15 +51,6 @@ export function formats(language: string) {
 }
 
 export type Formats = ReturnType<typeof formats>
-
-const units: Record<string, number> = { '': 1, k: 1e3, m: 1e6, g: 1e9, ki: 2 ** 10, mi: 2 ** 20, gi: 2 ** 30 }
-
-/** Parses a size such as 5MB or 1MiB/s, as the CLI does. Returns undefined for invalid input. */
-export function parseBytes(text: string): number | undefined {
-  const parts = /^\s*(\d+(?:[.,]\d+)?)\s*([kmg]?i?)b?(?:\/s)?\s*$/i.exec(text)
-  const unit = units[(parts?.[2] ?? '').toLowerCase()]
-  return parts?.[1] && unit ? Math.round(Number(parts[1].replace(',', '.')) * unit) : undefined
-}
 
 /** Parses a list separated by commas or newlines. */
 export const parseList = (text: string, by = /[,\n]/) =>

@@ -1,4 +1,6 @@
 import type { GetHealthResponse, ListDrainsResponse, ListNodesResponse } from '../api/types'
+import { i18n } from '../strings/i18n.svelte'
+import { errorText } from './errors'
 import { fleet } from './fleet.svelte'
 import { Poller } from './poller.svelte'
 import { cellBackups } from './protection.svelte'
@@ -18,7 +20,7 @@ export const drains = new Poller<ListDrainsResponse>((rpc) => rpc('ListDrains', 
 function whyMissing(): Report['missing'] {
   if (fleet.error?.kind === 'unreachable') return { reason: 'unreachable' }
   if (fleet.stale) return { reason: 'noLeader' }
-  return health.error && { reason: 'failed', error: health.error.message }
+  return health.error && { reason: 'failed', error: errorText(health.error, i18n.t) }
 }
 
 /** The cluster's health, which all pages share. */

@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest'
 import type { Migration } from '../api/types'
-import { batchRemainingMs, hasEnded, remainingMs, pauseMs, phaseOf, progressOf } from './moves'
+import { batchRemainingMs, hasEnded, remainingMs, phaseOf, progressOf } from './moves'
 
 const now = 1_800_000_000_000
 const us = (ms: number) => String(ms * 1000)
@@ -24,13 +24,6 @@ test('progress and remaining time are estimated', () => {
   expect(progressOf({ phase: 'copying' })).toBeUndefined()
   expect(progressOf({ phase: 'copying', passes: 1 })).toBe(1)
   expect(progressOf({ phase: 'moved' })).toBe(1)
-})
-
-test('the write pause of a finished move ends at the decision time', () => {
-  const m: Migration = { switchedUs: us(now), decidedUs: us(now + 20), endedUs: us(now + 30) }
-  expect(pauseMs({ ...m, phase: 'moved' })).toBe(30)
-  expect(pauseMs({ ...m, phase: 'finished' })).toBe(20)
-  expect(pauseMs({ phase: 'copying' })).toBeUndefined()
 })
 
 test('only terminal phases count as ended', () => {

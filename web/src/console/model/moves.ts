@@ -41,12 +41,8 @@ export function remainingMs(m: Migration, now = Date.now()): number | undefined 
   return (behind * took) / done
 }
 
-/** Returns the duration of the write pause in ms, or undefined until cutover has ended. */
-export function pauseMs(m: Migration): number | undefined {
-  const from = Number(m.switchedUs ?? 0)
-  const to = Number((m.phase === 'finished' ? m.decidedUs : m.endedUs) ?? 0)
-  return from && to ? (to - from) / 1000 : undefined
-}
+/** Returns the error that a move reports. What a cutover waits for, such as an operator, is not an error. */
+export const errorOf = (m: Migration) => (m.waiting ? undefined : m.trouble)
 
 /** Estimates a migration batch's remaining time in ms from the workspaces moved so far. */
 export function batchRemainingMs(c: Convoy, now = Date.now()): number | undefined {

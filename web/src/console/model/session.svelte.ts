@@ -1,9 +1,13 @@
 import { call, client, ApiError } from '../api/client'
 import type { LookAtLinkResponse, Operator } from '../api/types'
+import { i18n } from '../strings/i18n.svelte'
+import { errorText } from './errors'
 
 export type Scope = 'read' | 'place' | 'move' | 'issue' | 'all'
 
 const retryDelayMs = 1500
+/** Enough to outlast an election, or to try each control node. */
+const signOutAttempts = 6
 
 const isUnavailable = (e: unknown) => e instanceof ApiError && e.unavailable
 
@@ -24,27 +28,23 @@ class Session {
     return has.includes('all') || has.includes(scope)
   }
 
-  /**
-   * Loads the session and any sign-in link. It removes the link's secret from the URL so that copying the URL cannot
-   * leak it.
-   */
+  /** Loads the session and any sign-in link. */
   start = async () => {
-    const secret = new URLSearchParams(location.hash.slice(1)).get('in')
-    if (secret) {
-      history.replaceState(null, '', location.pathname)
-      this.link = { secret }
-      void this.#previewLink(secret)
-    }
+    void this.openLink()
     await this.refresh()
   }
 
-  async #previewLink(secret: string) {
-    try {
-      const info = await this.#withRetry(() => call('LookAtLink', { secret }))
-      this.link = { secret, info }
-    } catch (e) {
-      this.link = { secret, error: (e as Error).message }
-    }
+  /** Previews the sign-in link in the URL, if any. It removes the secret so that copying the URL cannot leak it. */
+  openLink = async () => {
+    const secret = new URLSearchParams(location.hash.slice(1)).get('in')
+    if (!secret) return
+    history.replaceState(null, '', location.pathname)
+    this.link = { secret }
+    const result = await this.#withRetry(() => call('LookAtLink', { secret })).then(
+      (info) => ({ info }),
+      (e: unknown) => ({ error: errorText(e, i18n.t) }),
+    )
+    if (this.link?.secret === secret) this.link = { secret, ...result }
   }
 
   /** Fetches the current session, falling back to a stale read if the control plane has no leader. */
@@ -76,7 +76,7 @@ class Session {
         this.error = ''
         return response
       } catch (e) {
-        this.error = shouldRetry(e) ? (e as Error).message : ''
+        this.error = shouldRetry(e) ? errorText(e, i18n.t) : ''
         if (!this.error) throw e
       }
       await new Promise((resolve) => setTimeout(resolve, retryDelayMs))
@@ -92,17 +92,26 @@ class Session {
   signIn = async () => {
     const link = this.link
     if (!link) return
+    client.dropKey() // only the node that served the page can set the cookie
     try {
       this.#setSession(await this.#withRetry(() => call('SignIn', { secret: link.secret }), wasNotApplied))
       this.link = undefined
+      client.dropKey() // it may have been renewed for the previous session meanwhile
+      void this.renewKey()
     } catch (e) {
-      const error = (e as Error).message
+      const error = errorText(e, i18n.t)
       this.link = isUnavailable(e) ? { ...link, error } : { secret: link.secret, error }
     }
   }
 
+  /** Ends the session on every node. If that fails, the operator stays signed in, because the session is still valid. */
   signOut = async () => {
-    await call('SignOut', {})
+    let attempts = 0
+    await this.#withRetry(
+      () => call('SignOut', {}),
+      (e) => isUnavailable(e) && ++attempts < signOutAttempts,
+    )
+    client.dropKey()
     this.state = 'out'
   }
 

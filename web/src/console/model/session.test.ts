@@ -67,3 +67,20 @@ test('a sign-in link waits for a leader and is invalid only if the leader reject
   await signedIn
   expect(session.link).toEqual({ secret: 'secret', error: 'this link was used' })
 })
+
+test('signing out waits for a leader, and does not pretend to succeed without one', async () => {
+  answer = ann
+  const session = await open('/')
+  answer = noLeader
+  const failed = expect(session.signOut()).rejects.toThrow('no leader')
+  await vi.advanceTimersByTimeAsync(60_000)
+  await failed
+  expect(session.state).toBe('in')
+
+  const signedOut = session.signOut()
+  await vi.advanceTimersByTimeAsync(2_000)
+  answer = () => Response.json({})
+  await vi.advanceTimersByTimeAsync(2_000)
+  await signedOut
+  expect(session.state).toBe('out')
+})

@@ -2,6 +2,7 @@
   import { ScrollText } from 'lucide'
   import Empty from '../../ui/Empty.svelte'
   import Field from '../../ui/Field.svelte'
+  import { auditLabel } from '../model/audit'
   import { PagedList } from '../model/paged.svelte'
   import { route } from '../model/route.svelte'
   import { i18n } from '../strings/i18n.svelte'
@@ -25,10 +26,10 @@
     }, pageSize)
   })
 
-  let timer: ReturnType<typeof setTimeout>
+  const timers: Record<string, ReturnType<typeof setTimeout>> = {}
   function onFilterInput(key: string, text: string) {
-    clearTimeout(timer)
-    timer = setTimeout(() => route.setQuery({ [key]: text }), debounceMs)
+    clearTimeout(timers[key])
+    timers[key] = setTimeout(() => route.setQuery({ [key]: text }), debounceMs)
   }
   const hints = $derived({ actor: '', action: t.audit.actionHint, object: t.audit.objectHint })
 </script>
@@ -62,10 +63,13 @@
         </thead>
         <tbody>
           {#each rows as e (e.index)}
+            {const label = $derived(auditLabel(e.action, t))}
             <tr>
               <td>{f.exact(e.atUs)}</td>
               <td>{e.actor}</td>
-              <td><code>{e.action}</code></td>
+              <td>
+                {#if label}<div>{label}</div>{/if}<code class="quiet">{e.action}</code>
+              </td>
               <td class="long">
                 {#if e.workspaceSlug}<strong>{e.workspaceSlug}</strong>{/if}
                 {e.object}

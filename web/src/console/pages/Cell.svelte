@@ -1,6 +1,6 @@
 <script lang="ts">
   import Progress from '../../ui/Progress.svelte'
-  import { undrain, undrainOf } from '../actions/drains'
+  import { undrainOf } from '../actions/drains'
   import { failover } from '../actions/standby'
   import { cordon, deleteCell, drainCell, protectCell, updateCell } from '../actions/topology'
   import { listAll } from '../api/client'
@@ -33,9 +33,8 @@
                   id,
                   all.regions.map((r) => r.id ?? ''),
                 ),
-                ...(cell.state === 'cordoned' ? [undrain({ cell: id })] : []),
+                cordon(cell),
               ]),
-          ...(cell.drain ? [] : [cordon(cell)]),
           ...(cell.partners?.some((p) => Number(p.standbysThere ?? 0)) ? [failover({ cell: id })] : []),
           updateCell(cell),
           protectCell(cell),
@@ -161,7 +160,7 @@
               <td class="number">{formatUsage(u.now)}</td>
               <td class="number">{formatUsage(u.usual)}</td>
               <td class="number">{formatUsage(u.peak)}</td>
-              <td class="number">{u.limit ? f.rate(u.limit) : t.noLimit}</td>
+              <td class="number">{u.limit ? f.setting.decimal(u.limit) : t.noLimit}</td>
               <td class="number">{u.limit && u.now !== undefined ? f.percent(u.now / u.limit) : t.none}</td>
             </tr>
           {/each}

@@ -2,7 +2,8 @@
   import Notice from '../../ui/Notice.svelte'
   import Progress from '../../ui/Progress.svelte'
   import { dropKey, revokeToken, transferLeader } from '../actions/control'
-  import { isUnhealthy } from '../model/fleet.svelte'
+  import { errorText } from '../model/errors'
+  import { isUnhealthy, nodeName } from '../model/fleet.svelte'
   import { cluster } from '../model/health.svelte'
   import { Poller } from '../model/poller.svelte'
   import { healthBadge } from '../model/verdicts'
@@ -36,7 +37,7 @@
 </header>
 
 {#if !v}
-  {#if poller.error}<Notice kind="bad">{poller.error.message}</Notice>{:else}<Progress label={t.loading} />{/if}
+  {#if poller.error}<Notice kind="bad">{errorText(poller.error, t)}</Notice>{:else}<Progress label={t.loading} />{/if}
 {:else}
   <PollError {poller} />
   <section class="card" aria-labelledby="peers">
@@ -48,6 +49,7 @@
             <th scope="col">{t.control.node}</th>
             <th scope="col">{t.control.role}</th>
             <th scope="col">{t.control.health}</th>
+            {#if cluster.hasMachines}<th scope="col">{t.control.raftId}</th>{/if}
             <th scope="col">{t.control.address}</th>
             <th scope="col">API</th>
           </tr>
@@ -56,9 +58,7 @@
           {#each v.peers as p (p.id)}
             {const verdict = $derived(cluster.report.health?.verdicts?.find((o) => o.controlId === p.id))}
             <tr>
-              <th scope="row">
-                {p.id}{#if p.machine}&nbsp;<span class="quiet">{p.machine}</span>{/if}
-              </th>
+              <th scope="row">{nodeName(v.peers, p.id)}</th>
               <td>
                 {#if p.health === 'silent'}
                   {t.none}
@@ -83,6 +83,7 @@
                   {/if}
                 {:else}{t.none}{/if}
               </td>
+              {#if cluster.hasMachines}<td>{p.id}</td>{/if}
               <td>{p.address}</td>
               <td>{p.apiUrl}</td>
             </tr>

@@ -51,7 +51,7 @@
     </div>
     <div>
       <dt>{t.balance.headroom}</dt>
-      <dd>{f.percent(p.headroom ?? 0.2)}</dd>
+      <dd>{f.setting.percent(p.headroom ?? 0.2)}</dd>
     </div>
     <div>
       <dt>{t.balance.windows}</dt>
@@ -59,7 +59,7 @@
     </div>
     <div>
       <dt>{t.balance.pauseMax}</dt>
-      <dd>{f.time(Number(p.pauseMaxUs ?? 0) / 1000)}</dd>
+      <dd>{f.setting.duration(Number(p.pauseMaxUs ?? 0) / 1000)}</dd>
     </div>
   </dl>
   {#if p.paused}<p class="quiet">{t.balance.paused(p.paused)}</p>{/if}

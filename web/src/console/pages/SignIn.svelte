@@ -33,7 +33,7 @@
     {#if session.error}<p class="quiet">{session.error}</p>{/if}
   {:else}
     {#if link?.error}
-      <Notice kind="bad">{t.signIn.bad} {link.error}</Notice>
+      <Notice kind="bad">{link.error}</Notice>
     {/if}
     <p>{t.signIn.how}</p>
     <pre><code>parley console</code></pre>

@@ -9,6 +9,7 @@
     updateWorkspace,
   } from '../actions/workspaces'
   import type { Migration, Verdict, Workspace } from '../api/types'
+  import { errorText } from '../model/errors'
   import type { Fleet } from '../model/fleet.svelte'
   import { Poller } from '../model/poller.svelte'
   import { i18n } from '../strings/i18n.svelte'
@@ -48,7 +49,7 @@
   <Notice kind="warn">{t.workspace.deleted} <a href="/workspaces">{t.workspace.viewAll}</a></Notice>
 {:else if poller.error && !w}
   <h1 tabindex="-1">{t.workspace.title}</h1>
-  <Notice kind="bad">{poller.error.message}</Notice>
+  <Notice kind="bad">{errorText(poller.error, t)}</Notice>
 {:else if !w || !poller.value}
   <Progress label={t.loading} />
 {:else}
@@ -111,11 +112,11 @@
       </div>
       <div>
         <dt>{t.fields.maxPosts}</dt>
-        <dd>{w.maxPostsPerS ? f.rate(w.maxPostsPerS) : t.noLimit}</dd>
+        <dd>{w.maxPostsPerS ? f.setting.decimal(w.maxPostsPerS) : t.noLimit}</dd>
       </div>
       <div>
         <dt>{t.fields.maxRequests}</dt>
-        <dd>{w.maxRequestsPerS ? f.rate(w.maxRequestsPerS) : t.noLimit}</dd>
+        <dd>{w.maxRequestsPerS ? f.setting.decimal(w.maxRequestsPerS) : t.noLimit}</dd>
       </div>
       {#if w.pin}<div>
           <dt>{t.workspace.pin}</dt>

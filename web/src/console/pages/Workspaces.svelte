@@ -1,7 +1,9 @@
 <script lang="ts">
-  import { Building } from 'lucide'
+  import { ArrowDown, ArrowUp, Building } from 'lucide'
+  import { untrack } from 'svelte'
   import Empty from '../../ui/Empty.svelte'
   import Field from '../../ui/Field.svelte'
+  import Icon from '../../ui/Icon.svelte'
   import { createWorkspace } from '../actions/workspaces'
   import { type Fleet } from '../model/fleet.svelte'
   import { PagedList } from '../model/paged.svelte'
@@ -26,11 +28,12 @@
   const search = $derived(route.query.get('search') ?? '')
   const cell = $derived(route.query.get('cell') ?? '')
   const homeRegion = $derived(route.query.get('region') ?? '')
+  const orderBy = $derived(route.query.get('order') ?? '')
 
   const list = $derived.by(() => {
     const filter = { search, cell, homeRegion }
     return new PagedList(async (rpc, page) => {
-      const r = await rpc('ListWorkspaces', { ...filter, page })
+      const r = await rpc('ListWorkspaces', { ...filter, orderBy: untrack(() => orderBy), page })
       return [r.workspaces, r.nextPageToken]
     }, pageSize)
   })
@@ -42,7 +45,23 @@
     clearTimeout(timer)
     timer = setTimeout(() => route.setQuery({ search: text }), debounceMs)
   }
+
+  /** Sorts by a column, or reverses its order. A numeric column starts with its largest value. */
+  function sortBy(field: string, numeric: boolean) {
+    const [first, second] = numeric ? [`${field} desc`, field] : [field, `${field} desc`]
+    route.setQuery({ order: orderBy === first ? second : first })
+    void list.poller.refresh() // a new list would replace the table, and lose the focus
+  }
 </script>
+
+{#snippet sortable(field: string, label: string, numeric = false)}
+  {const order = $derived(orderBy === field ? 'ascending' : orderBy === `${field} desc` ? 'descending' : undefined)}
+  <th scope="col" class={{ number: numeric }} aria-sort={order}>
+    <button type="button" onclick={() => sortBy(field, numeric)}>
+      {label}{#if order}<Icon icon={order === 'ascending' ? ArrowUp : ArrowDown} size={14} />{/if}
+    </button>
+  </th>
+{/snippet}
 
 <header class="head">
   <h1 tabindex="-1">{t.nav.workspaces}</h1>
@@ -84,19 +103,21 @@
       <table>
         <thead>
           <tr>
-            <th scope="col">{t.workspace.name}</th>
+            {@render sortable('name', t.workspace.name)}
             <th scope="col">{t.workspace.state}</th>
             <th scope="col">{t.workspace.slug}</th>
-            <th scope="col">{t.workspace.cell}</th>
+            {@render sortable('cell', t.workspace.cell)}
             <th scope="col">{t.workspace.region}</th>
             <th scope="col">{t.standby.title}</th>
             <th scope="col">{t.backup.title}</th>
-            <th scope="col" class="number">{t.workspace.online}</th>
-            <th scope="col">{t.workspace.created}</th>
+            {@render sortable('connections', t.workspace.online, true)}
+            {@render sortable('deliveries_per_s', t.workspace.deliveries, true)}
+            {@render sortable('created_us', t.workspace.created)}
           </tr>
         </thead>
         <tbody>
-          {#each rows as w (w.id)}
+          <!-- A workspace whose load changes between two pages can be on both. -->
+          {#each new Map(rows.map((w) => [w.id, w])) as [id, w] (id)}
             <tr>
               <th scope="row" class="long"><a href="/workspaces/{w.id}">{w.name || w.slug}</a></th>
               <td><WorkspaceState {w} /></td>
@@ -119,6 +140,7 @@
               </td>
               <td><Backup backup={workspaceBackups.error ? undefined : workspaceBackups.value?.[w.id ?? '']} /></td>
               <td class="number">{f.count(w.connections)}</td>
+              <td class="number">{f.rate(w.deliveriesPerS)}</td>
               <td>{f.when(w.createdUs)}</td>
             </tr>
           {/each}
@@ -129,6 +151,26 @@
 </Paged>
 
 <style>
+  th button {
+    display: inline-flex;
+    align-items: center;
+    gap: var(--s1);
+    min-height: var(--control);
+    padding: 0;
+    border: 0;
+    background: none;
+    color: inherit;
+    font: inherit;
+    text-decoration: underline dotted;
+    text-underline-offset: 0.25em;
+    cursor: pointer;
+  }
+
+  th[aria-sort],
+  th button:hover {
+    color: var(--text);
+  }
+
   /* Narrower than in other tables, so that all columns fit on a laptop. */
   th.long {
     min-width: 9rem;

@@ -5,11 +5,14 @@
   import Notice from '../../ui/Notice.svelte'
   import Progress from '../../ui/Progress.svelte'
   import { toast } from '../../ui/toasts.svelte'
-  import type { Action, Field as FieldSpec } from '../actions/action'
+  import { amount, type Action, type Field as FieldSpec } from '../actions/action'
   import { change } from '../model/change.svelte'
+  import { errorText, translateError } from '../model/errors'
+  import { fieldOf } from '../model/form'
   import { route } from '../model/route.svelte'
   import { i18n } from '../strings/i18n.svelte'
   import Choice from './Choice.svelte'
+  import Losses from './Losses.svelte'
   import Verdicts from './Verdicts.svelte'
 
   /** The dialog for an action: its form, the dry-run preview and the confirm button. */
@@ -20,9 +23,21 @@
   const preview = $derived(change.error ? undefined : change.preview)
   const count = $derived(preview?.count ?? preview?.moves?.length ?? 0)
 
-  const fieldError = (field: FieldSpec) =>
-    field.api && change.error?.field.startsWith(field.api) ? change.error.message : undefined
-  const hasFieldError = $derived(fields.some(fieldError))
+  const refusedField = $derived(fieldOf(change.error, fields))
+
+  function fieldError(field: FieldSpec): string | undefined {
+    if (change.invalid.includes(field)) return field.expected
+    if (!change.error || field !== refusedField) return undefined
+    return translateError(change.error, t) ?? field.expected ?? errorText(change.error, t)
+  }
+
+  /** Says how a quantity was understood, unless its text already does. */
+  function hintOf({ key, quantity, hint }: FieldSpec): string | undefined {
+    const value = amount(change.values, key)
+    const understood = value ? quantity?.format(value) : undefined
+    const compact = (text: unknown) => String(text).replace(/\s/g, '')
+    return understood && compact(understood) !== compact(change.input[key]) ? t.change.understood(understood) : hint
+  }
 
   async function submit(event?: SubmitEvent) {
     event?.preventDefault()
@@ -36,12 +51,14 @@
 </script>
 
 <Dialog title={action.title} onclose={change.close} wide={!!preview?.verdicts?.length}>
-  <form id="change" onsubmit={submit} novalidate>
+  <!-- The browser's validation refuses an incomplete date, whose value is empty. -->
+  <form id="change" onsubmit={submit}>
     {#each fields as field (field.key)}
       {#if field.kind === 'select'}
         <Choice
           label={field.label}
-          value={String(change.values[field.key] ?? '')}
+          value={String(change.input[field.key] ?? '')}
+          error={fieldError(field)}
           options={field.options ?? []}
           onchoose={(value) => change.set(field.key, value)}
         />
@@ -49,7 +66,7 @@
         <label class="check">
           <input
             type="checkbox"
-            checked={change.values[field.key] === true}
+            checked={change.input[field.key] === true}
             onchange={(event) => change.set(field.key, event.currentTarget.checked)}
           />
           {field.label}
@@ -57,29 +74,33 @@
       {:else}
         <Field
           label={field.label}
-          hint={field.hint}
+          hint={hintOf(field)}
           error={fieldError(field)}
           type={field.kind === 'time' ? 'datetime-local' : 'text'}
-          inputmode={field.kind === 'number' ? 'decimal' : undefined}
+          inputmode={field.quantity?.inputmode}
           autocapitalize="off"
           spellcheck="false"
           aria-required={field.required}
-          value={String(change.values[field.key] ?? '')}
+          value={String(change.input[field.key] ?? '')}
           oninput={(event) => change.set(field.key, event.currentTarget.value)}
         />
       {/if}
     {/each}
 
     <div class="preview" aria-live="polite" aria-busy={change.state === 'previewing'}>
-      {#if change.error && !hasFieldError}
+      {#if change.error && !refusedField}
         <Notice kind="bad">
           <strong>{t.change.refused}</strong>
-          <p class="lines">{change.error.kind === 'unknown' ? t.change.unknown : change.error.message}</p>
+          <p class="lines reason">{errorText(change.error, t)}</p>
         </Notice>
       {:else if preview}
         <h3>{t.change.preview}</h3>
-        {#each preview.lines as line (line)}<p>{line}</p>{/each}
+        {#each preview.lines as line, i (i)}<p>{line}</p>{/each}
         {#if preview.warning}<Notice kind="warn">{preview.warning}</Notice>{/if}
+        {#if preview.losses?.length}
+          <Losses losses={preview.losses} />
+          <label class="check"><input type="checkbox" bind:checked={change.lossAccepted} />{t.loss.accept}</label>
+        {/if}
         {#if preview.moves?.length}
           <ul>
             {#each preview.moves.slice(0, movesShown) as m (m.workspace)}<li>{m.slug}: {m.from} → {m.to}</li>{/each}

@@ -3,19 +3,27 @@
     label: string
     value: string
     options: readonly (readonly [value: string, label: string])[]
+    error?: string
     onchoose: (value: string) => void
   }
 
   /** A native select element with a label. */
-  let { label, value, options, onchoose }: Props = $props()
+  let { label, value, options, error, onchoose }: Props = $props()
   const id = $props.id()
 </script>
 
 <div>
   <label for={id}>{label}</label>
-  <select {id} {value} onchange={(event) => onchoose(event.currentTarget.value)}>
+  <select
+    {id}
+    {value}
+    aria-invalid={error ? true : undefined}
+    aria-describedby={error ? `${id}-error` : undefined}
+    onchange={(event) => onchoose(event.currentTarget.value)}
+  >
     {#each options as [value, label] (value)}<option {value}>{label}</option>{/each}
   </select>
+  {#if error}<p id="{id}-error" class="wrong reason" role="alert">{error}</p>{/if}
 </div>
 
 <style>
@@ -27,6 +35,10 @@
 
   label {
     font-weight: 550;
+  }
+
+  p {
+    font-size: var(--small);
   }
 
   select {

@@ -2,7 +2,7 @@
   import Progress from '../../ui/Progress.svelte'
   import { actionsOf } from '../actions/moves'
   import type { Migration } from '../api/types'
-  import { hasEnded, remainingMs, pauseMs, phaseOf, progressOf, type Phase } from '../model/moves'
+  import { errorOf, hasEnded, remainingMs, phaseOf, progressOf, type Phase } from '../model/moves'
   import { i18n } from '../strings/i18n.svelte'
   import Actions from './Actions.svelte'
   import Badge from './Badge.svelte'
@@ -12,8 +12,8 @@
   const { t, f } = $derived(i18n)
   const phase = $derived(phaseOf(m))
   const left = $derived(remainingMs(m))
-  const paused = $derived(pauseMs(m))
-  const error = $derived(m.why || m.trouble)
+  const pauseMs = $derived(Number(m.pauseUs ?? 0) / 1000)
+  const error = $derived(m.why || errorOf(m))
   const tones: Partial<Record<Phase, 'good' | 'bad' | 'warn' | 'busy'>> = {
     moved: 'good',
     finished: 'good',
@@ -30,8 +30,9 @@
       [t.move.progress, f.bytes(m.bytes)],
       !hasEnded(m) && [t.move.behind, t.move.changes(f.count(m.behind))],
       left !== undefined && [t.move.left, t.move.about(f.time(left))],
-      paused !== undefined && [t.move.pause, f.time(paused)],
-      !hasEnded(m) && Number(m.maxBytesPerS ?? 0) > 0 && [t.actions.throttle, t.move.bound(f.bytes(m.maxBytesPerS))],
+      pauseMs > 0 && [t.move.pause, f.wait(pauseMs)],
+      !hasEnded(m) && Number(m.aheadUntilUs ?? 0) > 0 && [t.move.deadline, f.when(m.aheadUntilUs)],
+      !hasEnded(m) && Number(m.maxBytesPerS ?? 0) > 0 && [t.fields.throttle, f.setting.byteRate(m.maxBytesPerS ?? 0)],
       [t.move.begun, f.when(phase === 'later' ? m.notBeforeUs : m.begunUs)],
       [t.move.by, m.actor ?? ''],
     ].filter((fact): fact is [string, string] => !!fact),
@@ -55,7 +56,11 @@
         <dd>{value}</dd>
       </div>{/each}
   </dl>
-  {#if error}<p class="wrong">{error}</p>{/if}
+  {#if error}
+    <p class="wrong reason" lang="en">{error}</p>
+  {:else if m.waiting && phase === 'copying'}
+    <p class="quiet">{t.move.waiting} <span lang="en">{m.trouble}</span></p>
+  {/if}
 </article>
 
 <style>

@@ -1,6 +1,7 @@
 <script lang="ts">
   import Notice from '../../ui/Notice.svelte'
   import { resumeEvacuation } from '../actions/evacuation'
+  import { errorText } from '../model/errors'
   import { problemsOf } from '../model/findings'
   import { alertsOf, fleet, type Alert } from '../model/fleet.svelte'
   import { cluster, health } from '../model/health.svelte'
@@ -21,7 +22,6 @@
     ({
       unseen: () => t.state.unreachableRegion(a.subject),
       trouble: () => t.state.error(a.count),
-      drained: () => t.state.drained(a.subject, a.count),
     })[a.kind]()
 </script>
 
@@ -33,7 +33,7 @@
       {fleet.updatedAt ? t.state.asOf(f.exact(fleet.updatedAt * 1000)) : ''}
     </Notice>
   {:else if fleet.error}
-    <Notice kind="bad">{fleet.error.message}</Notice>
+    <Notice kind="bad">{errorText(fleet.error, t)}</Notice>
   {:else if fleet.stale}
     <Notice kind="bad">{t.state.noLeader(all?.node ?? '')}</Notice>
   {:else if all?.failedOver}
@@ -48,7 +48,7 @@
     </Notice>
   {/if}
   {#each alerts as a (a.kind + a.subject)}
-    <Notice kind={a.kind === 'drained' ? 'info' : 'warn'}>
+    <Notice kind="warn">
       {alertText(a)}
       {#if a.to && a.to !== route.path}<a href={a.to}>{t.state.viewDetails}</a>{/if}
     </Notice>

@@ -3,6 +3,7 @@
   import Button from '../../ui/Button.svelte'
   import Notice from '../../ui/Notice.svelte'
   import Progress from '../../ui/Progress.svelte'
+  import { errorText } from '../model/errors'
   import type { PagedList } from '../model/paged.svelte'
   import { i18n } from '../strings/i18n.svelte'
   import PollError from './PollError.svelte'
@@ -28,7 +29,7 @@
   {#if poller.value.rows.length}{@render children(poller.value.rows)}{:else}{@render empty()}{/if}
   {#if poller.value.hasMore}<div><Button busy={list.loadingMore} onclick={list.showMore}>{t.more}</Button></div>{/if}
 {:else if poller.error}
-  <Notice kind="bad">{poller.error.message}</Notice>
+  <Notice kind="bad">{errorText(poller.error, t)}</Notice>
 {:else}
   <Progress label={t.loading} />
 {/if}

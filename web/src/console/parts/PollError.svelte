@@ -1,5 +1,6 @@
 <script lang="ts">
   import Notice from '../../ui/Notice.svelte'
+  import { errorText } from '../model/errors'
   import { fleet } from '../model/fleet.svelte'
   import type { Poller } from '../model/poller.svelte'
   import { i18n } from '../strings/i18n.svelte'
@@ -10,5 +11,5 @@
 </script>
 
 {#if poller.error && !fleet.error}
-  <Notice kind="warn">{t.state.notRefreshed(f.exact(poller.updatedAt * 1000), poller.error.message)}</Notice>
+  <Notice kind="warn">{t.state.notRefreshed(f.exact(poller.updatedAt * 1000), errorText(poller.error, t))}</Notice>
 {/if}

@@ -25,7 +25,10 @@
       <h3 id="unprotected">{t.standby.unprotected}</h3>
       <ul aria-labelledby="unprotected">
         {#each unprotected as w (w.id)}
-          <li class="long"><a href="/workspaces/{w.id}">{w.slug}</a> <Badge {...standbyBadge(w.status, t)} /></li>
+          <li class="long">
+            <a href="/workspaces/{w.id}">{w.slug}</a>
+            <Badge {...standbyBadge(w.seeding ? 'seeding' : w.status, t)} />
+          </li>
         {/each}
         {#if unprotectedCount > listed}
           <li><a href="/workspaces">{t.change.andMore(f.count(unprotectedCount - listed))}</a></li>

@@ -5,7 +5,8 @@
   import { language, languages, type Language } from '../../ui/language.svelte'
   import { appearance, type Theme } from '../../ui/appearance.svelte'
   import Popover from '../../ui/Popover.svelte'
-  import { toastOnError } from '../../ui/toasts.svelte'
+  import { toast, toastOnError } from '../../ui/toasts.svelte'
+  import { errorText } from '../model/errors'
   import { session } from '../model/session.svelte'
   import { i18n } from '../strings/i18n.svelte'
   import Choice from './Choice.svelte'
@@ -15,6 +16,13 @@
   const themes: Theme[] = ['system', 'light', 'dark']
   let button = $state<HTMLButtonElement>()
   let open = $state(false)
+  let signingOut = $state(false)
+
+  async function signOut() {
+    signingOut = true
+    await session.signOut().catch((e: unknown) => toast(t.signIn.outFailed(errorText(e, t)), { bad: true }))
+    signingOut = false
+  }
 </script>
 
 <Button
@@ -46,7 +54,7 @@
         options={themes.map((id) => [id, t.theme[id]])}
         onchoose={(id) => appearance.choose(id as Theme)}
       />
-      <Button onclick={() => toastOnError(session.signOut())}>{t.signIn.out}</Button>
+      <Button busy={signingOut} onclick={signOut}>{t.signIn.out}</Button>
     </div>
   </Popover>
 {/if}

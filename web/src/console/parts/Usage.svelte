@@ -1,5 +1,6 @@
 <script lang="ts">
   import type { CostByClass, SkippedMove, Usage } from '../api/types'
+  import { errorText } from '../model/errors'
   import { Poller } from '../model/poller.svelte'
   import { i18n } from '../strings/i18n.svelte'
   import Badge from './Badge.svelte'
@@ -41,7 +42,7 @@
 <section class="card" aria-labelledby="usage">
   <h2 id="usage">{t.usage.title}</h2>
   {#if poller.error}
-    <p class="quiet">{poller.error.message}</p>
+    <p class="quiet">{errorText(poller.error, t)}</p>
   {:else if !report}
     <p class="quiet">{t.loading}</p>
   {:else if !report.cores}
