@@ -430,6 +430,34 @@ func TestMigrationBatches(t *testing.T) {
 	}
 }
 
+// The console previews a drain with the losses allowed, and asks the operator to accept those that the response lists.
+func TestDrainPreviewListsProtectionLosses(t *testing.T) {
+	t.Parallel()
+	c := controltest.PrepareNodes(t, 1)
+	c.Nodes[0].Start()
+	etcd := c.Etcd("eu")
+	cells := map[topology.CellID]*controltest.Cell{"eu-1": etcd.Cell("eu-1"), "eu-2": etcd.Cell("eu-2")}
+	do := at(c.Leader(), t)
+	do.region("eu", etcd.Addr())
+	do.cell("eu-1", "eu")
+	do.workspace("acme", "eu")
+	do.cell("eu-2", "eu")
+	var losses []*controlv1.ProtectionLoss
+	c.Await("the preview lists a loss", func() bool {
+		for id, cell := range cells {
+			testutil.Must(t, cell.ReportLoad(regions.Load{Cell: id, At: time.Now(), Protections: map[string]bool{"backups": id == "eu-1"}}))
+		}
+		r, err := do.StartConvoy(t.Context(), &controlv1.StartConvoyRequest{
+			Convoy: &controlv1.Convoy{Cell: "eu-1", AllowProtectionLoss: true}, Mutation: &controlv1.Mutation{DryRun: true},
+		})
+		losses = r.GetProtectionLosses()
+		return err == nil && len(losses) > 0
+	})
+	if len(losses) != 1 || losses[0].GetSlug() != "acme" || !strings.HasPrefix(losses[0].GetProtections()[0], "backups: ") {
+		t.Errorf("got the losses %v", losses)
+	}
+}
+
 // List RPCs return only the rows that match the request's filters.
 func TestListWorkspaces_Filters(t *testing.T) {
 	t.Parallel()

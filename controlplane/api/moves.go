@@ -212,7 +212,8 @@ func (a *Server) moveProto(m migration.Move) *controlv1.Migration {
 		Number: m.Number, Workspace: m.Workspace, Slug: m.Slug, From: m.From, To: m.To, Phase: string(m.Phase), Why: m.Why, Actor: m.Actor,
 		BegunUs: m.Begun, SwitchedUs: m.Switched, DecidedUs: m.Decided, EndedUs: m.Ended,
 		Changes: max(m.Changes, k.Copy.Changes), Bytes: max(m.Bytes, k.Copy.Bytes), Behind: k.Copy.Behind, Channels: k.Copy.Channels,
-		Passes: int32(min(k.Copy.Passes, 1<<30)), Trouble: cmp.Or(failure, k.Waits(m)), Rows: k.Copy.Rows, //nolint:gosec // the value is limited to the int32 range
+		Passes: int32(min(k.Copy.Passes, 1<<30)), //nolint:gosec // the value is limited to the int32 range
+		Rows:   k.Copy.Rows, Trouble: cmp.Or(failure, k.Waits(m)),
 		ReadState: k.Copy.ReadState, RowsBehind: k.Copy.RowsBehind, ReadStateBehind: k.Copy.ReadStateBehind,
 		Paused: m.Paused, MaxBytesPerS: m.Rate, NotBeforeUs: m.NotBefore, PauseMaxUs: m.PauseMax, AheadUntilUs: m.AheadUntil,
 	}

@@ -30,7 +30,12 @@ export const consoleScreens: readonly Screen[] = [
     control: { signedOut: true },
     steps: (p) => p.getByText('Sign in').waitFor(),
   },
-  { name: 'console-overview', path: '/', control: {} },
+  {
+    name: 'console-overview',
+    path: '/',
+    control: {},
+    steps: (p) => p.getByRole('list', { name: 'Unprotected workspaces' }).getByText('seeding').first().waitFor(),
+  },
   { name: 'console-overview-german', path: '/', control: {}, german: true },
   {
     name: 'console-no-backups',

@@ -363,6 +363,7 @@ function respond(scenario: Control, nodes: readonly string[], call: string, body
             id: all.workspaces[n]?.id,
             slug: all.workspaces[n]?.slug,
             status,
+            seeding: status === 'degraded',
           })),
         },
         warnings: ['losing region eu would lose the quorum of the control plane (2 of 3 voters)'],

@@ -56,6 +56,8 @@ export interface Action {
   values?: Values
   /** True if the action is destructive and cannot be undone. */
   danger?: boolean
+  /** True if the action starts work that continues after the request. */
+  continues?: boolean
   /** The name that the operator must type to confirm. */
   confirmName?: string
   /** Previews the change if the mutation is a dry run. Otherwise it applies the change that the operator has confirmed. */

@@ -9,6 +9,7 @@ export const drainZone = (region: string, zones: string[]): Action => {
   return {
     title: t.actions.drainZone,
     scope: 'move',
+    continues: true,
     fields: [
       { key: 'zone', label: t.drain.kinds.zone, kind: 'select', options: zones.map((z) => [z, z]), api: 'zone' },
       reasonField(),

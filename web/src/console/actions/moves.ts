@@ -83,6 +83,7 @@ const throttle = (m: Migration): Action => ({
 const cutOverNow = (m: Migration): Action => ({
   title: i18n.t.actions.cutOverNow,
   scope: 'move',
+  continues: true,
   async run(_, mutation) {
     await call('TuneMigration', { number: m.number, aheadUntilUs: '0', mutation })
     return { lines: [i18n.t.results.switched(m.slug ?? '', m.to ?? '')] }
@@ -101,12 +102,14 @@ const cancel = (m: Migration): Action => ({
 const reverse = (m: Migration): Action => ({
   title: i18n.t.actions.reverse,
   scope: 'move',
+  continues: true,
   run: (_, mutation, confirmed) => startMove({ workspace: m.workspace, toCell: m.from }, mutation, confirmed),
 })
 
 const finalize = (m: Migration): Action => ({
   title: i18n.t.actions.finalize,
   scope: 'move',
+  continues: true,
   async run(_, mutation) {
     await call('FinalizeMigration', { number: m.number, mutation })
     return { lines: [i18n.t.results.dropped(m.from ?? '')] }
@@ -146,6 +149,7 @@ export const rebalance = (): Action => {
   return {
     title: t.actions.rebalance,
     scope: 'move',
+    continues: true,
     fields: batchFields(),
     values: batchDefaults,
     async run(v, mutation) {

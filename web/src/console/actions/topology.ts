@@ -58,6 +58,7 @@ function drain(target: { cell?: string; region?: string }, title: string, region
   return {
     title,
     scope: 'move',
+    continues: true,
     fields: [
       {
         key: 'to',

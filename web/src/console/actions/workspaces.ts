@@ -145,6 +145,7 @@ export const moveWorkspace = (w: Workspace, cells: { region: string; cell: strin
   return {
     title: t.actions.moveWorkspace,
     scope: 'move',
+    continues: true,
     fields: [
       {
         key: 'to',

@@ -1,3 +1,4 @@
+import { tick } from 'svelte'
 import { editedDialog } from '../../ui/edits'
 
 /** The current route: the URL's path segments and query parameters. */
@@ -27,7 +28,10 @@ class Route {
     history.pushState(null, '', to)
     this.#read()
     scrollTo(0, 0)
-    document.querySelector<HTMLElement>('h1')?.focus()
+    // A page that is still loading has no heading.
+    void tick().then(() =>
+      (document.querySelector('h1') ?? document.querySelector('main'))?.focus({ preventScroll: true }),
+    )
   }
 
   /** Updates query parameters without adding a history entry, because filters change as the user types. */

@@ -66,8 +66,8 @@
             {const label = $derived(auditLabel(e.action, t))}
             <tr>
               <td>{f.exact(e.atUs)}</td>
-              <td>{e.actor}</td>
-              <td>
+              <td class="long narrow">{e.actor}</td>
+              <td class="long">
                 {#if label}<div>{label}</div>{/if}<code class="quiet">{e.action}</code>
               </td>
               <td class="long">
@@ -82,3 +82,9 @@
     </Scroll>
   {/snippet}
 </Paged>
+
+<style>
+  td.narrow {
+    min-width: 9rem;
+  }
+</style>

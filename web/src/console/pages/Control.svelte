@@ -64,7 +64,7 @@
                   {t.none}
                 {:else}
                   <Badge
-                    text={p.leader ? t.control.leader : p.voter ? t.control.follower : t.control.noVote}
+                    text={p.leader ? t.control.leader : p.voter ? t.machine.voter : t.control.noVote}
                     tone={p.leader ? 'good' : 'plain'}
                   />
                 {/if}

@@ -1,4 +1,5 @@
 <script lang="ts">
+  import { onMount } from 'svelte'
   import Button from '../../ui/Button.svelte'
   import Dialog from '../../ui/Dialog.svelte'
   import Field from '../../ui/Field.svelte'
@@ -23,6 +24,15 @@
   const preview = $derived(change.error ? undefined : change.preview)
   const count = $derived(preview?.count ?? preview?.moves?.length ?? 0)
 
+  // Once wide, the dialog stays so, instead of jumping while a value is invalid.
+  let wide = $state(false)
+  $effect(() => {
+    if (preview?.verdicts?.length) wide = true
+  })
+
+  let form: HTMLFormElement | undefined
+  onMount(() => form?.querySelector<HTMLElement>('input, select')?.focus())
+
   const refusedField = $derived(fieldOf(change.error, fields))
 
   function fieldError(field: FieldSpec): string | undefined {
@@ -45,14 +55,14 @@
     if (!(await change.confirm())) return
     const to = submitted.redirect?.(change.values)
     change.close()
-    toast(`${submitted.title}: ${t.change.done}`)
+    toast(`${submitted.title}: ${submitted.continues ? t.change.started : t.change.done}`)
     if (to) route.go(to)
   }
 </script>
 
-<Dialog title={action.title} onclose={change.close} wide={!!preview?.verdicts?.length}>
+<Dialog title={action.title} onclose={change.close} {wide}>
   <!-- The browser's validation refuses an incomplete date, whose value is empty. -->
-  <form id="change" onsubmit={submit}>
+  <form id="change" bind:this={form} onsubmit={submit}>
     {#each fields as field (field.key)}
       {#if field.kind === 'select'}
         <Choice
@@ -95,12 +105,15 @@
         </Notice>
       {:else if preview}
         <h3>{t.change.preview}</h3>
-        {#each preview.lines as line, i (i)}<p>{line}</p>{/each}
         {#if preview.warning}<Notice kind="warn">{preview.warning}</Notice>{/if}
         {#if preview.losses?.length}
           <Losses losses={preview.losses} />
-          <label class="check"><input type="checkbox" bind:checked={change.lossAccepted} />{t.loss.accept}</label>
+          <!-- It explains why the confirm button is disabled, so it must be visible. -->
+          <label class="check" {@attach (label) => label.scrollIntoView({ block: 'nearest' })}>
+            <input type="checkbox" bind:checked={change.lossAccepted} />{t.loss.accept}
+          </label>
         {/if}
+        {#each preview.lines as line, i (i)}<p>{line}</p>{/each}
         {#if preview.moves?.length}
           <ul>
             {#each preview.moves.slice(0, movesShown) as m (m.workspace)}<li>{m.slug}: {m.from} → {m.to}</li>{/each}
