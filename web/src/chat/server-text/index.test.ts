@@ -3,7 +3,7 @@ import { language } from '../../ui/language.svelte'
 import { responseError } from '../model/api'
 import { serverMessage, serverPhrase } from '.'
 import german from './de.json'
-import { lookUp } from './table'
+import { lookUp } from '../../ui/format-table'
 
 afterEach(() => language.choose('en'))
 

@@ -1,6 +1,6 @@
 import { strings } from '../../ui/language.svelte'
 import english from './en.json'
-import { lookUp, type Table } from './table'
+import { lookUp, type Table } from '../../ui/format-table'
 
 interface ServerStrings {
   /** The English table only rewords advice for the API or the CLI, and lists the texts that start with a name. */

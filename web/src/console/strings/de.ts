@@ -626,34 +626,47 @@ export const de: Strings = {
       'Der Knoten antwortet nicht mehr. Die Änderung wurde möglicherweise übernommen; prüfe das vor einem neuen Versuch.',
     other: (message) => `Die Control Plane meldet: ${message}`,
     known: {
-      modified: () =>
+      'version is %d, expected %d: %s':
         'Dies wurde geändert, nachdem du den Dialog geöffnet hast. Öffne ihn erneut, um von den aktuellen Werten auszugehen.',
-      noLeader: () => 'Die Control Plane hat gerade keinen Leader.',
-      linkUsed: () => 'Dieser Anmeldelink wurde bereits verwendet.',
-      expired: () => 'Der Anmeldelink oder die Sitzung ist abgelaufen.',
-      notValid: () => 'Der Anmeldelink oder die Sitzung ist ungültig.',
-      tokenEnded: () => 'Das Operator-Token wurde widerrufen oder ist abgelaufen.',
-      signedOut: () => 'Deine Sitzung ist beendet.',
-      taken: (id) => `Der Name ${id} ist bereits vergeben.`,
-      noRegion: (id) => `Die Region ${id} existiert nicht.`,
-      noCell: (id) => `Die Zelle ${id} existiert nicht.`,
-      noWorkspace: (id) => `Der Workspace ${id} existiert nicht.`,
-      reserved: (id) => `Der Name ${id} ist reserviert. Wähle einen anderen.`,
-      protected: (id) => `${id} ist vor dem Löschen geschützt. Wähle zuerst „${de.actions.unprotect}“.`,
-      cellInUse: (cell) => `Zelle ${cell} enthält noch Workspaces. Wähle zuerst „${de.actions.drain}“.`,
-      cellOfMachine: (cell) =>
-        `Zelle ${cell} gehört zu einer Maschine. Dieser Befehl entfernt beide: parley node remove ${cell}`,
-      overCapacity: (cell, n) =>
-        `Zelle ${cell} hat bereits ${n} Workspaces. Migriere einige davon, oder gib eine höhere Grenze ein.`,
-      beingMoved: (slug) => `Workspace ${slug} wird gerade migriert. Warte die Migration ab, oder brich sie ab.`,
-      pinElsewhere: (slug, cell) =>
-        `Workspace ${slug} liegt in Zelle ${cell}. Migriere ihn zuerst, und binde ihn dann.`,
-      residencyExcludes: (slug, region) =>
-        `Workspace ${slug} liegt in Region ${region}. Erlaube diese Region, oder migriere ihn zuerst.`,
-      unconfirmedLoss: (slug, cell) =>
-        `Workspace ${slug} würde in Zelle ${cell} inzwischen einen Schutz verlieren. Öffne den Dialog erneut, um das zu prüfen.`,
-      lastToken: () => 'Dies ist das letzte Operator-Token mit Vollzugriff. Erstelle zuerst ein weiteres.',
-      lastKey: () => 'Der letzte Signaturschlüssel kann nicht gelöscht werden.',
+      'there is no leader at the moment%s': 'Die Control Plane hat gerade keinen Leader.',
+      'this node is not the leader%s': 'Die Control Plane hat gerade keinen Leader.',
+      'cannot reach the leader%s': 'Die Control Plane hat gerade keinen Leader.',
+      'this link has already been used%s': 'Dieser Anmeldelink wurde bereits verwendet.',
+      'this %s has expired; run parley console%s': 'Der Anmeldelink oder die Sitzung ist abgelaufen.',
+      'this %s is not valid; run parley console%s': 'Der Anmeldelink oder die Sitzung ist ungültig.',
+      'the operator token of this %s was revoked or has expired':
+        'Das Operator-Token wurde widerrufen oder ist abgelaufen.',
+      'this session has ended%s': 'Deine Sitzung ist beendet.',
+      'not signed in; run parley console%s': 'Deine Sitzung ist beendet.',
+      'region %s already exists': 'Der Name {1} ist bereits vergeben.',
+      'cell %s already exists': 'Der Name {1} ist bereits vergeben.',
+      'a workspace with slug %s already exists': 'Der Name {1} ist bereits vergeben.',
+      'region %q not found': 'Die Region {1} existiert nicht.',
+      'cell %q not found': 'Die Zelle {1} existiert nicht.',
+      'workspace %q not found': 'Der Workspace {1} existiert nicht.',
+      '%q is reserved as a standby policy%s': 'Der Name {1} ist reserviert. Wähle einen anderen.',
+      'cell %s is protected from deletion%s':
+        '{1} ist vor dem Löschen geschützt. Wähle zuerst „Löschschutz deaktivieren“.',
+      'workspace %s is protected from deletion%s':
+        '{1} ist vor dem Löschen geschützt. Wähle zuerst „Löschschutz deaktivieren“.',
+      'cell %s is in use by %s': 'Zelle {1} enthält noch Workspaces. Wähle zuerst „Drain starten“.',
+      'cell %s belongs to a machine%s':
+        'Zelle {1} gehört zu einer Maschine. Dieser Befehl entfernt beide: parley node remove {1}',
+      'cell %s already has %d workspaces%s':
+        'Zelle {1} hat bereits {2} Workspaces. Migriere einige davon, oder gib eine höhere Grenze ein.',
+      'workspace %s is being moved; first run%s':
+        'Workspace {1} wird gerade migriert. Warte die Migration ab, oder brich sie ab.',
+      'workspace %s is already being moved%s':
+        'Workspace {1} wird gerade migriert. Warte die Migration ab, oder brich sie ab.',
+      'workspace %s is in cell %s: move it first, then pin it%s':
+        'Workspace {1} liegt in Zelle {2}. Migriere ihn zuerst, und binde ihn dann.',
+      'workspace %s is in region %s, which the new residency excludes%s':
+        'Workspace {1} liegt in Region {2}. Erlaube diese Region, oder migriere ihn zuerst.',
+      'workspace %s would lose these protections in cell %s:%s':
+        'Workspace {1} würde in Zelle {2} inzwischen einen Schutz verlieren. Öffne den Dialog erneut, um das zu prüfen.',
+      'cannot revoke the last operator token%s':
+        'Dies ist das letzte Operator-Token mit Vollzugriff. Erstelle zuerst ein weiteres.',
+      'cannot drop the last signing key': 'Der letzte Signaturschlüssel kann nicht gelöscht werden.',
     },
   },
 

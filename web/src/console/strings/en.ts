@@ -1,6 +1,3 @@
-/** Gives the translations of the control plane's errors one type. Each receives the first two arguments of its error. */
-const translations = <K extends string>(all: Record<K, (first: string, second: string) => string>) => all
-
 /** The console's English strings. The type check fails unless every other language has the same keys. */
 export const en = {
   product: 'Parley console',
@@ -620,32 +617,46 @@ export const en = {
     unreachable: 'No control node responds.',
     unknown: 'The control node stopped responding. The change may have been applied; check before retrying.',
     other: (message: string) => message,
-    known: translations({
-      modified: () => 'This was changed after you opened the dialog. Open it again to start from the current values.',
-      noLeader: () => 'The control plane has no leader at the moment.',
-      linkUsed: () => 'This sign-in link has already been used.',
-      expired: () => 'This sign-in link or session has expired.',
-      notValid: () => 'This sign-in link or session is not valid.',
-      tokenEnded: () => 'The operator token was revoked or has expired.',
-      signedOut: () => 'Your session has ended.',
-      taken: (id) => `The name ${id} is already in use.`,
-      noRegion: (id) => `Region ${id} does not exist.`,
-      noCell: (id) => `Cell ${id} does not exist.`,
-      noWorkspace: (id) => `Workspace ${id} does not exist.`,
-      reserved: (id) => `The name ${id} is reserved. Choose another one.`,
-      protected: (id) => `${id} is protected from deletion. Choose “Disable deletion protection” first.`,
-      cellInUse: (cell) => `Cell ${cell} still holds workspaces. Choose “Drain cell” first.`,
-      cellOfMachine: (cell) => `Cell ${cell} belongs to a machine. To remove both, run: parley node remove ${cell}`,
-      overCapacity: (cell, n) => `Cell ${cell} already has ${n} workspaces. Move some out, or enter a higher limit.`,
-      beingMoved: (slug) => `Workspace ${slug} is being moved. Wait for that move, or cancel it.`,
-      pinElsewhere: (slug, cell) => `Workspace ${slug} is in cell ${cell}. Move it first, and then pin it.`,
-      residencyExcludes: (slug, region) =>
-        `Workspace ${slug} is in region ${region}. Allow that region, or move the workspace first.`,
-      unconfirmedLoss: (slug, cell) =>
-        `Workspace ${slug} would now lose a protection in cell ${cell}. Open the dialog again to review that.`,
-      lastToken: () => 'This is the last operator token with full access. Create another one first.',
-      lastKey: () => 'The last signing key cannot be deleted.',
-    }),
+    /** The control plane's errors that are common, or name commands and API fields, by their format. */
+    known: {
+      'version is %d, expected %d: %s':
+        'This was changed after you opened the dialog. Open it again to start from the current values.',
+      'there is no leader at the moment%s': 'The control plane has no leader at the moment.',
+      'this node is not the leader%s': 'The control plane has no leader at the moment.',
+      'cannot reach the leader%s': 'The control plane has no leader at the moment.',
+      'this link has already been used%s': 'This sign-in link has already been used.',
+      'this %s has expired; run parley console%s': 'This sign-in link or session has expired.',
+      'this %s is not valid; run parley console%s': 'This sign-in link or session is not valid.',
+      'the operator token of this %s was revoked or has expired': 'The operator token was revoked or has expired.',
+      'this session has ended%s': 'Your session has ended.',
+      'not signed in; run parley console%s': 'Your session has ended.',
+      'region %s already exists': 'The name {1} is already in use.',
+      'cell %s already exists': 'The name {1} is already in use.',
+      'a workspace with slug %s already exists': 'The name {1} is already in use.',
+      'region %q not found': 'Region {1} does not exist.',
+      'cell %q not found': 'Cell {1} does not exist.',
+      'workspace %q not found': 'Workspace {1} does not exist.',
+      '%q is reserved as a standby policy%s': 'The name {1} is reserved. Choose another one.',
+      'cell %s is protected from deletion%s':
+        '{1} is protected from deletion. Choose “Disable deletion protection” first.',
+      'workspace %s is protected from deletion%s':
+        '{1} is protected from deletion. Choose “Disable deletion protection” first.',
+      'cell %s is in use by %s': 'Cell {1} still holds workspaces. Choose “Drain cell” first.',
+      'cell %s belongs to a machine%s': 'Cell {1} belongs to a machine. To remove both, run: parley node remove {1}',
+      'cell %s already has %d workspaces%s':
+        'Cell {1} already has {2} workspaces. Move some out, or enter a higher limit.',
+      'workspace %s is being moved; first run%s': 'Workspace {1} is being moved. Wait for that move, or cancel it.',
+      'workspace %s is already being moved%s': 'Workspace {1} is being moved. Wait for that move, or cancel it.',
+      'workspace %s is in cell %s: move it first, then pin it%s':
+        'Workspace {1} is in cell {2}. Move it first, and then pin it.',
+      'workspace %s is in region %s, which the new residency excludes%s':
+        'Workspace {1} is in region {2}. Allow that region, or move the workspace first.',
+      'workspace %s would lose these protections in cell %s:%s':
+        'Workspace {1} would now lose a protection in cell {2}. Open the dialog again to review that.',
+      'cannot revoke the last operator token%s':
+        'This is the last operator token with full access. Create another one first.',
+      'cannot drop the last signing key': 'The last signing key cannot be deleted.',
+    },
   },
 
   loss: {

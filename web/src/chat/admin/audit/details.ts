@@ -1,5 +1,5 @@
 import { bundledStrings } from '../../../ui/language.svelte'
-import type { Table } from '../../server-text/table'
+import type { Table } from '../../../ui/format-table'
 
 const roles = { owner: 'Inhaber', admin: 'Admin', member: 'Mitglied', guest: 'Gast', bot: 'Bot' }
 const scopes = {

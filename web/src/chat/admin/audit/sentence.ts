@@ -1,4 +1,4 @@
-import { lookUp } from '../../server-text/table'
+import { lookUp } from '../../../ui/format-table'
 import { permissionLabel, permissionValueLabel } from '../permissions/labels'
 import { a } from '../strings'
 import { detailTables } from './details'
