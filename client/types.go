@@ -176,6 +176,7 @@ type (
 	PresenceSettingsEvent       = chat.PresenceSettingsEvent
 	PreviewImage                = chat.PreviewImage
 	ProfileRequest              = chat.ProfileRequest
+	PurposeChangedEvent         = chat.PurposeChangedEvent
 	PushKeys                    = chat.PushKeys
 	PutCommandRequest           = chat.PutCommandRequest
 	PutUsersRequest             = chat.PutUsersRequest
@@ -250,6 +251,7 @@ type (
 	View                        = chat.View
 	WaitingEvent                = chat.WaitingEvent
 	Webhook                     = chat.Webhook
+	WorkspaceChangedEvent       = chat.WorkspaceChangedEvent
 	WorkspaceID                 = topology.WorkspaceID
 	WorkspaceLock               = chat.WorkspaceLock
 	WorkspaceName               = chat.WorkspaceName
@@ -288,6 +290,7 @@ const (
 	TypePresenceSettings   = chat.TypePresenceSettings
 	TypePresenceSubscribe  = chat.TypePresenceSubscribe
 	TypePreviewRemoved     = chat.TypePreviewRemoved
+	TypePurposeChanged     = chat.TypePurposeChanged
 	TypeReactionAdded      = chat.TypeReactionAdded
 	TypeReactionRemoved    = chat.TypeReactionRemoved
 	TypeReadState          = chat.TypeReadState
@@ -300,4 +303,5 @@ const (
 	TypeTypingStart        = chat.TypeTypingStart
 	TypeUserUpdated        = chat.TypeUserUpdated
 	TypeWaiting            = chat.TypeWaiting
+	TypeWorkspaceChanged   = chat.TypeWorkspaceChanged
 )

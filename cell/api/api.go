@@ -152,7 +152,7 @@ type API struct {
 func Handler(d Deps) http.Handler {
 	root := http.NewServeMux()
 	r := route.New(root, route.Deps{
-		Cell: d.Cell, Directory: d.Directory, Cache: d.Roles, Now: d.Now, Log: d.Log, Admission: d.Admission,
+		Cell: d.Cell, Directory: d.Directory, Cache: d.Roles, Now: d.Now, Log: d.Log, Admission: d.Admission, Bus: d.Bus,
 	})
 	a := &API{
 		router: r, cell: d.Cell, directory: d.Directory, roster: d.Roster, channels: d.Channels, presence: d.Presence, previews: d.Previews,
@@ -182,9 +182,9 @@ func Handler(d Deps) http.Handler {
 	registerBuiltins(a, d)
 	emoji.Register(r, d.Files)
 	previews.Register(r, d.Previews, d.Channels)
-	streams.Register(r, a.streams, d.Bus)
+	streams.Register(r, a.streams)
 	a.registerFeatures(root, d)
-	permissions.Register(r, a.bus)
+	permissions.Register(r)
 	documentEdge(r)
 
 	document := sync.OnceValues(r.OpenAPI().MarshalJSON) // encoding takes about 60 ms

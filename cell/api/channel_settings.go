@@ -40,7 +40,9 @@ func (a *API) updateChannel(ctx context.Context, in *updateChannelIn) (*route.Bo
 	out, err := a.describeChannel(ctx, c, row)
 	if err == nil && in.Body.Purpose != nil {
 		out.Purpose = *in.Body.Purpose
-		err = a.router.Cache.PutSetting(ctx, c.Place, purposeKey(row.ID), out.Purpose)
+		if err = a.router.Cache.PutSetting(ctx, c.Place, purposeKey(row.ID), out.Purpose); err == nil {
+			a.router.SendToChannel(row.ID, chat.PurposeChangedEvent{Type: chat.TypePurposeChanged, ChannelID: row.ID, Purpose: out.Purpose})
+		}
 	}
 	if err != nil {
 		return nil, err

@@ -37,6 +37,9 @@ func (a *API) setWorkspaceName(ctx context.Context, in *route.Body[chat.Workspac
 	if err := a.router.Cache.SetWorkspaceName(ctx, route.CallerOf(ctx).Place, name); err != nil {
 		return nil, err
 	}
+	if err := a.router.AnnounceWorkspace(ctx); err != nil {
+		return nil, err
+	}
 	return a.getWorkspaceName(ctx, nil)
 }
 
@@ -45,5 +48,8 @@ func (a *API) setWorkspaceIcon(ctx context.Context, in *route.Body[chat.Workspac
 	if err := chat.CheckVisible("icon", icon); err != nil {
 		return nil, err
 	}
-	return nil, a.router.Cache.SetWorkspaceIcon(ctx, route.CallerOf(ctx).Place, icon)
+	if err := a.router.Cache.SetWorkspaceIcon(ctx, route.CallerOf(ctx).Place, icon); err != nil {
+		return nil, err
+	}
+	return nil, a.router.AnnounceWorkspace(ctx)
 }

@@ -95,19 +95,19 @@ export class Cluster {
   }
 
   /** Sends a request to a path under /api/v1 as a user. It is a POST if it has a body. */
-  request<T>(name: string, path: string, body?: unknown): Promise<T> {
-    return this.#request(this.user(name).token, path, body)
+  request<T>(name: string, path: string, body?: unknown, method?: string): Promise<T> {
+    return this.#request(this.user(name).token, path, body, method)
   }
 
-  /** Posts to a path under /api/v1/admin with a new service token. */
-  async admin<T>(path: string, body: unknown): Promise<T> {
+  /** Sends a request to a path under /api/v1/admin with a new service token. */
+  async admin<T>(path: string, body: unknown, method?: string): Promise<T> {
     const issued = await this.run('workspace', 'token', 'acme', '--role', 'admin', '-o', 'json')
-    return this.#request((JSON.parse(issued) as { token: string }).token, `admin/${path}`, body)
+    return this.#request((JSON.parse(issued) as { token: string }).token, `admin/${path}`, body, method)
   }
 
-  async #request<T>(token: string, path: string, body?: unknown): Promise<T> {
+  async #request<T>(token: string, path: string, body?: unknown, method = body ? 'POST' : 'GET'): Promise<T> {
     const res = await fetch(`${this.edge('eu')}/api/v1/${path}`, {
-      method: body ? 'POST' : 'GET',
+      method,
       headers: { Authorization: `Bearer ${token}`, 'Content-Type': 'application/json' },
       body: JSON.stringify(body),
     })

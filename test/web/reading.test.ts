@@ -201,6 +201,21 @@ test('the sidebar follows permissions, notices and a demotion without a reload',
   await expect.poll(() => one.storedData()).not.toContain('for members')
 })
 
+test('the workspace’s name, its call setting and a channel’s description change without a reload', async () => {
+  const channel = await Channel.create('settings')
+  const { page } = await enter('carol', channel.id)
+  await page.getByText('This is the start of').waitFor()
+  await channel.post(['connected'])
+  await page.getByText('connected', { exact: true }).waitFor()
+  onTestFinished(() => cluster.admin('workspace/name', { name: '' }, 'PUT'))
+  await cluster.request('bob', `channels/${channel.id}`, { purpose: 'Where settings change' }, 'PATCH')
+  await cluster.admin('workspace/name', { name: 'Acme Labs' }, 'PUT')
+  await cluster.admin('calls', { link_template: 'https://meet.example.com/{room}' }, 'PUT')
+  await page.getByText('Where settings change').waitFor()
+  await page.getByText('Acme Labs').first().waitFor()
+  await page.getByRole('button', { name: /call/i }).waitFor()
+})
+
 test('a cached thread opens at its first unread reply, which can be marked as unread again', async () => {
   const channel = await Channel.create('thread')
   const [root] = await channel.post(['the root'], { by: 'ann' })

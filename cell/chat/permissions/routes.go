@@ -11,7 +11,6 @@ import (
 
 	"parley/cell/chat/route"
 	"parley/cell/directory"
-	"parley/cell/store/router"
 	"parley/internal/wire/chat"
 )
 
@@ -21,13 +20,13 @@ type updateIn struct {
 }
 
 type handlers struct {
-	dir *directory.Cache
-	bus router.Bus
+	dir    *directory.Cache
+	router *route.Router
 }
 
-// Register adds the routes to r. They announce changes on bus, unless it is nil.
-func Register(r *route.Router, bus router.Bus) {
-	h := &handlers{dir: r.Cache, bus: bus}
+// Register adds the routes to r.
+func Register(r *route.Router) {
+	h := &handlers{dir: r.Cache, router: r}
 	route.Add(r, route.Guests, http.MethodGet, "/api/v1/permissions", "get-permissions", "Get the workspace's permissions", http.StatusOK, 0, h.get)
 	route.Add(r, route.Admins, http.MethodPatch, "/api/v1/admin/permissions", "admin-update-permissions", "Change the workspace's permissions", http.StatusOK, chat.BodyBytesMax, h.update)
 }
@@ -65,9 +64,8 @@ func (h *handlers) update(ctx context.Context, in *updateIn) (*route.Body[chat.P
 		}
 		return audit(ctx, tx, old, rules)
 	})
-	if err == nil && h.bus != nil { // also if nothing has changed, because this may be a retry after a lost commit response
-		event := chat.Encode(chat.PermissionsChangedEvent{Type: chat.TypePermissionsChanged, Permissions: rules})
-		h.bus.Publish(router.WorkspacesTopic, append([]byte(p.Workspace+" "), event...))
+	if err == nil { // also if nothing has changed, because this may be a retry after a lost commit response
+		h.router.SendToWorkspace(ctx, chat.PermissionsChangedEvent{Type: chat.TypePermissionsChanged, Permissions: rules})
 	}
 	return route.Respond(rules), err
 }

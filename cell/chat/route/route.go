@@ -16,6 +16,7 @@ import (
 	"github.com/danielgtaylor/huma/v2/adapters/humago"
 
 	"parley/cell/directory"
+	"parley/cell/store/router"
 	"parley/internal/admission"
 	"parley/internal/problem"
 	"parley/internal/topology"
@@ -46,6 +47,7 @@ type Deps struct {
 	Now       func() time.Time
 	Log       *slog.Logger
 	Admission *admission.Controller // nil admits every request
+	Bus       router.Bus            // nil sends no events
 }
 
 // Router serves the registered routes.

@@ -63,7 +63,10 @@ func (h *calls) set(ctx context.Context, in *route.Body[chat.CallSettings]) (*ro
 	if err := h.router.Audit(ctx, action, "", template); err != nil {
 		return nil, err
 	}
-	return out, h.router.Cache.PutSetting(ctx, route.CallerOf(ctx).Place, directory.SettingKey{Name: templateSetting}, template)
+	if err := h.router.Cache.PutSetting(ctx, route.CallerOf(ctx).Place, directory.SettingKey{Name: templateSetting}, template); err != nil {
+		return nil, err
+	}
+	return out, h.router.AnnounceWorkspace(ctx)
 }
 
 func checkTemplate(template string) error {

@@ -7,7 +7,6 @@ import (
 	"net/http"
 
 	"parley/cell/chat/route"
-	"parley/cell/store/router"
 	"parley/internal/problem"
 	"parley/internal/topology"
 	"parley/internal/wire/chat"
@@ -28,12 +27,11 @@ type statusIn struct {
 type handlers struct {
 	router  *route.Router
 	service *Service
-	bus     router.Bus
 }
 
-// Register adds the package's routes to r. bus may be nil.
-func Register(r *route.Router, s *Service, bus router.Bus) {
-	h := &handlers{router: r, service: s, bus: bus}
+// Register adds the package's routes to r.
+func Register(r *route.Router, s *Service) {
+	h := &handlers{router: r, service: s}
 	const base = "/api/v1/channels/{channel_id}"
 	route.Add(r, route.Members, http.MethodPost, base+"/streams/{message_id}", "append-to-message", "Append to a message that the calling bot is streaming", http.StatusOK, chat.BodyBytesMax, h.append)
 	route.Add(r, route.Members, http.MethodPut, base+"/thread_status", "set-thread-status", "Show what the calling bot is doing in a thread", http.StatusNoContent, chat.BodyBytesMax, h.setStatus)
@@ -59,9 +57,9 @@ func (h *handlers) setStatus(ctx context.Context, in *statusIn) (*struct{}, erro
 	if problem.Is(err, problem.NotFound) || problem.Is(err, problem.Invalid) || err == nil && root.Root != "" {
 		err = problem.Field("thread_root", "must be the message_id of a top-level message of this channel")
 	}
-	if err == nil && h.bus != nil {
+	if err == nil {
 		e := chat.ThreadStatusEvent{Type: chat.TypeThreadStatus, ChannelID: in.Channel, ThreadRoot: root.ID, UserID: c.User, Status: in.Body.Status}
-		h.bus.Publish(router.MembersTopic, router.Notice{Kind: router.NoticeEvent, Channel: in.Channel, Event: string(chat.Encode(e))}.Encode())
+		h.router.SendToChannel(in.Channel, e)
 	}
 	return nil, err
 }

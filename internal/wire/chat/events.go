@@ -176,6 +176,7 @@ func Events() map[string]any {
 		TypeInbox: InboxEvent{}, TypeDraft: DraftEvent{}, TypeThreadState: ThreadStateEvent{}, TypeMessagesExpired: MessagesExpiredEvent{},
 		TypeEmojiChanged: EmojiChangedEvent{}, TypeMentionsChanged: MentionsChangedEvent{},
 		TypePermissionsChanged: PermissionsChangedEvent{}, TypeNoticesChanged: NoticesChangedEvent{},
+		TypeWorkspaceChanged: WorkspaceChangedEvent{}, TypePurposeChanged: PurposeChangedEvent{},
 		TypeMessageEdited: AmendmentEvent{}, TypeMessageDeleted: AmendmentEvent{}, TypeReactionAdded: AmendmentEvent{},
 		TypeReactionRemoved: AmendmentEvent{}, TypePinAdded: AmendmentEvent{}, TypePinRemoved: AmendmentEvent{},
 		TypePreviewRemoved: AmendmentEvent{}, TypeModals: ModalsEvent{}, TypeAppHome: AppHomeEvent{},

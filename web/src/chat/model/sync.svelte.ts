@@ -24,7 +24,15 @@ import type { Threads } from './threads.svelte'
 import type { Timelines } from './timelines.svelte'
 import type { Status, Workspace } from './types'
 import type { UserCache } from './users.svelte'
-import { isMessageChange, userCursor, type Change, type ChannelChange, type Hello, type MessageChange } from './wire'
+import {
+  isMessageChange,
+  userCursor,
+  type Change,
+  type ChannelChange,
+  type Hello,
+  type MessageChange,
+  type WorkspaceSettings,
+} from './wire'
 
 /** Shorter disconnects are not shown to the user. Messages are queued and sent after reconnecting. */
 const disconnectGraceMs = 3_000
@@ -40,6 +48,7 @@ const readStateBatchMs = 250
 const earlyChangesMax = 100
 
 interface Deps extends Pick<Workspace, 'me' | 'notifications' | 'retention'> {
+  applySettings(settings: WorkspaceSettings): void
   readonly api: Pick<Api, 'renewKey'>
   readonly account: Pick<AccountModel, 'apply'>
   readonly apps: Pick<AppsModel, 'invalidate' | 'of' | 'onEvent'>
@@ -259,6 +268,10 @@ export class Sync implements Listener {
         )
       case 'permissions_changed':
         return ws.permissions.onEvent(e.permissions)
+      case 'workspace_changed':
+        return ws.applySettings(e.workspace)
+      case 'purpose_changed':
+        return void (ws.channelList.getOrPlaceholder(e.channel_id).description = e.purpose)
       case 'channel_notices_changed':
         return ws.channelNotices.invalidate()
       case 'user_updated':

@@ -196,7 +196,7 @@ export interface Workspace {
   /** Mutes or unmutes a channel on all devices. A muted channel sends no notifications, and its badge counts only mentions. */
   mute(channelId: string, muted: boolean): Promise<void>
   updateChannel(channelId: string, change: Partial<ChannelSettings>): Promise<void>
-  /** Loads a channel's description, or replaces it with `text`. No event reports a change by another user. */
+  /** Loads a channel's description, or replaces it with `text`. */
   describe(channelId: string, text?: string): Promise<void>
   /** Marks a channel as read up to a message, or else up to its latest one. */
   markRead(channelId: string, messageId?: string): Promise<void>

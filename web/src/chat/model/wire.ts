@@ -276,6 +276,13 @@ export interface EphemeralEvent {
   replaces?: string
 }
 
+/** What an admin has chosen for a workspace. */
+export interface WorkspaceSettings {
+  name: string
+  icon?: string
+  calls_off?: boolean
+}
+
 /** The events that the stream passes to its listener. It handles all others itself. */
 export type Change =
   | MessageChange
@@ -290,6 +297,8 @@ export type Change =
   | { type: 'app_home'; app_id: string }
   | { type: 'mentions_changed' }
   | { type: 'permissions_changed'; permissions: Rules }
+  | { type: 'workspace_changed'; workspace: WorkspaceSettings }
+  | { type: 'purpose_changed'; channel_id: string; purpose: string }
   | { type: 'channel_notices_changed' }
   | { type: 'user_updated'; user: WireUser }
   | ({ type: 'read_state' } & WireReadState)

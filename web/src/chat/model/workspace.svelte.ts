@@ -41,7 +41,7 @@ import type * as T from './types'
 import { Uploads } from './uploads.svelte'
 import type { UserModel } from './user.svelte'
 import { UserCache } from './users.svelte'
-import type { WireChannel, WirePage, WireSession } from './wire'
+import type { WireChannel, WirePage, WireSession, WorkspaceSettings } from './wire'
 
 export interface SessionInfo {
   session: string
@@ -207,8 +207,8 @@ export class WorkspaceModel implements T.Workspace {
     this.store.close()
   }
 
-  /** Applies the workspace settings that the server sends with a session. */
-  applySettings(workspace: SessionInfo['workspace']): void {
+  /** Applies the workspace settings that the server sends with a session or in an event. */
+  applySettings(workspace: WorkspaceSettings): void {
     const { name, icon, calls_off } = workspace
     Object.assign(this.sessionInfo.workspace, { name, icon, calls_off })
     Object.assign(this, { name, icon, callsOff: calls_off })
