@@ -1,6 +1,6 @@
 import type { Locator } from 'playwright-core'
 import { expect, test } from 'vitest'
-import { Channel, cluster, drawn, enter, inspect, phone, row, useCluster } from './everyday'
+import { Channel, cluster, drawn, enter, inspect, inView, lines, phone, row, useCluster } from './everyday'
 import { draftOf, type User } from './user'
 
 useCluster()
@@ -91,6 +91,29 @@ test('an edit and the option to send a reply to the channel survive a reload', a
   await ann.pane.getByRole('textbox').press('Enter')
   await expect.poll(() => latest(channel)).toBe('because')
   expect([await option.isChecked(), await editor.count()]).toEqual([false, 0])
+})
+
+test('a reload during an upload keeps its message, sends the next one, and stays at the end', async () => {
+  const channel = await Channel.create('uploads')
+  await channel.post(lines('line', 20), { by: 'ann' })
+  const ann = await open(channel, phone)
+  const file = { name: 'report.txt', mimeType: 'text/plain', buffer: Buffer.from('the numbers') }
+  await ann.page.route('**/api/v1/uploads/*', () => undefined, { times: 1 })
+  const started = ann.page.waitForRequest('**/api/v1/uploads/*')
+  await ann.messages.locator('input[type=file]').setInputFiles(file)
+  await started
+  for (const text of ['the report', 'next']) {
+    await ann.composer.fill(text)
+    await tool(ann, 'Send').tap()
+  }
+  await expect.poll(() => ann.storedData()).toContain('"next"')
+  ann.page.on('dialog', (dialog) => dialog.accept())
+  await ann.page.reload()
+  const failed = row(ann.messages, 'the report')
+  await failed.getByText('Attach the same file again').waitFor()
+  await expect.poll(() => latest(channel)).toBe('next')
+  await drawn(ann)
+  expect([await inView(failed), await ann.page.getByText('Jump to latest').count()]).toEqual([true, 0])
 })
 
 /** Returns each visible character of the composer or of a message, followed by its formats. */

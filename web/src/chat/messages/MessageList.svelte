@@ -138,7 +138,8 @@
   // When the first messages arrive, scroll to the target, the user's earlier position, the first unread message or the
   // end, in that order of preference. After that, scroll only for a new target, or when the server's messages replace provisional ones.
   $effect(() => {
-    if (items.length === 0 || !box) return
+    // Unsent messages are shown before the history has loaded.
+    if (!box || !items.some((m) => m.id || timeline.atEnd)) return
     const replaced = wasProvisional && !timeline.provisional
     wasProvisional = !!timeline.provisional
     if (replaced) visited = undefined
