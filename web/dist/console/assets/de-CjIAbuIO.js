@@ -1,1 +1,0 @@
-import"./index-PppmP0ee.js";var e={close:`Schließen`,cancel:`Abbrechen`,copy:`Kopieren`,copied:`Kopiert`,copyNamed:e=>`${e} kopieren`,copyManually:`Der Text ist markiert. Kopiere ihn mit der Tastatur oder dem Menü.`};export{e as ui};
