@@ -164,7 +164,10 @@ func (s *site) measure(p step) (o outcome) {
 
 // periodicLoops returns the functions that read the stores at times that no step controls. The first starts each component's main loop.
 func periodicLoops() []string {
-	return []string{"lifecycle.start", "gateway.recheckAll", "accounts.drain", "notify.plan", "worker.Collect", "scaling_test.repeatJob"}
+	return []string{
+		"lifecycle.start", "gateway.recheckAll", "accounts.drain", "notify.plan", "notify.saveCursors", "worker.Collect",
+		"scaling_test.repeatJob",
+	}
 }
 
 // derivedWork returns the functions that process a change after its request has returned.
