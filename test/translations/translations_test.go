@@ -1,5 +1,5 @@
 // Package translations_test checks that the text which the server writes for users has a German translation. The web
-// client translates the API's text, and package locale the text that the server delivers itself.
+// clients translate the text of the API and the control plane, and package locale the text that the server delivers itself.
 package translations_test
 
 import (

@@ -1,7 +1,7 @@
 /**
- * Maps the format of an English text to its translation. In a format, `%s` stands for any text, `%q` for a quoted one
- * and `%d` for a number. A translation inserts the first of them unchanged with `{1}`, or translated with
- * `{1:translate}`. A translation of null leaves the text as it is.
+ * Maps the format of an English text to its translation. In a format, `%s` stands for any text, `%q` for a quoted one,
+ * `%n` for a name without spaces and `%d` for a number. A translation inserts the first of them unchanged with `{1}`,
+ * or translated with `{1:translate}`. A translation of null leaves the text as it is.
  */
 export type Table = Readonly<Record<string, string | null>>
 
@@ -12,6 +12,7 @@ interface Pattern {
 }
 
 const maxNesting = 4
+const values: Record<string, RegExp | undefined> = { '%d': /^-?\d+$/, '%n': /^\S+$/ }
 const compiled = new WeakMap<Table, readonly Pattern[]>()
 
 /** Returns the translation of a text by the most specific format that matches it, if there is one. */
@@ -34,8 +35,8 @@ function patternsOf(table: Table): readonly Pattern[] {
   if (!patterns) {
     patterns = Object.entries(table)
       .map(([format, translation]) => ({
-        literals: format.replaceAll('%q', '"%s"').split(/%[sd]/),
-        verbs: format.match(/%[sdq]/g) ?? [],
+        literals: format.replaceAll('%q', '"%s"').split(/%[sdn]/),
+        verbs: format.match(/%[sdnq]/g) ?? [],
         translation,
       }))
       .sort((a, b) => b.literals.join('').length - a.literals.join('').length)
@@ -51,7 +52,7 @@ function match({ literals: [first = '', ...others], verbs }: Pattern, text: stri
   let rest = text.slice(first.length)
   for (const [i, literal] of others.entries()) {
     const end = i < others.length - 1 ? rest.indexOf(literal) : rest.lastIndexOf(literal)
-    if (end < 0 || (verbs[i] === '%d' && !/^-?\d+$/.test(rest.slice(0, end)))) return undefined
+    if (end < 0 || values[verbs[i] ?? '']?.test(rest.slice(0, end)) === false) return undefined
     args.push(rest.slice(0, end))
     rest = rest.slice(end + literal.length)
   }

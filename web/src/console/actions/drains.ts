@@ -1,5 +1,6 @@
 import { call } from '../api/client'
 import type { Drain, UndrainRequest } from '../api/types'
+import { serverText } from '../model/server-text'
 import { i18n } from '../strings/i18n.svelte'
 import { isSet, text, type Action } from './action'
 import { reasonField } from './fields'
@@ -27,7 +28,7 @@ export const drainZone = (region: string, zones: string[]): Action => {
       const d = (await call('StartDrain', { drain, mutation })).drain ?? {}
       return {
         lines: [t.results.zoneDrains((d.members ?? []).join(', ')), remainderOf(d, f.count)],
-        warning: [...(d.blockers ?? []), ...(d.warnings ?? [])].join('; ') || undefined,
+        warning: serverText([...(d.blockers ?? []), ...(d.warnings ?? [])].join('; '), t) || undefined,
       }
     },
   }

@@ -12,6 +12,7 @@ import type {
 import { fleet } from '../model/fleet.svelte'
 import { phaseOf } from '../model/moves'
 import { parseList } from '../model/format'
+import { serverText } from '../model/server-text'
 import { i18n } from '../strings/i18n.svelte'
 import { amount, isSet, micros, text, type Action, type Preview } from './action'
 import { integer, percent } from './fields'
@@ -158,9 +159,9 @@ export const rebalance = (): Action => {
       const convoy = { plan: plan.id, ...batchLimits(v) }
       const r = await call('StartConvoy', { convoy, mutation })
       const count = r.migrations?.length ?? 0
-      const why = plan.moves?.map((m) => `${m.slug}: ${m.why}`) ?? []
+      const why = plan.moves?.map((m) => `${m.slug}: ${serverText(m.why ?? '', t)}`) ?? []
       const standbys = (plan.standbyMoves ?? []).map((m) =>
-        t.results.standbyMove(m.slug ?? '', m.from ?? '', m.to ?? '', m.why ?? ''),
+        t.results.standbyMove(m.slug ?? '', m.from ?? '', m.to ?? '', serverText(m.why ?? '', t)),
       )
       const workspaces = count ? t.results.leave(f.count(count)) : t.results.leaveNone
       return { lines: [workspaces, ...why, ...standbys], moves: r.migrations, count }

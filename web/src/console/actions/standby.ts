@@ -1,5 +1,6 @@
 import { call } from '../api/client'
 import type { FailoverResponse, Workspace } from '../api/types'
+import { serverText } from '../model/server-text'
 import { i18n } from '../strings/i18n.svelte'
 import { isSet, text, type Action, type Preview } from './action'
 
@@ -35,7 +36,10 @@ export const setStandby = (w: Workspace, cells: { region: string; cell: string }
           : { lines: [t.standby.removed(slug)], warning: t.standby.noFailover }
       const from = w.standby?.cell
       const to = r.workspace?.standby?.cell ?? r.standbyVerdicts?.find((c) => c.chosen)?.cell ?? standbyPolicy
-      const warnings = [...(from && from !== to ? [t.standby.replaced(from)] : []), ...(r.warnings ?? [])]
+      const warnings = [
+        ...(from && from !== to ? [t.standby.replaced(from)] : []),
+        ...(r.warnings ?? []).map((warning) => serverText(warning, t)),
+      ]
       return {
         lines: from === to ? [t.standby.kept(to)] : [t.standby.seeded(slug, to), t.standby.latency],
         warning: warnings.join(' '),
@@ -54,7 +58,7 @@ function failoverPreview(r: FailoverResponse): Preview {
   const loss = Number(forced?.lossFromUs ?? 0) ? t.failover.lossSince(f.exact(forced?.lossFromUs)) : t.failover.loss
   return {
     lines: [
-      ...skipped.map((s) => t.failover.skipped(s.slug ?? '', s.reason ?? '')),
+      ...skipped.map((s) => t.failover.skipped(s.slug ?? '', serverText(s.reason ?? '', t))),
       ...(unlisted > 0 ? [t.failover.moreSkipped(f.count(unlisted))] : []),
       ...(forced ? [] : [count ? t.failover.promoted(f.count(count)) : t.failover.nothing]),
     ],

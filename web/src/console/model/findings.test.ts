@@ -7,14 +7,6 @@ import type { Report } from './report'
 const problems = (more: Partial<Report>) =>
   problemsOf({ peers: [], cells: [], machines: [], backups: [], ...more }, en, formats('en')).map((p) => p.text)
 
-test('a command at the end of a problem is marked as code', () => {
-  const health = { problems: ['machine main-2 is down; start it, or run: parley node remove main-2', 'etcd: slow'] }
-  expect(problems({ health })).toEqual([
-    'machine main-2 is down; start it, or run: `parley node remove main-2`',
-    'etcd: slow',
-  ])
-})
-
 test('a missing health report is a problem, unless no control node responds', () => {
   const peers = [{ id: 'control-1', health: 'silent' }]
   expect(problems({ missing: { reason: 'noLeader' } })).toEqual([en.findings.noLeader])

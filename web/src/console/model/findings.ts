@@ -2,16 +2,16 @@ import type { CellBackup, Peer } from '../api/types'
 import type { Strings } from '../strings/en'
 import type { Formats } from './format'
 import type { Report } from './report'
+import { serverText } from './server-text'
 
 /** A problem or a warning. Backticks in its text enclose commands. */
 export interface Finding {
   text: string
-  /** Set for a text from the control plane, which is not translated. */
-  lang?: 'en'
+  /** Set for a text from the control plane, which is still in English. */
+  fromServer?: true
 }
 
-/** Marks a command at the end of a finding, as in "…; see: parley scrub status". */
-const fromServer = (text: string): Finding => ({ text: text.replace(/: (parley [^`;]+)$/, ': `$1`'), lang: 'en' })
+const fromServer = (text: string): Finding => ({ text, fromServer: true })
 
 /**
  * Returns the problems for which `parley status` fails. Like that command (app/internal/status), it adds those of the
@@ -46,10 +46,12 @@ function backupProblems(backups: CellBackup[], t: Strings, f: Formats): string[]
   return backups.flatMap(({ cell = '', state, error, lagUs, workspaces }) => {
     if (state === 'late' || state === 'failing')
       return [
-        error ? t.findings.backupFailing(cell, error) : t.findings.backupLate(cell, f.time(Number(lagUs ?? 0) / 1000)),
+        error
+          ? t.findings.backupFailing(cell, serverText(error, t))
+          : t.findings.backupLate(cell, f.time(Number(lagUs ?? 0) / 1000)),
       ]
     if (state !== 'off' || !Number(workspaces ?? 0)) return []
-    if (error) return [t.findings.backupFailing(cell, error)]
+    if (error) return [t.findings.backupFailing(cell, serverText(error, t))]
     return backedUp ? [t.findings.backupOff(cell, backedUp.cell ?? '')] : []
   })
 }

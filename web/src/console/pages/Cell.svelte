@@ -8,6 +8,7 @@
   import { drainOf, trends, type Fleet } from '../model/fleet.svelte'
   import { formatLabels } from '../model/format'
   import { Poller } from '../model/poller.svelte'
+  import { serverText } from '../model/server-text'
   import { i18n } from '../strings/i18n.svelte'
   import Badge from '../parts/Badge.svelte'
   import CellHealth from '../parts/CellHealth.svelte'
@@ -131,7 +132,7 @@
   {#if cell.storeFault}
     <section class="card" aria-labelledby="lost">
       <h2 id="lost">{t.cell.lostTitle}</h2>
-      <p>{t.cell.lostReason(cell.storeFault)}</p>
+      <p>{t.cell.lostReason(serverText(cell.storeFault, t))}</p>
       <p>{t.cell.lostRemedy} <code>parley cell remove-lost {cell.id}</code></p>
     </section>
   {/if}

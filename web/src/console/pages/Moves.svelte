@@ -3,6 +3,7 @@
   import { rebalance, setPolicy } from '../actions/moves'
   import type { Fleet } from '../model/fleet.svelte'
   import { hasEnded } from '../model/moves'
+  import { serverText } from '../model/server-text'
   import { i18n } from '../strings/i18n.svelte'
   import Batch from '../parts/Batch.svelte'
   import ActionButton from '../parts/ActionButton.svelte'
@@ -62,7 +63,7 @@
       <dd>{f.setting.duration(Number(p.pauseMaxUs ?? 0) / 1000)}</dd>
     </div>
   </dl>
-  {#if p.paused}<p class="quiet">{t.balance.paused(p.paused)}</p>{/if}
+  {#if p.paused}<p class="quiet">{t.balance.paused(serverText(p.paused, t))}</p>{/if}
 </section>
 
 <section aria-labelledby="over">

@@ -5,6 +5,7 @@
   import { batchRemainingMs } from '../model/moves'
   import { i18n } from '../strings/i18n.svelte'
   import ActionButton from './ActionButton.svelte'
+  import ServerText from './ServerText.svelte'
 
   /** A card for a migration batch: a drain or a rebalance plan. */
   let { convoy: c }: { convoy: Convoy } = $props()
@@ -33,7 +34,7 @@
     {#if left !== undefined}{t.move.left}: {t.move.about(f.time(left))}.{/if}
     {#if ended && !c.halted}{t.batch.done(f.when(c.endedUs))}.{/if}
   </p>
-  {#if c.halted}<p class="wrong lines">{t.batch.halted}: {c.halted}</p>{/if}
+  {#if c.halted}<p class="wrong lines">{t.batch.halted}: <ServerText text={c.halted} /></p>{/if}
   <p class="quiet">{t.batch.by(c.actor ?? '', f.when(c.begunUs))}</p>
 </article>
 

@@ -5,7 +5,7 @@
   import { i18n } from '../strings/i18n.svelte'
   import Badge from './Badge.svelte'
   import HealthVerdict from './HealthVerdict.svelte'
-  import InlineCode from './InlineCode.svelte'
+  import ServerText from './ServerText.svelte'
 
   /** A cell's health, its free disk space and the verdicts of the machines or processes that run it. */
   let { cell }: { cell: Cell } = $props()
@@ -20,7 +20,7 @@
     <Badge {...cellBadge(cell, report, t)} />
   </header>
   {#if health}
-    {#if health.reason}<p class="wrong" lang="en"><InlineCode text={health.reason} /></p>{/if}
+    {#if health.reason}<p class="wrong"><ServerText text={health.reason} /></p>{/if}
     <dl class="facts">
       <div>
         <dt>{t.health.unserved}</dt>

@@ -5,6 +5,7 @@
   import { i18n } from '../strings/i18n.svelte'
   import Badge from './Badge.svelte'
   import Evidence from './Evidence.svelte'
+  import ServerText from './ServerText.svelte'
 
   interface Props {
     event: ClusterEvent
@@ -40,7 +41,7 @@
     {/if}
     <time class="actions quiet" datetime={new Date(Number(e.atUs ?? 0) / 1000).toISOString()}>{f.exact(e.atUs)}</time>
   </header>
-  <p class="long" lang="en">{e.summary}</p>
+  <p class="long"><ServerText text={e.summary} /></p>
   <Evidence label={t.health.evidence} lines={e.evidence} />
   {#if count}
     <div>

@@ -1,4 +1,6 @@
 <script lang="ts">
+  import ServerText from './ServerText.svelte'
+
   /** A list of sentences from the control plane, such as the observations behind a verdict. */
   let { label, lines = [] }: { label: string; lines?: string[] } = $props()
 </script>
@@ -7,7 +9,7 @@
   <div>
     <p class="quiet">{label}</p>
     <ul aria-label={label}>
-      {#each lines as line, i (i)}<li class="long" lang="en">{line}</li>{/each}
+      {#each lines as line, i (i)}<li class="long"><ServerText text={line} /></li>{/each}
     </ul>
   </div>
 {/if}

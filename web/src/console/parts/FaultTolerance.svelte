@@ -4,8 +4,8 @@
   import { evacuationBadge, machineBadge } from '../model/verdicts'
   import { i18n } from '../strings/i18n.svelte'
   import Badge from './Badge.svelte'
-  import InlineCode from './InlineCode.svelte'
   import Scroll from './Scroll.svelte'
+  import ServerText from './ServerText.svelte'
 
   /** Says which single machine, zone or region can be lost, and lists the machines. */
   const { t, f } = $derived(i18n)
@@ -45,13 +45,13 @@
           tone="warn"
         />{/if}
     </header>
-    <p class="long" lang="en"><InlineCode text={report.summary} /></p>
+    <p class="long"><ServerText text={report.summary} /></p>
     {#if critical.length}
       <dl>
         {#each critical as d (d.title)}
           <div class="long">
             <dt>{d.title}</dt>
-            <dd lang="en">{d.reasons?.join('; ')}</dd>
+            <dd><ServerText text={d.reasons?.join('; ')} /></dd>
           </div>
         {/each}
       </dl>
@@ -105,7 +105,7 @@
         </table>
       </Scroll>
       {#each nodes.filter((n) => n.settingsError) as n (n.name)}
-        <p class="wrong">{t.machine.settingsError(n.name ?? '')} <span lang="en">{n.settingsError}</span></p>
+        <p class="wrong">{t.machine.settingsError(n.name ?? '')} <ServerText text={n.settingsError} /></p>
       {/each}
     {/if}
   </section>

@@ -4,6 +4,7 @@
   import type { Finding } from '../model/findings'
   import { i18n } from '../strings/i18n.svelte'
   import InlineCode from './InlineCode.svelte'
+  import ServerText from './ServerText.svelte'
 
   /** A list of problems or warnings. A long one is collapsed. */
   let { title, kind, findings }: { title: string; kind: 'bad' | 'warn'; findings: Finding[] } = $props()
@@ -18,7 +19,11 @@
   <h3 {id}>{title}</h3>
   <ul aria-labelledby={id}>
     {#each shown as finding, i (i)}
-      <li lang={finding.lang}><Notice {kind}><InlineCode text={finding.text} /></Notice></li>
+      <li>
+        <Notice {kind}>
+          {#if finding.fromServer}<ServerText text={finding.text} />{:else}<InlineCode text={finding.text} />{/if}
+        </Notice>
+      </li>
     {/each}
   </ul>
   {#if shown.length < findings.length}

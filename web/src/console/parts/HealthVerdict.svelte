@@ -4,7 +4,7 @@
   import { i18n } from '../strings/i18n.svelte'
   import Badge from './Badge.svelte'
   import Evidence from './Evidence.svelte'
-  import InlineCode from './InlineCode.svelte'
+  import ServerText from './ServerText.svelte'
 
   /** The verdict of a machine or process, with its evidence and its evacuation. */
   let { verdict: v }: { verdict: HealthVerdict } = $props()
@@ -32,7 +32,8 @@
     <Evidence label={t.evacuation.blockers} lines={e.blockers} />
   {:else if v.notEvacuated}
     <p class="long">
-      <strong>{t.evacuation.notEvacuated}</strong> <span lang="en"><InlineCode text={v.notEvacuated} /></span>
+      <strong>{t.evacuation.notEvacuated}</strong>
+      <ServerText text={v.notEvacuated} />
     </p>
   {/if}
 </article>

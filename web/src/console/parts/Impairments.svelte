@@ -5,6 +5,7 @@
   import { cluster } from '../model/health.svelte'
   import { i18n } from '../strings/i18n.svelte'
   import InlineCode from './InlineCode.svelte'
+  import ServerText from './ServerText.svelte'
 
   /** Explains why a workspace is unserved, locked or slow. */
   let { w }: { w: Workspace } = $props()
@@ -14,7 +15,7 @@
 {#each impairmentsOf(w, cluster.report) as impairment (impairment.kind)}
   <Notice kind={impairment.kind === 'waiting' ? 'warn' : 'bad'}>
     {#if impairment.kind === 'unserved'}
-      {t.availability.unserved} <span lang="en">{impairment.reason}</span>
+      {t.availability.unserved} <ServerText text={impairment.reason} />
     {:else if impairment.kind === 'cellDown'}
       {t.availability.cellDown(w.cell ?? '')}
     {:else if impairment.kind === 'locked'}

@@ -6,6 +6,7 @@
   import { i18n } from '../strings/i18n.svelte'
   import Actions from './Actions.svelte'
   import Badge from './Badge.svelte'
+  import ServerText from './ServerText.svelte'
 
   /** A card with a move's phase, progress and available actions. */
   let { move: m, named = true }: { move: Migration; named?: boolean } = $props()
@@ -57,9 +58,9 @@
       </div>{/each}
   </dl>
   {#if error}
-    <p class="wrong reason" lang="en">{error}</p>
+    <p class="wrong reason"><ServerText text={error} /></p>
   {:else if m.waiting && phase === 'copying'}
-    <p class="quiet">{t.move.waiting} <span lang="en">{m.trouble}</span></p>
+    <p class="quiet">{t.move.waiting} <ServerText text={m.trouble} /></p>
   {/if}
 </article>
 

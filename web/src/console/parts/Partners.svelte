@@ -6,6 +6,7 @@
   import Backup from './Backup.svelte'
   import Badge from './Badge.svelte'
   import Scroll from './Scroll.svelte'
+  import ServerText from './ServerText.svelte'
 
   /** A cell's standbys, the cells that it replicates with, and its backup. */
   let { cell }: { cell: Cell } = $props()
@@ -35,7 +36,7 @@
     </div>
   </dl>
   {#if backup?.destination}<p class="quiet long">{t.backup.destination}: {backup.destination}</p>{/if}
-  {#if backup?.error}<p class="wrong">{t.backup.title}: {backup.error}</p>{/if}
+  {#if backup?.error}<p class="wrong">{t.backup.title}: <ServerText text={backup.error} /></p>{/if}
   {#if cell.partners?.length}
     <Scroll label={t.standby.partner}>
       <table>

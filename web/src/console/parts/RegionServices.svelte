@@ -4,6 +4,7 @@
   import { etcdBadge, evacuationBadge, healthBadge } from '../model/verdicts'
   import { i18n } from '../strings/i18n.svelte'
   import Badge from './Badge.svelte'
+  import ServerText from './ServerText.svelte'
 
   /** The health of a region's etcd members and edges. */
   let { region, edges }: { region: Region; edges: EdgeHealth[] } = $props()
@@ -26,7 +27,7 @@
               text={m.healthy ? t.health.states.healthy : t.health.unhealthy}
               tone={m.healthy ? 'good' : 'bad'}
             />{/if}
-          {#if m.error}<div class="quiet" lang="en">{m.error}</div>{/if}
+          {#if m.error}<div class="quiet"><ServerText text={m.error} /></div>{/if}
         </li>
       {/each}
     </ul>

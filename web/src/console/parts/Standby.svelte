@@ -10,6 +10,7 @@
   import Actions from './Actions.svelte'
   import Backup from './Backup.svelte'
   import Badge from './Badge.svelte'
+  import ServerText from './ServerText.svelte'
 
   interface Props {
     w: Workspace
@@ -85,8 +86,8 @@
     <Progress label={t.standby.progress} max={total} value={copied} />
     <p class="quiet">{t.standby.copied(f.count(copied), f.count(total), f.bytes(w.standby?.bytesCopied))}</p>
   {/if}
-  {#if problem}<Notice kind="warn">{t.standby.title}: {problem}</Notice>{/if}
-  {#if backup?.error}<Notice kind="warn">{t.backup.title}: {backup.error}</Notice>{/if}
+  {#if problem}<Notice kind="warn">{t.standby.title}: <ServerText text={problem} /></Notice>{/if}
+  {#if backup?.error}<Notice kind="warn">{t.backup.title}: <ServerText text={backup.error} /></Notice>{/if}
   {#each w.retainedCopies ?? [] as copy (copy.cell)}
     <Notice kind="info">
       <p>{t.standby.retained(copy.cell ?? '', f.when(copy.sinceUs))}</p>

@@ -2,6 +2,7 @@
   import type { CostByClass, SkippedMove, Usage } from '../api/types'
   import { errorText } from '../model/errors'
   import { Poller } from '../model/poller.svelte'
+  import { serverText } from '../model/server-text'
   import { i18n } from '../strings/i18n.svelte'
   import Badge from './Badge.svelte'
   import Scroll from './Scroll.svelte'
@@ -81,5 +82,5 @@
     </Scroll>
     <p class="quiet">{t.usage.explanation(f.time(Number(report.ageUs ?? 0) / 1000))}</p>
   {/if}
-  {#each skipped as s (s.workspace)}<p>{t.usage.skipped(s.slug ?? '', s.why ?? '')}</p>{/each}
+  {#each skipped as s (s.workspace)}<p>{t.usage.skipped(s.slug ?? '', serverText(s.why ?? '', t))}</p>{/each}
 </section>

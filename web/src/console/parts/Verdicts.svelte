@@ -2,6 +2,7 @@
   import type { Verdict } from '../api/types'
   import { i18n } from '../strings/i18n.svelte'
   import Scroll from './Scroll.svelte'
+  import ServerText from './ServerText.svelte'
 
   // A table of each cell's eligibility and placement score for a workspace.
   let { verdicts, currentCell = '' }: { verdicts: Verdict[]; currentCell?: string } = $props()
@@ -26,7 +27,9 @@
           <th scope="row">{v.cell}</th>
           <td>{resultText(v)}{v.cell === currentCell ? `, ${t.workspace.here}` : ''}</td>
           <td class="number">{v.allowed ? f.rate((v.score ?? 0) * 100) : t.none}</td>
-          <td class="long">{(v.reasons ?? []).join('; ') || t.none}</td>
+          <td class="long">
+            {#if v.reasons?.length}<ServerText text={v.reasons.join('; ')} />{:else}{t.none}{/if}
+          </td>
         </tr>
       {/each}
     </tbody>

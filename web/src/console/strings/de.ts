@@ -1,4 +1,5 @@
 import type { Strings } from './en'
+import server from './server.de.json'
 
 export const de: Strings = {
   product: 'Parley-Konsole',
@@ -619,6 +620,8 @@ export const de: Strings = {
     labels: 'Gib bis zu 64 Labels wie rack=b ein, jeden Namen nur einmal. Namen und Werte haben bis zu 80 Zeichen.',
     windows: 'Gib bis zu 50 Fenster wie 22:00-06:00 oder Sat,Sun 00:00-24:00 ein, getrennt durch Semikolons.',
   },
+
+  server,
 
   errors: {
     unreachable: 'Kein Control-Plane-Knoten antwortet.',

@@ -1,3 +1,7 @@
+import type { Table } from '../../ui/format-table'
+
+const server: Table = {}
+
 /** The console's English strings. The type check fails unless every other language has the same keys. */
 export const en = {
   product: 'Parley console',
@@ -612,6 +616,9 @@ export const en = {
     labels: 'Enter up to 64 labels such as rack=b, each name only once. A name or a value has up to 80 characters.',
     windows: 'Enter up to 50 windows such as 22:00-06:00 or Sat,Sun 00:00-24:00, separated by semicolons.',
   },
+
+  /** The translations of the control plane's text, by the format of each clause. */
+  server,
 
   errors: {
     unreachable: 'No control node responds.',
