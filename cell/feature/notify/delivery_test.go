@@ -10,8 +10,8 @@ import (
 	"testing"
 	"time"
 
-	"parley/cell/chat/channel"
 	"parley/cell/change"
+	"parley/cell/chat/channel"
 	"parley/cell/directory"
 	"parley/cell/feature/notify/push/pushtest"
 	"parley/cell/store/presence"
