@@ -131,7 +131,7 @@
   function insert(text: string, from = field?.selectionStart ?? 0, to = field?.selectionEnd ?? from) {
     if (!field) return
     field.focus()
-    formatter.apply(field, { from, to, text, start: from + text.length, end: from + text.length })
+    formatter.edit(field, { from, to, text, start: from + text.length, end: from + text.length })
   }
 
   const wantsRich = $derived(!workspace.account.preferences.plainText)
@@ -190,7 +190,7 @@
     const change = field && command(field.value, field.selectionStart, field.selectionEnd)
     if (!field || !change) return false
     field.focus()
-    formatter.apply(field, change)
+    formatter.edit(field, change)
     return true
   }
 

@@ -61,7 +61,7 @@ export class Formatter {
   }
 
   /** Makes a replacement as if the user had typed it. */
-  apply(input: TextInput, { from, to, text, start, end }: Replacement): void {
+  edit(input: TextInput, { from, to, text, start, end }: Replacement): void {
     this.correct(input)
     const before = this.follow(input)
     const value = before.value.slice(0, from) + text + before.value.slice(to)

@@ -43,7 +43,7 @@ class Input implements TextInput {
       const { value, start, end } = this.formatter.follow(this)
       const nextItem = key === '\n' && continueList(value, start, end)
       if (commands[key]) this.formatter.toggle(this, commands[key])
-      else if (nextItem) this.formatter.apply(this, nextItem)
+      else if (nextItem) this.formatter.edit(this, nextItem)
       else if (key === '⇥') this.setSelectionRange(value.length, value.length)
       else if (key === '⌫') this.replace('', start === end ? Math.max(start - 1, 0) : start, end)
       else this.replace(key, start, end)

@@ -74,10 +74,10 @@ export class QueuedUploads {
   }
 
   #own(id: string, files: AttachmentsModel): Promise<void> {
-    const { promise, resolve } = Promise.withResolvers<void>()
+    const { promise, resolve } = Promise.withResolvers<undefined>()
     const release = () => {
       this.#owned.delete(id)
-      resolve()
+      resolve(undefined)
     }
     this.#owned.set(id, { files, failed: false, release })
     files.onChange = () => void this.#save(id)
