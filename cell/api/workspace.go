@@ -37,9 +37,7 @@ func (a *API) setWorkspaceName(ctx context.Context, in *route.Body[chat.Workspac
 	if err := a.router.Cache.SetWorkspaceName(ctx, route.CallerOf(ctx).Place, name); err != nil {
 		return nil, err
 	}
-	if err := a.router.AnnounceWorkspace(ctx); err != nil {
-		return nil, err
-	}
+	a.router.AnnounceWorkspace(ctx)
 	return a.getWorkspaceName(ctx, nil)
 }
 
@@ -51,5 +49,6 @@ func (a *API) setWorkspaceIcon(ctx context.Context, in *route.Body[chat.Workspac
 	if err := a.router.Cache.SetWorkspaceIcon(ctx, route.CallerOf(ctx).Place, icon); err != nil {
 		return nil, err
 	}
-	return nil, a.router.AnnounceWorkspace(ctx)
+	a.router.AnnounceWorkspace(ctx)
+	return nil, nil
 }

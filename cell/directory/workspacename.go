@@ -26,13 +26,18 @@ func (d *Directory) WorkspaceName(ctx context.Context, w Workspace) (string, err
 // DescribeWorkspace returns a workspace as users see it. While the database is unavailable, the result has
 // the name in the row.
 func (d *Directory) DescribeWorkspace(ctx context.Context, w Workspace) chat.SessionWorkspace {
-	// These settings are not worth failing a sign-in or an email.
+	described, _ := d.ReadWorkspaceDescription(ctx, w) // these settings are not worth failing a sign-in or an email
+	return described
+}
+
+// ReadWorkspaceDescription returns the result of DescribeWorkspace, and an error if that lacks the workspace's settings.
+func (d *Directory) ReadWorkspaceDescription(ctx context.Context, w Workspace) (chat.SessionWorkspace, error) {
 	values, err := d.Settings(ctx, w.Place(), "", []string{settingName, settingIcon, SettingCallTemplate})
 	return chat.SessionWorkspace{
 		ID: w.ID, Slug: w.Slug, Name: cmp.Or(values[SettingKey{Name: settingName}], w.Name),
 		Icon:     values[SettingKey{Name: settingIcon}],
 		CallsOff: err == nil && values[SettingKey{Name: SettingCallTemplate}] == "",
-	}
+	}, err
 }
 
 // SetWorkspaceName sets and audits the name that users see. An empty name selects the one in the

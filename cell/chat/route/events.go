@@ -22,11 +22,14 @@ func (rt *Router) SendToChannel(ch topology.ChannelID, event any) {
 	}
 }
 
-// AnnounceWorkspace tells the sessions of the caller's workspace its current name, icon and call setting.
-func (rt *Router) AnnounceWorkspace(ctx context.Context) error {
+// AnnounceWorkspace tells the sessions of the caller's workspace its current name, icon and call setting. The event can be
+// lost, and is not sent if the directory fails. Clients also read these settings when they start.
+func (rt *Router) AnnounceWorkspace(ctx context.Context) {
 	w, err := rt.Directory.Workspace(ctx, CallerOf(ctx).Place.Workspace)
-	if err == nil {
-		rt.SendToWorkspace(ctx, chat.WorkspaceChangedEvent{Type: chat.TypeWorkspaceChanged, Workspace: rt.Cache.DescribeWorkspace(ctx, w)})
+	if err != nil {
+		return
 	}
-	return err
+	if described, err := rt.Cache.ReadWorkspaceDescription(ctx, w); err == nil {
+		rt.SendToWorkspace(ctx, chat.WorkspaceChangedEvent{Type: chat.TypeWorkspaceChanged, Workspace: described})
+	}
 }

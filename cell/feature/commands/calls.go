@@ -66,7 +66,8 @@ func (h *calls) set(ctx context.Context, in *route.Body[chat.CallSettings]) (*ro
 	if err := h.router.Cache.PutSetting(ctx, route.CallerOf(ctx).Place, directory.SettingKey{Name: templateSetting}, template); err != nil {
 		return nil, err
 	}
-	return out, h.router.AnnounceWorkspace(ctx)
+	h.router.AnnounceWorkspace(ctx)
+	return out, nil
 }
 
 func checkTemplate(template string) error {
