@@ -1,9 +1,15 @@
 <script lang="ts">
+  import { watchVisibility } from './visibility'
+
   /** A progress bar that shows `value` out of `max`. It is indeterminate without a `value`. */
   let { label, value, max = 1 }: { label: string; value?: number; max?: number } = $props()
+
+  /** A bar at the far end of a list stays there, and its animation would make an idle page draw every frame. */
+  let visible = $state(false)
+  const observe = (bar: Element) => watchVisibility(bar, (now) => (visible = now))
 </script>
 
-<progress aria-label={label} {value} {max}></progress>
+<progress class={{ visible }} aria-label={label} {value} {max} {@attach observe}></progress>
 
 <style>
   progress {
@@ -34,6 +40,9 @@
 
   progress:indeterminate {
     background: linear-gradient(90deg, var(--line) 30%, var(--accent) 50%, var(--line) 70%) 0 0 / 200% 100%;
+  }
+
+  .visible:indeterminate {
     animation: pass 1.4s linear infinite;
   }
 

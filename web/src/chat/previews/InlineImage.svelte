@@ -1,5 +1,6 @@
 <script lang="ts">
   import type { Snippet } from 'svelte'
+  import { watchVisibility } from '../../ui/visibility'
   import { isImage } from '../files/format'
   import MessageFiles from '../files/MessageFiles.svelte'
   import type { StoredFile } from '../model/file-types'
@@ -27,11 +28,8 @@
   const file = $derived(fileId ? (images?.file(fileId) ?? (fetched?.id === fileId ? fetched : undefined)) : undefined)
   const copy = $derived(images?.copyOf(href))
 
-  function observe(element: HTMLElement) {
-    const observer = new IntersectionObserver((entries) => (visible ||= entries.some((e) => e.isIntersecting)))
-    observer.observe(element.closest('article') ?? element)
-    return () => observer.disconnect()
-  }
+  const observe = (element: Element) =>
+    watchVisibility(element.closest('article') ?? element, (now) => (visible ||= now))
 
   $effect(() => {
     if (!visible || file) return

@@ -1,6 +1,7 @@
 <script lang="ts">
   import { untrack } from 'svelte'
   import { toastOnError } from '../../ui/toasts.svelte'
+  import { watchVisibility } from '../../ui/visibility'
   import type { Message, Workspace } from '../model/types'
   import LinkedMessage from './LinkedMessage.svelte'
   import { linksOf, splitCards } from './links'
@@ -25,11 +26,7 @@
   let visible = $state(false)
   let box = $state<HTMLElement>()
 
-  function observe(element: HTMLElement) {
-    const observer = new IntersectionObserver((entries) => (visible = !!entries.at(-1)?.isIntersecting))
-    observer.observe(element.closest('article') ?? element)
-    return () => observer.disconnect()
-  }
+  const observe = (element: Element) => watchVisibility(element.closest('article') ?? element, (now) => (visible = now))
 
   $effect(() => {
     if (!visible || !hasWebLinks || !text || workspace.status !== 'online') return
