@@ -68,6 +68,34 @@ test('formats turn on and off on a phone', async () => {
   await expect.poll(() => latest(channel)).toBe('*one* two')
 })
 
+test('keeps what the user types while an edit is being saved', async () => {
+  const channel = await Channel.create('slow-edits')
+  await channel.post(['lunch'], { by: 'ann' })
+  const ann = await open(channel, { serviceWorkers: 'block' })
+  const editor = ann.page.getByRole('textbox', { name: 'Edit message' })
+  let saved = Promise.withResolvers<void>()
+  await ann.page.route('**/messages/*', async (route) => {
+    if (route.request().method() === 'PATCH') await saved.promise
+    await route.continue()
+  })
+  await row(ann.messages, 'lunch').waitFor()
+  await ann.composer.press('ArrowUp')
+  await editor.pressSequentially(' at 12\n')
+  await ann.page.keyboard.type('who joins?')
+  saved.resolve()
+  await editor.waitFor({ state: 'detached' })
+  expect([await latest(channel), await draftOf(ann.composer)]).toEqual(['lunch at 12', 'who joins?'])
+
+  saved = Promise.withResolvers()
+  await row(ann.messages, 'lunch at 12').press('e')
+  await editor.pressSequentially(' or 1\n today')
+  saved.resolve()
+  await expect.poll(() => latest(channel)).toBe('lunch at 12 or 1')
+  await ann.messages.locator('[aria-busy=true]').waitFor({ state: 'detached' })
+  await editor.press('Enter')
+  await expect.poll(() => latest(channel)).toBe('lunch at 12 or 1 today')
+})
+
 test('an edit and the option to send a reply to the channel survive a reload', async () => {
   const channel = await Channel.create('reloads')
   const [root] = await channel.post(['the plan'], { by: 'ann' })

@@ -55,19 +55,26 @@
     if (!problem) confirmMention(nav, outgoing, () => send(outgoing))
   }
 
+  const isEmpty = (input: HTMLElement) => !(input instanceof HTMLTextAreaElement ? input.value : input.textContent)
+
   async function send(outgoing: Outgoing) {
     busy = true
     problem = ''
+    // Saving can take seconds, and what the user types meanwhile is the next message.
+    const composer = session.opener?.matches(textInput) ? session.opener : undefined
+    composer?.focus()
     try {
       await message.edit(session.messageText, session.version, session.removed)
       checkMembers(outgoing)
-      await close()
+      if (session.text === outgoing.text) await close()
+      else Object.assign(session, { original: outgoing.text, version: message.version })
     } catch (err) {
       const { kind, field, message: reason } = err as Problem
       const stale = kind === 'conflict' && message.version !== session.version
       if (stale) session.version = message.version
       const late = kind === 'denied' && field === 'message_id'
       problem = stale ? t.editConflict : late ? permissionText.editWindowClosed : reason
+      if (composer?.matches(':focus') && isEmpty(composer)) editor?.focus()
     } finally {
       busy = false
     }

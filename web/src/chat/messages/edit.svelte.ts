@@ -36,7 +36,8 @@ export class EditSession {
   text = $state('')
   /** The IDs of the files that saving removes. */
   removed = $state.raw<readonly string[]>([])
-  readonly original: string
+  /** The text of the message's saved version. */
+  original: string
   readonly #mentions: Mentions
   /** The first and the last line, if they link to messages. Their cards stay visible, so the editor omits them. */
   readonly #links: readonly string[][]
