@@ -58,7 +58,7 @@
     const files = [...(input.files ?? [])]
     input.value = ''
     if (files.length === 0) return
-    await table.load()
+    await Promise.all([table.load(), nav.app.emoji.load()])
     job = new EmojiImport(api, new Set(table.all?.map((e) => e.name)), (name) => !!nav.app.emoji.symbol(name))
     await change(job.run(files))
   }

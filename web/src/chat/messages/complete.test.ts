@@ -1,6 +1,7 @@
 import { expect, test } from 'vitest'
-import type { Channel } from '../model/types'
-import { channelNames, findTrigger, linkChannels } from './complete'
+import { EmojiModel } from '../model/emoji.svelte'
+import type { App, Channel, Workspace } from '../model/types'
+import { channelNames, findSuggestions, findTrigger, linkChannels } from './complete'
 
 test.each([
   ['hello @an', '@', 'an'],
@@ -55,4 +56,10 @@ test.each([
   ['これは＠ya', '@', 'ya'],
 ])('%s starts a suggestion', (text, kind, word) => {
   expect(findTrigger(text, text.length)).toMatchObject({ kind, word })
+})
+
+test('suggests an emoji whose name was typed before the table had loaded', async () => {
+  const app = { emoji: new EmojiModel() } as unknown as App
+  const [first] = await findSuggestions(findTrigger(':tad', 4)!, app, {} as Workspace, 'C1')
+  expect(first?.label).toBe(':tada:')
 })

@@ -64,7 +64,7 @@ export async function findSuggestions(
     return loaded?.suggestCommands(ws, word, cachedOnly) ?? []
   }
   if (kind === ':') {
-    if (!cachedOnly) await ws.emoji?.load().catch(() => undefined)
+    if (!cachedOnly) await Promise.allSettled([app.emoji.load(), ws.emoji?.load()])
     return findEmoji(app, ws, word, maxSuggestions).map(({ name, symbol }) => ({
       id: name,
       insert: `${symbol} `,

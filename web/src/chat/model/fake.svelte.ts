@@ -517,6 +517,7 @@ class FakeApp implements T.App {
   ready = true
   workspaces = $state<FakeWorkspace[]>([])
   emoji: T.EmojiTable = {
+    load: async () => {},
     symbol: (name) => table.find((e) => e.name === name)?.symbol ?? '',
     find: (query, limit = 20) => table.filter((e) => e.name.includes(query)).slice(0, limit),
     groups: [{ name: 'Smileys', emoji: table }],

@@ -34,6 +34,8 @@ export interface App {
 
 /** The emoji table. It loads on first use and is empty until then. */
 export interface EmojiTable {
+  /** Resolves when the table has loaded, or has failed to. */
+  load(): Promise<void>
   /** Returns the emoji for a shortcode such as `tada`, or '' if it is unknown or the table is still loading. */
   symbol(name: string): string
   /** Returns matching emoji, best first, for autocomplete and the picker's search. */
