@@ -8,9 +8,14 @@ export function channelLabel(channel: ChannelInfo | undefined): string {
   return channel.direct ? channel.name : `#${channel.name}`
 }
 
-/** Converts typed text to a channel name, in lowercase and without spaces. */
+/** Converts typed text to a name in lowercase and without spaces. */
 export function normalizeName(text: string): string {
   return text.trim().toLowerCase().replace(/^#+/, '').replace(/\s+/g, '-')
+}
+
+/** Converts typed text to a valid channel name. Punctuation that the server refuses separates words, as a space does. */
+export function toChannelName(text: string): string {
+  return normalizeName(text.replaceAll("'", '').replace(/[^\w.+#\-\P{ASCII}]/gu, ' '))
 }
 
 /** Reports whether the sidebar highlights the channel. */

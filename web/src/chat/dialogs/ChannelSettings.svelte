@@ -3,7 +3,7 @@
   import Checkbox from '../../ui/Checkbox.svelte'
   import Field from '../../ui/Field.svelte'
   import FormDialog from '../../ui/FormDialog.svelte'
-  import { normalizeName } from '../channels'
+  import { toChannelName } from '../channels'
   import type { Channel, ChannelSettings, Workspace } from '../model/types'
   import UserPicker from '../people/UserPicker.svelte'
   import { t } from '../t'
@@ -21,7 +21,7 @@
   onMount(() => void workspace.describe(channel.id).catch(() => undefined))
 
   const can = (setting: keyof ChannelSettings) => channel.editable.includes(setting)
-  const name = $derived(form.name === initial.name ? form.name : normalizeName(form.name))
+  const name = $derived(form.name === initial.name ? form.name : toChannelName(form.name))
 
   async function save() {
     const change = changedFields(initial, { ...$state.snapshot(form), name, topic: form.topic.trim() })

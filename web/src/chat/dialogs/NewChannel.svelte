@@ -3,7 +3,7 @@
   import Checkbox from '../../ui/Checkbox.svelte'
   import Dialog from '../../ui/Dialog.svelte'
   import Field from '../../ui/Field.svelte'
-  import { normalizeName } from '../channels'
+  import { toChannelName } from '../channels'
   import { may } from '../model/permissions'
   import { getNavigation } from '../navigation.svelte'
   import type { Problem, Workspace } from '../model/types'
@@ -23,7 +23,7 @@
   const mayPublic = $derived(may(workspace, 'create_public_channels'))
   const mayPrivate = $derived(may(workspace, 'create_private_channels'))
   const isPrivate = $derived(wantsPrivate || !mayPublic)
-  const normalizedName = $derived(normalizeName(name))
+  const normalizedName = $derived(toChannelName(name))
 
   async function create(event: SubmitEvent) {
     event.preventDefault()
