@@ -8,6 +8,8 @@ import { errorText } from './errors'
 import { markCommand, serverText, translateParts } from './server-text'
 
 const sentences = [
+  ['it does not respond to main-1', 'Keine Antwort an main-1'],
+  ['it does not respond to main-1 and main-2', 'Keine Antwort an main-1 und main-2'],
   [
     'Not running: main-3. Only machine main-1, main-2 or main-4 can be lost. Any one zone can be lost. Users may then wait for several seconds.',
     'Nicht in Betrieb: main-3. Nur Maschine main-1, main-2 oder main-4 darf ausfallen. Eine beliebige Zone darf ausfallen. Benutzer warten dann möglicherweise einige Sekunden.',
