@@ -415,3 +415,20 @@ test('search results stay beside a thread, and after a visit to a channel', asyn
   await ann.messages.getByRole('button', { name: 'People' }).click()
   await ann.sees('1 result')
 })
+
+test('an idle conversation with older messages runs no animation', async () => {
+  const channel = await Channel.create('idle', [])
+  await channel.post(lines('line', 200))
+  const bob = await enter('bob', channel.id, { reducedMotion: 'no-preference' })
+  await bob.sees('line 200')
+  await bob.page.getByRole('progressbar', { name: 'Loading older messages' }).waitFor()
+  await expect.poll(() => bob.page.evaluate(() => document.getAnimations().length)).toBe(0)
+})
+
+test('the arrow keys lead from a link in a message to the next message', async () => {
+  const channel = await Channel.create('arrows')
+  await channel.post(['above', `see ${cluster.edge('eu')}/page`])
+  const ann = await enter('ann', channel.id)
+  await ann.messages.getByRole('link', { name: /\/page$/ }).press('ArrowUp')
+  await expect.poll(() => row(ann.messages, 'above').evaluate((e) => e === document.activeElement)).toBe(true)
+})

@@ -275,6 +275,15 @@ test('a long press opens an action sheet with large targets', async () => {
   await ann.page.getByRole('heading', { name: /^Thread/ }).waitFor()
 })
 
+test('the formatting buttons take one row on a phone', async () => {
+  const ann = await enter('ann', (await Channel.create('formats')).id, phone)
+  await ann.messages.getByRole('button', { name: /^Format/ }).tap()
+  const box = (name: string) => ann.messages.getByRole('button', { name }).boundingBox()
+  const last = (await box('Numbered list'))!
+  expect(last.y).toBe((await box('Bold'))!.y)
+  expect(last.x + last.width).toBeLessThanOrEqual(phone.viewport.width)
+})
+
 test('a page offers a reload after an upgrade, and reports a part that no longer loads', async () => {
   const network = await new FaultProxy(cluster.edge('eu')).open()
   const ann = await enter('ann', '', { serviceWorkers: 'block' }, network.url)

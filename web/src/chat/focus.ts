@@ -36,3 +36,7 @@ export function inConversation(selector: string): HTMLElement | undefined {
 export function focusComposer(): void {
   inConversation(`:is(main, aside) > .composer :is(${textInput})`)?.focus()
 }
+
+/** Reports whether a focused part of a list's row leaves the arrow keys to the list. */
+export const passesArrows = (part: Element, row: Element) =>
+  part.matches('li, article, a, button') && !row.contains(part.closest('dialog, [popover]'))

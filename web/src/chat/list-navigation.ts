@@ -1,9 +1,8 @@
 import { on } from 'svelte/events'
+import { passesArrows } from './focus'
 import { scrollParent, type ListFocus } from './scroll'
 
 const focusable = 'a[href], button, input, select, textarea, audio, video, [contenteditable], [tabindex]'
-/** The elements that do not use the arrow keys themselves. */
-const passesArrows = 'li, article, a, button'
 
 /**
  * Returns an attachment that makes the rows of an element's `<ul>` one tab stop. Up, Down, Home and End move between
@@ -73,7 +72,7 @@ export function listNavigation(saved: ListFocus = {}, restore = false) {
       const target = event.target as HTMLElement
       const row = rowOf(target)
       if (!row || event.defaultPrevented || event.altKey || event.ctrlKey || event.metaKey || event.shiftKey) return
-      if (!target.matches(passesArrows) || row.contains(target.closest('dialog, [popover]'))) return
+      if (!passesArrows(target, row)) return
       const all = rows()
       const at = all.indexOf(row)
       const to = { ArrowDown: at + 1, ArrowUp: at - 1, Home: 0, End: all.length - 1 }[event.key]

@@ -497,8 +497,14 @@
 
     .marks {
       flex: 0 0 100%;
-      flex-wrap: wrap;
       order: -1;
+      min-width: 0;
+    }
+
+    /* Narrower buttons take less room than a second row. */
+    .marks > :global(button) {
+      flex: 0 1 auto;
+      min-width: 0;
     }
 
     .marks:not(.formatting) {

@@ -5,6 +5,7 @@
   import Empty from '../../ui/Empty.svelte'
   import Progress from '../../ui/Progress.svelte'
   import { toastOnError } from '../../ui/toasts.svelte'
+  import { passesArrows } from '../focus'
   import { isComposing, shortcutKey } from '../keyboard'
   import LoadFailed from '../LoadFailed.svelte'
   import { getNavigation } from '../navigation.svelte'
@@ -356,7 +357,8 @@
     if (!row || !box || event.ctrlKey || event.metaKey || event.altKey) return
     if (event.defaultPrevented || isComposing(event) || (event.shiftKey && event.key === 'Escape')) return
     if (event.key === 'Escape') onleave?.()
-    else if (event.target !== row) return
+    else if (event.target !== row && !(event.key.startsWith('Arrow') && passesArrows(event.target as Element, row)))
+      return
     else {
       const all = [...box.querySelectorAll<HTMLElement>('article')]
       const at = all.indexOf(row)

@@ -41,7 +41,7 @@ export const de: typeof en = {
   workspace: 'Workspace',
   workspaceName: 'Name des Workspace',
   workspaceNameHint:
-    'Mitglieder sehen den neuen Namen, wenn sie die Seite neu laden. Die Adresse des Workspace bleibt gleich. Ein leerer Name stellt den vom Betreiber gesetzten wieder her.',
+    'Die Adresse des Workspace bleibt gleich. Ein leerer Name stellt den vom Betreiber gesetzten wieder her.',
   rename: 'Umbenennen',
   renamed: 'Der Name des Workspace wurde gespeichert.',
   workspaceIcon: 'Symbol des Workspace',

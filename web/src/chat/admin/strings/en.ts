@@ -40,8 +40,7 @@ export const en = {
   // Workspace and channels
   workspace: 'Workspace',
   workspaceName: 'Workspace name',
-  workspaceNameHint:
-    'Members see the new name when they reload the page. The workspace’s address stays the same. An empty name restores the one that the operator set.',
+  workspaceNameHint: 'The workspace’s address stays the same. An empty name restores the one that the operator set.',
   rename: 'Rename',
   renamed: 'The workspace’s name was saved.',
   workspaceIcon: 'Workspace icon',
