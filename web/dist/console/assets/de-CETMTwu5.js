@@ -1,1 +1,0 @@
-import"./index-4d4bCAo_.js";var e={close:`Schließen`,cancel:`Abbrechen`,confirmDiscard:`Deine Änderungen verwerfen?`,keepEditing:`Weiter bearbeiten`,discardChanges:`Änderungen verwerfen`,copy:`Kopieren`,copied:`Kopiert`,copyNamed:e=>`${e} kopieren`,copyManually:`Der Text ist markiert. Kopiere ihn mit der Tastatur oder dem Menü.`};export{e as ui};
