@@ -112,7 +112,7 @@ test('a truncated photo is shown as a file card', async () => {
   await ann.post('a damaged photo')
   const message = ann.messages.getByRole('article').filter({ hasText: 'a damaged photo' })
   await message.getByRole('button', { name: 'Download cut.jpg' }).waitFor()
-  expect(await message.locator('img').count()).toBe(0)
+  expect(await message.locator('img:not(.avatar img)').count()).toBe(0)
 })
 
 test('an interrupted upload resumes, a later message follows it, and a refused one keeps the draft', async () => {

@@ -150,7 +150,7 @@ test.for([
   await inspect(ann, `mentions-${device}`)
   await markRead('first').press('Enter')
   await isMarked('first')
-  expect(await card('first').locator(':focus').count()).toBe(1)
+  await expect.poll(() => card('first').evaluate((e) => e.matches(':focus-within'))).toBe(true)
   await expect.poll(() => ann.page.title()).toMatch(/^\(1\) /)
   await answer('second')
   await isMarked('second')
@@ -219,8 +219,11 @@ test('the workspace’s name, its call setting and a channel’s description cha
 test('a cached thread opens at its first unread reply, which can be marked as unread again', async () => {
   const channel = await Channel.create('thread')
   const [root] = await channel.post(['the root'], { by: 'ann' })
+  const ann = await enter('ann', channel.id)
+  await row(ann.messages, 'the root').waitFor()
+  // The client caches a thread only once its stream is connected, which this reply shows.
   await channel.post(['first reply'], { root })
-  const ann = await enter('ann', `${channel.id}?thread=${root}`)
+  await button(ann, /1 reply/).click()
   const unreadReplies = async () =>
     (await cluster.request<{ unread_count: number }>('ann', `channels/${channel.id}/messages/${root}/follow`))
       .unread_count
