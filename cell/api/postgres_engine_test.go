@@ -15,5 +15,6 @@ func TestFeatureQueries(t *testing.T) {
 		TestPersonalExport_PagesCheckAccess,
 		TestPersonalExport_IsAuditedAndLimited,
 		TestErasure_IsPermanent,
+		TestFiles_AnEditAttachesToABroadcastReply,
 	)
 }

@@ -95,6 +95,23 @@ func amendments(t *testing.T, in Instance) {
 	}
 }
 
+func lateBroadcast(t *testing.T, in Instance) {
+	t.Helper()
+	cs := amendedLog()[:3]
+	cs = append(cs, change.Change{
+		Rev: 4, Kind: change.Message, Seq: 3, ID: change.NewID(1, 7, 3, 0), Author: "ann", Text: "first",
+		Flags: change.Broadcast, Target: cs[1].AsTarget(), CopiedVersion: 2,
+	})
+	s := in.Store()
+	apply(t, s, history.Batch{Channel: general(), Changes: cs})
+	if reply := mustGetAt(t, s, history.Position{Root: 1, Seq: 1}); reply.LateCopySeq != 3 || reply.Text != "first" {
+		t.Errorf("the reply: %+v", reply)
+	}
+	if m := mustGetAt(t, s, history.Position{Seq: 3}); !m.IsLateBroadcast() || m.Target.ID != cs[1].ID {
+		t.Errorf("its broadcast: %+v", m)
+	}
+}
+
 func tombstones(t *testing.T, in Instance) {
 	t.Helper()
 	s, cs := in.Store(), amendedLog()

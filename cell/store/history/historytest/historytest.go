@@ -55,6 +55,7 @@ func Run(t *testing.T, h Harness) {
 		{"C7_DedupeKeyIsPerAuthorAndChannel", dedupeScope},
 		{"C7_SweepKeepsTheWindow", sweepKeepsWindow},
 		{"C8_C9_AmendmentsAndIndexes", amendments},
+		{"C8_LateBroadcastMarksItsReply", lateBroadcast},
 		{"C10_TombstonesReplaceBodies", tombstones},
 		{"C12_TombstonesWithoutChanges", tombstonesWithoutChanges},
 		{"C8_FilesAreKeptUntilDeletion", files},
