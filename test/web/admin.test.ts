@@ -338,6 +338,7 @@ test('a webhook posts until it is revoked', async () => {
   await open('integrations')
   await shows(page, 'No webhooks yet')
   await button(page, 'New webhook').click()
+  await dialog().locator('input:focus').waitFor()
   await dialog().getByRole('checkbox', { name: '#random' }).check()
   await dialog().getByRole('checkbox', { name: '#general' }).check()
   await dialog().getByLabel('Name', { exact: true }).fill('alerts')

@@ -1,5 +1,5 @@
 <script lang="ts">
-  import type { Snippet } from 'svelte'
+  import { onMount, type Snippet } from 'svelte'
   import Button from './Button.svelte'
   import Dialog from './Dialog.svelte'
   import { uiStrings } from './i18n'
@@ -25,6 +25,12 @@
   let form = $state<HTMLFormElement>()
   let busy = $state(false)
   let problem = $state('')
+
+  // The browser would focus the close button, which a typed space then presses.
+  onMount(() => {
+    if (form?.closest('dialog')?.querySelector('[autofocus]')) return
+    form?.querySelector<HTMLElement>(':is(input, select, textarea):enabled')?.focus()
+  })
 
   async function submit(event: SubmitEvent) {
     event.preventDefault()
