@@ -102,6 +102,11 @@ func (sc scenario) play(t *testing.T, happens func(*world, *rand.Rand), cells ..
 		w.stopAll()
 		if err := errors.Join(err, rec.Close()); err != nil {
 			time.Sleep(stateMax) // lets the waits of the stopped processes end
+			// The cluster can notice a mutant's loss, and then revokes the tokens with which the users read the final state.
+			if len(sc.mutants) > 0 && len(w.found) > 0 {
+				report.Checks = w.found
+				return
+			}
 			t.Fatalf("%v; the scenario's own checks found %+v", err, w.found)
 		}
 		h, err := check.Load(file)
