@@ -2,6 +2,7 @@
 
 GO      ?= go
 DATA    ?= data
+URL     := http://127.0.0.1:8080
 BUF_MOD := tools/buf/go.mod
 
 # Without debug information, as in a release, a binary links faster. Stack traces and profiles do not need it.
@@ -20,18 +21,21 @@ TWO_CLUSTERS := -p 1 -parallel 2
 # The compiler and the linter run faster with a larger heap. Tests must not inherit this.
 LARGE_HEAP := GOGC=400 GOMEMLIMIT=6GiB
 
+# parley version and the published results name the commit, so a build records it whenever git can read the clone.
+COMMIT := $(shell git rev-parse --verify --quiet HEAD 2>/dev/null)
+
 # Disabling cgo saves a tenth of the first build and makes bin/parley run on any Linux. -trimpath lets
 # all clones share compiled packages. All targets share these settings so that they
 # share the build cache.
 export CGO_ENABLED := 0
-export GOFLAGS := $(filter-out -trimpath,$(shell $(GO) env GOFLAGS)) -trimpath
+export GOFLAGS := $(filter-out -trimpath $(if $(COMMIT),-buildvcs=false),$(shell $(GO) env GOFLAGS)) -trimpath
 MAKEFLAGS += --no-print-directory
 
 .DEFAULT_GOAL := help
 
 ##@ Build and run
 
-COMMON_TARGETS := help-all build dev unit test test-changed test-all drills-short bench web lint format generate
+COMMON_TARGETS := help-all serve build dev unit test test-changed test-all drills-short bench web lint format generate
 
 # list-targets prints the targets whose names match a regular expression, and wraps their descriptions at 100 columns.
 list-targets = @awk -F':.*\#\# ' -v names='^($(1))$$' ' \
@@ -50,6 +54,10 @@ help:
 	$(call list-targets,$(subst $() ,|,$(COMMON_TARGETS)))
 help-all: ## List all targets
 	$(call list-targets,[a-z0-9-]+)
+
+.PHONY: serve
+serve: build ## Build and start Parley on this machine, with its data in parley-data, and print the link to open (URL=http://127.0.0.1:8080)
+	@exec bin/parley serve --data parley-data --url "$(URL)"
 
 .PHONY: build
 build: ## Build bin/parley (GO_LDFLAGS=: keep the symbols for a debugger)

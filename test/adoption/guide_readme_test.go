@@ -7,7 +7,6 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
-	"strings"
 	"testing"
 
 	"parley/internal/testkit/testcluster/clustertest"
@@ -15,20 +14,16 @@ import (
 	"parley/test/internal/guide"
 )
 
-// cloneAndBuild runs a block that clones the repository and builds it. Those two commands take minutes, and
-// make test-install covers them, so here the clone has only the binary under test.
-func cloneAndBuild(t *testing.T, sh *guide.Shell, block string) {
+// simulateClone puts the Makefile and the binary under test into the shell's directory, with an empty build script. A build takes
+// minutes, and make test-install covers it.
+func simulateClone(t *testing.T, sh *guide.Shell) {
 	t.Helper()
-	for _, command := range guide.Commands(block) {
-		switch {
-		case strings.HasPrefix(command, "git clone "):
-			testutil.Must(t, os.MkdirAll(filepath.Join(sh.Dir, "parley/bin"), 0o700))
-		case strings.HasPrefix(command, "make build"):
-			testutil.Must(t, os.Symlink(clustertest.Binary(t, "parley"), filepath.Join(sh.Dir, "parley/bin/parley")))
-		default:
-			sh.Run(command)
-		}
-	}
+	makefile, err := filepath.Abs("../../Makefile")
+	testutil.Must(t, err)
+	sh.Save("tools/build.sh", "")
+	testutil.Must(t, os.Symlink(makefile, filepath.Join(sh.Dir, "Makefile")))
+	testutil.Must(t, os.Mkdir(filepath.Join(sh.Dir, "bin"), 0o700))
+	testutil.Must(t, os.Symlink(clustertest.Binary(t, "parley"), filepath.Join(sh.Dir, "bin/parley")))
 }
 
 // serveFrom starts the `parley serve` of a block for the installation, and waits until it is ready.
@@ -42,12 +37,11 @@ func (s *installation) serveFrom(sh *guide.Shell, block string) {
 func TestGuide_README(t *testing.T) {
 	t.Parallel()
 	s := newInstallation(t)
-	sh := guide.NewShell(t).With("http://127.0.0.1:8080", s.url)
+	sh := guide.NewShell(t).With("make serve", "make serve URL="+s.url)
 	guide.Follow(t, "../../README.md", []guide.Step{
-		{Block: "git clone", Run: func(block string) {
-			commands := guide.Commands(block)
-			cloneAndBuild(t, sh, strings.Join(commands[:len(commands)-1], "\n"))
-			s.serveFrom(sh, commands[len(commands)-1])
+		{Block: "make serve", Run: func(block string) {
+			simulateClone(t, sh)
+			s.serveFrom(sh, block)
 			if r := s.callSetup(&http.Client{}, "", s.setupLink, "Acme"); r.Slug != "acme" {
 				t.Errorf("the printed link returned %+v, want the workspace acme", r)
 			}

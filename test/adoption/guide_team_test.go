@@ -106,7 +106,7 @@ func TestGuide_HostATeam(t *testing.T) {
 	var invitations []string
 	var publicKey string
 	guide.Follow(t, "../../docs/guides/host-a-team.md", []guide.Step{
-		{Block: "git clone", Run: func(block string) { cloneAndBuild(t, sh, block) }},
+		{Block: "make build", Run: func(block string) { simulateClone(t, sh); sh.Run(block) }},
 		{Block: "apt install", Elsewhere: "it changes the system as root; make check-package installs the .deb"},
 		{Block: "tar -C /", Elsewhere: "it changes the system as root; make test-install unpacks the .tar.gz and runs its parley serve"},
 		{Block: "parley serve", Run: func(block string) {
