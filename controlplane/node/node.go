@@ -248,7 +248,7 @@ func (n *Node) stepDown() {
 func (n *Node) raftConfig(notify chan bool) *raft.Config {
 	c := raft.DefaultConfig()
 	c.LocalID = raft.ServerID(n.Config.ID)
-	c.HeartbeatTimeout, c.ElectionTimeout = n.Config.Election, n.Config.Election
+	c.HeartbeatTimeout, c.ElectionTimeout = n.heartbeatTimeout(n.Config.Election), n.Config.Election
 	if n.Local.Check() != nil {
 		c.HeartbeatTimeout, c.ElectionTimeout = noElections, noElections
 	}
@@ -268,10 +268,19 @@ func (n *Node) raftConfig(notify chan bool) *raft.Config {
 	return c
 }
 
+// heartbeatTimeout returns how long a follower waits for its leader. Raft checks it at random intervals, so an election can start
+// up to three times as late. It must not be shorter than the leader's lease.
+func (n *Node) heartbeatTimeout(election time.Duration) time.Duration {
+	if n.Config.Machine != nil || n.Config.OneProcess {
+		return election
+	}
+	return election * 3 / 4
+}
+
 // setElectionTimeout changes Raft's election timeout, and with it the heartbeat interval.
 func (n *Node) setElectionTimeout(d time.Duration) error {
 	c := n.Raft.ReloadableConfig()
-	c.HeartbeatTimeout, c.ElectionTimeout = d, d
+	c.HeartbeatTimeout, c.ElectionTimeout = n.heartbeatTimeout(d), d
 	if err := n.Raft.ReloadConfig(c); err != nil {
 		return problem.Wrap(err, problem.Internal, "cannot reload the Raft configuration")
 	}
