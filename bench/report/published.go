@@ -17,6 +17,8 @@ const (
 	reboot          = "reboot"
 	move            = "move"
 	starvedPrimary  = "starved-primary"
+	zoneDrain       = "zone-drain"
+	restart         = "restart"
 	rebalance       = "rebalance"
 	postRate        = "post-rate"
 )
@@ -24,9 +26,9 @@ const (
 // publishedPlan holds the sizes and durations of the published workloads. Together they must take less than an hour
 // on two cores. methodPublished repeats the values and gives the reasons.
 type publishedPlan struct {
-	large, small, spread workload.Workday
-	posts                workload.OpenLoop
-	hot                  workload.Rebalance
+	large, small, spread, zoned workload.Workday
+	posts                       workload.OpenLoop
+	hot                         workload.Rebalance
 
 	warmup, steady, shortTrial time.Duration
 	// afterLoss exceeds the time in which a heartbeat reveals a lost machine to its clients.
@@ -40,7 +42,8 @@ func newPublishedPlan(quick bool, posts workload.OpenLoop) publishedPlan {
 		hot.Burst, hot.QuietAfterBurst = time.Second, time.Second
 		return publishedPlan{
 			hot:   hot,
-			large: day, small: day, spread: day, posts: posts, warmup: time.Second, steady: 2 * time.Second, shortTrial: quickDuration,
+			large: day, small: day, spread: day, zoned: day, posts: posts,
+			warmup: time.Second, steady: 2 * time.Second, shortTrial: quickDuration,
 			beforeEvent: 2 * time.Second, afterEvent: 2 * time.Second, afterLoss: 15 * time.Second,
 		}
 	}
@@ -49,6 +52,7 @@ func newPublishedPlan(quick bool, posts workload.OpenLoop) publishedPlan {
 		large:  workload.Workday{Users: 10_000, Sockets: 10_000, Messages: 100_000, Load: 1},
 		small:  workload.Workday{Users: 2000, Sockets: 2000, Messages: 20_000, Load: 1},
 		spread: workload.Workday{Users: 1000, Sockets: 1000, Messages: 20_000, Load: 1, Workspaces: 20, Leader: true},
+		zoned:  workload.Workday{Users: 1000, Sockets: 1000, Messages: 20_000, Load: 1, Workspaces: 20},
 		hot:    workload.RebalanceSize(),
 		posts:  posts, warmup: 10 * time.Second, steady: 30 * time.Second, shortTrial: 3 * time.Second,
 		beforeEvent: 5 * time.Second, afterEvent: 5 * time.Second, afterLoss: 20 * time.Second,
@@ -71,17 +75,21 @@ func (p publishedPlan) section() section {
 			{reboot, few, p.day("reboot", p.small, 3, reboot, p.afterEvent)},
 			{move, few, p.day("move", p.small, 3, move, p.afterEvent)},
 			{starvedPrimary, few, p.day("starved primary", p.spread, 3, "starved-cpu", stallPeriod)},
+			{zoneDrain, few, p.day("zone drain", p.zoned, 3, zoneDrain, p.afterEvent)},
+			{restart, few, p.day("restart", p.small, 3, restart, p.afterEvent)},
 			{rebalance, few, p.hot.Run},
 			{postRate, few, p.searchPostRate},
 		},
 		metrics: map[string][]string{
-			oneMachine:      {delivery, "read mark p99, ms", cpu, memory},
-			oneMachineSmall: {delivery, cpu},
+			oneMachine:      {delivery, cpu, memory},
+			oneMachineSmall: {cpu},
 			threeMachines:   {delivery, cpu},
 			machineLoss:     {wait, "longest wait of a user who reconnects, s"},
 			reboot:          {"from the machine's start until the standby is ready, s"},
 			move:            {wait},
 			starvedPrimary:  {recovery},
+			zoneDrain:       {"longest wait of a post, s"},
+			restart:         {"longest wait of a user who reconnects, s"},
 			rebalance:       {workload.RebalanceMetric},
 			postRate:        {"posts/s, p99 < 200 ms"},
 		},

@@ -27,6 +27,8 @@ const methodPublished = `- **The working day** runs on ` + "`parley serve`" + ` 
   A **reboot** kills it and starts it 20 s later. A **move** goes to the machine without a copy, and its wait covers both copy and cutover.
 - The **starved primary** is also the Raft leader, among three machines with 20 workspaces. It is stopped again and again for 25 s, in another
   [random rhythm](operations/drills.md#gray-failures) in each run, and Parley [evacuates](operations/evacuation.md) it.
+- A **zone drain** empties the busiest of three such machines, each in its own zone. A **restart** stops the primary of the 2,000 users with
+  SIGTERM and starts it again, as an upgrade does.
 - The **hot workspace** shares one of three machines with a neighbor that sends 30 posts/s, and starts to send 60. Each post has 100
   recipients. In the first run, a burst of 120 posts/s for 20 s comes earlier, and must not be
   [rebalanced](operations/moves.md#automatic-rebalancing).
