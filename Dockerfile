@@ -1,7 +1,7 @@
 # Builds Parley's image, or with --target etcd an image of the etcd version that Parley is tested with:
 #
-#   docker build --tag parley:0.3.0 .
-#   docker build --target etcd --tag parley-etcd:0.3.0 .
+#   docker build --tag parley:0.4.0 .
+#   docker build --target etcd --tag parley-etcd:0.4.0 .
 #
 # Each image has one static binary and no shell. --build-arg VERSION=1.2.3 overrides the version.
 

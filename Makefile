@@ -417,7 +417,7 @@ bench_flags = --parley bin/parley --dir "$(BENCH_DIR)" $(if $(ONLY),--only "$(ON
 	$(if $(QUICK),--quick,$(if $(ONLY),,$(if $(PUBLISH),--publish --resume $(call bench_files,$(1)))))
 
 .PHONY: bench
-bench: build etcd ## Generate docs/benchmarks.md; about 50 minutes, resumable (TEXTS=export.zip TEXTS_CREDIT=text ROUNDS=3 BEFORE=commit BENCH_DIR=dir; QUICK=1, ONLY=idle,overload or ONLY=all: print only)
+bench: build etcd ## Generate docs/benchmarks.md; about an hour, resumable (TEXTS=export.zip TEXTS_CREDIT=text ROUNDS=3 BEFORE=commit BENCH_DIR=dir; QUICK=1, ONLY=idle,overload or ONLY=all: print only)
 	$(GO) build -o bin/parley-bench ./bench/run
 	before=$(if $(BEFORE),$$(GO=$(GO) bash bench/build.sh $(BEFORE))) && \
 	bin/parley-bench bench report --compare-with "$$before" --texts "$(TEXTS)" --texts-credit "$$TEXTS_CREDIT" \

@@ -3,4 +3,4 @@ package version
 
 // Number is the version of the program, its packages, the Helm chart and the Terraform provider.
 // deploy/package.sh reads it from this file, and test/docs checks the files that repeat it.
-const Number = "0.3.0"
+const Number = "0.4.0"

@@ -1,7 +1,7 @@
 # One release runs a control plane, a region, or both. See docs/operations/kubernetes.md.
 
 # Image built from Parley's Dockerfile. No registry has it, so add yours unless the nodes already have the image.
-image: parley:0.3.0
+image: parley:0.4.0
 imagePullPolicy: IfNotPresent
 imagePullSecrets: []
 clusterDomain: cluster.local

@@ -3,7 +3,7 @@
 # PARLEY_CONTROL, PARLEY_TOKEN and PARLEY_CA.
 terraform {
   required_providers {
-    parley = { source = "parley.internal/parley/parley", version = ">= 0.3.0" }
+    parley = { source = "parley.internal/parley/parley", version = ">= 0.4.0" }
   }
 }
 

@@ -6,7 +6,7 @@ terraform {
   required_providers {
     parley = {
       source  = "parley.internal/parley/parley"
-      version = ">= 0.3.0"
+      version = ">= 0.4.0"
     }
   }
 }
