@@ -7,6 +7,7 @@ import (
 	"net/http"
 	"strconv"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -118,16 +119,19 @@ type result struct {
 
 // start sends a user's request, and returns the app's envelope and a function that waits for the result. It makes up
 // for the time limits that a slow machine exceeds: it sends a request that did not reach the app with a new key, and
-// waits for a late acknowledgement with the same key.
+// waits for a late acknowledgement with the same key. Delivery is at most once, so an edge whose claim timed out sends nothing.
 func (a *formsApp) start(request func(key string) result) (appEnvelope, func() result) {
 	a.t.Helper()
+	const lostAfter = 30 * time.Second
 	done := make(chan result, 1)
+	var received atomic.Bool
 	go func() {
-		for key := rand.Text(); ; {
+		for key, sent := rand.Text(), time.Now(); ; {
 			r := request(key)
 			switch text := fmt.Sprint(r.err); {
-			case strings.Contains(text, "did not receive"), strings.Contains(text, "did not run"):
-				key = rand.Text()
+			case strings.Contains(text, "did not receive"), strings.Contains(text, "did not run"),
+				strings.Contains(text, "within 3s") && !received.Load() && time.Since(sent) > lostAfter:
+				key, sent = rand.Text(), time.Now()
 			case !strings.Contains(text, "within 3s") && !problem.Is(r.err, problem.Exhausted):
 				done <- r
 				return
@@ -141,6 +145,7 @@ func (a *formsApp) start(request func(key string) result) (appEnvelope, func() r
 	}()
 	select {
 	case e := <-a.envelopes:
+		received.Store(true)
 		if e.Type == "interactive" {
 			if err := json.Unmarshal(e.Payload.RawMessage, &slack.InteractionCallback{}); err != nil {
 				a.t.Errorf("slack-go cannot decode %s: %v", e.Payload.RawMessage, err)
