@@ -60,6 +60,6 @@ test.each([
 
 test('suggests an emoji whose name was typed before the table had loaded', async () => {
   const app = { emoji: new EmojiModel() } as unknown as App
-  const [first] = await findSuggestions(findTrigger(':tad', 4)!, app, {} as Workspace, 'C1')
+  const [first] = await findSuggestions({ kind: ':', word: 'tad', start: 0, end: 4 }, app, {} as Workspace, 'C1')
   expect(first?.label).toBe(':tada:')
 })
