@@ -67,7 +67,7 @@ func signInPolicySet() *cobra.Command {
 			return cmdutil.Usagef("--max-session-age, --require-sso or --require-second-factor is required; " +
 				"add =false to lift a requirement")
 		case *age != 0 && (seconds < chat.SessionAgeSecondsMin || seconds > chat.SessionAgeSecondsMax):
-			return cmdutil.Usagef("--max-session-age must be between 1m and 8760h, or 0 for no limit")
+			return cmdutil.Usagef("--max-session-age must be between 1m and 8760h, or 0 for the default")
 		}
 		p, err := c.SignInPolicy(cmd.Context())
 		if err != nil {

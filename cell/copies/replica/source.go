@@ -61,7 +61,6 @@ type Source struct {
 	Files     *files.Service // nil means no file storage
 	Pacer     *pace.Pacer
 	Admission *admission.Controller // nil means that the process is never overloaded
-	Apart     bool                  // has no effect
 	// JournalClaim, if set, returns the checkpoint header of a journal response to a standby's cell.
 	JournalClaim func(context.Context, topology.CellID) (string, error)
 

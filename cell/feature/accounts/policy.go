@@ -30,7 +30,7 @@ func (s *Service) Policy(ctx context.Context, p topology.Place) (policy chat.Sig
 // age keeps the stored one, which is all that an admin who is not an owner can change.
 func (s *Service) SetPolicy(ctx context.Context, c Caller, policy chat.SignInPolicy, dryRun bool) (out chat.PolicyResult, err error) {
 	if age := policy.MaxSessionAgeSeconds; age != nil && *age != 0 && (*age < chat.SessionAgeSecondsMin || *age > chat.SessionAgeSecondsMax) {
-		return out, problem.Field("max_session_age_seconds", "must be between 1 minute and 365 days, or 0 for no limit")
+		return out, problem.Field("max_session_age_seconds", "must be between 1 minute and 365 days, or 0 for the default")
 	}
 	err = s.update(ctx, c.Place, func(t *directory.AccountTx) error {
 		was, err := t.Policy(ctx)

@@ -203,7 +203,7 @@ type SignInPolicy struct {
 	RequireSSO          bool `json:"require_sso" doc:"only owners can sign in with a password"`
 	RequireSecondFactor bool `json:"require_second_factor" doc:"a sign-in with a password also needs a TOTP code; users enroll at their next sign-in"`
 
-	MaxSessionAgeSeconds *int64 `json:"max_session_age_seconds,omitempty" doc:"a session ends this long after its sign-in, from 60 s to 365 days; 0 removes the limit, and a request without the field keeps it"`
+	MaxSessionAgeSeconds *int64 `json:"max_session_age_seconds,omitempty" doc:"a session ends this long after its sign-in, from 60 s to 365 days; 0 selects the default, and a request without the field keeps it"`
 }
 
 // PolicyResult is the response to a change of the sign-in policy.

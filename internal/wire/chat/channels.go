@@ -55,7 +55,7 @@ type UpdateChannelRequest struct {
 	Default      *bool              `json:"default,omitempty" doc:"new users join this channel automatically"`
 	Announcement *bool              `json:"announcement,omitempty" doc:"only admins and the users in posters may post top-level messages"`
 	Posters      *[]topology.UserID `json:"posters,omitempty" maxItems:"100" doc:"replaces the list of posters"`
-	Purpose      *string            `json:"purpose,omitempty" maxLength:"250" doc:"what the channel is for; the change has no event"`
+	Purpose      *string            `json:"purpose,omitempty" maxLength:"250" doc:"what the channel is for"`
 }
 
 // CreateChannelRequest is the body of POST /api/v1/channels.

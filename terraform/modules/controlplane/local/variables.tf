@@ -1,5 +1,5 @@
 variable "nodes" {
-  description = "Map of 1, 3 or 5 node names to unused TCP ports: raft, api and admin (health checks and metrics)."
+  description = "Map of 1, 3, 5 or 7 node names to unused TCP ports: raft, api and admin (health checks and metrics)."
   type        = map(object({ raft = number, api = number, admin = number }))
 
   validation {

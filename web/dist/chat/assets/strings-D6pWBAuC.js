@@ -1,1 +1,0 @@
-import{zr as e}from"./index-AMbs5afE.js";var t=[[`path`,{d:`M5 5a2 2 0 0 1 3.008-1.728l11.997 6.998a2 2 0 0 1 .003 3.458l-12 7A2 2 0 0 1 5 19z`}]],n=e({play:`Play`,playNamed:e=>`Play ${e}`,animation:`Animation`,firstLines:e=>`First lines of ${e}`},{play:`Abspielen`,playNamed:e=>`${e} abspielen`,animation:`Animation`,firstLines:e=>`Erste Zeilen von ${e}`});export{t as n,n as t};
