@@ -18,6 +18,7 @@ import (
 	machinev1 "parley/internal/gen/parley/machine/v1"
 	"parley/internal/gen/parley/machine/v1/machinev1connect"
 	"parley/internal/problem"
+	"parley/internal/redact"
 	"parley/internal/server/panics"
 )
 
@@ -125,7 +126,7 @@ func (a agentAPI) GetAgentStatus(
 		ControlAddr: a.state.Addresses.controlAPI(), Zone: a.id.Zone,
 	}
 	if err := a.checkServing(); err != nil {
-		out.NotReady = summarize(err)
+		out.NotReady = a.summarize(err)
 	}
 	return out, nil
 }
@@ -151,24 +152,27 @@ func (a agentAPI) CheckStores(
 	}
 	_, warnings, err := a.replica.check(ctx, r.GetStores())
 	if err != nil {
-		return nil, connect.NewError(connect.CodeInvalidArgument, errors.New(summarize(err)))
+		return nil, connect.NewError(connect.CodeInvalidArgument, errors.New(a.summarize(err)))
 	}
 	return &machinev1.CheckStoresResponse{Warnings: warnings}, nil
 }
 
+// summarize omits the credentials of a replica's stores, which an engine can repeat in an error.
+func (s *server) summarize(err error) string { return summarize(err, s.replicaCredentials()...) }
+
 // summarize returns the causes of an error as one line that is short enough for the cluster's records.
-func summarize(err error) string {
+func summarize(err error, secrets ...string) string {
 	const maxBytes = 1000
 	text := problem.Show(err)
 	if many, ok := err.(interface{ Unwrap() []error }); ok {
 		var causes []string
 		for _, cause := range many.Unwrap() {
-			causes = append(causes, summarize(cause))
+			causes = append(causes, summarize(cause, secrets...))
 		}
 		text = strings.Join(causes, "; ")
 	} else if _, known := errors.AsType[*problem.Error](err); !known {
 		text = err.Error()
 	}
-	text = strings.ReplaceAll(text, "\n", "; ")
+	text = strings.ReplaceAll(redact.Secrets(secrets...).Replace(text), "\n", "; ")
 	return strings.ToValidUTF8(text[:min(len(text), maxBytes)], "")
 }

@@ -69,7 +69,7 @@ func (s *server) writeDescription(_ context.Context, w io.Writer) error {
 		}
 	}
 	if err := s.checkServing(); err != nil {
-		d.NotReady = s.redactor().Text(summarize(err))
+		d.NotReady = s.redactor().Text(s.summarize(err))
 	}
 	return writeIndented(w, d)
 }

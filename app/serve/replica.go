@@ -83,12 +83,12 @@ func (r *replica) update(change func(*replicaState)) error {
 
 // failStart gives up the version that was being tried.
 func (r *replica) failStart(cause error) error {
-	r.log.Error("the cell cannot start with the new version of its stores", "err", summarize(cause))
+	r.log.Error("the cell cannot start with the new version of its stores", "err", r.summarize(cause))
 	return r.update(func(s *replicaState) {
 		if s.Version == 0 { // it has no version to return to, so it tries again
 			cause = storesfile.MarkOutage(cause)
 		}
-		s.Failed, s.Error, s.FailedAt, s.FailedStart = s.Next.Version, summarize(cause), time.Now(), true
+		s.Failed, s.Error, s.FailedAt, s.FailedStart = s.Next.Version, r.summarize(cause), time.Now(), true
 		s.Next, s.Trying = versionedStores{}, false
 	})
 }
@@ -166,9 +166,9 @@ func (r *replica) follow(ctx context.Context, version uint64) (locked bool, err 
 	}
 	stores, _, cause := r.check(ctx, value.GetValue())
 	if cause != nil && ctx.Err() == nil {
-		r.log.Error("cannot use the cell's stores; retrying", "version", version, "err", summarize(cause))
+		r.log.Error("cannot use the cell's stores; retrying", "version", version, "err", r.summarize(cause))
 		return locked, r.update(func(s *replicaState) {
-			s.Failed, s.Error, s.FailedAt, s.FailedStart = version, summarize(cause), time.Now(), false
+			s.Failed, s.Error, s.FailedAt, s.FailedStart = version, r.summarize(cause), time.Now(), false
 		})
 	}
 	if cause != nil {

@@ -1,6 +1,7 @@
 package serve
 
 import (
+	"errors"
 	"log/slog"
 	"os"
 	"path/filepath"
@@ -106,6 +107,20 @@ func TestReplica_ACrashWithANewVersionRestoresThePreviousOne(t *testing.T) {
 	after.FailedAt = time.Time{}
 	if v.Version != 1 || trial || after.Failed != 2 || after.wants(2) || !after.wants(3) {
 		t.Errorf("it starts with version %d, in the state %+v", v.Version, after)
+	}
+}
+
+func TestReplica_OmitsACredentialThatAnEngineRepeats(t *testing.T) {
+	t.Parallel()
+	s := &server{Config: replicaConfig(t), log: slog.New(slog.DiscardHandler)}
+	r, err := openReplica(s)
+	testutil.Must(t, err)
+	testutil.Must(t, os.MkdirAll(filepath.Join(s.Data, storesDir), 0o700))
+	testutil.Must(t, os.WriteFile(filepath.Join(s.Data, storesDir, "redis.txt"), []byte("correct horse\n"), 0o600))
+	const response = "ERR unknown command 'auth', with args beginning with: "
+	testutil.Must(t, r.failStart(errors.Join(errors.New(response+"'correct horse'"), errors.New("no broker responds"))))
+	if got := r.snapshot().Error; strings.Contains(got, "horse") || !strings.Contains(got, response) {
+		t.Errorf("the cluster's record has the error %q, want Redis's response without the password", got)
 	}
 }
 

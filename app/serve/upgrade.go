@@ -30,7 +30,7 @@ type upgradeAPI struct{ *server }
 func (u upgradeAPI) GetProcess(context.Context, *machinev1.GetProcessRequest) (*machinev1.GetProcessResponse, error) {
 	out := &machinev1.GetProcessResponse{Id: u.program.ID, Version: u.Build, Starting: !u.started.Load(), Stopping: u.stopping.Load()}
 	if err := u.checkServing(); err != nil {
-		out.NotReady = summarize(err)
+		out.NotReady = u.summarize(err)
 	}
 	return out, nil
 }

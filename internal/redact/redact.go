@@ -33,8 +33,8 @@ type Redactor struct {
 	rules   []rule
 }
 
-// New returns a Redactor that also removes the given secrets.
-func New(secrets ...string) *Redactor {
+// Secrets returns a Replacer that removes only the given secrets.
+func Secrets(secrets ...string) *strings.Replacer {
 	var pairs []string
 	longestFirst := func(a, b string) int { return cmp.Compare(len(b), len(a)) } // one may start with another
 	for _, s := range slices.SortedFunc(slices.Values(secrets), longestFirst) {
@@ -42,7 +42,12 @@ func New(secrets ...string) *Redactor {
 			pairs = append(pairs, s, Mark)
 		}
 	}
-	r := &Redactor{secrets: strings.NewReplacer(pairs...), quoted: regexp.MustCompile(`(?s)(desc = )?"(?:[^"\\]|\\.?)*"?`)}
+	return strings.NewReplacer(pairs...)
+}
+
+// New returns a Redactor that also removes the given secrets.
+func New(secrets ...string) *Redactor {
+	r := &Redactor{secrets: Secrets(secrets...), quoted: regexp.MustCompile(`(?s)(desc = )?"(?:[^"\\]|\\.?)*"?`)}
 	for _, p := range [][2]string{
 		{`(?s)-----BEGIN .*`, Mark},
 		// Databases quote values like this without escaping them, so the match extends to the last quotation mark.
