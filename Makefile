@@ -362,13 +362,21 @@ test-engines-secure: etcd ## Run the credential rotation tests on engines with a
 test-guide-engines: build ## Follow the pages that start a cell on engines; stop the cells' engines first
 	$(TEST) -tags e2e,engines -timeout 30m -run 'TestGuide_.*Engines' ./test/operations
 
+# test-with-engines runs tests while the freshly wiped engines of cell-1 are up.
+test-with-engines = tools/engines/engines install cell-1 && tools/engines/engines wipe cell-1 || exit; \
+	trap 'tools/engines/engines down cell-1' EXIT; trap 'exit 130' INT TERM; \
+	tools/engines/engines up cell-1 cassandra,kafka,redis,postgres,elasticsearch && $(TEST) -v -tags e2e,engines -timeout 45m $(1)
+
 .PHONY: test-growth
 test-growth: build terraform-provider ## Grow one machine to two regions and a cell on engines with Terraform, while users post (needs root)
-	tools/engines/engines install cell-1
-	tools/engines/engines wipe cell-1
-	trap 'tools/engines/engines down cell-1' EXIT; trap 'exit 130' INT TERM; \
-		tools/engines/engines up cell-1 cassandra,kafka,redis,postgres,elasticsearch && \
-		$(TEST) -v -tags e2e,engines -timeout 45m -run TestGrowth ./test/terraform
+	$(call test-with-engines,-run TestGrowth ./test/terraform)
+
+.PHONY: test-package-engines
+test-package-engines: terraform-provider ## Upgrade the previous release's packages, with an edge and a cell on engines from Terraform, and restore its backups (needs root)
+	bash deploy/debian-root.sh
+	bash test/packaged/build.sh
+	bash test/terraform/build-previous.sh
+	$(call test-with-engines,-run TestUpgradeWithEngines ./test/packaged)
 
 .PHONY: test-engines
 test-engines: conformance-engines test-engines-three-nodes test-engines-secure drills-engines-short ## Run the conformance, failure and credential tests and the short drills on engines

@@ -5,6 +5,7 @@
 package packaged_test
 
 import (
+	"os"
 	"slices"
 	"strings"
 	"testing"
@@ -32,6 +33,7 @@ func TestThreeRegions(t *testing.T) { growReplaceAndUpgrade(t, "eu", "us", "ap")
 type cluster struct {
 	t        *testing.T
 	network  *testcluster.Network
+	shared   string // every machine has this directory at /srv
 	machines []*machine
 	users    *workload.Users
 }
@@ -65,9 +67,10 @@ func bootCluster(t *testing.T, regions ...string) *cluster {
 	network, err := testcluster.NewNetwork(t.Context())
 	testutil.Must(t, err)
 	t.Cleanup(func() { testutil.Must(t, network.Close()) })
-	c := &cluster{t: t, network: network}
+	c := &cluster{t: t, network: network, shared: t.TempDir()}
+	testutil.Must(t, os.Chmod(c.shared, 0o755))
 	for _, region := range regions {
-		c.machines = append(c.machines, boot(t, c.addLink(), region))
+		c.machines = append(c.machines, c.boot(c.addLink(), region))
 	}
 	return c
 }
@@ -78,16 +81,25 @@ func (c *cluster) addLink() *testcluster.Machine {
 	return link
 }
 
-func (c *cluster) startFirst(release string) {
+// startFirst starts the first machine, with further lines in its configuration, and the users.
+func (c *cluster) startFirst(release string, settings ...string) {
 	m := c.machines[0]
 	m.install(release)
 	m.configure("serve.yaml")
-	m.shell("systemctl enable --now parley-serve")
+	m.shell(`printf '%s\n' "$@" >>/etc/parley/serve.yaml; systemctl enable --now parley-serve`, settings...)
 	m.awaitReady()
 	c.users = c.startUsers("acme")
 	timeout, err := time.ParseDuration(strings.NewReplacer("min", "m", " ", "").Replace(m.property("TimeoutStopUSec")))
 	if err != nil || timeout <= handOverTimeout {
 		c.t.Errorf("the unit's stop timeout is %s (%v), which can interrupt a handover", timeout, err)
+	}
+}
+
+func (c *cluster) joinOthers(release string) {
+	for _, m := range c.machines[1:] {
+		m.install(release)
+		m.startJoin(c.machines[0].token())
+		m.awaitReady()
 	}
 }
 
@@ -169,7 +181,7 @@ func (c *cluster) replace(i int) {
 		survivor.Eventually("node", "remove", lost.link.IP, "--if-exists") // refused until its workspaces have failed over
 	})
 	removed := time.Since(began)
-	m := boot(c.t, lost.link, lost.region)
+	m := c.boot(lost.link, lost.region)
 	c.machines[i] = m
 	testutil.Must(c.t, c.network.Heal(c.t.Context()))
 	m.runCloudInit(currentVersion, survivor.token())

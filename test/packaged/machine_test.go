@@ -37,7 +37,8 @@ type machine struct {
 }
 
 // boot starts a machine without Parley.
-func boot(t *testing.T, link *testcluster.Machine, region string) *machine {
+func (c *cluster) boot(link *testcluster.Machine, region string) *machine {
+	t := c.t
 	t.Helper()
 	m, dir, cgroup := &machine{t: t, link: link, region: region}, t.TempDir(), newCgroup(t)
 	m.Commands = clustertest.NewCommands(t, func() testcluster.CLI { return m.program("parley") })
@@ -46,7 +47,7 @@ func boot(t *testing.T, link *testcluster.Machine, region string) *machine {
 	var failure error
 	go func() {
 		defer close(ended)
-		_, failure = testcluster.CLI{Binary: "bash", Machine: link, Timeout: 10 * testcluster.Timeout}.Run(ctx, "boot.sh", dir, cgroup)
+		_, failure = testcluster.CLI{Binary: "bash", Machine: link, Timeout: 10 * testcluster.Timeout}.Run(ctx, "boot.sh", dir, cgroup, c.shared)
 	}()
 	m.powerOff = func() { cancel(); <-ended }
 	t.Cleanup(func() {
@@ -134,6 +135,15 @@ func packageFile(version string) string {
 	return fmt.Sprintf("%s/parley_%[1]s_%s.deb", version, runtime.GOARCH)
 }
 
+func packageURL(version string) string { return "file:///mnt/" + packageFile(version) }
+
+func packageChecksum(t *testing.T, version string) string {
+	t.Helper()
+	content, err := os.ReadFile(filepath.Join("../../bin/test-package", packageFile(version)))
+	testutil.Must(t, err)
+	return fmt.Sprintf("%x", sha256.Sum256(content))
+}
+
 func (m *machine) install(version string) (output string) {
 	m.t.Helper()
 	return m.shell(`dpkg --install "/mnt/$1"`, packageFile(version))
@@ -157,15 +167,13 @@ func (m *machine) startJoin(token string) {
 // runCloudInit renders the template of the Terraform example, and applies it as cloud-init does.
 func (m *machine) runCloudInit(version, token string) {
 	m.t.Helper()
-	content, err := os.ReadFile(filepath.Join("../../bin/test-package", packageFile(version)))
-	testutil.Must(m.t, err)
 	template, err := filepath.Abs("../../terraform/examples/cloud-init/cloud-init.yaml.tftpl")
 	testutil.Must(m.t, err)
 	console := exec.Command("terraform", "console")
 	console.Dir, console.Env = m.t.TempDir(), append(os.Environ(), "CHECKPOINT_DISABLE=1")
 	console.Stdin = strings.NewReader(fmt.Sprintf(
-		`base64encode(templatefile(%q, {package_url = %q, package_sha256 = "%x", token = %q, region = %q, advertise = null, witness = false}))`,
-		template, "file:///mnt/"+packageFile(version), sha256.Sum256(content), token, m.region))
+		`base64encode(templatefile(%q, {package_url = %q, package_sha256 = %q, token = %q, region = %q, advertise = null, witness = false}))`,
+		template, packageURL(version), packageChecksum(m.t, version), token, m.region))
 	var diagnostics strings.Builder
 	console.Stderr = &diagnostics
 	out, err := console.Output()
@@ -174,12 +182,18 @@ func (m *machine) runCloudInit(version, token string) {
 	}
 	userData, err := base64.StdEncoding.DecodeString(strings.Trim(string(out), "\"\n"))
 	testutil.Must(m.t, err)
-	config := cloudinit.Parse(m.t, string(userData))
-	config.WriteFiles(m.t, "/proc/"+m.pid+"/root")
-	m.shell(`sh -c "$1"`, config.Script())
+	m.shell(`sh -c "$1"`, m.writeUserData(string(userData)))
 	if got := m.shell("stat --format '%U %a' /etc/parley/join-token"); got != "parley 400" {
 		m.t.Errorf("the token's owner and mode are %s; only the service may read it", got)
 	}
+}
+
+// writeUserData writes the files of cloud-init user data, and returns its script.
+func (m *machine) writeUserData(userData string) string {
+	m.t.Helper()
+	config := cloudinit.Parse(m.t, userData)
+	config.WriteFiles(m.t, "/proc/"+m.pid+"/root")
+	return config.Script()
 }
 
 func (m *machine) property(name string) string {

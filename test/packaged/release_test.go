@@ -15,11 +15,7 @@ import (
 func TestUpgradeFromThePreviousRelease(t *testing.T) {
 	c := bootCluster(t, "main", "main", "main")
 	c.startFirst(previousVersion)
-	for _, m := range c.machines[1:] {
-		m.install(previousVersion)
-		m.startJoin(c.machines[0].token())
-		m.awaitReady()
-	}
+	c.joinOthers(previousVersion)
 	before := c.awaitStandby("acme")
 	c.awaitProtected(previousVersion)
 	primary, standby := c.machineOf(before.Cell), c.machineOf(before.Standby.Cell)
@@ -87,7 +83,7 @@ func (c *cluster) growByEdgeAndCell() {
 }
 
 func (c *cluster) joinWithRole(role, region string) *machine {
-	m := boot(c.t, c.addLink(), region)
+	m := c.boot(c.addLink(), region)
 	m.install(currentVersion)
 	m.startJoin(strings.TrimSpace(c.machines[0].Parley("node", "token", "--roles", role, "--region", region).Stdout))
 	m.awaitReady()

@@ -19,16 +19,9 @@ import (
 	"parley/internal/testkit/testcluster"
 	"parley/internal/testkit/testutil"
 	"parley/internal/wire/chat"
+	"parley/test/internal/cellengines"
 	"parley/test/workload"
 )
-
-const engineStores = `cassandra: {hosts: [%q], datacenter: dc1, replication: 1}
-kafka: {brokers: [%q], replication: 1}
-redis: {addrs: [%q]}
-postgres: {url: "postgres://parley@%s/parley", password_file: postgres-password}
-elasticsearch: {addresses: ["http://%s"], replicas: 0}
-files: {dir: %q}
-`
 
 // TestGrowth grows one machine into two regions with edges and a cell on engines, and shrinks it again, while users post.
 // It needs the running engine set cell-1; see make test-growth. Its build tags are in this order so that
@@ -85,9 +78,9 @@ func TestGrowth(t *testing.T) {
 	users.AwaitPosts()
 
 	g.step("plan a change of a credential file")
-	g.writeFile("postgres-password", g.password+"\n")
+	g.writeFile(cellengines.PasswordFile, g.engines.Password+"\n")
 	g.expect(2, "differ from the configuration", "plan", "-detailed-exitcode")
-	g.writeFile("postgres-password", g.password)
+	g.writeFile(cellengines.PasswordFile, g.engines.Password)
 
 	g.step("kill and replace a replica")
 	g.replaceReplica(users)
@@ -142,7 +135,7 @@ func (g *growth) configure() {
 	g.t.Helper()
 	g.dir = copyTwoRegions(g.t)
 	g.writeFile("instances_override.tf", instanceOverrides())
-	g.writeFile("postgres-password", g.password)
+	g.writeFile(cellengines.PasswordFile, g.engines.Password)
 	g.writeStores("")
 	testutil.Must(g.t, os.Mkdir(filepath.Join(g.dir, instancesDir), 0o700))
 	ca, err := os.ReadFile(filepath.Join(g.controls[0].DataDir, "ca", "ca.pem"))
@@ -154,10 +147,7 @@ func (g *growth) configure() {
 
 func (g *growth) writeStores(more string) {
 	g.t.Helper()
-	e := g.engines
-	files := filepath.Join(g.cluster.Dir, "files")
-	text := fmt.Sprintf(engineStores, e["cassandra"], e["kafka"], e["redis"], e["postgres"], e["elasticsearch"], files)
-	g.writeFile("stores.yaml", text+more)
+	g.writeFile("stores.yaml", g.engines.Stores(filepath.Join(g.cluster.Dir, "files"))+more)
 }
 
 // apply applies the configuration, after which a plan must be empty.
@@ -217,7 +207,7 @@ func (g *growth) expectNoSecret() {
 	testutil.Must(g.t, err)
 	audit := g.Eventually("audit", "-o", "json").Stdout
 	for where, text := range map[string]string{"state": string(state), "audit log": audit} {
-		if strings.Contains(text, g.password) {
+		if strings.Contains(text, g.engines.Password) {
 			g.t.Errorf("the %s contains the password of Postgres", where)
 		}
 	}

@@ -21,6 +21,7 @@ import (
 	"parley/internal/testkit/testcluster"
 	"parley/internal/testkit/testcluster/clustertest"
 	"parley/internal/testkit/testutil"
+	"parley/test/internal/cellengines"
 	"parley/test/internal/cloudinit"
 )
 
@@ -68,8 +69,7 @@ type growth struct {
 	spare    map[string][]*testcluster.Machine // unused hosts, by region or group of instances
 	controls []*testcluster.Node
 
-	engines  map[string]string // the addresses file of the engine set
-	password string            // of Postgres
+	engines  cellengines.Set
 	cell     string
 	versions []json.Number // of the cell's stores
 
@@ -81,28 +81,12 @@ func newGrowth(t *testing.T) *growth {
 	t.Helper()
 	g := &growth{t: t, began: time.Now(), spare: map[string][]*testcluster.Machine{}, instances: map[string]*testcluster.Node{}}
 	g.cell = "eu-" + strings.ToLower(rand.Text()[:6]) // its keyspace and prefixes follow, so that a rerun needs no wiped engines
-	g.readEngines()
+	g.engines = cellengines.Read(t)
 	g.buildNetwork()
 	g.cluster = clustertest.New(t, testcluster.Config{})
 	g.Commands = clustertest.NewCommands(t, func() testcluster.CLI { return g.controls[0].LocalCLI() })
 	t.Cleanup(g.keepLogs)
 	return g
-}
-
-func (g *growth) readEngines() {
-	g.t.Helper()
-	text, err := os.ReadFile(filepath.Join(cmp.Or(os.Getenv("PARLEY_ENGINES_DIR"), "/var/tmp/parley-engines"), "cell-1", "addresses"))
-	if err != nil {
-		g.t.Fatalf("%v: run this test with make test-growth, which starts the engines", err)
-	}
-	g.engines = map[string]string{}
-	for line := range strings.Lines(string(text)) {
-		key, value, _ := strings.Cut(strings.TrimSpace(line), "=")
-		g.engines[key] = value
-	}
-	password, err := os.ReadFile(g.engines["postgres_password_file"])
-	testutil.Must(g.t, err)
-	g.password = strings.TrimSpace(string(password))
 }
 
 // buildNetwork creates all hosts. Only those of the cell can reach the engines.
@@ -127,9 +111,7 @@ func (g *growth) buildNetwork() {
 		}
 	}
 	for _, host := range g.spare["eu_cell"] {
-		for _, engine := range []string{"cassandra", "kafka", "redis", "postgres", "elasticsearch"} {
-			testutil.Must(g.t, network.ForwardToHost(ctx, host, g.engines[engine]))
-		}
+		g.engines.Forward(g.t, network, host)
 	}
 }
 
@@ -202,7 +184,7 @@ func (g *growth) expect(code int, words string, args ...string) {
 			g.syncInstances()
 		case r := <-done:
 			g.t.Logf("exit code %d:\n%s", r.Code, r.Output())
-			if r.Code != code || !strings.Contains(unwrapOutput(r.Output()), words) || strings.Contains(r.Output(), g.password) {
+			if r.Code != code || !strings.Contains(unwrapOutput(r.Output()), words) || strings.Contains(r.Output(), g.engines.Password) {
 				g.t.Fatalf("terraform %s: exit code %d, want %d and output with %q but no password", args[0], r.Code, code, words)
 			}
 			g.syncInstances()

@@ -31,6 +31,8 @@ func allSuites(l partLists) []suite {
 		{args: "conformance-opensearch", parts: whole(programs, tests("engines", "./cell/driver/elastic"))},
 		{args: "test-engines-addresses", parts: whole(programs, testsAndBinary("engines,e2e", "./test/operations")...)},
 		{args: "test-growth", parts: whole(programs+"Makefile terraform", binary(""), provider, tests("engines,e2e", "./test/terraform"))},
+		{args: "test-package-engines", parts: whole(programs+"Makefile deploy terraform test/packaged test/terraform/build-previous.sh",
+			binary(""), provider, tests("engines,e2e", "./test/packaged"))},
 		{args: "test-web", kind: browserFiles(), parts: browser},
 		{args: "test-race", kind: goPackages(), parts: eachPackage(programs, "race", l.tested)},
 		{args: "test", parts: whole(".")}, // it also checks the manual
