@@ -215,7 +215,7 @@ func (c *cellClient) sendOnce(ctx context.Context, g regions.Gateway, e topology
 			c.markSuspect(g.ID)
 		}
 		if ctx.Err() == nil && !errors.Is(err, errTimedOut) && c.pool.linkTo(g) == nil { // a live link shows that the path works
-			c.pool.paths.failed(g, path)
+			c.pool.paths.failed(g, path, err)
 		}
 		return cellResponse{}, err
 	}

@@ -4,6 +4,7 @@ import (
 	"net"
 	"net/http"
 	"strconv"
+	"strings"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -130,6 +131,44 @@ func TestRelay_CarriesSocketsAndRequestsUntilTheDirectPathReturns(t *testing.T) 
 	relayCut.Store(true) // the edge no longer depends on the relay
 	g.onC1(groupFrame(14))
 	s.message(14)
+}
+
+func TestRelay_IsNotChosenAfterAnErrorFromTheGateway(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t)
+	g := w.gateway(t, "gw-1", "eu-1")
+	g.answer(func(http.ResponseWriter, *http.Request) { panic(http.ErrAbortHandler) })
+	w.relayEdge(t, network.Network{})
+	log := w.recordLog()
+	e := w.edge(t)
+	if r := w.request(t, e, http.MethodPost, "/api/v1/channels", "{}", "Authorization", "Bearer "+w.token(t, "U1")); r.code < 500 {
+		t.Fatalf("the aborted request returned %d %s", r.code, r.body)
+	}
+	w.open(t, e, g, "U1")
+	testutil.Eventually(t, "the link is logged", func() bool { return strings.Contains(log.String(), "relayed=") })
+	if !strings.Contains(log.String(), "relayed=false") {
+		t.Errorf("the edge has left a direct path that works:\n%s", log)
+	}
+}
+
+func TestRelay_IsNotDialedAgainAfterItsLinkDies(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t)
+	w.quick = true
+	g := w.gateway(t, "gw-1", "eu-1")
+	var cut, relayCut atomic.Bool
+	w.relayEdge(t, severableNetwork(&relayCut))
+	log := w.recordLog()
+	cut.Store(true)
+	w.connect(t, w.edge(t, func(c *edge.Config) { c.Net, c.DirectEvery = severableNetwork(&cut), time.Hour }), "U1", "")
+	testutil.Eventually(t, "the session is opened through the relay", func() bool { return len(all[frame.Open](g)) > 0 })
+	cut.Store(false)
+	before := len(log.String())
+	relayCut.Store(true)
+	testutil.Eventually(t, "the link is direct", func() bool { return strings.Contains(log.String()[before:], "relayed=false") })
+	if after := log.String()[before:]; strings.Contains(after, "failed to connect") {
+		t.Errorf("the edge has waited for the dead relay:\n%s", after)
+	}
 }
 
 func TestRelay_ServesOnlyEdgesAndReachesOnlyGateways(t *testing.T) {

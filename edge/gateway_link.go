@@ -24,7 +24,7 @@ type gatewayLink struct {
 	peer      *peer
 	gateway   regions.Gateway
 	createdAt time.Time
-	relayed   bool
+	path      *relayedPath  // nil if the link is direct
 	drained   atomic.Bool   // the gateway sent Draining
 	ready     chan struct{} // closed once conn, incarnation and abandoned are set
 	conn      *link.Conn

@@ -111,7 +111,7 @@ func (o *observer) probe(ctx context.Context, t observe.Target, p *observe.Path)
 	}
 	result, err := p.Probe(ctx, via, t, cellapi.Probe{Edge: o.report()})
 	if err != nil && o.cutOff.Load() && !errors.Is(ctx.Err(), context.Canceled) { // no user would make the edge try a relay
-		pool.paths.failed(known[i], path)
+		pool.paths.failed(known[i], path, err)
 	}
 	if result == nil {
 		return 0, err

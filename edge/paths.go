@@ -55,9 +55,9 @@ func (ps *paths) current(g regions.Gateway) *relayedPath {
 	return nil
 }
 
-// failed advances to the path after used, unless another failure has already done so.
-func (ps *paths) failed(g regions.Gateway, used *relayedPath) {
-	if ps.current(g) != used {
+// failed advances to the path after used, unless another failure has already done so or the gateway has sent the error.
+func (ps *paths) failed(g regions.Gateway, used *relayedPath, err error) {
+	if ps.current(g) != used || link.FromPeer(err) {
 		return
 	}
 	relays, next := ps.relaysFor(g), 0
@@ -171,7 +171,7 @@ func (p *pool) closeRelayedLink(g regions.Gateway) {
 	if q == nil {
 		return
 	}
-	if w := q.currentLink(); w != nil && w.relayed {
+	if w := q.currentLink(); w != nil && w.path != nil {
 		p.log.Info("returning to the direct path", "gateway", string(g.ID))
 		w.conn.Close(nil)
 	}

@@ -245,9 +245,9 @@ func (q *peer) connect(ctx context.Context) *gatewayLink {
 	ctx, cancel := context.WithTimeout(ctx, dialTimeout)
 	defer cancel()
 	p := q.pool
-	via, path := p.cfg.Net, p.paths.current(w.gateway)
-	if w.relayed = path != nil; w.relayed {
-		via = path.links
+	via := p.cfg.Net
+	if w.path = p.paths.current(w.gateway); w.path != nil {
+		via = w.path.links
 	}
 	conn, welcome, err := link.Dial(ctx, link.DialConfig{
 		Addr: w.gateway.LinkAddr, TLS: p.identity.Client(pki.RoleGateway), Identity: p.identity, Handler: w, Log: p.log,
@@ -268,7 +268,7 @@ func (q *peer) connect(ctx context.Context) *gatewayLink {
 			level = slog.LevelDebug
 		}
 		q.mu.Unlock()
-		p.paths.failed(w.gateway, path)
+		p.paths.failed(w.gateway, w.path, err)
 		if ctx.Err() == nil || errors.Is(ctx.Err(), context.DeadlineExceeded) {
 			p.log.Log(ctx, level, "failed to connect to gateway", "gateway", string(w.gateway.ID), "addr", w.gateway.LinkAddr, "err", err)
 		}
@@ -282,7 +282,8 @@ func (q *peer) connect(ctx context.Context) *gatewayLink {
 	q.mu.Unlock()
 	p.metrics.links.Inc()
 	close(w.ready)
-	p.log.Info("link established", "gateway", string(welcome.Gateway), "cell", string(welcome.Cell), "addr", w.gateway.LinkAddr, "relayed", w.relayed)
+	p.log.Info("link established", "gateway", string(welcome.Gateway), "cell", string(welcome.Cell), "addr", w.gateway.LinkAddr,
+		"relayed", w.path != nil)
 	p.retryUnassigned()
 	return w
 }

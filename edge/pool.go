@@ -298,6 +298,9 @@ func (p *pool) repair(a *attachment) {
 
 // handleLinkClosed fails the link's sessions over to other gateways.
 func (p *pool) handleLinkClosed(w *gatewayLink, err error) {
+	if w.path != nil && errors.Is(err, link.ErrDead) { // a dial through a dead relay would have to time out
+		p.paths.failed(w.gateway, w.path, err)
+	}
 	w.peer.handleLinkClosed(w)
 	p.metrics.links.Dec()
 	as := w.all()

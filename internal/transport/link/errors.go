@@ -7,6 +7,7 @@ import (
 	"net"
 
 	"github.com/quic-go/quic-go"
+	"github.com/quic-go/quic-go/http3"
 )
 
 // Reasons that a link closed or could not be established. Every error from this package matches one
@@ -55,6 +56,15 @@ func (e *Error) Unwrap() []error {
 		return []error{e.Kind, net.ErrClosed}
 	}
 	return []error{e.Kind, net.ErrClosed, e.Cause}
+}
+
+// FromPeer reports whether the peer has sent an error of a link or a request, which shows that the network path works.
+func FromPeer(err error) bool {
+	if e, ok := errors.AsType[*http3.Error](err); ok {
+		return e.Remote
+	}
+	e, ok := errors.AsType[*Error](mapError(err))
+	return ok && (e.Remote || errors.As(err, new(*quic.StatelessResetError)))
 }
 
 func errorf(kind error, format string, args ...any) *Error {
@@ -144,7 +154,7 @@ func mapError(err error) error {
 	case errors.As(err, &idle):
 		return errorf(ErrDead, "no packet received for %s", idleTimeout)
 	case errors.As(err, &reset):
-		return errorf(ErrDead, "the peer has been restarted")
+		return &Error{Kind: ErrDead, Detail: "the peer has been restarted", Cause: err}
 	case errors.As(err, &handshake):
 		return errorf(ErrDead, "handshake timed out")
 	case errors.As(err, &version):
