@@ -201,23 +201,24 @@ type cell struct {
 	cores        int                   // GOMAXPROCS at startup, because processorBoost raises it while the process is saturated
 
 	*stores
-	cached    *directory.Cache
-	servers   *channel.Cluster
-	unread    *unread.Counter
-	inbox     *inbox.Service
-	roster    *roster.Roster
-	files     *files.Service
-	notify    *notify.Service
-	mailer    notify.Mailer    // sends all of the process's email; nil if email is disabled
-	readers   *replica.Readers // nil if other processes also write read state
-	sender    *standby.Sender
-	forwarder *standby.Forwarder // nil until a component writes read state
-	searches  searchCounter
-	sizes     sizes
-	handler   http.Handler
-	tap       tap
-	parts     []lifecycle.Part
-	switches  []*lifecycle.Switch
+	cached      *directory.Cache
+	servers     *channel.Cluster
+	unread      *unread.Counter
+	inbox       *inbox.Service
+	roster      *roster.Roster
+	files       *files.Service
+	notify      *notify.Service
+	mailer      notify.Mailer    // sends all of the process's email; nil if email is disabled
+	readers     *replica.Readers // nil if other processes also write read state
+	sender      *standby.Sender
+	probeWrites *observe.Store
+	forwarder   *standby.Forwarder // nil until a component writes read state
+	searches    searchCounter
+	sizes       sizes
+	handler     http.Handler
+	tap         tap
+	parts       []lifecycle.Part
+	switches    []*lifecycle.Switch
 
 	mu           sync.Mutex
 	gateways     map[topology.GatewayID]*gateway.Gateway // current instance of each gateway

@@ -31,7 +31,6 @@ const (
 // probeServer serves cellapi.PathProbe for all gateways of a process.
 type probeServer struct {
 	cell           *cell
-	store          *observe.Store
 	started        time.Time
 	fileStoreError atomic.Pointer[string]
 
@@ -46,11 +45,11 @@ type receivedReport struct {
 
 // wireProbes adds the route of the probes to next, and sets up the tasks behind it.
 func (w *cell) wireProbes(next http.Handler) http.Handler {
-	p := &probeServer{cell: w, store: observe.NewStore(w.probeLog), started: time.Now(), edges: map[topology.EdgeID]receivedReport{}}
+	p := &probeServer{cell: w, started: time.Now(), edges: map[topology.EdgeID]receivedReport{}}
 	w.add(lifecycle.Part{Name: "probes", Run: func(ctx context.Context, ready func()) error {
 		ready()
 		var tasks sync.WaitGroup
-		tasks.Go(func() { p.store.Run(ctx) })
+		tasks.Go(func() { p.cell.probeWrites.Run(ctx) })
 		tasks.Go(func() { p.watchFileStore(ctx) })
 		w.followEvacuation(ctx)
 		tasks.Wait()
@@ -82,11 +81,11 @@ func (p *probeServer) serve(r *http.Request) (result cellapi.ProbeResult, _ erro
 	}
 	if result.Packets.Sent, result.Packets.Received = h3.Packets(r.Context()); peer.Role == pki.RoleEdge {
 		p.keep(probe.Edge)
-		result.Write, result.Evacuated = p.store.Wait(r.Context()), p.cell.evacuated.Get()
+		result.Write, result.Evacuated = p.cell.probeWrites.Wait(r.Context()), p.cell.evacuated.Get()
 		return result, nil
 	}
 	p.cell.evacuated.Set(probe.Evacuated)
-	result.Write = p.store.Wait(r.Context())
+	result.Write = p.cell.probeWrites.Wait(r.Context())
 	result.Process, result.Report, result.Edges = p.cell.name(), p.report(), p.takeEdgeReports()
 	return result, nil
 }
@@ -122,7 +121,7 @@ func (p *probeServer) report() *cellapi.ProcessReport {
 	now := time.Now()
 	r := processLoad().observed.Report(now, p.started)
 	var err error
-	if r.Store, err = p.store.Report(now); err != nil {
+	if r.Store, err = p.cell.probeWrites.Report(now); err != nil {
 		r.StoreError = shortenError(problem.Show(err))
 	}
 	if text := p.fileStoreError.Load(); text != nil {

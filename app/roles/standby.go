@@ -14,6 +14,7 @@ import (
 	"parley/internal/checkpoint"
 	"parley/internal/problem"
 	"parley/internal/server/lifecycle"
+	"parley/internal/server/observe"
 	"parley/internal/server/repairs"
 	"parley/internal/topology"
 	"parley/internal/transport/link"
@@ -24,9 +25,10 @@ import (
 // directory. It starts before and stops after all writers.
 func (w *cell) wireSender() error {
 	requests := link.NewRequests(w.identity.Client(pki.RoleGateway), w.Net)
+	w.probeWrites = observe.NewStore(func(ctx context.Context) error { return w.probeLog(ctx) }) // probeLog is set later
 	w.sender = standby.NewSender(standby.SenderDeps{
 		Directory: w.cached, Web: requests, Gateways: w.gatewayAddrs, Bus: w.bus, Log: w.log, Metrics: w.metrics.newRegistry("standby sender"),
-		Checkpoints: w.checkpoints,
+		Checkpoints: w.checkpoints, LastSlowWrite: w.probeWrites.LastSlow,
 	})
 	w.cached.SetConfirmer(w.sender.ConfirmDirectory)
 	w.add(lifecycle.Part{Name: "standby sender", Run: func(ctx context.Context, ready func()) error {

@@ -17,7 +17,7 @@ func newSenderMetrics(to prometheus.Registerer, s *Sender) *senderMetrics {
 	with := promauto.With(to)
 	with.NewGaugeFunc(prometheus.GaugeOpts{
 		Name: "parley_standby_overdue_workspaces", Help: "Workspaces with a change in this process that the standby has not confirmed within 2 s.",
-	}, func() float64 { return float64(len(overdueOf(s.slow.snapshot()))) })
+	}, func() float64 { return float64(len(s.overdueOf(s.slow.snapshot()))) })
 	m := &senderMetrics{
 		confirmations: with.NewCounterVec(prometheus.CounterOpts{
 			Name: "parley_standby_confirmations_total", Help: "Waits for a standby, by result: confirmed, released by a new assignment, or failed.",

@@ -22,6 +22,8 @@ const (
 	recheckInterval = 50 * time.Millisecond
 	// overdueAfter is how long a confirmation may take before the control plane is told.
 	overdueAfter = 2 * time.Second
+	// overdueAfterStall replaces it if this cell's own store has stalled meanwhile.
+	overdueAfterStall = 3 * overdueAfter
 	// overdueTopic carries a process's overdue standbys to the cell's other processes, as JSON. It
 	// is repeated every recheckInterval, and expires after overdueTTL.
 	overdueTopic = "overdue-standbys"
@@ -112,13 +114,28 @@ func (s *slowWaits) Deliver(ms []router.Message) {
 // Lost implements router.Receiver. The next message repeats what was lost.
 func (*slowWaits) Lost() {}
 
+// isLate reports whether the standby has taken too long. A confirmation can need writes to this cell's store too. If those
+// stall, degrading the standby would not end the wait, and would prevent the swap or failover that does.
+func (s *Sender) isLate(w *wait) bool {
+	limit := overdueAfter
+	if s.deps.LastSlowWrite != nil {
+		switch ended, ongoing := s.deps.LastSlowWrite(); {
+		case ongoing:
+			return false
+		case ended.After(w.began):
+			limit = overdueAfterStall
+		}
+	}
+	return time.Since(w.began) >= limit
+}
+
 // overdueOf returns the standbys that the given waits have waited for too long.
-func overdueOf(waits []wait) map[topology.WorkspaceID]cellapi.OverdueStandby {
+func (s *Sender) overdueOf(waits []wait) map[topology.WorkspaceID]cellapi.OverdueStandby {
 	out := map[topology.WorkspaceID]cellapi.OverdueStandby{}
 	for i := range waits {
 		w := &waits[i]
 		isAhead := w.failure.outcome == ahead
-		if isDiverged := isAhead || w.failure.outcome == diverged; isDiverged || time.Since(w.began) >= overdueAfter {
+		if isDiverged := isAhead || w.failure.outcome == diverged; isDiverged || s.isLate(w) {
 			id := w.place.Workspace
 			out[id] = cellapi.OverdueStandby{Workspace: id, Standby: w.attempt.standby, Diverged: isDiverged || out[id].Diverged, Ahead: isAhead || out[id].Ahead}
 		}
@@ -128,7 +145,7 @@ func overdueOf(waits []wait) map[topology.WorkspaceID]cellapi.OverdueStandby {
 
 // overdue returns the overdue standbys of all of the cell's processes, sorted by workspace.
 func (s *Sender) overdue() []cellapi.OverdueStandby {
-	all := overdueOf(s.slow.snapshot())
+	all := s.overdueOf(s.slow.snapshot())
 	s.slow.mu.Lock()
 	defer s.slow.mu.Unlock()
 	for id, o := range s.slow.remote {
@@ -152,7 +169,7 @@ func (s *Sender) watchSlowWaits(ctx context.Context) {
 				return
 			}
 		}
-		if overdue := slices.Collect(maps.Values(overdueOf(waits))); len(overdue) > 0 {
+		if overdue := slices.Collect(maps.Values(s.overdueOf(waits))); len(overdue) > 0 {
 			b, _ := json.Marshal(overdue) // cannot fail for this type
 			s.deps.Bus.Publish(overdueTopic, b)
 			if time.Since(logged) > overdueAfter {

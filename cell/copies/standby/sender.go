@@ -31,9 +31,11 @@ type SenderDeps struct {
 	Gateways func(topology.CellID) []string
 	// Checkpoints, if set, lets partner cells detect that this cell was rolled back.
 	Checkpoints *checkpoint.Writer
-	Bus         router.Bus
-	Log         *slog.Logger
-	Metrics     prometheus.Registerer // may be nil
+	// LastSlowWrite, if set, returns when the latest slow write to this cell's store ended, and whether one is in progress.
+	LastSlowWrite func() (ended time.Time, ongoing bool)
+	Bus           router.Bus
+	Log           *slog.Logger
+	Metrics       prometheus.Registerer // may be nil
 }
 
 // Sender replicates one process's changes to the standbys. Pass it as channel.Deps.Standby, and its

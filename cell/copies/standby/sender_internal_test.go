@@ -279,6 +279,33 @@ func TestSender_S1_OnlyAnAssignmentEndsTheWait(t *testing.T) {
 	}
 }
 
+// A degraded standby cannot take over from the primary whose disk has caused the wait.
+func TestSender_DoesNotBlameTheStandbyForItsOwnStore(t *testing.T) {
+	for name, tc := range map[string]struct{ stall, overdue time.Duration }{
+		"short stall": {time.Second, overdueAfterStall},
+		"long stall":  {time.Minute, time.Minute},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				p := newPrimary(t, stall)
+				ends := time.Now().Add(tc.stall)
+				p.deps.LastSlowWrite = func() (time.Time, bool) { return ends, time.Now().Before(ends) }
+				done := p.confirmAsync("W0")
+				p.wait(tc.overdue - time.Millisecond)
+				if early := p.overdue(); len(early) > 0 {
+					t.Errorf("overdue too early: %+v", early)
+				}
+				p.wait(2 * time.Millisecond)
+				if len(p.overdue()) != 1 {
+					t.Error("a standby that hangs too is never overdue")
+				}
+				p.assign("W0", func(a *cellapi.Assignment) { a.Standby.Status = cellapi.StandbyDegraded })
+				<-done
+			})
+		})
+	}
+}
+
 func TestSender_S1_IgnoresAFormerStandby(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var p *primary

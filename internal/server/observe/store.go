@@ -84,6 +84,13 @@ func (s *Store) Wait(ctx context.Context) time.Duration {
 	return time.Since(began)
 }
 
+// LastSlow returns when the latest slow write ended, and whether one is in progress.
+func (s *Store) LastSlow() (ended time.Time, ongoing bool) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.lastSlow, s.done != nil && time.Since(s.began) >= SlowAfter
+}
+
 // Report returns the slow writes, and the error if writes keep failing.
 func (s *Store) Report(now time.Time) (slow cellapi.Slowness, err error) {
 	s.mu.Lock()
