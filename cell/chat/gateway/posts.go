@@ -21,9 +21,11 @@ const (
 	// A session is behind once its oldest post has waited for maxPostAge. The posts in a longer queue would time out at
 	// the edge, and the cell would spend its capacity on them in vain.
 	maxPostAge = cellapi.GatewayTimeout / 2
-	// linkBacklogGrace is how long a session may post at any rate while its link is behind. It admits a burst, such
-	// as the posts that an edge has held during a failover.
-	linkBacklogGrace = 500 * time.Millisecond
+	// Once a link is behind by maxLinkDelay, a session may add backlogPostsPerS posts to that backlog, and as many in each
+	// further second. More would let the sessions of one flood delay all others by seconds.
+	maxLinkDelay, backlogPostsPerS = 500 * time.Millisecond, 4
+	// burstTime is how long a session may post at any rate. It admits the posts that an edge has held during a failover.
+	burstTime = 100 * time.Millisecond
 )
 
 // queuedPost is a post that a session has received.
@@ -88,7 +90,8 @@ func (s *session) outrunsLink(now time.Time) bool {
 		s.backlog = &backlogPosts{first: now}
 	}
 	s.backlog.count++
-	return s.backlog.count > shortPostQueue && now.Sub(s.backlog.first) > linkBacklogGrace
+	posting := now.Sub(s.backlog.first)
+	return now.Sub(unsent) > maxLinkDelay && posting > burstTime && float64(s.backlog.count) > backlogPostsPerS*(1+posting.Seconds())
 }
 
 func errTooManyPosts() error {

@@ -56,6 +56,7 @@ type lane struct {
 
 	mu           sync.Mutex
 	pending      []byte
+	directBytes  int           // written by flush since writeLane was last active
 	writerActive bool          // writeLane is active and will write pending
 	wake         chan struct{} // wakes writeLane; capacity 1
 }
@@ -166,16 +167,16 @@ func (l *lane) flush() error {
 	if l.writerActive || len(l.pending) == 0 {
 		return nil
 	}
-	if len(l.pending) <= directWriteBytesMax {
+	if l.directBytes+len(l.pending) <= directWriteBytesMax {
 		err := l.stream.TryWriteAll(l.pending) // copies the bytes
 		if err == nil {
-			l.pending = l.pending[:0]
+			l.directBytes, l.pending = l.directBytes+len(l.pending), l.pending[:0]
 		}
 		if !errors.Is(err, quic.ErrWouldBlock) {
 			return err
 		}
 	}
-	l.writerActive = true
+	l.writerActive, l.directBytes = true, 0
 	l.unsentSince.Store(new(time.Now()))
 	l.wake <- struct{}{} // cannot block: the writer consumed the last signal before clearing writerActive
 	return nil

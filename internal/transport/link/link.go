@@ -69,8 +69,8 @@ const (
 	// lane uses little memory. The buffer grows further only to fit a larger frame.
 	minReadBytes = 2 << 10
 	readBytes    = 32 << 10
-	// directWriteBytesMax is the most that Flush copies directly into a stream, a few packets'
-	// worth. The lane's writer goroutine handles larger writes.
+	// directWriteBytesMax is the most that flushes copy directly into a stream before the lane's writer goroutine takes
+	// a turn. Only its blocking write reveals congestion; QUIC would otherwise buffer a whole flow control window.
 	directWriteBytesMax = 16 << 10
 	// keepBytesMax is the size of the largest write buffer that a lane keeps for reuse.
 	keepBytesMax = 256 << 10

@@ -237,6 +237,30 @@ func TestLink_ClosesIfFullSizePacketsAreDropped(t *testing.T) {
 	})
 }
 
+// The gateway refuses a flood only once it sees that the link is behind.
+func TestLink_ReportsABacklogOfSmallFlushes(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		p := newPath(1500)
+		_, gateway, atEdge, _ := newWorld(t).connectLink(t, p)
+		p.setMTU(1500, tooSmallMTU)
+		const frames = 256
+		for range frames {
+			testutil.Must(t, gateway.Send(1, frame.GroupFrame{Group: 1, From: 1, To: 1, Payload: make([]byte, 1<<10)}))
+			gateway.Flush()
+			synctest.Wait()
+		}
+		if gateway.UnsentSince().IsZero() {
+			t.Error("the link reports no backlog, although the network has carried none of 256 KiB")
+		}
+		p.setMTU(1500, 1500)
+		atEdge.await(t, 1, frames)
+		synctest.Wait()
+		if since := gateway.UnsentSince(); !since.IsZero() {
+			t.Errorf("the link still reports a backlog since %v", since)
+		}
+	})
+}
+
 func TestLink_SurvivesBriefLossOfFullSizePackets(t *testing.T) {
 	forEachDirection(t, func(t *testing.T, w *world, p *simulatedPath, lowerMTU func()) {
 		t.Helper()
