@@ -16,6 +16,9 @@ const (
 	probeInterval = 5 * time.Millisecond
 	// minBusy is the fraction of its cores that a process must use to be the cause of a delay.
 	minBusy = 0.25
+	// stillBusy replaces minBusy for stillBusyFor after a delay that the process has caused. Throttling lowers its CPU use, and
+	// would otherwise end as soon as it takes effect, although the machine stays saturated.
+	stillBusy, stillBusyFor = 0.1, 5 * time.Second
 )
 
 // ProcessSensor measures the scheduling delay of this process. A timer writes to a pipe, and a goroutine
@@ -26,6 +29,7 @@ type ProcessSensor struct {
 	cores   float64
 	cpu     time.Duration // the process's CPU time at the time of the last sample
 	at      time.Time
+	delayed time.Time // the latest sample above busyDelay
 }
 
 // NewProcessSensor returns a sensor that the caller must close.
@@ -41,9 +45,9 @@ func (s *ProcessSensor) Close() { _, _ = s.in.Close(), s.out.Close() } // nothin
 // since the previous call.
 func (s *ProcessSensor) Sample(ctx context.Context, period time.Duration) time.Duration {
 	cpu, began := ProcessCPUTime(), time.Now()
-	busy := (cpu - s.cpu).Seconds() > minBusy*s.cores*began.Sub(s.at).Seconds()
+	used := (cpu - s.cpu).Seconds() / (s.cores * began.Sub(s.at).Seconds())
 	s.cpu, s.at = cpu, began
-	if !busy {
+	if !s.isBusy(used, began) {
 		_ = sleep.For(ctx, period) // the caller checks ctx
 		return 0
 	}
@@ -57,7 +61,15 @@ func (s *ProcessSensor) Sample(ctx context.Context, period time.Duration) time.D
 		}
 		sum += time.Since(due)
 	}
+	if sum/probes > busyDelay {
+		s.delayed = began
+	}
 	return sum / probes
+}
+
+// isBusy reports whether a process that uses the given fraction of its cores can be the cause of a delay.
+func (s *ProcessSensor) isBusy(used float64, now time.Time) bool {
+	return used > minBusy || used > stillBusy && now.Sub(s.delayed) < stillBusyFor
 }
 
 // ProcessCPUTime returns the user and system CPU time of the process.
