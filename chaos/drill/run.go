@@ -61,6 +61,8 @@ type Config struct {
 	// Finished, if set, receives the result of each built-in drill, and on engines that of ConsistencyCheck. An error
 	// ends the run.
 	Finished func(context.Context, Result) error
+
+	several bool // Run runs more than one drill
 }
 
 // ConsistencyCheck names the comparison of a cell's stores that follows the drills on engines.

@@ -41,6 +41,7 @@ func Run(ctx context.Context, cfg Config) ([]Result, error) {
 		}
 		return []Result{r}, err
 	}
+	cfg.several = len(drills) > 1
 	concurrent, sequential := cfg.schedule(drills)
 	results, err := runConcurrently(ctx, cfg, concurrent, runOnCluster)
 	for i := 0; i < len(sequential) && err == nil; i++ {
@@ -182,15 +183,15 @@ func (w *cluster) runAndRecover(ctx context.Context, d Drill, name string) (Resu
 	return r, nil
 }
 
-// runOnOwnCluster runs a drill on a new cluster with three sites. In short mode, it deletes the cluster of a
-// built-in drill that passed, because the clusters of all drills together take 17 GB.
+// runOnOwnCluster runs a drill on a new cluster with three sites. It deletes the cluster of a built-in drill that
+// passed in short mode or as one of several, because each cluster takes 1 GB.
 func runOnOwnCluster(ctx context.Context, cfg Config, d Drill, name string) (Result, error) {
 	w, err := startCluster(ctx, cfg, name+"-cluster", d.sites)
 	if err != nil {
 		return Result{}, err
 	}
 	r := w.run(ctx, d, name)
-	if err := w.stop(); err != nil || !r.OK() || !cfg.Short || cfg.File != nil {
+	if err := w.stop(); err != nil || !r.OK() || !cfg.Short && !cfg.several || cfg.File != nil {
 		return r, err
 	}
 	return r, os.RemoveAll(filepath.Join(cfg.Dir, name+"-cluster"))
