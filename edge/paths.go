@@ -55,9 +55,9 @@ func (ps *paths) current(g regions.Gateway) *relayedPath {
 	return nil
 }
 
-// failed advances to the path after used, unless another failure has already done so or the gateway has sent the error.
+// failed advances to the path after used, unless another failure has already done so or err shows that the path works.
 func (ps *paths) failed(g regions.Gateway, used *relayedPath, err error) {
-	if ps.current(g) != used || link.FromPeer(err) {
+	if ps.current(g) != used || link.ShowsWorkingPath(err) {
 		return
 	}
 	relays, next := ps.relaysFor(g), 0

@@ -58,13 +58,14 @@ func (e *Error) Unwrap() []error {
 	return []error{e.Kind, net.ErrClosed, e.Cause}
 }
 
-// FromPeer reports whether the peer has sent an error of a link or a request, which shows that the network path works.
-func FromPeer(err error) bool {
+// ShowsWorkingPath reports whether an error of a link or a request shows that the network path works in both directions.
+// That holds if the peer has sent it, unless the peer reports that it receives nothing.
+func ShowsWorkingPath(err error) bool {
 	if e, ok := errors.AsType[*http3.Error](err); ok {
 		return e.Remote
 	}
 	e, ok := errors.AsType[*Error](mapError(err))
-	return ok && (e.Remote || errors.As(err, new(*quic.StatelessResetError)))
+	return ok && (e.Remote && !errors.Is(e, ErrDead) || errors.As(err, new(*quic.StatelessResetError)))
 }
 
 func errorf(kind error, format string, args ...any) *Error {
